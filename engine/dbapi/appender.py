@@ -92,7 +92,7 @@ class Appender:
 
 
 def _schema(waiting: tuple[Any, ...] | pa.Table) -> pa.Schema | None:
-    """Return the schema that rows must share to go into one statement, or None for a row of values."""
+    """Return a buffered Arrow table's schema, or None for a tuple, as the key for batching the inserts."""
     return None if isinstance(waiting, tuple) else waiting.schema
 
 

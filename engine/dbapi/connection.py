@@ -174,7 +174,10 @@ class Connection(DuckDBMethods, FetchMethods):
             self._runner.begun = False
 
     def keep_definitions(self) -> None:
-        """Make DDL part of the transaction, which begins now unless one is open. Raises errors.Error."""
+        """Make later DDL join the transaction instead of autocommitting, and begin one if none is open.
+
+        Raises errors.Error.
+        """
         self._check_open()
         with self._calls:
             if not self._runner.session.in_transaction:
@@ -279,7 +282,7 @@ class Connection(DuckDBMethods, FetchMethods):
             raise with_duckdb_class(InterfaceError("the connection is closed"))
 
     def _take(self, settings: Mapping[str, str]) -> None:
-        """Apply the initial settings, given as SQL. On errors.Error, close the connection and re-raise."""
+        """Run SET for each of a new connection's settings. On an error, close the connection and re-raise."""
         self._settings = settings
         try:
             with self._calls:

@@ -74,7 +74,7 @@ def connect(
 def connection_to(
     database: AnyDatabase, read_only: bool, config: Mapping[str, Any] | None, *, autocommit: bool
 ) -> Connection:
-    """Return a connection that owns an embedded or remote database. See `connect` for the arguments."""
+    """Return a DB-API connection to an open database, with its settings applied. Closing it closes both."""
     try:
         settings = {name.lower(): value for name, value in (config or {}).items()}
         if _is_read_only(read_only, settings):

@@ -110,7 +110,10 @@ class Cursor(FetchMethods):
         db_schema_name: str | None = None,
         temporary: bool = False,
     ) -> int:
-        """Create or append to a table from a frame, as in ADBC, and return the row count. Raises errors.Error."""
+        """Load a DataFrame or Arrow data into a new or existing table, as in ADBC, and return the row count.
+
+        Raises errors.Error.
+        """
         self._check_open()
         with self.connection._between_statements():
             place = (catalog_name, db_schema_name)

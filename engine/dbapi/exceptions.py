@@ -127,7 +127,7 @@ def with_duckdb_class(error: Error) -> Error:
 
 @cache
 def _combined_class(theirs: type, own: type) -> Any:
-    """Return a subclass of both classes. If a new one is needed, it takes the name of `own`."""
+    """Return an exception class that inherits from both DuckDB's and duckraft's. A new one has the latter's name."""
     if issubclass(theirs, own):
         return theirs
 

@@ -80,7 +80,7 @@ def _run(session: Any, one: _Statement) -> Result:
 
 
 def _statements(session: Any, sql: str, sets: Sequence[Parameters]) -> list[_Statement]:
-    """Return the fewest statements that have the same effect as running `sql` for each set."""
+    """Combine the parameter sets of a plain INSERT into bulk inserts, or else return one statement per set."""
     insert = rows_in(without_comments(sql)) if len(sets) > 1 else None
     width = len(insert.values) if insert and insert.are_parameters and not any(insert.casts) else 0
     rows = _uniform(sets, width)
@@ -109,7 +109,7 @@ def _changed(result: Result) -> int:
 
 
 def _uniform(sets: Sequence[Parameters], width: int) -> list[Sequence[Any]]:
-    """Return the sets as rows if each has `width` values and each column has one plain type, else no rows."""
+    """Return parameter sets as rows if each has `width` values and each column one scalar type, else []."""
     if not width:
         return []
     kinds: list[set[type]] = [set() for _ in range(width)]

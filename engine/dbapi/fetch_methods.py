@@ -42,7 +42,7 @@ class FetchMethods(ABC):
 
     @property
     def _is_on_server(self) -> bool:
-        """Return whether the result is remote, so that `_rest` must deliver Arrow to build frames from."""
+        """Return whether the rows come from a server, so that DataFrames must be built from Arrow. It is False here."""
         return False
 
     def fetchone(self) -> Row | None:

@@ -62,7 +62,7 @@ class FrameRegistry:
         """This maps the folded name of a temporary view to the frames that it was defined over."""
 
     def capture(self, sql: str) -> dict[str, Any]:
-        """Return the frames and relations that the names in a statement refer to. Raises errors.Error."""
+        """Return, by name, the Python DataFrames and lazy relations that SQL reads as tables. Raises errors.Error."""
         found = variables.named_in(sql)
         if not (found or self.relations or self._view_frames):
             return found
@@ -80,7 +80,10 @@ class FrameRegistry:
         }
 
     def lend(self, sql: str, frames: Frames) -> str:
-        """Expose frames to the session for one statement, and return the SQL to run. Raises errors.Error."""
+        """Expose DataFrames as temporary views or tables for one statement, and return the SQL to run.
+
+        Raises errors.Error.
+        """
         statement = Statement(sql)
         _reject_stored_sql(statement, frames)
         _check_differ(frames)
@@ -98,14 +101,14 @@ class FrameRegistry:
         return sql
 
     def take_back(self) -> None:
-        """Remove the last statement's frames, unless a failed transaction must end first."""
+        """Drop the temporary views and tables of the last statement's DataFrames, unless its transaction failed."""
         while self.lent and self._session.transaction_state != "failed":
             name, is_copy = next(iter(self.lent.items()))
             self._remove(name, is_copy=is_copy)
             del self.lent[name]
 
     def register(self, name: str, frame: object) -> None:
-        """Register a frame or relation under a name. Raises errors.Error."""
+        """Make a DataFrame, Arrow object or lazy relation readable in SQL under a name. Raises errors.Error."""
         if not (variables.is_relation(frame) or variables.is_frame(frame)):
             raise no_frame(frame)
         self.unregister(name)
@@ -131,7 +134,7 @@ class FrameRegistry:
         self.relations[folded(name)] = Registered(relation, is_view=True)
 
     def unregister(self, name: str) -> None:
-        """Remove the registration of a name, if any. Raises errors.Error."""
+        """Remove the DataFrame or relation that is registered under a name, if any. Raises errors.Error."""
         self.take_back()
         self.relations.pop(folded(name), None)
         if folded(name) in self._registered:
@@ -139,18 +142,18 @@ class FrameRegistry:
             del self._registered[folded(name)]
 
     def _is_copied(self, frame: object) -> bool:
-        """Return whether a frame needs copying to a temporary table: it is a stream, or the session is remote."""
+        """Return whether a DataFrame must be copied to a temporary table: it is a stream, or the session is remote."""
         return not (isinstance(self._session, Session) and variables.can_be_read_again(frame))
 
     def _place(self, name: str, frame: object, *, has_rows: bool = True) -> None:
-        """Expose a frame to the session under a name, as a view if possible and else as a temporary copy."""
+        """Expose a DataFrame to the session under a name, as a view if possible and else as a temporary copy."""
         if isinstance(self._session, Session) and not self._is_copied(frame):
             self._session.borrow(name, frame)
         else:
             _copy(self._session, name, frame, has_rows=has_rows)
 
     def _remove(self, name: str, *, is_copy: bool) -> None:
-        """Remove the view or temporary table through which the session sees a frame."""
+        """Remove the view or temporary table through which the session reads a DataFrame."""
         if isinstance(self._session, Session) and not is_copy:
             self._session.give_back(name)
         else:
@@ -169,7 +172,7 @@ def no_frame(value: object) -> ProgrammingError:
 
 
 def _check_differ(frames: Frames) -> None:
-    """Raise ProgrammingError (42710) if the names of two frames differ only in case."""
+    """Raise ProgrammingError (42710) if the names of two DataFrames differ only in case."""
     names = list(map(folded, frames))
     if alike := [name for name in frames if names.count(folded(name)) > 1]:
         raise ProgrammingError(
@@ -180,7 +183,10 @@ def _check_differ(frames: Frames) -> None:
 
 
 def _reject_stored_sql(statement: Statement, frames: Frames) -> None:
-    """Reject a statement whose SQL is stored and run later, when the variable may not exist."""
+    """Reject a PREPARE or a definition, such as a view, that reads a Python variable, which may not exist later.
+
+    A temporary view is allowed unless it has the variable's name.
+    """
     is_definition = statement.kind is StatementKind.CREATE_DEFINITION
     if is_definition and statement.is_temporary and statement.object_kind == "VIEW":
         made = folded((statement.target or ("",))[-1])
@@ -196,7 +202,7 @@ def _reject_stored_sql(statement: Statement, frames: Frames) -> None:
 
 
 def _reading_as(statement: Statement, name: str, place: str) -> str:
-    """Rewrite a CREATE TEMP TABLE that is named like its source frame, so that it reads the frame from `place`."""
+    """Return the SQL of a CREATE TEMP TABLE named like its source DataFrame, changed to read that as `place`."""
     text, parts = statement.text, statement.create_table
     query = parts.query or ""
     named = f"WITH {quote_identifier(name)} AS (FROM {quote_identifier(place)}) FROM ({query}\n)"
@@ -204,7 +210,7 @@ def _reading_as(statement: Statement, name: str, place: str) -> str:
 
 
 def _copy(session: AnySession, name: str, frame: Any, *, has_rows: bool) -> None:
-    """Copy a frame into a temporary table in bounded memory, with the types that DuckDB infers."""
+    """Copy a DataFrame or Arrow stream into a temporary table in bounded memory, with DuckDB's inferred types."""
     import pyarrow as pa
 
     if not variables.can_be_read_again(frame):
@@ -229,7 +235,10 @@ def _copy(session: AnySession, name: str, frame: Any, *, has_rows: bool) -> None
 
 
 def _opened(stream: Any, *, has_rows: bool) -> Any:
-    """Wrap a stream or scanner so that reading its schema loses no rows. Without `has_rows`, leave it unread."""
+    """Wrap an Arrow stream so that reading its schema loses no rows.
+
+    Without `has_rows`, return an empty table of that schema, and leave the stream unread.
+    """
     import pyarrow as pa
 
     if not hasattr(stream, "__arrow_c_stream__"):

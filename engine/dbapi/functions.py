@@ -112,7 +112,7 @@ class Functions:
         self._forget(name)
 
     def close(self) -> None:
-        """Release all functions after the session has ended."""
+        """Remove all of the session's Python functions from DuckDB, after the session has ended."""
         for name in list(self.owners):
             self._forget(name)
 

@@ -17,7 +17,7 @@ _MODES = ("create", "append", "replace", "create_append")
 def ingest(
     runner: Runner, table: str, frame: object, mode: str, within: Sequence[str | None], *, temporary: bool
 ) -> int:
-    """Create a table from a frame, or append its rows by column name, and return the row count.
+    """Create or replace a table from a DataFrame, or append its rows by column name, and return their count.
 
     `within` holds the database and schema names, each of which may be None. Raises errors.Error.
     """

@@ -128,7 +128,10 @@ MEMBERS: dict[str, Any] = {
 
 
 def member(name: str) -> Any:
-    """Return the module member `name`. Raises AttributeError, with a hint if DuckDB has such a member."""
+    """Look up a DuckDB-compatible attribute of the `duckraft` module, such as `sql`.
+
+    Raises AttributeError, with a hint if only DuckDB has it.
+    """
     if name in MEMBERS:
         return MEMBERS[name]
     if isinstance(refused := _PUBLIC.get(name), Missing):

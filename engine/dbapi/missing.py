@@ -12,7 +12,7 @@ class MissingError(NotSupportedError, AttributeError):
 
 
 def missing(name: str, hint: str) -> MissingError:
-    """Return the error for an unsupported member. The message includes the hint, so that tracebacks show it."""
+    """Return the error for an unsupported part of DuckDB's Python API, with the hint in its message too."""
     return MissingError(f"duckraft does not support DuckDB's {name}. {hint}", hint=hint)
 
 
@@ -32,5 +32,5 @@ class Missing:
         raise self.error()
 
     def error(self) -> MissingError:
-        """Return the error that accessing the member raises."""
+        """Return the error that says that this DuckDB method is unsupported, and what to use instead."""
         return missing(f"{self._name}()", self.hint)

@@ -48,7 +48,7 @@ class _Source(Protocol):
 
     @property
     def ticket(self) -> str:
-        """Return the ticket for the rows, which is unique to the partition."""
+        """Return the unique token with which this partition's rows are requested."""
         ...
 
     def batches(self) -> Generator[pa.RecordBatch]:
@@ -185,7 +185,7 @@ class Partitions(Sequence[Partition]):
 
 
 def close_named(connection: Connection, name: str) -> None:
-    """Close partitions or a sink by name. If the connection is closed or lost, they have already ended."""
+    """Have the database release a named parallel read or load. A closed or lost connection has already done so."""
     with suppress(InterfaceError, OperationalError):
         connection.cursor().execute(statement_of(Verb.CLOSE, name))
 
@@ -193,7 +193,10 @@ def close_named(connection: Connection, name: str) -> None:
 def _remote_sources(
     reach: SessionFactory, addresses: Sequence[str | None], tickets: Sequence[str]
 ) -> list[_Source]:
-    """Return a source for each node, then fallbacks through the connection's URL, which may be the only way in."""
+    """Return where to read a partition: each replica directly, then the connection's URL as a fallback.
+
+    That URL may be the only address that the client can reach.
+    """
     direct = [_AtServer(reach, *one) for one in zip(addresses, tickets, strict=True) if one[0] is not None]
     return [*direct, *(_AtServer(reach, None, ticket) for ticket in dict.fromkeys(tickets))]
 
@@ -207,7 +210,7 @@ class _AtServer:
     ticket: str
 
     def batches(self) -> Generator[pa.RecordBatch]:
-        """Open a session on the server, and stream the ticket's rows as Arrow batches."""
+        """Open a session on the server, and stream the partition's rows as Arrow batches."""
         with closing(self.reach.session(self.address)) as session:
             yield from session.execute(statement_of(Verb.READ, self.ticket), arrow=always).batches()
 
@@ -236,7 +239,7 @@ class _InProcess:
         self._file: str | None = None
 
     def batches(self) -> Generator[pa.RecordBatch]:
-        """Open a session on the embedded database, and stream the ticket's rows as Arrow batches."""
+        """Open a session on the embedded database, and stream the partition's rows as Arrow batches."""
         with self._database.session() as session:
             yield from session.execute(statement_of(Verb.READ, self.ticket), arrow=always).batches()
 

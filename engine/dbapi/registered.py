@@ -35,7 +35,10 @@ Relations = dict[str, Registered]
 
 
 def ended_by(statement: Statement, relations: Relations) -> str | None:
-    """Return the name of the relation that a statement drops or replaces with a view, or None. Raises errors.Error."""
+    """Return the name of the registered relation that a DROP VIEW or CREATE OR REPLACE VIEW removes, or None.
+
+    Raises errors.Error.
+    """
     if statement.object_kind != "VIEW":
         return None
     names = list(_targets(statement))

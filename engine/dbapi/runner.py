@@ -66,12 +66,12 @@ class Runner:
         messages += _messages(self.session.take_notices())
 
     def capture(self, sql: str) -> dict[str, Any]:
-        """Return the caller's frames and relations, registered or not, that a statement names. Raises errors.Error."""
+        """Return, by name, the Python DataFrames and lazy relations that SQL reads as tables. Raises errors.Error."""
         with self.lock:
             return self._frame_registry.capture(sql)
 
     def register(self, name: str, frame: object) -> None:
-        """Register a frame or relation under a name for all later statements. Raises errors.Error."""
+        """Register a DataFrame or lazy relation under a name for all later statements. Raises errors.Error."""
         with self.lock:
             self._frame_registry.register(_checked(name), frame)
 
@@ -81,16 +81,19 @@ class Runner:
             self._frame_registry.create_view(name, relation, replace=replace)
 
     def unregister(self, name: str) -> None:
-        """Remove the registration of a name, if any. Raises errors.Error."""
+        """Remove the DataFrame or relation that is registered under a name, if any. Raises errors.Error."""
         with self.lock:
             self._frame_registry.unregister(_checked(name))
 
     def append(self, table: str, frame: object, *, by_name: bool = False) -> int:
-        """Insert a frame into `table`, given as SQL, and return the row count. Raises errors.Error."""
+        """Insert a DataFrame's rows into `table`, given as SQL, and return their count. Raises errors.Error."""
         return self.fill(f"INSERT INTO {table}{' BY NAME' if by_name else ''}", frame)
 
     def fill(self, head: str, frame: object, *, has_rows: bool = True) -> int:
-        """Run `head` followed by a query of the frame, and return the row count. Raises errors.Error."""
+        """Run an SQL prefix, such as `INSERT INTO t`, on a DataFrame's rows, and return the row count.
+
+        Raises errors.Error.
+        """
         if not (is_frame(frame) or is_relation(frame)):
             raise no_frame(frame)
         return self.run(
@@ -134,7 +137,10 @@ class Runner:
     def run_around(
         self, around: Callable[[str], str], query: str, parameters: Parameters, messages: list[Message]
     ) -> Result:
-        """Run the statement `around(query)`, with the frames that the query names. Raises errors.Error."""
+        """Wrap a query in another statement by calling `around`, run that, and return its result.
+
+        The DataFrames that the query names are exposed first. Raises errors.Error.
+        """
         with self.lock:
             query, parameters = self._prepared(_checked(query), _normalize_parameters(parameters), None)
             result = self.session.execute(around(query), parameters)
@@ -175,7 +181,10 @@ class Runner:
         return result
 
     def _prepared(self, sql: str, parameters: Parameters, frames: Frames | None) -> tuple[str, Parameters]:
-        """Set up a statement's transaction and frames, and return the SQL and parameters to run."""
+        """Return the SQL and parameters to run, after inlining lazy relations and exposing DataFrames.
+
+        With autocommit off, this also begins a transaction if the statement needs one.
+        """
         if self._frame_registry.lent:
             self._frame_registry.take_back()
         if self._frame_registry.relations:

@@ -41,7 +41,7 @@ class AnySession(Protocol):
         ...
 
     def undefined(self, names: Sequence[str]) -> list[str]:
-        """Return the `names` that no table or view has, and that frames may therefore use. Raises errors.Error."""
+        """Return the `names` that no table or view has, so that they may mean DataFrames. Raises errors.Error."""
         ...
 
     def set_aside(self) -> None:

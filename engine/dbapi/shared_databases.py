@@ -192,7 +192,10 @@ def _reset_after_fork() -> None:
 
 
 def _end() -> None:
-    """Wait for cleanup threads and prevent new ones, since the interpreter must not exit while one is in DuckDB."""
+    """At exit, release the garbage-collected database handles, and prevent new cleanup threads.
+
+    The interpreter must not exit while one is in DuckDB.
+    """
     global _has_ended
     _has_ended = True
     _release_dropped()

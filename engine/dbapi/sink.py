@@ -59,9 +59,10 @@ class Sink:
         )
 
     def write(self, rows: Any) -> str:
-        """Stage rows and return their receipt. Columns match by name, and missing ones get their defaults.
+        """Stage rows for a parallel load, and return a receipt, the token with which `commit` inserts them.
 
-        `rows` is a DataFrame, an Arrow object or an iterable of record batches. Raises errors.Error.
+        `rows` is a DataFrame, an Arrow object or an iterable of record batches. Columns match by name, and missing ones
+        get their defaults. Raises errors.Error.
         """
         try:
             reader = _reader(rows, self._types.keys())
@@ -95,7 +96,7 @@ class Sink:
             )
 
     def commit(self, receipts: Iterable[str]) -> int:
-        """Insert the rows of these receipts, close the sink, and return the row count.
+        """Insert the staged rows whose receipts from `write` are given, close the sink, and return their count.
 
         The insert joins the connection's open transaction, if any. Raises errors.Error, in which case the sink stays
         open.

@@ -253,7 +253,7 @@ def _search_path(connection: Connection) -> str:
 
 
 def _by_table(names: Sequence[str], tables: int) -> dict[str | None, list[tuple[int, str]]]:
-    """Map each table to the positions and names of its columns in a row. A single table has the key None."""
+    """Map each subscribed table to its columns' positions and names in a change row. A sole table's key is None."""
     found: dict[str | None, list[tuple[int, str]]] = {}
     for at, name in list(enumerate(names))[len(LEADING) :]:
         *table, column = names_in([name])[0] if tables > 1 else [name]

@@ -76,7 +76,7 @@ Description = tuple[str, str, None, None, int | None, int | None, None]
 
 
 def description(name: str, kind: str) -> Description:
-    """Return the description of a column whose DuckDB type is `kind`."""
+    """Return the PEP 249 description tuple of a column: its name, type, and a DECIMAL's precision and scale."""
     if not kind.startswith("DECIMAL(") or kind.endswith("]"):
         return name, kind, None, None, None, None, None
     precision, _, scale = kind[len("DECIMAL(") : -1].partition(",")

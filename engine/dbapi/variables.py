@@ -38,14 +38,14 @@ _NEVER_FRAMES = frozenset({type(None), bool, int, float, str, bytes, type, type(
 
 
 def named_in(sql: str) -> dict[str, Any]:
-    """Return the caller's frames and relations that `sql` names as tables, searching locals and then globals."""
+    """Return the calling code's DataFrame and relation variables that `sql` names as tables, by name."""
     words = _words(sql) if len(sql) <= _SHORT_CHARACTERS else _variables_in(sql)
     found = caller_variables(words) if words else {}
     return {name: found[name] for name in sources(sql) if name in found} if found else found
 
 
 def caller_variables(names: Iterable[str]) -> dict[str, Any]:
-    """Return the caller's variables with these names that are frames or relations. Locals shadow globals."""
+    """Return the caller's variables with these names that are DataFrames or relations. Locals shadow globals."""
     frame = _caller()
     if frame is None:
         return {}
@@ -100,7 +100,7 @@ def is_frame(value: object) -> bool:
 
 
 def can_be_read_again(value: object) -> bool:
-    """Return whether `value` is a frame that is known to yield its rows on every read."""
+    """Return whether `value` is a DataFrame, Arrow table or NumPy data that, unlike a stream, can be reread."""
     if isinstance(value, dict | list):
         columns = value.values() if isinstance(value, dict) else value
         return bool(columns) and all(_is_a(column, "numpy", "ndarray") for column in columns)
@@ -108,7 +108,7 @@ def can_be_read_again(value: object) -> bool:
 
 
 def _is_source(value: object) -> bool:
-    """Return whether `value` is a frame or relation. Cursors and connections export Arrow too, but do not count."""
+    """Return whether `value` is a DataFrame, Arrow or NumPy data, or a relation, but no cursor or connection."""
     if type(value) in _NEVER_FRAMES:
         return False
     return is_relation(value) or (not hasattr(type(value), "executemany") and is_frame(value))
@@ -131,7 +131,10 @@ def _words(sql: str) -> frozenset[str]:
 
 
 def _variables_in(sql: str) -> list[str]:
-    """Return candidate table names for long SQL, which is mostly VALUES rows, by searching for the few variables."""
+    """Return the names of the caller's DataFrame and relation variables that occur in long SQL.
+
+    Such SQL is mostly VALUES rows, so this searches for the few variables instead of parsing it.
+    """
     frame = _caller()
     if frame is None:
         return []

@@ -24,9 +24,9 @@ from ..types import Parameters
 
 
 def authorize(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Check a statement's nesting and the client's privileges, and pass it on to the next stage.
+    """Check a statement's nesting depth and the client's privileges, and then run it through the later stages.
 
-    Other nodes' requests are answered here, and a long VALUES list becomes a load.
+    Other nodes' requests are answered here, and an INSERT with a long VALUES list becomes a bulk load.
     """
     sql = statement.written
     if is_outdated(context, statement):
@@ -50,7 +50,7 @@ def authorize(proceed: Handler, context: Context, statement: Statement, paramete
 def apply_policies(
     proceed: Handler, context: Context, statement: Statement, parameters: Parameters
 ) -> Result:
-    """Rewrite a statement for row-level security, and keep DDL from breaking a policy."""
+    """Run a statement, rewritten to enforce row-level security. Reject DDL that would break a policy."""
     catalog, admitted = context.gateway.catalog, context.connections.transactions.definitions.admitted_version
     if (
         catalog.uncommitted is not None

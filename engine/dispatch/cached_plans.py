@@ -84,7 +84,7 @@ class CachedPlans:
         self.get = self._plans.get
 
     def epoch(self) -> Epoch:
-        """Return the session's current epoch."""
+        """Return the state that cached plans depend on: catalog, object names, search path, settings and role."""
         gateway = self._context.gateway
         return Epoch(
             gateway.catalog,
@@ -95,7 +95,10 @@ class CachedPlans:
         )
 
     def learn(self, sql: str, shown: str, before: Epoch, parameters: Parameters, result: Result) -> None:
-        """Cache a plan for DuckDB SQL that has just run, if it qualifies. `before` is the epoch at its start."""
+        """Cache a plan for SQL that has just run, if it is by primary key, goes to one group, or is BEGIN or COMMIT.
+
+        Nothing is cached if the catalog or session state has changed since `before`, or row-level security applied.
+        """
         context, execution = self._context, self._context.execution
         may_be_routed = execution.was_known and bool(parameters) and context.group_sessions is not None
         if not (execution.is_point or may_be_routed or result.tag in ("BEGIN", "COMMIT")):
@@ -109,7 +112,7 @@ class CachedPlans:
                     self._plans[sql] = plan
 
     def for_request(self, request: node_requests.Request) -> CachedPlan | None:
-        """Return the plan for a request of another node, if it has one."""
+        """Return a fast path plan for another node's request, such as a two-phase commit step, or else None."""
         context, sql = self._context, request.sql
         if (plan := self._plans.get(sql)) is not None or context.gateway.groups is not None:
             return None if request.hints else plan
@@ -135,7 +138,7 @@ class CachedPlans:
         return None
 
     def arguments(self, plan: CachedPlan, parameters: Parameters) -> list[Any] | None:
-        """Return what a plan is called with, or None if the statement has to be dispatched now."""
+        """Return a cached plan's arguments, its parameters and literals, or None if it is stale or cannot run now."""
         context, given = self._context, parameters or ()
         if (
             type(given) not in (list, tuple)
@@ -157,7 +160,10 @@ class CachedPlans:
         return [*given, *plan.literals]
 
     def guard(self, plan: CachedPlan, task: Task[Result | None]) -> Task[Result | None]:
-        """Run a plan's task, and handle its errors as the pipeline would. They are raised in a thread."""
+        """Run a cached plan's coroutine and return its result, or None if the general path must retry the statement.
+
+        Other errors abort the transaction, and are raised in a thread rather than the event loop.
+        """
         context, sessions = self._context, self._context.group_sessions
         is_alone = context.connections.transactions.current is None
         is_local = not plan.is_routed and not (sessions is not None and sessions.begun)
@@ -183,7 +189,10 @@ class CachedPlans:
             raise
 
     def _is_current(self, epoch: Epoch) -> bool:
-        """Return whether `epoch` is current, and the session has no state that requires the full pipeline."""
+        """Return whether cached plans are usable: catalog, search path, settings and role are still as in `epoch`.
+
+        Session state such as temporary tables also rules them out.
+        """
         context, gateway = self._context, self._context.gateway
         return (
             gateway.catalog is epoch.catalog
@@ -218,7 +227,7 @@ def _is_settled(catalog: Catalog) -> bool:
 def _plan(
     context: Context, epoch: Epoch, sql: str, shown: str, parameters: Parameters, result: Result
 ) -> CachedPlan | None:
-    """Build the plan for a point statement, BEGIN, COMMIT or a statement routed to one group, or return None."""
+    """Build a reusable plan for BEGIN, COMMIT, or a statement by primary key or for one group; else None."""
     if context.execution.is_point and result.tag != "COMMIT":
         return _point_plan(context, epoch, sql, shown, has_parameters=bool(parameters))
     statement, make = Statement(sql), partial(CachedPlan, epoch, sql, shown)

@@ -25,7 +25,10 @@ class DeprecatedLookups:
     _closed: bool
 
     def lookup(self, sql: str) -> Lookup | None:
-        """Describe a query for one row by the key `$1`, or return None for any other. Raises errors.Error."""
+        """Return a `Lookup` for SQL that selects one row by the key `$1`, or else None. Raises errors.Error.
+
+        This method is deprecated.
+        """
         from ..executor.dml.point.lookups import find_lookup  # Imported lazily: it needs sqlglot.
 
         _warn()
@@ -33,7 +36,7 @@ class DeprecatedLookups:
         return None if permission.may_have_policies(self.context) else find_lookup(self.context, sql)
 
     def begin_lookup(self, lookup: Lookup, sql: str) -> bool:
-        """Return whether the row of a lookup is what its query would give in this session now."""
+        """Return whether a direct key lookup may replace its query now, and if so start timing it (deprecated)."""
         _warn()
         context = self.context
         catalog, cluster = context.gateway.catalog, context.gateway.cluster
@@ -58,7 +61,7 @@ class DeprecatedLookups:
         return True
 
     def end_lookup(self, rows: int, key: object = None) -> None:
-        """Count the query of `begin_lookup` in the statement statistics."""
+        """Record a finished key lookup's duration and row count in the statement statistics (deprecated)."""
         _warn()
         execution = Execution(
             self.statement, self.name, self.since, self.context.client.user, (key,), rows=rows

@@ -47,7 +47,7 @@ _OFTEN_FAST = frozenset({"SELECT", "INSERT", "UPDATE", "DELETE", "WITH", "FROM"}
 def use_result_cache(
     proceed: Handler, context: Context, statement: Statement, parameters: Parameters
 ) -> Result:
-    """Answer a query from the result cache, or store its result there."""
+    """Answer a query from the result cache, or run it and cache its result. Other statements just run."""
     cache = context.gateway.result_cache
     if cache is None or not cache.size_bytes:
         return proceed(context, statement, parameters)
@@ -95,13 +95,19 @@ def _control_transaction(context: Context, statement: Statement, parameters: Par
 
 
 def _invalidate_names(context: Context) -> None:
-    """Start a new names epoch, since an object outside the catalog may have been created, dropped or rolled back."""
+    """Invalidate all sessions' cached name resolutions and plans, after DDL or the end of its transaction.
+
+    An object outside the catalog may have been created, dropped or rolled back.
+    """
     context.gateway.names_epoch = object()
     context.has_named = context.connections.transactions.explicit is not None
 
 
 def _fast_path(context: Context, statement: Statement, parameters: Parameters) -> Result | None:
-    """Run a statement whose shape needs no planning, or return None."""
+    """Run a statement by key, or one whose routing is cached, without planning it. Return None for others.
+
+    Before it returns None, it writes the transaction's in-memory writes to DuckDB.
+    """
     sql = without_terminator(statement.written)
     if not context.gateway.placed.tables or statement.verb in _NEVER_FAST or context.connections.row_guards:
         _spill(context)
@@ -167,7 +173,10 @@ def _general_path(
 
 
 def _may_read_rows(context: Context, statement: Statement) -> bool:
-    """Return whether a statement may need memtable rows outside a query snapshot, which flushes them itself."""
+    """Return whether the memtables must be flushed to DuckDB before a statement, since it may read their rows.
+
+    An ordinary query does not count, because its snapshot flushes them itself.
+    """
     sql = statement.text
     if statement.kind is StatementKind.PREPARED:
         return False  # The statement that EXECUTE runs is dispatched itself, and its arguments can have no subquery.
@@ -183,7 +192,7 @@ def _may_read_rows(context: Context, statement: Statement) -> bool:
 
 
 def _copies_from_views(context: Context, statement: Statement) -> bool:
-    """Return whether a statement is a COPY … TO that writes no table and can read overlaid memtables."""
+    """Return whether a statement is a read-only COPY … TO that can read memtable rows without a flush."""
     if statement.kind is not StatementKind.COPY_TO or not context.connections.snapshots.may_overlay:
         return False
     return (
@@ -195,7 +204,7 @@ def _copies_from_views(context: Context, statement: Statement) -> bool:
 def _call_with_files(
     context: Context, statement: Statement, parameters: Parameters, *, is_hidden: bool
 ) -> Result:
-    """Run a statement that reads files by its handler, substituting clean copies of them where needed."""
+    """Run a statement that reads files, using clean copies of those with a byte order mark or other encoding."""
     from ..commands.files.input_files import reading_files
 
     with reading_files(context, statement, parameters) as (readable, given):
@@ -205,7 +214,10 @@ def _call_with_files(
 def _call_handler(
     context: Context, statement: Statement, parameters: Parameters, *, is_hidden: bool
 ) -> Result:
-    """Run a statement by its kind. `is_hidden` means that a temporary table may shadow a table that it names."""
+    """Run a statement through the handler for its kind, with the snapshot that it needs, and return the result.
+
+    DML in its WITH clause runs first. `is_hidden` means that a temporary table may shadow a table that it names.
+    """
     if changes.has_dml_ctes(context, statement):
         rest = partial(_call_handler, is_hidden=is_hidden)
         return changes.run_dml_ctes(context, statement, parameters, partial(distribute, rest, context))

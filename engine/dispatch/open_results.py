@@ -23,7 +23,7 @@ class OpenResults:
 
     @property
     def latest(self) -> Result | None:
-        """Return the result of the latest statement, or None if it was set aside or dropped."""
+        """Return the latest streaming result, or None if it was detached from the session or garbage collected."""
         latest = self._latest
         return None if latest is None else latest()
 
@@ -33,7 +33,7 @@ class OpenResults:
         return [result for result in found if result is not None and result.streaming]
 
     def all(self) -> list[Result]:
-        """Return the latest result and those that were set aside."""
+        """Return the session's open results: the latest, and earlier ones that stream on their own connections."""
         return [result for result in (self.latest, *self.aside()) if result is not None]
 
     def add(self, result: Result) -> None:
@@ -54,10 +54,10 @@ class OpenResults:
         return True
 
     def set_aside(self) -> None:
-        """Free the session's connections of the latest result.
+        """Detach the latest result's unread rows from the session's connections, so the next statement can run.
 
-        A few rows are kept in memory. Otherwise the result keeps its connection and the session takes a new one or,
-        if the old one has state that no other connection knows, the rows are moved into a file.
+        A few rows are kept in memory. Otherwise the result keeps its connection and the session takes a new one or, if
+        the old one has state that no other connection knows, the rows are moved into a file.
         """
         context, result, source = self._context, self.latest, self._source
         self.forget_latest()

@@ -23,7 +23,10 @@ _REPEATABLE = ROW_WRITES | {StatementKind.QUERY}
 
 
 def may_retry(context: Context, statement: Statement, error: Error) -> bool:
-    """Return whether a client's statement should be retried, after any necessary pause. Raises errors.Error."""
+    """Return whether to retry a statement that ran out of memory, first pausing if others may free some.
+
+    Raises errors.Error.
+    """
     if error.sqlstate != OUT_OF_MEMORY or isinstance(error, QueryCanceledError):
         return False
     gateway, running = context.gateway, interruption.current()
@@ -47,7 +50,10 @@ def may_retry(context: Context, statement: Statement, error: Error) -> bool:
 
 
 def _is_cheap_setting(context: Context, statement: Statement) -> bool:
-    """Return whether this is an autocommit SET, as logins run. An unreachable `memory_limit` is not retried."""
+    """Return whether a statement is an autocommit SET that may be retried after running out of memory.
+
+    Logins run such statements. A SET of `memory_limit` does not qualify, since its value may be unreachable.
+    """
     is_alone = context.connections.transactions.current is None
     return is_alone and statement.kind is StatementKind.SETTING and "memory" not in statement.text.lower()
 

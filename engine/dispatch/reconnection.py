@@ -38,11 +38,14 @@ class Reconnection:
         self._supervisor = context.gateway.transactions.supervisor
 
     def is_due(self) -> bool:
-        """Return whether the session's instance has gone down."""
+        """Return whether the session must reconnect, because its DuckDB instance has gone down."""
         return self.generation != self._supervisor.generation
 
     def abort(self, running: Running | None) -> None:
-        """End the session's transaction, its running statement and its results. Any thread may call this."""
+        """Abort the session's transaction, and its statement or results, after DuckDB failed.
+
+        Any thread may call it.
+        """
         error, context = self._supervisor.abort_error(), self._context
         if (transaction := context.connections.transactions.current) is not None:
             context.limits.end(transaction, error)
@@ -53,7 +56,10 @@ class Reconnection:
             result.abort(outcome_unknown() if result.running and result.running.was_decided else error)
 
     def reconnect(self) -> None:
-        """Wait for the restart, and connect to the new instance. Raises errors.Error."""
+        """Wait for DuckDB's restart and reconnect the session, which loses its transaction and temporary objects.
+
+        Raises errors.Error.
+        """
         context = self._context
         check_may_wait(context.gateway)
         self.abort(None)
@@ -75,7 +81,10 @@ class Reconnection:
         return generation
 
     def report_lost_temporaries(self, sql: str) -> None:
-        """Fail the first statement that could use a lost temporary object: its name may now mean a permanent table."""
+        """Raise OperationalError, once, to tell the client that a DuckDB restart has lost its temporary objects.
+
+        Their names may now mean permanent tables. Transaction control statements pass.
+        """
         transactions = self._context.connections.transactions
         if Statement(sql).kind is StatementKind.TRANSACTION:
             return
@@ -89,7 +98,8 @@ class Reconnection:
         )
 
     def explain(self, running: Running, error: Exception) -> Exception:
-        """Return what to report for an error of a statement during which the instance went down."""
+        """Return the error for a statement during which DuckDB went down: its own, "outcome unknown" or the outage's.
+        """
         if self._context.connections.transactions.explicit is None:  # Otherwise its transaction is aborted.
             if isinstance(error, Error) and not error.is_undone:
                 return error
@@ -103,7 +113,7 @@ class Reconnection:
 
 
 def check_may_wait(gateway: Gateway) -> None:
-    """Raise errors.Error if the instance is down, and its restart has to wait for the calling thread."""
+    """Raise errors.Error if DuckDB is down and waiting would deadlock, because its restart waits for this thread."""
     supervisor = gateway.transactions.supervisor
     if supervisor.is_down and (
         gateway.write_lock.is_mine or interruption.current() in gateway.sessions.statements()
@@ -112,7 +122,7 @@ def check_may_wait(gateway: Gateway) -> None:
 
 
 def when_up(gateway: Gateway, connect: Callable[[int], _T]) -> _T:
-    """Call `connect` with the instance's generation once it is up, and retry if the instance fails again."""
+    """Wait until DuckDB is up, and return `connect(generation)`. Retry if DuckDB goes down again meanwhile."""
     supervisor, memory = gateway.transactions.supervisor, gateway.transactions.memory
     while True:
         check_may_wait(gateway)

@@ -35,7 +35,10 @@ def retry(proceed: Handler, context: Context, statement: Statement, parameters: 
 
 
 def _begin_attempt(context: Context, statement: Statement) -> None:
-    """Record the current layout, and refuse a node that relies on another. That does not abort the transaction."""
+    """Wait out any resharding cutover of a statement's tables, and record the shard layout's version.
+
+    A request from a node with a stale catalog is refused. That does not abort the transaction.
+    """
     resharding = context.gateway.catalog.resharding
     layout = layout_changes.wait(context, statement) if resharding.closed else resharding.layout
     context.begun = layout, statement

@@ -22,7 +22,11 @@ from .handlers import HANDLERS
 
 
 def intercept(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Answer what must work in any state of the transaction, and split a statement that has a locking subquery."""
+    """Run the special statements that bypass the pipeline, and pass all others on to the next stage.
+
+    PARTITIONS CLOSE and another node's check for lock waiters must work even in a failed transaction. A statement with
+    a locking subquery is split up.
+    """
     if context.partitions and statement.written.startswith("PARTITIONS CLOSE"):
         return HANDLERS[StatementKind.PARTITIONS](context, statement, parameters)
     if may_lock_rows(statement.written):
@@ -41,7 +45,7 @@ def intercept(proceed: Handler, context: Context, statement: Statement, paramete
 def follow_dependents(
     proceed: Handler, context: Context, statement: Statement, parameters: Parameters
 ) -> Result:
-    """Check or update what depends on the object of a DDL statement: columns of an enum, views, the search path."""
+    """Run a statement, and for DDL also check or update its dependents: enum columns, views, the search path."""
     if statement.verb not in ("CREATE", "ALTER", "DROP"):
         return proceed(context, statement, parameters)
     is_view = statement.verb == "CREATE" and statement.object_kind == "VIEW"
@@ -66,7 +70,11 @@ def follow_dependents(
 
 
 def rewrite(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Protect derived tables, read incremental views from their state, and replace a table online."""
+    """Run a statement, rewritten to read the stored rows of incremental views where it can.
+
+    DDL that would break a materialized view or subscribed table is rejected. CREATE OR REPLACE TABLE with a sharding
+    clause may run as online resharding.
+    """
     catalog = context.gateway.catalog
     if catalog.subscriptions or catalog.options:
         derived_tables.check_statement(context, statement)

@@ -24,7 +24,10 @@ if TYPE_CHECKING:
 
 
 def route(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run a statement here or at the primary. A query locks nothing, so its layout is checked afterwards."""
+    """Run a statement on this node or forward it to the primary, and return its result.
+
+    A query locks nothing, so this raises MovedError afterwards if its tables were resharded meanwhile.
+    """
     gateway = context.gateway
     layout = gateway.catalog.resharding.layout if context.begun is None else context.begun[0]
     try:
@@ -46,7 +49,7 @@ def route(proceed: Handler, context: Context, statement: Statement, parameters: 
 
 
 def distribute(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Give a statement on distributed tables to the coordinator, which may pass parts of it on."""
+    """Run a statement across replication groups if it uses distributed tables, and otherwise on this node."""
     if context.gateway.groups is not None or context.gateway.catalog.grouped:
         from ..cluster.distributed import coordinator
 
@@ -56,7 +59,10 @@ def distribute(proceed: Handler, context: Context, statement: Statement, paramet
 
 
 def group_versions(context: Context, statement: Statement, parameters: Parameters) -> Hashable | None:
-    """Return what the result cache compares for a query of distributed tables, or None if it cannot be used now."""
+    """Return the data versions of the replication groups that a query reads, to validate its cached result.
+
+    None means that the result cache cannot be used now.
+    """
     from ..cluster.distributed.queries.data_versions import data_versions
 
     return data_versions(context, statement, parameters)

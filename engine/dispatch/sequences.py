@@ -16,7 +16,10 @@ from ..types import Parameters
 def reserve_sequences(
     proceed: Handler, context: Context, statement: Statement, parameters: Parameters
 ) -> Result:
-    """Reserve the values that a statement draws, and record the last one for `lastval()`."""
+    """Run a statement, and make the sequence values that it takes durable before its client sees any row.
+
+    The last value is recorded for `lastval()`.
+    """
     if context.gateway.catalog.standby is not None:
         context.gateway.sequences.refuse_draws(statement.written)
     last_value.before_statement(context, statement.written)
@@ -29,7 +32,7 @@ def reserve_sequences(
 
 
 def _reserve_drawn(context: Context, statement: Statement) -> None:
-    """Reserve the sequence values that a statement has drawn. Raises errors.Error."""
+    """Durably reserve the sequence values that a statement took, so none is reissued. Raises errors.Error."""
     try:
         context.gateway.sequences.settle()
     except Error:

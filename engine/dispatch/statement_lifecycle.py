@@ -107,7 +107,7 @@ class StatementLifecycle:
     def _enter_cached(
         self, plan: CachedPlan, parameters: Parameters, running: Running | None
     ) -> list[Any] | None:
-        """Enter the session's limits and return a plan's arguments, if the plan can run now."""
+        """Mark the session as busy and return a cached plan's arguments, or None if the plan cannot run right now."""
         limits = self.context.limits
         if (
             (self._results.may_occupy and not self._results.are_idle())
@@ -137,7 +137,7 @@ class StatementLifecycle:
         return self.is_counted and self.context.gateway.monitor.is_on and not self.client.node
 
     def _reported(self, running: Running, error: BaseException) -> BaseException:
-        """Return the error to report to the client for a failed statement."""
+        """Return the client's error for a failed statement, naming the cause of a cancellation or DuckDB outage."""
         if isinstance(error, QueryCanceledError):
             # Code that waits for a shard's rows does not know the reason for the cancellation.
             error = running.error or error

@@ -23,7 +23,10 @@ from ..types import Parameters
 def join_transaction(
     proceed: Handler, context: Context, statement: Statement, parameters: Parameters
 ) -> Result:
-    """Take or check the transaction's snapshot, and abort the transaction if the statement or its result fails."""
+    """Run a statement in the session's transaction, and abort that if the statement or reading its result fails.
+
+    The transaction's snapshot is taken or checked first.
+    """
     own = context.connections.transactions
     try:
         temporary.refresh_temporaries(context)
@@ -82,7 +85,10 @@ def _abort(context: Context, error: BaseException) -> None:
 
 
 def _explain(context: Context, statement: Statement, error: BaseException) -> Error | None:
-    """Add details to an error, or return a clearer one."""
+    """Return a clearer error for a failed statement, or None to keep the original.
+
+    The original may gain details in place, such as the violated constraint or the unavailable shards.
+    """
     if isinstance(error, IntegrityError) and error.violated is None:
         from ..gateway.constraints import violations  # Imported lazily: constraint violations are rare.
 

@@ -51,7 +51,7 @@ _INSERTS_VALUES = regex(r"(?i)\s*insert\s[^()]*?(?:\([^()]*\)\s*)?\bvalues\s*\("
 
 
 def _spreads(_gateway: Gateway) -> BoundedCache[tuple[int, int], int]:
-    """Create a database's cache that says, by catalog version and shape, which statements are scans."""
+    """Create the cache of admission slot multipliers (0 for no scan), by catalog version and SQL fingerprint."""
     return BoundedCache(MAX_SHAPES)
 
 
@@ -64,13 +64,13 @@ def _is_internal(context: Context) -> bool:
 
 
 def enter_nested(context: Context, outer: Statement) -> None:
-    """Exempt a statement that runs as a part of another, unless it does the work of a scan or an EXECUTE."""
+    """Exempt a nested statement from admission control, unless the outer one may be a scan or is an EXECUTE."""
     if outer.kind not in _MAY_SCAN and outer.kind is not StatementKind.PREPARED:
         context.may_queue = False
 
 
 def admit(context: Context, statement: Statement) -> None:
-    """Wait for a slot if the client's statement is a scan that has none yet.
+    """Wait in the admission control queue if the client's statement scans tables and is not admitted yet.
 
     Raises errors.Error. After MovedError the statement starts again, and keeps its slot.
     """
@@ -96,9 +96,9 @@ def is_scan(context: Context, statement: Statement) -> bool:
 
 
 def _classify(context: Context, statement: Statement) -> tuple[int, int]:
-    """Return the hash of a statement's shape, and the cached multiplier of its admission slots.
+    """Return the hash of a statement's SQL without literals, and a cached multiplier for its concurrency limit.
 
-    The multiplier (`_spread`) is 0 if the statement is not a scan.
+    The multiplier is 0 if the statement is not a scan, and so needs no admission control.
     """
     sql, gateway = statement.written, context.gateway
     if _is_internal(context) or _INSERTS_VALUES.match(sql, 0, _HEAD_CHARS) or not _HAS_SOURCE.search(sql):
@@ -111,15 +111,15 @@ def _classify(context: Context, statement: Statement) -> tuple[int, int]:
 
 
 def _shape(sql: str) -> str:
-    """Return a text without its literals and comments."""
+    """Return SQL with placeholders for its literals and without comments, so that similar statements match."""
     found = fingerprint(sql)
     return _VARYING.sub(lambda part: part[1] or ("?" if part[2] else ""), sql) if found is None else found[0]
 
 
 def _spread(context: Context, statement: Statement) -> int:
-    """Return how many statements of this shape can run without competing for threads, or 0 if it is not a scan.
+    """Return the multiplier for a statement's concurrency limit in admission control, or 0 if it is no scan.
 
-    That is 1, unless each of them needs only one of the replication groups of a distributed table.
+    That is 1, or the number of a distributed table's replication groups if each run needs only one of them.
     """
     kind = statement.kind
     if kind not in _MAY_SCAN or (kind is StatementKind.EXPLAIN and not statement.explain.analyze):
@@ -153,7 +153,7 @@ def _keys(table: Table) -> list[tuple[str, ...]]:
 
 
 def _count_values(key: tuple[str, ...], equal: Equalities) -> int:
-    """Return how many values of a key satisfy the equalities, or 0 if they leave a column open."""
+    """Return how many values of a key the equality conditions allow, or 0 if a key column is unconstrained."""
     return math.prod(len(equal.get(column.lower(), ())) for column in key) if key else 0
 
 

@@ -30,7 +30,7 @@ class CatalogNames:
 
     @classmethod
     def of(cls, catalog: Catalog) -> CatalogNames:
-        """Collect the names of a catalog."""
+        """Collect the names of a catalog's tables, views and macros, and which of them advance a sequence."""
         definitions = catalog.definitions
         relations = frozenset(
             [name for _, name in (*catalog.tables, *catalog.grouped)]
@@ -48,7 +48,7 @@ class CatalogNames:
         return cls(catalog.version, relations, frozenset(drawing), are_plain)
 
     def may_draw(self, sql: str) -> bool:
-        """Return whether a text may draw from a sequence, itself or through a view or macro."""
+        """Return whether SQL may advance a sequence, directly or through a view or macro."""
         return may_advance_sequence(sql) or bool(self.drawing and self.drawing & words_of(sql))
 
     def may_occur_in(self, sql: str) -> bool:

@@ -201,7 +201,7 @@ class Context:
         self._run = run
 
     def _follow_transactions(self) -> None:
-        """Hook this session's layout check, catalog version check and read lock policy into its transactions."""
+        """Give the session's transactions callbacks that detect resharding and DDL, and make read locks revocable."""
         self.connections.transactions.check_layout = partial(layout_changes.check, self)
         self.connections.transactions.check_version = partial(layout_changes.check_version, self)
         self.connections.transactions.on_read_lock = self._on_read_lock
@@ -229,22 +229,22 @@ class Context:
 
     @property
     def has_own_state(self) -> bool:
-        """Return whether the session has ever created state on its connection, or currently exposes a frame."""
+        """Return whether the session's DuckDB connection may have state, such as temporary tables or DataFrames."""
         return self._has_own_state or bool(self.borrowed)
 
     @has_own_state.setter
     def has_own_state(self, value: bool) -> None:
-        """Set whether the gateway connection has state that a new one would lack, such as temporary tables."""
+        """Set whether the session's DuckDB connection has state that a new one would lack, such as temporary tables."""
         self._has_own_state = value
 
     @property
     def wants_returned(self) -> WantsArrow | None:
-        """Return the selector for the running statement's RETURNING results that come as Arrow, if any."""
+        """Return the predicate that decides whether RETURNING rows are delivered as Arrow, or None for never."""
         return self.wants_arrow or self.wants_exact
 
     @property
     def names(self) -> CatalogNames:
-        """Return the names in the current catalog."""
+        """Return the names of the catalog's tables, views and macros, cached for each catalog version."""
         catalog = self.gateway.catalog
         if self._names is None or self._names.version != catalog.version:
             self._names = CatalogNames.of(catalog)

@@ -45,7 +45,10 @@ _MAY_READ = ROW_WRITES | {
 
 
 def is_guarded(context: Context, table: Table) -> bool:
-    """Return whether a table is a materialized view or, unless this session is a subscriber, a mirror."""
+    """Return whether a table is write-protected: a materialized view, or a subscription's copy from PostgreSQL.
+
+    A subscription's own session may write such copies.
+    """
     catalog = context.gateway.catalog
     is_view = table.key in catalog.options and bool(catalog.options[table.key].query)
     return is_view or (
@@ -54,7 +57,10 @@ def is_guarded(context: Context, table: Table) -> bool:
 
 
 def check_write(context: Context, table: Table, sql: str) -> None:
-    """Reject a forbidden write to a mirror or materialized view, including one by a trigger or foreign key."""
+    """Reject a write to a materialized view or a table replicated from PostgreSQL, even an indirect one.
+
+    A refresh may write the view, and the subscription or the TTL job the table.
+    """
     if not is_guarded(context, table):
         return
     if (owner := context.gateway.catalog.subscription_of(table.key)) is not None:
@@ -91,7 +97,7 @@ def owner_of(gateway: Gateway, table: Table, options: TableOptions) -> Client:
 
 
 def check_statement(context: Context, statement: Statement) -> None:
-    """Reject DDL that would break a derived table, and reads of an unpopulated view.
+    """Reject DDL that would break a materialized view, rollup or subscribed table, and reads of unpopulated views.
 
     This runs before every statement if the catalog has subscriptions or table options.
     """
@@ -112,7 +118,7 @@ def check_statement(context: Context, statement: Statement) -> None:
 
 
 def warn_of_stale_tables(context: Context, statement: Statement, before: Catalog) -> None:
-    """Warn if a statement has read a mirror that was stale before it began, or is now."""
+    """Add a warning if a statement has read a table whose replication from PostgreSQL was or is stale."""
     if context.connections.is_subscriber or not before.subscriptions:
         return
     stale = {
@@ -128,7 +134,10 @@ def warn_of_stale_tables(context: Context, statement: Statement, before: Catalog
 
 
 def rollups_using(catalog: Catalog, key: tuple[str, str]) -> dict[tuple[str, str], TableOptions]:
-    """Return the options of the rollup tables that read a table, or are that table."""
+    """Return, by key, the options of the rollup tables that read a table, or are that table.
+
+    A rollup table keeps the aggregates of rows that a TTL has deleted.
+    """
     return {
         name: one
         for name, one in catalog.options.items()
@@ -145,7 +154,7 @@ def rollups_using(catalog: Catalog, key: tuple[str, str]) -> dict[tuple[str, str
 
 
 def check_expiry_is_counted(catalog: Catalog, table: Table) -> None:
-    """Refuse a TTL that would take rows out of a rollup, through a join or a cascade, without adding them to it."""
+    """Refuse a TTL whose deletes a view with `keep_expired` would fail to count, due to a join or a cascade."""
     reached = [table.key]
     for key in reached:
         children = [
@@ -169,7 +178,10 @@ def rollup_dependency(action: str, rollup: tuple[str, str]) -> ProgrammingError:
 
 
 def _check_references(context: Context, statement: Statement) -> None:
-    """Reject a foreign key to a derived table. It would block or cascade the deletes of a copy or refresh."""
+    """Reject a foreign key to a materialized view or a table replicated from PostgreSQL.
+
+    It would block or cascade the deletes of a copy or refresh.
+    """
     for name, position in referenced_tables(statement.text):
         if (table := context.gateway.find_listed(name)) and is_guarded(context, table):
             raise ProgrammingError(
@@ -180,7 +192,10 @@ def _check_references(context: Context, statement: Statement) -> None:
 
 
 def _check_replaceable(catalog: Catalog, key: tuple[str, str]) -> None:
-    """Refuse to replace a table that has options, which would then apply to rows that they were not meant for."""
+    """Refuse CREATE OR REPLACE of a materialized view, a rollup table or a table with a TTL.
+
+    Its options would then apply to rows that they were not meant for.
+    """
     if (options := catalog.options.get(key)) is not None:
         reason = "has a TTL" if options.ttl else "is a materialized view" if options.query else "is a rollup"
         raise ProgrammingError(
@@ -213,7 +228,10 @@ def _check_populated(context: Context, statement: Statement, empty: set[tuple[st
 
 
 def _check_mirrors(context: Context, statement: Statement) -> None:
-    """Reject DDL on a mirror. Columns may be altered while its subscription is inactive or cannot copy it."""
+    """Reject DDL on a table that a subscription replicates from PostgreSQL, except for sort keys and options.
+
+    Columns may be altered while the subscription is inactive or cannot copy the table.
+    """
     catalog = context.gateway.catalog
     if (
         context.connections.is_subscriber

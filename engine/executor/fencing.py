@@ -17,8 +17,10 @@ SWITCHES = "duckraft_switches"
 
 
 def check(context: Context, statement: Statement) -> None:
-    """Raise SerializationError if the expected catalog is stale, and a statement accesses rows or begins a
-    transaction."""
+    """Raise SerializationError if the requesting node expects another catalog version or shard layout.
+
+    Only statements that access rows or begin a transaction are checked.
+    """
     catalog = context.gateway.catalog
     version, switches = catalog.version, context.switches
     if (

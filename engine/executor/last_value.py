@@ -59,19 +59,19 @@ def with_value(context: Context, sql: str) -> str:
 
 
 def record(context: Context, values: Sequence[object]) -> None:
-    """Record the last of the sequence values that the session has just drawn."""
+    """Record the last of some newly generated sequence values as the session's `lastval()`."""
     text = str(values[-1]) if values else ""
     context.last_drawn = int(text) if _INTEGER.fullmatch(text) else None
 
 
 def before_statement(context: Context, sql: str) -> None:
-    """Forget the last value if a statement that is about to run may draw another."""
+    """Make `lastval()` undefined if the statement that is about to run may advance a sequence."""
     if context.last_drawn is not None and _calls_sequence(context, sql):
         context.last_drawn = None
 
 
 def before_write(context: Context, statement: Statement) -> None:
-    """Forget the last value if the defaults of a write may draw another."""
+    """Make `lastval()` undefined if the column defaults of a write may advance a sequence."""
     if context.last_drawn is not None and _uses_defaults(context, statement):
         context.last_drawn = None
 

@@ -59,9 +59,9 @@ class OutdatedTranslationError(MovedError):
 
 
 def wait(context: Context, statement: Statement) -> int:
-    """Wait until no table of a statement is switching, and return the layout number.
+    """Wait until no table of a statement is in a resharding cutover, and return the shard layout's version.
 
-    Raises OperationalError (55006).
+    Raises OperationalError (55006) on timeout.
     """
     catalog, closed = None, []
     for _ in attempts(_WAIT_S, _STEP_S):
@@ -79,7 +79,7 @@ def wait(context: Context, statement: Statement) -> int:
 
 
 def check(context: Context) -> None:
-    """Raise MovedError if the running statement cannot continue with the layout that it began with."""
+    """Raise MovedError, which restarts the running statement, if resharding since its start may affect it."""
     catalog = context.gateway.catalog
     if context.begun is None or context.begun[0] == catalog.resharding.layout:
         return
@@ -100,7 +100,10 @@ def check(context: Context) -> None:
 
 
 def check_version(context: Context) -> None:
-    """Raise MovedError if the catalog has changed since the attempt began, so that the next attempt is refused."""
+    """Raise MovedError to restart a statement if DDL has outdated its translation or expected catalog version.
+
+    The next attempt is then refused.
+    """
     if context.begun is not None and is_outdated(context, context.begun[1]):
         raise MovedError
     if context.begun is not None and context.catalog_version not in (None, context.gateway.catalog.version):
@@ -123,9 +126,10 @@ def check_snapshot(context: Context, statement: Statement) -> None:
 
 
 def _closed(context: Context, catalog: Catalog) -> list[Table]:
-    """Return the tables that are closed for a switch.
+    """Return the tables that the session must wait for, because they are in a resharding cutover.
 
-    A transaction that has written in groups proceeds to their own fences, which cannot be set until it ends.
+    A transaction that has written in replication groups proceeds to their own fences, which cannot be set until it
+    ends.
     """
     has_begun = context.group_sessions is not None and bool(context.group_sessions.changed)
     tables = [*(catalog.ready_tables() if has_begun else catalog.listed_tables())]

@@ -126,7 +126,7 @@ def executed_by(context: Context, sql: str) -> Prepared | None:
 
 
 def translate_again(context: Context, sql: str) -> None:
-    """Update the translation of the statement that an EXECUTE names, if DDL has run since. Raises errors.Error."""
+    """Translate an EXECUTE's prepared statement to DuckDB's SQL again if DDL has run since. Raises errors.Error."""
     known, catalog = executed_by(context, sql), context.gateway.catalog
     if known is None or known.catalog is None or has_same_definitions(known.catalog, catalog):
         return
@@ -151,7 +151,7 @@ def run_prepared(context: Context, command: PreparedCommand, parameters: Paramet
 
 
 def _names(context: Context, prepared: Prepared, arguments: Parameters) -> list[str] | None:
-    """Return the column names as they are without inlined arguments, or None if DuckDB cannot describe them."""
+    """Return a prepared statement's result column names before arguments are inlined, or None if unknown."""
     with context.binder.given(arguments) as binder:
         described = binder.describe(without_row_locks(prepared.sql))
     return None if described is None else [column.name for column in described]
@@ -160,7 +160,10 @@ def _names(context: Context, prepared: Prepared, arguments: Parameters) -> list[
 def _bind(
     context: Context, command: PreparedCommand, parameters: Parameters
 ) -> tuple[str, Parameters, Parameters]:
-    """Return an EXECUTE's SQL, its remaining parameters, and all arguments as Python values. Raises errors.Error."""
+    """Evaluate an EXECUTE's arguments, and return the prepared SQL, its parameters, and all argument values.
+
+    Values that Python would alter are inlined as literals instead of being parameters. Raises errors.Error.
+    """
     name, prepared = command.name, context.prepared.get(command.key)
     if prepared is None:
         raise ProgrammingError(
@@ -273,7 +276,7 @@ def _validate(context: Context, body: str, start: int, kind: StatementKind) -> t
 
 
 def shard_of_target(context: Context, body: str) -> int | None:
-    """Return the first shard of a write's target, or None if that is not a local table."""
+    """Return the first shard of the table that SQL writes, or None if it is distributed or not in the catalog."""
     name = name_of_target(body)
     table = None if name is None else context.gateway.find_table(name)
     return None if table is None else table.placements[0]

@@ -33,7 +33,7 @@ def has_same_definitions(before: Catalog, now: Catalog) -> bool:
 
 
 def is_outdated(context: Context, statement: Statement) -> bool:
-    """Return whether DDL has changed one of the statement's tables since it was translated."""
+    """Return whether DDL has changed a statement's tables since it was translated from PostgreSQL's dialect."""
     translated, now = context.translated, context.gateway.catalog
     if translated is None or has_same_definitions(translated.catalog, now):
         return False

@@ -58,7 +58,10 @@ _TAKES_NAMES = regex(r"(?:next|curr|set)val|query|histogram|pragma_|json_.*seria
 
 
 def wait_for_ddl(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run a statement once everything that it uses is committed. Raises errors.Error; MovedError restarts it."""
+    """Wait for other transactions' uncommitted DDL on the objects that a statement uses, and then run it.
+
+    Raises errors.Error. MovedError restarts a statement that has raced with DDL.
+    """
     catalogs, own = context.gateway.catalogs, context.connections.transactions
     catalog = catalogs.in_force
     if catalog.uncommitted is not None:
@@ -98,7 +101,10 @@ def wait_for_ddl(proceed: Handler, context: Context, statement: Statement, param
 
 @contextmanager
 def all_committed(context: Context) -> Iterator[None]:
-    """Hold the write lock, once no other transaction has uncommitted DDL. Raises errors.Error."""
+    """Wait until no other transaction has uncommitted DDL, and run the block under the database's write lock.
+
+    Raises errors.Error.
+    """
     gateway, began_at = context.gateway, time.monotonic()
     while True:
         with gateway.write_lock:
@@ -169,7 +175,10 @@ def _with_causes(catalog: Catalog, tables: Set[Key]) -> set[Key]:
 
 
 def _wait(context: Context, statement: Statement) -> Catalog:
-    """Wait until nothing that the statement uses is uncommitted, and return that catalog. Raises errors.Error."""
+    """Wait until no object that a statement uses has another session's uncommitted DDL. Return the catalog.
+
+    Raises errors.Error.
+    """
     gateway, began_at = context.gateway, time.monotonic()
     while (catalog := gateway.catalog).uncommitted is not None and _is_exposed(context, statement, catalog):
         names = closed_names(catalog) if _only_reads(statement) else locked_names(catalog)
@@ -182,7 +191,10 @@ def _wait(context: Context, statement: Statement) -> Catalog:
 
 
 def uncommitted_access(context: Context, catalog: Catalog) -> set[str]:
-    """Return the names of the objects whose grants, owners or policies are uncommitted, if these bind the client."""
+    """Return the names of the objects with uncommitted changes to grants, owners or row-level security.
+
+    The set is empty for a client that privileges do not restrict.
+    """
     if (
         catalog.uncommitted is None
         or not context.client.current_user
@@ -259,7 +271,10 @@ def _raced_with_ddl(context: Context, statement: Statement, begun: Catalog) -> b
 
 
 def used_names(context: Context, statement: Statement, names: Iterable[str]) -> list[str]:
-    """Return the `names` that a statement may use. In a query, column names and strings do not count."""
+    """Return those of the given object names that a statement may use, also through views and macros.
+
+    In a query, column names and strings do not count.
+    """
     text, found = statement.text, _mentioned(context, statement)
     if found and not any(one.kind == "function" and _TAKES_NAMES.match(one.name[-1]) for one in found):
         text = " ".join(part for one in found for part in one.name)

@@ -104,12 +104,15 @@ def lock_used(context: Context, statement: Statement, *, reads: bool = False) ->
 
 
 def lock_queried(context: Context, sql: str) -> None:
-    """Lock the tables of a query, if the isolation level requires it. Raises errors.Error."""
+    """Lock a query's tables against concurrent DDL, if the isolation level requires it. Raises errors.Error."""
     context.connections.transactions.lock_tables(partial(read_by, context, sql), reads=True)
 
 
 def uses_of(context: Context, statement: Statement) -> Uses:
-    """Return the objects that a statement may use. Raises errors.Error."""
+    """Return the objects that a statement may read, write or call, also through views, triggers and foreign keys.
+
+    Raises errors.Error.
+    """
     text = statement.text
     if statement.kind is StatementKind.QUERY and Hint.PLANNED in context.request.hints:
         return read_by(context, text)
@@ -122,7 +125,7 @@ def uses_of(context: Context, statement: Statement) -> Uses:
 
 
 def read_by(context: Context, sql: str) -> Uses:
-    """Return the objects that a text names, directly or through views and macros."""
+    """Return the tables, views and other objects that SQL reads or calls, also through views and macros."""
     objects = context.gateway.shared(_Index).current()
     own = context.connections.transactions.definitions.temporary_texts
     if NUMBERED in sql or context.gateway.has_foreign_functions:
@@ -156,7 +159,7 @@ def nested_writes(statement: Statement) -> list[Statement]:
 
 
 def key_of(gateway: Gateway, name: Name) -> Key:
-    """Return the catalog key for a name that is not in another database."""
+    """Return the lowercase (schema, name) for a table name that is not in an attached database."""
     schema, last = gateway.schema_and_name(name)
     return schema.lower(), last.lower()
 
@@ -225,7 +228,10 @@ def _named(objects: _Objects, sql: str, own: Mapping[str, str], temporaries: Ite
 
 
 def _is_meant(definition: Definition, sort: ReferenceKind, schemas: set[str]) -> bool:
-    """Return whether a name may refer to `definition`. A function's qualifier may be a column, as in `x.f()`."""
+    """Return whether a name's kind and schemas fit the definition of a view, type or macro of that name.
+
+    A function's qualifier is ignored, since it may be a column, as in `x.f()`.
+    """
     if sort is ReferenceKind.FUNCTION:
         return definition.kind.startswith("MACRO")
     return (
@@ -241,7 +247,7 @@ def _in_text(context: Context, objects: _Objects, sql: str) -> Uses:
 
 
 def with_foreign_texts(context: Context, text: str) -> str:
-    """Return a text, followed by those of the temporary and attached views and macros that it may use."""
+    """Return SQL with the definitions of the temporary and attached views and macros that it may use appended."""
     waiting = list(context.connections.transactions.definitions.temporary_texts.items())
     if context.gateway.has_foreign_functions:
         # Avoid the session's connection, which the statement's result may occupy.

@@ -28,13 +28,13 @@ _NO_ID = "CAST(NULL AS BIGINT) AS id"
 
 
 def computed(core: Core) -> str:
-    """Return a query that computes the rows of a core from its tables."""
+    """Return SQL that computes the stored rows of an incremental view from scratch, from its base tables."""
     rows = f"({_joined(core, [one.name for one in core.sources])})"
     return " UNION ALL ".join(_grouped(core, rows, part) for part in range(len(core.value_sets) + 1))
 
 
 def merging_list(core: Core) -> str:
-    """Return the select list that combines the rows of a core with the same identity."""
+    """Return the select list that merges a view's partial rows of one group: keys, row count and aggregates."""
     aggregates = (
         f"CAST({one.merged(f's{at}')} AS {one.type}) AS s{at}" for at, one in enumerate(core.aggregates)
     )
@@ -54,7 +54,10 @@ class DeltaMerge:
     is_netted: bool = False
 
     def read(self, *, is_guarded: bool) -> str:
-        """Return a query for the current rows. A guarded one fails for a dirty group instead of computing it."""
+        """Return SQL for a view's current rows: its stored state merged with the pending deltas.
+
+        With `is_guarded`, the query fails for a group that would have to be recomputed from the base tables.
+        """
         core, columns = self.core, _names(self.core.columns)
         if core.is_grouped and not core.value_sets:
             current = self._current(self._changes(), self.state, is_guarded=is_guarded)
@@ -66,7 +69,7 @@ class DeltaMerge:
         )
 
     def compacted(self) -> str:
-        """Return a query for the new values of the stored rows that have deltas.
+        """Return SQL for the new values of those stored rows of a view that pending deltas change.
 
         Its `id` column names the rows of the state and of the deltas that it has used.
         """
@@ -74,7 +77,7 @@ class DeltaMerge:
         return self._with_delta_ids(self._with_changes(f"FROM ({changed})"))
 
     def recomputed(self) -> str:
-        """Return a query that computes all of a core's rows from its tables, plus the ids of all deltas."""
+        """Return SQL that recomputes a view's stored rows from the base tables, plus the ids of all deltas."""
         return self._with_delta_ids(f"SELECT {_NO_ID}, * FROM ({computed(self.core)})")
 
     def _with_delta_ids(self, groups: str) -> str:
@@ -92,7 +95,10 @@ class DeltaMerge:
         return f"(SELECT old.* FROM {self.state} AS old {join} JOIN {_CHANGES} AS new ON {_same(self.core.identity)})"
 
     def _changes(self) -> str:
-        """Return a query for what the deltas add to each row, and what they take from aggregates that cannot undo."""
+        """Return SQL that aggregates the pending deltas into the change of each of a view's groups.
+
+        For aggregates that cannot be subtracted from, such as min, `lost` columns summarize the deleted values.
+        """
         core = self.core
         rows = " UNION ALL ".join(term for at in range(len(core.sources)) for term in self._terms(at))
         if core.has_states:  # A state takes no weights.
@@ -103,7 +109,7 @@ class DeltaMerge:
         return f"WITH {_ROWS} AS MATERIALIZED ({rows}) FROM ({' UNION ALL '.join(parts)})"
 
     def _terms(self, changed: int) -> Iterator[str]:
-        """Yield queries for the weighted rows that the deltas of one source cause."""
+        """Yield SQL for the rows that one table's deltas add to the view's join (weight > 0) or remove (< 0)."""
         core, source = self.core, self.core.sources[changed]
         earlier = [self._before_deltas(one) for one in core.sources[:changed]]
         later, delta = [one.name for one in core.sources[changed + 1 :]], self._delta(source)
@@ -122,7 +128,10 @@ class DeltaMerge:
         return _netted(source, name) if self.is_netted else name
 
     def _before_deltas(self, source: Source) -> str:
-        """Return the weighted rows that a table had. A LEFT JOIN must not find a match in rows that cancel out."""
+        """Return SQL for a table as it was before its pending deltas: its rows plus the deltas, negated.
+
+        On the right of a LEFT JOIN, rows that cancel out are dropped, so that they cannot match.
+        """
         columns = "".join(f"{quote_identifier(one.name)}, " for one in source.columns)
         rows = (
             f"(SELECT {columns}CAST(1 AS BIGINT) AS {_WEIGHT} FROM {source.name}"
@@ -131,7 +140,11 @@ class DeltaMerge:
         return _netted(source, rows) if source.is_left_joined else rows
 
     def _current(self, changes: str, state: str, *, is_guarded: bool) -> str:
-        """Return a query for a state after changes, with `id`. Rows that no longer count have no positive `n`."""
+        """Return SQL that applies changes to a view's stored groups, recomputing those that cannot be updated.
+
+        With `is_guarded`, such a group raises an error instead. Rows have an `id`, and obsolete ones have no positive
+        count `n`.
+        """
         core, merged, columns = self.core, self._merged(changes, state), _names(self.core.columns)
         if not core.may_be_dirty:
             return merged
@@ -165,9 +178,10 @@ class DeltaMerge:
 def _joined(
     core: Core, relations: Sequence[str], weights: Sequence[str] = (), probe: tuple[Source, str] | None = None
 ) -> str:
-    """Return a query for the inputs of a core and the product `w` of some weights, with a relation for each source.
+    """Return SQL for a view's joined and filtered rows before grouping, reading `relations` for its tables.
 
-    A probe is a source and a relation: only rows that would join that relation in the source's place are kept.
+    The column `w` is the product of `weights`. `probe` is a table and a relation: only rows that would join that
+    relation in the table's place are kept.
     """
     joins = f"{relations[0]} AS {core.sources[0].alias}"
     for source, relation in zip(core.sources[1:], relations[1:], strict=True):
@@ -180,7 +194,11 @@ def _joined(
 
 
 def _grouped(core: Core, rows: str, part: int, *, is_weighted: bool = False) -> str:
-    """Return a query that aggregates inputs into the rows of one part. Weighted inputs also give what is `lost`."""
+    """Return SQL that groups a view's joined rows into the form in which they are stored.
+
+    Part 0 has the aggregates, and each later part counts the rows per distinct value of some columns. With
+    `is_weighted`, `lost` columns summarize the deleted values.
+    """
     grouping = [*core.keys, *(core.value_sets[part - 1] if part else ())]
     values = {one.name: one.name for one in grouping} | {
         "part": str(part),
@@ -197,7 +215,7 @@ def _grouped(core: Core, rows: str, part: int, *, is_weighted: bool = False) -> 
 
 
 def _partial(aggregate: Aggregate, *, is_weighted: bool) -> str:
-    """Return the call that computes a stored aggregate from inputs."""
+    """Return the SQL call for a view's partial aggregate, over plain rows or deltas with signed weights."""
     function, argument = aggregate.function, aggregate.argument
     if function == "state":
         return f"{aggregate.call} FILTER ({argument} IS NOT NULL{' AND w > 0' * is_weighted}) EXPORT_STATE"
@@ -211,7 +229,7 @@ def _partial(aggregate: Aggregate, *, is_weighted: bool) -> str:
 
 
 def _netted(source: Source, rows: str) -> str:
-    """Return weighted rows of a source with equal ones added up, and without those that cancel out."""
+    """Return SQL that sums the signed weights of equal delta rows, and drops the rows that cancel out."""
     keys = [(quote_identifier(one.name), one.type) for one in source.columns]
     total = f"CAST(sum({_WEIGHT}) AS BIGINT)"
     # The CASE keeps DuckDB from evaluating the view's filters below the grouping.
@@ -223,7 +241,7 @@ def _netted(source: Source, rows: str) -> str:
 
 
 def _losing(core: Core) -> list[tuple[int, Aggregate]]:
-    """Return the aggregates that are not invertible, with their positions."""
+    """Return (position, aggregate) for the aggregates, such as min, that cannot subtract a deleted row."""
     return [(at, one) for at, one in enumerate(core.aggregates) if not one.is_invertible]
 
 

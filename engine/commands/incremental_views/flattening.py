@@ -54,13 +54,13 @@ class Scope:
 
 
 def is_column(node: Node) -> bool:
-    """Return whether a node is a resolved column."""
+    """Return whether a syntax node is a column reference in its resolved form, `"table #n"."column"`."""
     names = column_names(node)
     return len(names) == 2 and _SOURCE_ALIAS.search(names[0]) is not None
 
 
 def has_columns(expression: Any) -> bool:
-    """Return whether a resolved expression reads a table."""
+    """Return whether an expression, whose names are resolved, refers to any column of a table."""
     return any(map(is_column, nodes(expression)))
 
 
@@ -92,18 +92,18 @@ class FlatSelect:
 
     @property
     def join_signature(self) -> frozenset[object]:
-        """This is equal for two selects only if they have the same rows before their `conditions`."""
+        """Return a value that is equal for two SELECTs only if their tables and LEFT JOIN conditions are."""
         tables = ((alias, table.key) for alias, table in self.tables.items())
         joins = ((alias, frozenset(map(condition_signature, on))) for alias, on in self.left_joins.items())
         return frozenset([*tables, *joins])
 
     def selecting(self, listed: str) -> str:
-        """Return a query of resolved expressions, for binding them."""
+        """Return SQL that selects a list of expressions from this SELECT's tables, to find their types."""
         tables = (f"{user_table(table)} AS {quote_identifier(alias)}" for alias, table in self.tables.items())
         return f"SELECT {listed} FROM {', '.join(tables)}"
 
     def column(self, node: Node) -> Column:
-        """Return the column of a table for which a resolved column stands."""
+        """Return the catalog's definition of the column that a resolved column reference names."""
         alias, name = node["column_names"]
         return next(one for one in self.tables[alias].columns if one.name == name)
 

@@ -66,7 +66,10 @@ class Inliner:
         self._relation_count = 0
 
     def expand(self, sql: str, schema: str) -> Node:
-        """Return the expanded tree of a query that looks for relations in a schema, and then in `main`."""
+        """Parse a query, and return its syntax tree with views and CTEs inlined and table names qualified.
+
+        Relations are looked up in `schema`, and then in `main`.
+        """
         tree: Node = self._expand(self._parser.query(sql), schema.lower(), {})
         return tree
 

@@ -29,7 +29,10 @@ _BATCH_IDS = 100_000
 
 
 def maintain(gateway: Gateway, session: PrimarySession, key: Key) -> int:
-    """Compact a view's tables, build the missing ones, and return the number of deltas removed."""
+    """Fold an incremental view's pending deltas into its stored rows, and build its missing tables.
+
+    Return the number of deltas removed.
+    """
     views = gateway.shared(IncrementalViews)
     count = sum(_compact(gateway, session, one) for one in views.get(key).cores if one.version is not None)
     for slot in [one.slot for one in views.get(key).cores]:
@@ -42,7 +45,7 @@ def maintain(gateway: Gateway, session: PrimarySession, key: Key) -> int:
 
 
 def _compact(gateway: Gateway, session: PrimarySession, storage: CoreStorage) -> int:
-    """Fold a core's pending deltas into its state table, and return how many were removed."""
+    """Fold an incremental view's pending deltas into one state table, and return how many were removed."""
     any_delta = " UNION ALL ".join(
         f"(SELECT 1 FROM {full_name(name)} LIMIT 1)" for name in storage.deltas.values()
     )
@@ -89,7 +92,7 @@ def placement(gateway: Gateway, source: Table) -> str:
 
 
 def _take_settings(gateway: Gateway, session: PrimarySession, storage: CoreStorage) -> None:
-    """Apply the settings under which a core is computed to the session."""
+    """Run SET in the session for the settings, such as the time zone, that a view's rows are computed with."""
     with gateway.internal_connection(about_rows=False) as connection:
         defaults = storage.relevant(settings.deviating(connection))
     if defaults != storage.settings:
@@ -99,13 +102,16 @@ def _take_settings(gateway: Gateway, session: PrimarySession, storage: CoreStora
 
 
 def _missing(gateway: Gateway, key: Key, slot: str) -> CoreStorage | None:
-    """Return the storage of a core if the view still has that core, and it is not built."""
+    """Return the storage of one of a view's stored subqueries if it still has to be built, else None."""
     cores = gateway.shared(IncrementalViews).get(key).cores
     return next((one for one in cores if one.slot == slot and one.version is None), None)
 
 
 def _build(gateway: Gateway, session: PrimarySession, key: Key, slot: str) -> int:
-    """Create a core's delta tables and compute its state, unless built. Return the number of deltas removed."""
+    """Create the delta tables and compute the state table of a view's stored subquery, unless it is built.
+
+    Return the number of deltas removed.
+    """
     if (before := _missing(gateway, key, slot)) is None:
         return 0
     _take_settings(gateway, session, before)
@@ -131,7 +137,7 @@ def _build(gateway: Gateway, session: PrimarySession, key: Key, slot: str) -> in
 
 
 def _declared(columns: Sequence[Column], compression: str = "") -> list[str]:
-    """Return column definitions. Nested types take no compression."""
+    """Return column definitions for CREATE TABLE, with any given compression on those that are not nested."""
     clause = compression and f" USING COMPRESSION {compression}"
     return [
         f"{quote_identifier(one.name)} {one.type}{clause if _FLAT.fullmatch(one.type) else ''}"

@@ -93,21 +93,27 @@ def _split(statement: Statement) -> tuple[str, str, str] | None:
 
 
 def _statement(substitution: Substitution, sql: str, *, may_fail: bool) -> Statement:
-    """Return the statement with each core's slot replaced by the query that reads its state and deltas."""
+    """Return a statement whose placeholders are replaced by queries of the views' state and delta tables."""
     return cached_statement(
         filled(sql, {slot: one.read_sql(may_fail=may_fail) for slot, one in substitution.cores.items()})
     )
 
 
 def _is_captured(context: Context, substitution: Substitution) -> bool:
-    """Return whether the deltas are still complete. Otherwise a statement's snapshot may have had writes they lack."""
+    """Return whether the delta tables of the views that a statement read still capture every write.
+
+    After concurrent DDL they may not, and the statement's snapshot may have had writes that they lack.
+    """
     return all(one.is_captured(context.gateway.catalog) for one in substitution.cores.values())
 
 
 def _run_query(
     context: Context, substitution: Substitution, sql: str, run: _Run, can_retry: bool
 ) -> Result | None:
-    """Run a query on stored rows, trying the faster form first. Return None if the original must run instead."""
+    """Run a query that was rewritten to read incremental views, and return its result.
+
+    A faster form that may fail is tried first. None means that the original query must run instead.
+    """
     # The form that may fail does not read the view's table, so it plans faster and flushes none of that table's writes.
     for may_fail in (True, False) if can_retry else (False,):
         # A group is dirty, an expression fails for a row that is gone, or the job has replaced the tables.
@@ -127,9 +133,10 @@ def _run_query(
 def _run_write(
     context: Context, substitution: Substitution, sql: str, run: _Run, can_retry: bool
 ) -> Result | None:
-    """Run a write or COPY TO that reads stored rows. Return None if the original must run instead.
+    """Run a write or COPY TO that was rewritten to read incremental views, and return its result.
 
-    A write runs in a transaction, which concurrent DDL on a view's tables aborts.
+    None means that the original must run instead. A write runs in a transaction, which concurrent DDL on a view's
+    tables aborts.
     """
     statement, was_secured = _statement(substitution, sql, may_fail=False), context.is_secured
     replaced = (

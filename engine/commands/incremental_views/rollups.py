@@ -33,7 +33,10 @@ if TYPE_CHECKING:
 
 
 def statements_to_keep_expired(gateway: Gateway, view: Definition, settings: Settings) -> Iterator[str]:
-    """Yield the DDL that gives a new view its rollup tables. Raises errors.Error."""
+    """Yield the DDL that makes a new view keep counting the rows that a TTL deletes.
+
+    It creates rollup tables for their aggregates, and redefines the view to include those. Raises errors.Error.
+    """
     if changed := without_time(settings):
         raise _refusal(f"the setting {changed[0][0]}", f"Run RESET {changed[0][0]} first.")
     definition, queries = analyze(gateway, view, settings, is_rollup=True), {}
@@ -61,7 +64,7 @@ def statements_to_keep_expired(gateway: Gateway, view: Definition, settings: Set
 
 
 def rollup_tables(gateway: Gateway, key: Key) -> list[str]:
-    """Return the names of the rollup tables that belong to a view."""
+    """Return the names of the tables in which a view keeps the aggregates of rows that a TTL has deleted."""
     catalog, view = gateway.catalog, view_of(gateway.catalog, key)
     if view is None or not catalog.options[key].keeps_expired:
         return []

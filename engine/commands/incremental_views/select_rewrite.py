@@ -58,7 +58,7 @@ class SelectRewriter:
         )
 
     def rewrite(self, gateway: Gateway) -> tuple[Node, Core]:
-        """Return the new SELECT, and the core whose slot it reads."""
+        """Return the SELECT's tree, rewritten to read a view's stored rows, and the `Core` that defines those."""
         select, parser = self._select, self._parser
         conditions = [parser.sql(self._over_keys(one)) for one in self._builder.other_conditions]
         items = [self._group_column(one) or self._stored(one) for one in self._items]
@@ -118,7 +118,10 @@ class SelectRewriter:
         return self._flat.resolve(part, self._flat.scope)
 
     def _over_keys(self, expression: Node) -> Node:
-        """Rewrite an expression over the core's key columns, or refuse it. Ungrouped SELECTs add missing keys."""
+        """Rewrite an expression to read only the view's stored grouping keys, or raise NotSupportedError.
+
+        An ungrouped SELECT adds the columns that it needs to those keys.
+        """
         found = self._builder.over_keys(expression)
         if found is None and not self._is_grouped:
             for column in filter(is_column, nodes(expression)):
@@ -138,7 +141,7 @@ class SelectRewriter:
         return next((self._parser.expression(f"{GROUPS}.g{at}") for at in found), None)
 
     def _stored(self, part: Any) -> Any:
-        """Rewrite expressions that follow grouping so that they read the core's stored keys and aggregates."""
+        """Rewrite expressions that are evaluated after GROUP BY to read the view's stored keys and aggregates."""
 
         def stored(node: Node) -> Node | None:
             if not self._is_grouped:
@@ -176,7 +179,7 @@ class SelectRewriter:
         return len(names := column_names(node)) == 1 and names[0] in self._flat.scope.aliases
 
     def _output(self, node: Node) -> Node | None:
-        """Return a position in the select list, or ALL, if that is what an expression of ORDER BY means."""
+        """Return a node for the select list position, or ALL, that an ORDER BY item means, or else None."""
         if node["class"] == "CONSTANT" or (node["class"] == "STAR" and node["columns"] and not node["expr"]):
             return node
         if node["class"] == "COLLATE":
@@ -193,7 +196,7 @@ class SelectRewriter:
         return found
 
     def _source(self, core: Core, conditions: Sequence[str]) -> str:
-        """Return the FROM clause, which gives the stored rows with their grouping values."""
+        """Return the SQL of a FROM subquery that filters a view's stored rows and adds the GROUP BY values."""
         aggregates, columns = self._aggregates, "*, 0 AS copy"
         if core.value_sets:
             conditions = [*conditions, f"part IN ({', '.join(map(str, sorted(aggregates.parts or [0])))})"]

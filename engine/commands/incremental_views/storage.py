@@ -58,7 +58,7 @@ class CoreStorage:
         """This is the version of the catalog that first had the state, or None while it cannot be read."""
 
     def is_captured(self, catalog: Catalog) -> bool:
-        """Return whether its deltas still have every change to its tables in this or a later catalog."""
+        """Return whether the delta tables still capture every write: no DDL has changed them or a base table."""
         if any(catalog.grouped[key].change for key in self.deltas.keys() & catalog.grouped.keys()):
             return False
         return all(
@@ -67,17 +67,20 @@ class CoreStorage:
         )
 
     def relevant(self, settings: Settings) -> Settings:
-        """Return those of a session's settings that may change the core's rows."""
+        """Return the settings that may change a view's stored rows, without those for time if it uses no zone."""
         return settings if self.core.is_zoned else without_time(settings)
 
     def merge(self, state: str) -> DeltaMerge:
-        """Return the `DeltaMerge` that generates SQL to merge the core's deltas with the named state table."""
+        """Return the `DeltaMerge` that generates SQL to merge the pending deltas with the named state table."""
         return DeltaMerge(
             self.core, full_name(state), {key: full_name(name) for key, name in self.deltas.items()}
         )
 
     def read_sql(self, *, may_fail: bool) -> str:
-        """Return a query for the core's rows. The faster form fails for a dirty group, and may for a deleted row."""
+        """Return cached SQL that reads a view's state table merged with its pending deltas.
+
+        `may_fail` selects a faster form, which fails for a group that needs recomputing, and may for a deleted row.
+        """
         if may_fail not in self._texts:
             self._texts[may_fail] = replace(self.merge(self.state), is_netted=not may_fail).read(
                 is_guarded=may_fail
@@ -94,7 +97,7 @@ class StoredView:
 
     @property
     def is_built(self) -> bool:
-        """This says whether all its tables can be read."""
+        """Return whether all state and delta tables of the incremental view exist and can be read."""
         return all(one.version is not None for one in self.cores)
 
 
@@ -123,7 +126,7 @@ class IncrementalViews:
             self._analyzed.pop(key, None)  # DuckDB may have described a later catalog.
 
     def all(self) -> Mapping[Key, StoredView]:
-        """Return the views that can be maintained. The job of any other reports why it cannot."""
+        """Return the incremental views by key, except those that cannot be maintained, whose jobs report why."""
         catalog, (version, views) = self._gateway.catalog, self._all
         if version != catalog.version:
             views = {}
@@ -159,11 +162,11 @@ def full_name(name: str) -> str:
 
 
 def stored_tables(catalog: Catalog) -> list[Table]:
-    """Return all state and delta tables, by name."""
+    """Return the state and delta tables of all incremental views, ordered by name."""
     return [table for table in catalog.listed_tables() if table.schema == SCHEMA]
 
 
 def _named(catalog: Catalog, names: Collection[str]) -> object:
-    """Return a value that changes with any object of one of these names."""
+    """Return the table versions and definitions of the objects with these names, to detect DDL on them."""
     tables = [(table.key, table.version) for table in catalog.listed_tables() if table.key[1] in names]
     return tables, [one for one in catalog.definitions if one.key[2] in names]

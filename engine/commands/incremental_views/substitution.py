@@ -41,7 +41,7 @@ _MAX_EXPANSIONS = 64
 
 
 def may_aggregate(sql: str) -> bool:
-    """Return whether a text may have a SELECT that a core answers, without parsing it."""
+    """Return whether SQL mentions GROUP, DISTINCT or an aggregate, and is short enough to match to a view."""
     return len(sql) <= _LONGEST_MATCHED and not _REDUCING.isdisjoint(_WORD.findall(sql.lower()))
 
 
@@ -57,9 +57,9 @@ class Substitution:
         self._expansions = 0
 
     def with_matches(self, query: str, parameters: Parameters) -> str:
-        """Return the query with the SELECTs that a view's core can answer rewritten to read that core.
+        """Return a query's SQL, with each SELECT that an incremental view can answer reading its stored rows.
 
-        Cores with fewer keys are preferred, since they are likely smaller.
+        Views with fewer grouping keys are preferred, since they are likely smaller.
         """
         context, views = self._context, self._shared.all()
         grouped = [(key, one) for key, view in views.items() for one in view.cores if one.core.is_grouped]
@@ -91,7 +91,10 @@ class Substitution:
         return found.sql
 
     def with_views(self, query: str) -> str:
-        """Give a query a CTE for each view that it names and that leads to stored rows."""
+        """Return a query's SQL with CTEs that redirect the incremental views that it names to their stored rows.
+
+        An ordinary view that reads an incremental one gets a CTE too.
+        """
         lexemes = cached_statement(query).lexemes
         if not lexemes or (lexemes[0].upper or lexemes[0].text) not in _BEGINNINGS:
             return query
@@ -113,7 +116,7 @@ class Substitution:
         return f"{query[:end]} {ctes},{query[end:]}"
 
     def _body(self, key: Key) -> str | None:
-        """Return the query over stored rows for a view, or None if it has none."""
+        """Return a view's SQL rewritten to read the stored rows of incremental views, or None if it cannot be."""
         gateway, view = self._context.gateway, view_of(self._catalog, key)
         if view is None or self._expansions == _MAX_EXPANSIONS:
             return None
@@ -141,7 +144,7 @@ class Substitution:
         return None if (body := self.with_views(query)) == query else body
 
     def _use(self, view: Key, cores: Collection[CoreStorage]) -> None:
-        """Record that the rewritten query reads this view and these cores."""
+        """Record that the rewritten query reads this incremental view, through these stored subqueries."""
         self.views.add(view)
         self.cores |= {one.slot: one for one in cores}
 
@@ -162,7 +165,7 @@ class Substitution:
         return not definition.names.isdisjoint(self._context.temporaries)
 
     def _can_read(self, storage: CoreStorage) -> bool:
-        """Return whether the stored rows of a core are what the session would compute."""
+        """Return whether the session's settings, snapshot and own writes let it read a view's stored rows."""
         transactions, sessions = self._context.connections.transactions, self._context.group_sessions
         if storage.version is None or storage.relevant(transactions.deviating()) != storage.settings:
             return False

@@ -35,7 +35,7 @@ _NOT_ROW_WISE = {
 
 
 def refusal(construct: str, hint: str = "") -> NotSupportedError:
-    """Return the error for a construct that cannot be maintained."""
+    """Return the NotSupportedError for an SQL construct that an incremental view cannot use."""
     return NotSupportedError(
         f"an incremental materialized view cannot use {construct}",
         hint=hint
@@ -72,18 +72,18 @@ class Parser:
         return node
 
     def column(self, *names: str) -> Node:
-        """Return a column reference."""
+        """Return the syntax node of a column reference with these name parts."""
         return self.expression("c") | {"column_names": list(names)}
 
     def query_sql(self, query: Node) -> str:
-        """Return the text of a query."""
+        """Convert a query's syntax tree back to SQL. Refuse one that is nested too deeply."""
         if _depth(query) > _MAX_DEPTH:
             raise refusal("so deeply nested a query")
         tree = json.dumps({"error": False, "statements": [{"node": query, "named_param_map": []}]})
         return str(duck.rows(self.connection, "SELECT system.main.json_deserialize_sql(?)", [tree])[0][0])
 
     def sql(self, expression: Node) -> str:
-        """Return the text of an expression, without its alias."""
+        """Convert an expression's syntax tree back to SQL, without its alias."""
         query = self.query("SELECT c") | {"select_list": [expression | {"alias": ""}]}
         return self.query_sql(query).removeprefix("SELECT ")
 
@@ -95,7 +95,7 @@ class Parser:
             raise refusal(f"this form of query: {error.message.splitlines()[0]}") from None
 
     def describe(self, query: str) -> tuple[Column, ...]:
-        """Return the columns of a query."""
+        """Return the names and types of a query's columns, from a cached DESCRIBE."""
         if query not in self._described:
             self._described[query] = tuple(Column(*row[:2]) for row in self.rows(f"DESCRIBE {query}"))
         return self._described[query]
@@ -164,12 +164,12 @@ def all_of(conditions: Sequence[str]) -> str:
 
 
 def column_names(node: Node) -> tuple[str, ...]:
-    """Return the folded parts of a column reference, and nothing for other nodes."""
+    """Return the lowercase name parts of a column reference, or () for other syntax nodes."""
     return tuple(name.lower() for name in node["column_names"]) if node.get("class") == "COLUMN_REF" else ()
 
 
 def function_name(node: Node) -> str:
-    """Return the folded name of a called function or operator, and an empty string for other nodes."""
+    """Return the lowercase name of a called function or operator, or "" for other syntax nodes."""
     return node["function_name"].lower() if node.get("class") == "FUNCTION" else ""
 
 
@@ -190,7 +190,10 @@ def is_aggregate(node: Node) -> bool:
 
 
 def obstacle(expression: Any) -> str:
-    """Name what keeps an expression from being a fixed function of one row, or return an empty string."""
+    """Name the first part of an expression that depends on more than one row's values, or return "".
+
+    Examples are a subquery, an aggregate, a parameter and a volatile function.
+    """
     for node in nodes(expression):
         name = function_name(node)
         if (

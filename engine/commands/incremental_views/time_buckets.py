@@ -33,7 +33,10 @@ _TIME_SIDES = {
 def from_bucket(
     select: FlatSelect, node: Node, find_key: Callable[[Node], str | None], *, is_utc: bool
 ) -> Node | None:
-    """Return an equal expression that reads a key with a truncated time in place of that time, if there is one."""
+    """Rewrite an expression of a timestamp to read a view's truncated grouping key, or return None.
+
+    For example, `month(ts)` can be computed from the key `date_trunc('day', ts)`.
+    """
     parser, (time_side, limit_side) = select.parser, _TIME_SIDES.get(node["type"], ("", ""))
     unit, time = ("", node[time_side]) if time_side else _granularity(node)
     if time is None or not has_columns(time) or has_columns(node.get(limit_side)) or obstacle(time):
@@ -64,7 +67,7 @@ def _with_operand(node: Node, old: Node, new: Node) -> Node:
 
 
 def _buckets(select: FlatSelect, time: Node) -> Iterator[tuple[str, Node]]:
-    """Yield the usual ways to truncate a time, each with its unit."""
+    """Yield (unit, syntax tree) for the usual ways to truncate a time: `date_trunc` and casts to DATE."""
     parser = select.parser
     as_date, call = parser.expression("CAST(c AS DATE)"), parser.expression("date_trunc('', c)")
     yield "day", as_date | {"child": time}
@@ -81,7 +84,7 @@ def _buckets(select: FlatSelect, time: Node) -> Iterator[tuple[str, Node]]:
 
 
 def _granularity(node: Node) -> tuple[str, Node | None]:
-    """Return the unit within which a function of a time is constant, and that time."""
+    """Return the time unit and operand of a call such as `month(ts)` or `date_trunc`, or else ("", None)."""
     name, given = function_name(node), arguments(node)
     if node["class"] == "CAST" and node["type_expr"].get("type_name", "").upper() == "DATE":
         return "day", node["child"]
@@ -91,13 +94,13 @@ def _granularity(node: Node) -> tuple[str, Node | None]:
 
 
 def _divides(fine: str, coarse: str) -> bool:
-    """Return whether each boundary of the coarse unit is one of the fine unit."""
+    """Return whether a coarse time unit consists of whole fine ones, as a month does of days but not weeks."""
     coarser = _UNITS[_UNITS.index(fine) :] if fine in _UNITS else ()
     return fine == coarse or ("day" if coarse == "week" else coarse) in coarser
 
 
 def _is_aligned(select: FlatSelect, limit: Node, unit: str, time_type: str) -> bool:
-    """Return whether a value is on a boundary of a unit, whenever it is evaluated."""
+    """Return whether a time expression is certain to fall on the start of a unit, such as an hour or day."""
     parser, kind = select.parser, select.type_of(limit)
     if kind not in ("DATE", "TIMESTAMP", "VARCHAR", time_type):
         return False

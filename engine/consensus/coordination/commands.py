@@ -200,7 +200,7 @@ def entry(fields: Sequence[Any]) -> KeyValue:
 
 
 def _action_fields(action: Action) -> list[object]:
-    """Return an action as a list of JSON values that begins with its kind."""
+    """Return a store command, such as a commit or lease grant, as a JSON list that begins with its kind."""
     match action:
         case Commit(transaction):
             compare = [_compare_fields(each) for each in transaction.compare]
@@ -219,7 +219,7 @@ def _action_fields(action: Action) -> list[object]:
 
 
 def _action(kind: str, *fields: Any) -> Action:
-    """Rebuild an action from its kind and its JSON fields."""
+    """Rebuild a store command, such as a commit or lease grant, from its kind and its JSON fields."""
     if kind == "commit":
         compare, then, otherwise = fields
         return Commit(

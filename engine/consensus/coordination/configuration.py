@@ -68,7 +68,7 @@ class ClusterConfiguration:
         return self._change(Delete(_SETTING + name.encode()), based_on, timeout_s)
 
     def follow(self) -> Mirror[Configuration]:
-        """Return a mirror that tracks the configuration as it changes. Raises StoreUnavailableError."""
+        """Return a local copy of the configuration that its `poll` updates. Raises StoreUnavailableError."""
         return Mirror(self._store, PREFIX, _configuration)
 
     def _change(self, operation: Operation, based_on: int | None, timeout_s: float) -> Configuration:

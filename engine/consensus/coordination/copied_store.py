@@ -142,7 +142,7 @@ def _is_older(entries: Iterable[KeyValue], copy: Iterable[KeyValue]) -> bool:
 
 
 def _read(file: Path) -> tuple[KeyValue, ...]:
-    """Read the saved copy, or return nothing if it is unreadable, since it is fetched again anyway."""
+    """Read the store's entries from their local file, or return () if unreadable: they are fetched again."""
     try:
         return tuple(
             KeyValue(b64decode(key), b64decode(value), *numbers)

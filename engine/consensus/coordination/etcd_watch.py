@@ -73,7 +73,7 @@ class Watches:
             return list(self._watches)
 
     def _close_stalled_streams(self) -> None:
-        """Probe the endpoints of silent streams until shutdown, and close the streams of unresponsive ones."""
+        """Until shutdown, probe the etcd endpoints of silent watch streams, and close the streams of dead ones."""
         while not self._closing.wait(QUIET_S):
             answers: dict[str, bool] = {}
             for stream in [watch.stream for watch in self._all()]:
@@ -240,7 +240,10 @@ def _changes(result: Mapping[str, Any], namespace: bytes) -> list[Change]:
 
 
 def entry_of(fields: Mapping[str, Any], namespace: bytes) -> KeyValue:
-    """Decode an etcd key. etcd's JSON omits zero and empty fields, and writes 64-bit numbers as strings."""
+    """Decode an entry in etcd's JSON into a `KeyValue`, removing the namespace from its key.
+
+    etcd omits zero and empty fields, and writes 64-bit numbers as strings.
+    """
     return KeyValue(
         b64decode(fields["key"]).removeprefix(namespace),
         b64decode(fields.get("value", "")),

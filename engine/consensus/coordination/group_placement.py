@@ -64,7 +64,7 @@ def _neighbours(node: str, nodes: Sequence[str], zones: Mapping[str, str]) -> in
 
 
 def _evenly_shared(nodes: Sequence[str], replicas: int) -> list[tuple[str, ...]]:
-    """Return groups that use each node once if the numbers allow it, and otherwise at most twice.
+    """Assign nodes round robin to replication groups: each to one if that divides evenly, else to at most two.
 
     Exactly equal shares would need one group per node, and as many processes on every node as there are replicas.
     """
@@ -76,7 +76,7 @@ def _evenly_shared(nodes: Sequence[str], replicas: int) -> list[tuple[str, ...]]
 def _group_of(
     first: str, alone: Sequence[str], zones: Mapping[str, str], uses: Counter[str], replicas: int
 ) -> tuple[str, ...]:
-    """Build a group around `first`, preferring its least represented zones, and then the least used nodes."""
+    """Choose a replication group's nodes, starting with `first`: prefer new zones, then the least used nodes."""
     nodes = [first]
 
     def rank(node: str) -> tuple[int, int, bool]:

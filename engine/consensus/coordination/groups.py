@@ -141,7 +141,7 @@ class GroupRecords:
                 return
 
     def _leave(self, group: Group, nodes: Sequence[str], timeout_s: float) -> tuple[Compare, Put]:
-        """Return a guard against concurrent updates, and the write that records that `nodes` have leftover files."""
+        """Return a compare-and-set condition and `Put` that list nodes as still having a former group's files."""
         key = _LEFT + group.id.encode()
         before = self._store.get(key, timeout_s=timeout_s)
         known = [] if before is None else json.loads(before.value)
@@ -175,12 +175,12 @@ class GroupRecords:
         return _known(self._store.list(PREFIX, serializable=serializable, timeout_s=timeout_s).entries)
 
     def follow(self) -> Mirror[KnownGroups]:
-        """Return a mirror that follows the group records as they change."""
+        """Return a local copy of the replication groups' records, which its `poll` keeps up to date."""
         return Mirror(self._store, PREFIX, _known)
 
 
 def member_name(node: str, number: int) -> str:
-    """Return a node's name within its groups. The number distinguishes it from a later node of the same name."""
+    """Return a node's name in its replication groups, `<node>.<number>`, unique even if names are reused."""
     return f"{node}.{number}"
 
 

@@ -87,11 +87,11 @@ class KeySpace:
 
     @property
     def clock_ms(self) -> int:
-        """Return the total time that ticks have added to the lease clock."""
+        """Return the replicated clock by which leases expire: the milliseconds that tick commands have added."""
         return self._leases.clock_ms
 
     def tick_due_ms(self) -> int | None:
-        """Return how much time may pass before the leases need a tick, or None if there are no leases."""
+        """Return the milliseconds until the lease expiry clock must be advanced, or None without leases."""
         return self._leases.tick_due_ms()
 
     def next_end_ms(self) -> int | None:
@@ -103,7 +103,7 @@ class KeySpace:
         return self._entries.get(key)
 
     def list(self, prefix: bytes) -> Listing:
-        """Return all keys that begin with `prefix`."""
+        """Return the entries whose keys begin with `prefix`, in key order, with the current revision."""
         return Listing(self.revision, self._under(prefix))
 
     def changes(self, prefix: bytes, from_revision: int) -> Iterable[Change]:

@@ -55,7 +55,7 @@ class RenewedLease:
         self._thread = start_thread(self._keep, name=f"duckraft-lease-{self.id}", daemon=True)
 
     def is_alive(self) -> bool:
-        """Return whether the lease can be relied upon right now."""
+        """Return whether the lease is certainly unexpired, by the local clock. Once False, it stays False."""
         with self._lock:
             if self._clock() >= self._trusted_until_s:
                 self._over = True

@@ -69,7 +69,7 @@ class Leases:
         return lease in self._held
 
     def tick_due_ms(self) -> int | None:
-        """Return how soon the next tick is needed for leases to expire promptly, or None if there are no leases."""
+        """Return the milliseconds until the clock must advance to expire leases promptly, or None without any."""
         parts = [held.ttl_ms // _TICKS for held in self._held.values()]
         end_ms = self.next_end_ms()
         return min(parts if end_ms is None else [*parts, end_ms - self.clock_ms], default=None)
@@ -82,7 +82,10 @@ class Leases:
             self._held[new].keys.add(key)
 
     def tick(self, keeper: int, number: int, elapsed_ms: int) -> list[int]:
-        """Advance the clock. Return the expired leases in order of expiry, without removing them."""
+        """Advance the lease clock, and return the IDs of the expired leases in order, without removing them.
+
+        This also starts the TTL of new and renewed leases. A repeated tick, or one from a former leader, is ignored.
+        """
         if keeper == self._keeper and number == self._tick + 1:
             self.clock_ms += max(0, elapsed_ms)
         elif keeper <= self._keeper:
@@ -101,7 +104,7 @@ class Leases:
         return min((held.ends_ms for held in self._held.values() if held.ends_ms is not None), default=None)
 
     def fields(self) -> list[object]:
-        """Return the state, except for the keys, as JSON-serializable values."""
+        """Return the clock and each lease's TTL and expiry, without its keys, as JSON values for a snapshot."""
         held = [[lease, each.ttl_ms, each.ends_ms] for lease, each in sorted(self._held.items())]
         return [self.clock_ms, self._keeper, self._tick, self._last, held]
 

@@ -75,7 +75,7 @@ class LocalStore(CommandStore):
         return expect_result(result, kind)
 
     def _advance(self) -> float:
-        """Advance the key space's clock, and return the seconds until the next lease expires."""
+        """Advance the clock, expire the leases that are due, and return the seconds until the next expiry."""
         if self._closed:
             raise InterfaceError("the coordination store is closed")
         with self._key_space.lock:

@@ -65,7 +65,10 @@ def give_back(store: Store, name: str, token: int) -> bool:
 
 
 def holder(store: Store, name: str, *, serializable: bool = False) -> LeasedLock | None:
-    """Return the lock, or None if it is free. See `Store.get` for `serializable`. Raises StoreUnavailableError."""
+    """Return a named lock's owner, token and TTL, or None if it is free. Raises StoreUnavailableError.
+
+    A `serializable` read may be stale.
+    """
     entry = store.get(_key(name), serializable=serializable)
     return None if entry is None else _lock(entry)
 

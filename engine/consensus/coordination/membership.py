@@ -108,7 +108,7 @@ class Membership:
                 return record
 
     def announce(self, member: Member, lease: RenewedLease, *, timeout_s: float = TIMEOUT_S) -> int:
-        """Mark a member as present while the lease lives, and return its incarnation.
+        """Mark a member as alive for as long as a lease lasts, and return that revision as its incarnation.
 
         Raises OperationalError (42710) if the member was removed or the name belongs to another node, LeaseExpiredError
         and StoreUnavailableError.
@@ -124,7 +124,10 @@ class Membership:
                 return outcome.revision
 
     def set_state(self, name: str, state: MemberState, *, timeout_s: float = TIMEOUT_S) -> Member:
-        """Set a member's state. Raises ProgrammingError (42704) if it does not exist, and StoreUnavailableError."""
+        """Mark a member as ACTIVE or DRAINING, and return its new record.
+
+        Raises ProgrammingError (42704) if it does not exist, and StoreUnavailableError.
+        """
         key = _RECORD + name.encode()
         while True:
             entry = self.store.get(key, timeout_s=timeout_s)
@@ -145,11 +148,11 @@ class Membership:
             raise _no_such_member(name)
 
     def members(self, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> tuple[Presence, ...]:
-        """Return all members, ordered by name. Raises StoreUnavailableError."""
+        """Return all cluster members with their liveness, ordered by name. Raises StoreUnavailableError."""
         return _presences(self.store.list(PREFIX, serializable=serializable, timeout_s=timeout_s).entries)
 
     def follow(self) -> Mirror[tuple[Presence, ...]]:
-        """Return a mirror that follows the members, ordered by name. Raises StoreUnavailableError."""
+        """Return a local copy of the sorted member list that its `poll` updates. Raises StoreUnavailableError."""
         return Mirror(self.store, PREFIX, _presences)
 
     def _replace(self, entry: KeyValue, record: Member, timeout_s: float) -> bool:

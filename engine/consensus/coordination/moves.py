@@ -18,16 +18,16 @@ _KEY = b"balancing/move"
 
 
 def begin_move(store: Store, move: Move) -> None:
-    """Record a move as in progress, replacing any other."""
+    """Record in the coordination store that a move of replicas is in progress, replacing any other."""
     store.put(_KEY, json.dumps(asdict(move)).encode())
 
 
 def begun_move(store: Store) -> Move | None:
-    """Return the move in progress, or None."""
+    """Read the move of replicas that is in progress from the coordination store, or return None."""
     entry = store.get(_KEY)
     return None if entry is None else msgspec.json.decode(entry.value, type=Move)
 
 
 def end_move(store: Store) -> None:
-    """Delete the record of the move in progress."""
+    """Delete the coordination store's record of the move of replicas that is in progress."""
     store.commit(Transaction(then=(Delete(_KEY),)))

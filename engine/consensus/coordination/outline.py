@@ -41,12 +41,15 @@ class Outline:
     groups: tuple[GroupOutline, ...] = ()
 
     def encoded(self) -> bytes:
-        """Serialize the outline for storage."""
+        """Serialize the cluster's settings and replication groups as JSON bytes, for a backup."""
         return json.dumps({"format": FORMAT, **asdict(self)}, indent=2).encode() + b"\n"
 
     @classmethod
     def decoded(cls, data: bytes, what: str) -> Outline:
-        """Parse an outline. `what` names the source for error messages. Raises LogDamagedError."""
+        """Parse a backup's JSON of cluster settings and replication groups.
+
+        Raises LogDamagedError, which names the source `what`.
+        """
         try:
             fields = json.loads(data)
             if fields["format"] != FORMAT:
@@ -63,7 +66,10 @@ class Outline:
 
     @classmethod
     def in_directory(cls, path: Path) -> Outline:
-        """Return the outline of a restored database, or an empty one for any other. Raises errors.Error."""
+        """Read the cluster settings and replication groups from a restored database's `cluster.json`.
+
+        Without that file, the result is empty. Raises errors.Error.
+        """
         file = path / OUTLINE_NAME
         try:
             return cls.decoded(file.read_bytes(), str(file))
@@ -74,7 +80,7 @@ class Outline:
 
 
 def home_in(path: Path) -> Path:
-    """Return the directory of the database that holds the catalog, whether or not `path` was restored."""
+    """Return the metadata group's directory: `path/home` if a restore has created it, and otherwise `path`."""
     return path / HOME_NAME if (path / OUTLINE_NAME).exists() and (path / HOME_NAME).exists() else path
 
 

@@ -56,12 +56,12 @@ def restore_count(entries: Iterable[KeyValue]) -> int:
 
 
 def restore_owner_put(owner: KeyValue) -> Put:
-    """Return the write that restores the owner key and increments its restore count."""
+    """Return the `Put` that restores the key naming the store's cluster, with its restore count incremented."""
     value = {**json.loads(owner.value), "times_put_back": restore_count([owner]) + 1}
     return Put(KEY, json.dumps(value).encode())
 
 
 def _fields(entries: Iterable[KeyValue]) -> dict[str, Any] | None:
-    """Return the parsed JSON of the owner key among `entries`, or None if it is absent."""
+    """Return the parsed JSON of the entry that says which cluster owns the store, or None if it is absent."""
     found = next((entry for entry in entries if entry.key == KEY), None)
     return None if found is None else json.loads(found.value)

@@ -37,7 +37,7 @@ class Sessions:
         self._sessions: dict[int, _Session] = {}
 
     def open(self) -> int:
-        """Open a session and return its number, which has never been used before."""
+        """Open a session for deduplicating retries and return its new number, evicting the idlest if too many."""
         self._last += 1
         self._sessions[self._last] = _Session()
         if len(self._sessions) > SESSIONS_MAX:
@@ -65,7 +65,7 @@ class Sessions:
         return session.results[retry.sequence]
 
     def fields(self) -> list[object]:
-        """Return the state as JSON-serializable values."""
+        """Return all sessions with their cached command results as JSON values, for a snapshot."""
         sessions = [
             [
                 number,
@@ -78,7 +78,7 @@ class Sessions:
 
     @classmethod
     def from_fields(cls, fields: list[Any]) -> Sessions:
-        """Rebuild the sessions from `fields`."""
+        """Rebuild the sessions and their cached command results from a snapshot's JSON values."""
         table = cls()
         table._last, sessions = fields
         for number, done_below, results in sessions:

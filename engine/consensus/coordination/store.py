@@ -206,7 +206,7 @@ class Store(ABC):
 
     @abstractmethod
     def list(self, prefix: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> Listing:
-        """Return all keys that begin with `prefix`, which may be empty."""
+        """Return the sorted entries whose keys begin with `prefix`, which may be empty, with the store's revision."""
 
     @abstractmethod
     def get(self, key: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> KeyValue | None:
@@ -214,7 +214,10 @@ class Store(ABC):
 
     @abstractmethod
     def commit(self, transaction: Transaction, *, timeout_s: float = TIMEOUT_S) -> Outcome:
-        """Run a transaction. Raises LeaseExpiredError, with no effect, if it attaches a key to an expired lease."""
+        """Run a compare-and-set transaction atomically, and return its outcome.
+
+        Raises LeaseExpiredError, with no effect, if it attaches a key to an expired lease.
+        """
 
     def put(self, key: bytes, value: bytes, lease: int = 0, *, timeout_s: float = TIMEOUT_S) -> int:
         """Set a key unconditionally and return the new revision. Raises LeaseExpiredError like `commit`."""

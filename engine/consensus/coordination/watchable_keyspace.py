@@ -31,7 +31,7 @@ class WatchableKeySpace:
         self._closed = False
 
     def apply(self, command: bytes) -> bytes:
-        """Apply a command and return its encoded result."""
+        """Apply an encoded command to the key-value store, wake watches if keys changed, and return its result."""
         with self.lock:
             before = self._space.revision
             result = self._space.apply(command)
@@ -45,18 +45,18 @@ class WatchableKeySpace:
             return self._space.get(key)
 
     def list(self, prefix: bytes) -> Listing:
-        """Return all keys that begin with `prefix`."""
+        """Return the entries whose keys begin with `prefix`, in key order, with the current revision."""
         with self.lock:
             return self._space.list(prefix)
 
     @property
     def clock_ms(self) -> int:
-        """Return the time on the lease clock."""
+        """Return the time on the replicated clock by which leases expire, in milliseconds."""
         with self.lock:
             return self._space.clock_ms
 
     def tick_due_ms(self) -> int | None:
-        """Return how much time may pass before the leases need a tick, or None if there are no leases."""
+        """Return the milliseconds until the lease expiry clock must be advanced, or None without leases."""
         with self.lock:
             return self._space.tick_due_ms()
 

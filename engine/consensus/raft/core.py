@@ -141,11 +141,14 @@ class Raft:
 
     @property
     def is_quiescent(self) -> bool:
-        """Return whether ticks are being ignored."""
+        """Return whether this server has suspended heartbeats and election timeouts because its group is idle."""
         return self._state.is_quiescent
 
     def allow_quiescence(self, is_allowed: bool) -> None:
-        """Set whether all members are alive and understand Quiesce, according to the failure detector."""
+        """Set whether an idle group may suspend its heartbeats. Forbidding that resumes them.
+
+        The failure detector allows it while all members are alive and understand Quiesce.
+        """
         self._state.may_quiesce = is_allowed
         if not is_allowed:
             self._wake()
@@ -161,7 +164,7 @@ class Raft:
             self._role.wait_again()
 
     def shows(self, index: int | None) -> None:
-        """Set the last index that is visible locally. As the leader, this server announces no later commit.
+        """Cap the commit index that this server announces as the leader at the last index its own readers see.
 
         With None, commits may become visible on other servers first.
         """
@@ -267,7 +270,10 @@ class Raft:
         self._become(self._role.receive(message))
 
     def step_light(self, message: Message) -> bool:
-        """Process a message during a disk write. Return False if it must wait for `step`."""
+        """Process a message that needs no disk, such as a heartbeat, while a disk write is in progress.
+
+        Return False, with no effect, if it must wait for `step`.
+        """
         if (
             message.term != self._state.term
             or not isinstance(message, _LIGHT)
@@ -330,7 +336,10 @@ class Raft:
                 pass
 
     def _vote(self, request: VoteRequest) -> None:
-        """Grant this term's vote to the first candidate whose log is up to date (sections 3.4, 3.6.1)."""
+        """Answer a vote or PreVote request (sections 3.4, 3.6.1).
+
+        This term's vote goes to the first candidate whose log is up to date.
+        """
         state = self._state
         if request.pre and request.term > state.term:
             may = True
@@ -346,7 +355,7 @@ class Raft:
         state.replies.append(VoteReply(state.id, request.sender, term, granted, request.pre))
 
     def _become(self, next_: Next | None) -> None:
-        """Change roles until the role is stable. A sole voter wins its election immediately."""
+        """Switch to the given Raft role, if any. A candidate starts an election, which a sole voter wins at once."""
         state = self._state
         while next_ is not None:
             # A follower skips PreVote only at its leader's request.
@@ -377,9 +386,10 @@ class Raft:
     # Output
 
     def ready(self) -> Ready | None:
-        """Return the next batch of work, or None. The driver must finish it before any other call.
+        """Return the pending state to persist, messages to send and entries to apply, or None if there are none.
 
-        A leader still accepts `propose` and `read_index`, so that callers need not wait for its disk.
+        The driver must finish them before any other call. A leader still accepts `propose` and `read_index`, so that
+        callers need not wait for its disk.
         """
         invariant(self._handed_out is None, "one Ready is dealt with before the next")
         state, log = self._state, self._state.log
@@ -420,7 +430,7 @@ class Raft:
         return ready
 
     def advance(self) -> None:
-        """Acknowledge that the last Ready has been fully processed."""
+        """Mark the last batch from `ready` as persisted and applied, which may let a leader commit more entries."""
         invariant(self._handed_out is not None, "a Ready is advanced once")
         log = self._state.log
         log.stable, log.applied = self._handed_out or (0, 0)

@@ -70,7 +70,7 @@ class DiskLog:
         sync: Callable[[int], None] = os.fdatasync,
         segment_bytes: int = SEGMENT_BYTES,
     ) -> DiskLog:
-        """Open the directory, creating it if it is missing.
+        """Open and replay the Raft log in a directory, creating it if it is missing.
 
         `cluster` (up to 36 bytes) and `server` (below 2³¹) identify its owner. `first` initializes a new directory with
         the cluster's initial membership. A joining server starts without members, or with another server's snapshot if
@@ -100,7 +100,7 @@ class DiskLog:
         return self
 
     def read(self) -> Persisted:
-        """Return the persisted state."""
+        """Return the saved term, vote and commit index, the latest snapshot, and the log entries after it."""
         return Persisted(self._hard_state, self._snapshot, tuple(entry for _, entry in self._live))
 
     def save(
@@ -129,7 +129,7 @@ class DiskLog:
         self._log.close()
 
     def _begin(self, first: Snapshot) -> None:
-        """Write the first records of a new server."""
+        """Initialize a new Raft log: write an empty hard state and the initial snapshot, and fsync them."""
         self._append_hard_state(self._hard_state)
         self._append_snapshot(first)
         self._log.sync(self._log.last_sequence)
@@ -154,7 +154,7 @@ class DiskLog:
         self._track_snapshot(snapshot)
 
     def _delete_obsolete(self) -> None:
-        """Delete what the snapshot has made obsolete. The snapshot and its record must be durable."""
+        """Delete older snapshot files and the log segments before the latest snapshot, which must be durable."""
         self._remove_all_but(self._snapshot.index)
         needed = self._hard_state_at if self._covered_at is None else self._covered_at
         self._log.truncate(min(needed, self._hard_state_at))
@@ -214,7 +214,7 @@ class DiskLog:
         return entries[at + 1 :] if 0 <= at < len(entries) and entries[at] == last else entries
 
     def _track_entry(self, sequence: int, entry: Entry) -> None:
-        """Track an entry, which replaces all entries from its index on."""
+        """Add an entry to the in-memory copy of the saved log, replacing all entries from its index on."""
         # Only a prefix of the entries that a snapshot replaced may have been deleted.
         at = entry.index - self._live[0][1].index if self._live else 0
         if at > len(self._live):
@@ -223,7 +223,7 @@ class DiskLog:
         self._live.append((sequence, entry))
 
     def _track_snapshot(self, snapshot: Snapshot) -> None:
-        """Track a snapshot, which replaces the entries up to its index, or all entries if they conflict with it."""
+        """Make a snapshot current in memory, and drop the entries up to its index, or all if they conflict."""
         self._snapshot = snapshot
         at = snapshot.index - self._live[0][1].index if self._live else 0
         if at < 0:
@@ -237,7 +237,7 @@ class DiskLog:
 
 @contextmanager
 def _explained(directory: Path) -> Iterator[None]:
-    """Convert file errors, and add a hint to rejoin the cluster rather than restore the files."""
+    """Convert a block's OSError to a duckraft error, and give a damaged log's error the hint to rejoin."""
     try:
         yield
     except (LogDamagedError, LogFailedError) as error:

@@ -65,13 +65,13 @@ class Storage(Protocol):
     """
 
     def read(self) -> Persisted:
-        """Return the persisted state."""
+        """Return the saved term, vote and commit index, the latest snapshot, and the log entries after it."""
         ...
 
     def save(
         self, hard_state: HardState | None, snapshot: Snapshot | None, entries: Sequence[Entry], *, sync: bool
     ) -> None:
-        """Persist the arguments, durably on return if `sync` is set. A snapshot replaces the log."""
+        """Persist Raft's hard state, snapshot and entries, durably if `sync`. A snapshot replaces the log."""
         ...
 
     def close(self) -> None:
@@ -127,9 +127,9 @@ class Application(Protocol):
         ...
 
     def shown(self) -> int | None:
-        """Return the last locally visible index, beyond which a leader announces no commit, or None for no limit.
+        """Return the last log index that local readers see. A leader announces no later commit to followers.
 
-        Unless it is None, wake the driver whenever it grows.
+        None means no limit. Otherwise, wake the driver whenever it grows.
         """
         ...
 
@@ -138,7 +138,7 @@ class Application(Protocol):
         ...
 
     def ticked(self, status: Status) -> None:
-        """Handle a tick or a status change."""
+        """Receive the server's Raft status, after each timer tick and whenever the term or leader changes."""
         ...
 
     def ended(self) -> None:
@@ -218,7 +218,7 @@ class Driver:
             self.call(lambda raft: raft.allow_quiescence(may_quiesce))
 
     def lose_contact(self, server: int) -> None:
-        """Report a lost connection to a server, which wakes the core and hastens an election if it was the leader."""
+        """Report a lost connection to a server. This ends quiescence, and hastens an election if it was the leader."""
         self.call(lambda raft: raft.lose_contact(server))
 
     def start(self) -> None:
@@ -292,7 +292,7 @@ class Driver:
             return self._raft.log.snapshot
 
     def call(self, call: Callable[[Raft], None]) -> bool:
-        """Queue a call into the core for the driver's thread. Return False if the thread has ended."""
+        """Queue a function for the driver's thread to call with the `Raft`. Return False if the thread has ended."""
         with self._end_lock:
             if self._ended:
                 return False
@@ -349,9 +349,9 @@ class Driver:
                     self._take_light(Raft.tick_light)
 
     def _take_light(self, call: Callable[[Raft], bool | None]) -> bool:
-        """Call the core, and send the messages that need not wait for the disk.
+        """Run a Raft step during a disk write, and send the messages, such as heartbeats, that need not wait.
 
-        Return whether the call was accepted.
+        Return False if the step was declined, the disk is full or the driver has ended.
         """
         with self._core:
             if self._unsaved is not None or self._ended or call(self._raft) is False:
@@ -384,7 +384,7 @@ class Driver:
             self._end()
 
     def _tick(self) -> None:
-        """Tick the core, or retry the save that found the disk full, and then notify the application."""
+        """Advance Raft's timers, or retry the save that found the disk full, and then notify the application."""
         if self._unsaved is None:
             with self._core:
                 self._raft.tick()
@@ -400,12 +400,12 @@ class Driver:
                 self._make(self._calls.get_nowait())
 
     def _make(self, call: Callable[[], None]) -> None:
-        """Run a queued call under the core's lock, ignoring a refusal."""
+        """Run a queued call under the lock of the Raft state, ignoring Refused."""
         with self._core, suppress(Refused):
             call()
 
     def _step(self, message: Message) -> None:
-        """Pass a message to the core. Drop it on a full disk, or if it asks for a vote just after a restart."""
+        """Let Raft process a message. Drop it on a full disk, or if it asks for a vote just after a restart."""
         if self._unsaved is not None:
             return
         if (
@@ -444,7 +444,10 @@ class Driver:
             self._application.ticked(self._status)
 
     def _next_ready(self) -> Ready | None:
-        """Return the next Ready, or None, after doing the parts that need not wait for the disk."""
+        """Return Raft's next batch of work, or None, after sending its messages that need not wait for the disk.
+
+        The application is notified if the batch ends this server's leadership or installs a snapshot.
+        """
         shown = self._application.shown()
         with self._core:
             self._raft.shows(shown)
@@ -505,7 +508,7 @@ class Driver:
         self._application.ended()
 
     def _present_status(self) -> Status:
-        """Build a fresh `Status` from the core. It names no leader while the disk is full."""
+        """Build a fresh `Status`: term, role, leader and log indexes. It names no leader while the disk is full."""
         with self._core:
             raft = self._raft
             role = raft.role

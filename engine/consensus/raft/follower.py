@@ -75,7 +75,7 @@ class Follower:
             self._turn = min(ticks + 1 + _TURN_TICKS * before, 2 * ticks)
 
     def wake(self) -> None:
-        """Wake the leader, whose heartbeats are expected again."""
+        """Send the quiescent leader an unsolicited heartbeat reply, so that it resumes its heartbeats."""
         state = self._state
         if state.leader is not None:
             state.messages.append(HeartbeatReply(state.id, state.leader, state.term, round=0))
@@ -109,7 +109,7 @@ class Follower:
         return None
 
     def _hear(self, message: Message) -> None:
-        """Record that this term's leader is alive."""
+        """Record a message's sender as this term's leader, and reset the election timer."""
         state = self._state
         invariant(state.leader in (None, message.sender), "there is one leader in a term")
         state.leader = message.sender
@@ -160,7 +160,10 @@ class Follower:
         return AppendReply(state.id, message.sender, state.term, accepted=True, index=agreed)
 
     def _install(self, message: InstallSnapshot) -> AppendReply | SnapshotReply:
-        """Accept a snapshot chunk. Chunks arrive one at a time, and the reply requests the expected offset."""
+        """Buffer a chunk of the leader's snapshot, and replace the log with the snapshot after the last one.
+
+        Return the reply, which requests the next offset or acknowledges the snapshot.
+        """
         state, log = self._state, self._state.log
         if log.term_at(message.last_index) == message.last_term:
             # The log already covers the snapshot, and its later entries are worth keeping (section 5.1).

@@ -65,7 +65,7 @@ class Leader:
 
     @property
     def has_committed(self) -> bool:
-        """Return whether an entry of this term is committed, and with it all earlier commits (section 6.4)."""
+        """Return whether this leader has committed an entry of its term, so its commit index is current (6.4)."""
         return self._state.log.term_at(self._state.log.committed) == self._state.term
 
     # Time
@@ -131,7 +131,7 @@ class Leader:
     # Requests
 
     def propose(self, kind: EntryKind, data: bytes) -> None:
-        """Append an entry. Raises Refused."""
+        """Append an entry to the log. Raises Refused during a leadership transfer, or if too much is uncommitted."""
         if self._successor is not None:
             raise Refused(Reason.TRANSFER)
         if (
@@ -185,7 +185,7 @@ class Leader:
         return progress.phase is Phase.REPLICATE and progress.match >= self._state.log.committed
 
     def _follow_membership(self) -> None:
-        """Replicate to exactly the members of the latest membership."""
+        """Start tracking the replication progress of new members, and stop tracking removed ones."""
         others = self._state.log.memberships.latest.members - {self._state.id}
         for follower in self._followers.keys() - others:
             del self._followers[follower]
@@ -284,11 +284,11 @@ class Leader:
             log.commit_to(agreed)
 
     def _may_count(self, index: int) -> bool:
-        """Return whether a quorum suffices to commit an entry, which it does only in this term (section 3.6.2)."""
+        """Return whether an entry is from the current term, so that a quorum of replicas commits it (3.6.2)."""
         return self._state.log.term_at(index) == self._state.term
 
     def _serve_reads(self) -> None:
-        """Answer the reads whose round a quorum has answered."""
+        """Give their read index to the waiting reads for which a quorum has confirmed this server's leadership."""
         if not self._reads.any_waiting:
             return
         state, membership = self._state, self._state.log.memberships.latest

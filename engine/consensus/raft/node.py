@@ -119,7 +119,7 @@ class Node:
         """Do nothing, since a snapshot needs no preparation."""
 
     def handing_over(self) -> None:
-        """Do nothing, since every read is confirmed by a quorum."""
+        """Do nothing before a leadership transfer, since every read is confirmed by a quorum."""
 
     def deliver(self, ready: Ready) -> None:
         """Apply the committed entries, and complete the proposals and reads that wait for them."""
@@ -138,7 +138,7 @@ class Node:
         self._reads.serve(self._applied)
 
     def shown(self) -> int | None:
-        """Return None, since a read on any server waits for all earlier commits."""
+        """Return None, for no limit on the announced commit index: every read waits for all earlier commits."""
         return None
 
     def snapshot(self) -> tuple[int, bytes] | None:

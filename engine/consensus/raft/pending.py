@@ -48,7 +48,7 @@ class Pending:
             self._callers[number].index = index
 
     def answer(self, number: int, answer: bytes) -> None:
-        """Complete a request, if its caller still waits."""
+        """Set the result of a pending request's future and forget the request, if its caller still waits."""
         if (caller := self._callers.pop(number, None)) is not None:
             caller.future.set_result(answer)
 

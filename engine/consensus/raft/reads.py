@@ -30,16 +30,16 @@ class Reads:
 
     @property
     def any_new(self) -> bool:
-        """Return whether reads have arrived since the last round began."""
+        """Return whether any reads wait for the next round of heartbeats to be sent."""
         return bool(self._new)
 
     @property
     def any_waiting(self) -> bool:
-        """Return whether reads are waiting for a round to be confirmed."""
+        """Return whether any reads wait for a quorum to answer heartbeats that have been sent."""
         return bool(self._waiting)
 
     def add(self, read: Read) -> None:
-        """Queue a read for the next round."""
+        """Queue a linearizable read for the next round of heartbeats, which confirms the leadership."""
         self._new.append(read)
 
     def begin_round(self, commit: int) -> None:

@@ -99,7 +99,7 @@ class Role(Protocol):
         ...
 
     def wake(self) -> None:
-        """Resume after quiescence."""
+        """Make heartbeats resume after an idle group has suspended them."""
         ...
 
     def hears_leader(self) -> bool:

@@ -228,18 +228,18 @@ class BoundRelation(FetchMethods):
         return result or self._execute(self._query, as_arrow=as_arrow)
 
     def _execute(self, query: Query, *, as_arrow: bool = False) -> Result:
-        """Run a `Query` with the relation's parameters and frames, and return its unread result."""
+        """Run a `Query` with the relation's parameters and DataFrames, and return its unread result."""
         return self._run(query.text, as_arrow=as_arrow)
 
     def _run(self, sql: str, *, as_arrow: bool = False) -> Result:
-        """Run a statement that contains the relation's query, with its parameters and frames."""
+        """Run SQL that contains the relation's query, with its parameters and DataFrames, and return the result."""
         connection = self._connection
         connection.messages.clear()
         arrow = always if as_arrow else None
         return connection._run(sql, self._parameters, connection.messages, self._frames, arrow)
 
     def _all(self, sql: str) -> list[Row]:
-        """Run SQL with the relation's parameters and frames, and return all its rows."""
+        """Run SQL with the relation's parameters and DataFrames, and return all its rows."""
         with self._lock:
             return self._run(sql).fetchall()
 
@@ -253,7 +253,10 @@ class BoundRelation(FetchMethods):
             raise
 
     def _as_query(self, connection: Connection) -> Source:
-        """Return the SQL and frames for inlining the relation. Raises InvalidInputException for another connection."""
+        """Return the relation as SQL for another statement's FROM, with the DataFrames that it reads.
+
+        Raises InvalidInputException if that statement is on another connection.
+        """
         if connection._runner is not self._connection._runner:
             raise InvalidInputException(
                 "the relation belongs to another connection",

@@ -144,11 +144,11 @@ class Expression:
         return replace(self, _nulls=" NULLS LAST")
 
     def as_select(self) -> str:
-        """Return the SQL for a select list."""
+        """Return the expression's SQL as a select item, with `AS alias` if it has one."""
         return f"{self} AS {quote_identifier(self._alias)}" if self._alias else self._sql
 
     def as_order(self) -> str:
-        """Return the SQL for an ORDER BY clause."""
+        """Return the expression's SQL as an ORDER BY item, with its direction and NULLS order."""
         return self._sql + self._direction + self._nulls
 
     def cast(self, type: Any) -> Expression:  # noqa: A002  (the name is DuckDB's)

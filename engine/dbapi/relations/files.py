@@ -55,7 +55,10 @@ def reading(function: str, path: Any, options: Mapping[str, Any]) -> str:
 
 
 def read_here(function: str, file: IO[Any], options: Mapping[str, Any]) -> pa.Table:
-    """Read all rows of an open file locally, since no server can access it and it can be read only once."""
+    """Read an open Python file into an Arrow table, using a DuckDB reader function in this process.
+
+    No server can access the file, and it can be read only once.
+    """
     content = file.read()
     with NamedTemporaryFile() as copy, converter() as connection:
         copy.write(content.encode() if isinstance(content, str) else content)
@@ -83,7 +86,7 @@ def copy_to_clause(file_format: str, path: Any, options: Mapping[str, Any]) -> s
 
 
 def _renamed(options: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the options that are not None, under their SQL names."""
+    """Rename pandas-style file options to DuckDB's, such as `sep` to `delim`, and drop those that are None."""
     found: dict[str, Any] = {}
     for name, value in options.items():
         if value is not None:

@@ -82,7 +82,7 @@ def _decimal(value: decimal.Decimal) -> str:
 
 
 def _as_bound(value: Any) -> str:
-    """Return a parameter as SQL. DuckDB infers the type of a list or dict, which depends on all its elements."""
+    """Return a parameter as an SQL literal. A list or dict is cast to the type that DuckDB would infer for it."""
     if isinstance(value, list | tuple | dict):
         # The remote client accepts some values that DuckDB's client does not.
         with converter() as connection, suppress(Error):

@@ -34,7 +34,10 @@ def with_rows(result: Result) -> Result:
 
 
 def outcome(connection: Connection, result: Result, alias: str) -> Relation:
-    """Return a materialized relation for a result. An Arrow result must have been requested with `exactly`."""
+    """Fetch all rows of a result, and return a relation that holds them in memory.
+
+    An Arrow result must have been requested with `exactly`.
+    """
     return (_ArrowRelation if result.comes_as_arrow else _ValuesRelation)(connection, result, alias)
 
 

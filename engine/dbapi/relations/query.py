@@ -74,7 +74,7 @@ class Query:
 
     @property
     def keeps_rows(self) -> bool:
-        """Return whether each result row is a source row, with some or all of its columns."""
+        """Return whether the query selects only `*` or plain columns, without GROUP BY or DISTINCT."""
         is_plain = self.items == "*" or snippets.bare_names(self.items) is not None
         return is_plain and not self.group and not self.is_distinct
 
@@ -84,7 +84,7 @@ class Query:
         return bool(self.alias) and replace(self, written="") == Query(self.source, self.alias)
 
     def of_source(self) -> Query:
-        """Return a query of the whole source, without the other clauses."""
+        """Return `SELECT *` from this query's FROM clause, without its other clauses."""
         return Query(self.source, self.alias)
 
     def nested(self, alias: str) -> Query:
@@ -120,7 +120,7 @@ class Query:
 
 
 def opaque(text: str, alias: str) -> Query:
-    """Wrap SQL so that every further step reads it as a subquery named `alias`."""
+    """Return a `Query` that runs SQL as written, and makes it a subquery named `alias` if clauses are added."""
     return Query(f"({text})", alias, written=text)
 
 
@@ -149,7 +149,7 @@ def read_query(text: str, alias: str) -> Query:
 
 
 def _clauses(text: str) -> dict[str, str]:
-    """Return the text after each keyword of `_CLAUSES`, or nothing if the query has other clauses."""
+    """Split a simple SELECT into the text of each clause, by keyword. Return {} if it has UNION, WITH or such."""
     lexemes = significant(text)
     starts: list[int] = []
     for index, lexeme in snippets.outermost(lexemes):

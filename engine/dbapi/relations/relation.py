@@ -282,9 +282,9 @@ class Relation(BoundRelation, Shortcuts):
     # Building derived relations.
 
     def _query_to_extend(self, piece: str, *, keeps_order: bool = True, keeps_cut: bool = False) -> Query:
-        """Return the query that a step with this snippet can extend: the relation's own, or one that wraps it.
+        """Return the query to add a clause to: the relation's own if that is safe, else one with it as a subquery.
 
-        `keeps_order` and `keeps_cut` say whether the step commutes with ORDER BY and with LIMIT.
+        `piece` is the clause's SQL. `keeps_order` and `keeps_cut` say whether it commutes with ORDER BY and with LIMIT.
         """
         query, names = self._query, snippets.mentioned(piece)
         fits = (
@@ -297,7 +297,7 @@ class Relation(BoundRelation, Shortcuts):
         return query if fits else query.nested(self.alias)
 
     def _hides_nothing_of(self, piece: str) -> bool:
-        """Return whether a snippet keeps its meaning when the columns that a projection dropped are in scope."""
+        """Return whether an SQL fragment means the same if it can also see the columns that a projection dropped."""
         shown = set(map(folded, self.columns))
         if len(shown) < len(self._columns) or snippets.depends_on_column_set(piece) or self._parameters:
             return False
@@ -309,7 +309,7 @@ class Relation(BoundRelation, Shortcuts):
         return self._query.as_table(self.alias)
 
     def _derive(self, kind: str, query: Query) -> Relation:
-        """Return a new relation for a query, with this one's connection, alias, parameters and frames."""
+        """Return a new relation for a query, with this one's connection, alias, parameters and DataFrames."""
         return Relation(
             self._connection, query, self.alias, f"{kind}_RELATION", self._parameters, self._frames
         )
@@ -341,7 +341,7 @@ class Relation(BoundRelation, Shortcuts):
         return self._derive_binary("SET_OPERATION", opaque(text, self.alias), self.alias, other)
 
     def _derive_binary(self, kind: str, query: Query, alias: str, other: Relation) -> Relation:
-        """Return a new relation for a query over two relations, with the frames of both."""
+        """Return a new relation for a join or set operation, keeping the DataFrames that either side reads."""
         frames = {**self._frames, **other._frames}
         return Relation(self._connection, query, alias, f"{kind}_RELATION", self._parameters, frames)
 
@@ -360,7 +360,7 @@ class Groups:
 
 
 def _sql(given: Any, of_expression: Callable[[Expression], str]) -> str:
-    """Convert SQL text, an expression, or a list of those into one snippet."""
+    """Convert SQL text, an `Expression`, or a list of those into one comma-separated SQL string."""
     several = given if isinstance(given, (list, tuple)) else [given]
     parts = [of_expression(one) if isinstance(one, Expression) else snippets.checked(one) for one in several]
     return ", ".join(snippets.listed(snippets.checked(", ".join(parts))))

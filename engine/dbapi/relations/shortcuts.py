@@ -130,11 +130,11 @@ class Shortcuts(ABC):
 
     @abstractmethod
     def project(self, *args: Any, groups: str = "") -> Relation:
-        """Select columns."""
+        """Return a relation with the given select list."""
 
     @abstractmethod
     def aggregate(self, aggr_expr: Any, group_expr: Any = "") -> Relation:
-        """Compute one row per group."""
+        """Return a relation with one row of aggregates for each group of the GROUP BY list `group_expr`."""
 
     def _apply_function(
         self, function: str, expression: str | None, more: str, groups: str, window: str, projected: str
@@ -159,7 +159,10 @@ class Shortcuts(ABC):
         function_parameter: str = "",
         projected_columns: str = "",
     ) -> Relation:
-        """Apply any function to each expression. `function_parameter` holds its further arguments."""
+        """Return a relation that computes a named SQL function of each listed expression, per group.
+
+        `function_parameter` holds the function's further arguments.
+        """
         more = f", {snippets.checked(function_parameter)}" if function_parameter else ""
         return self._apply_function(
             snippets.checked(function_name), function_aggr, more, group_expr, "", projected_columns

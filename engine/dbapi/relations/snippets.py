@@ -20,7 +20,10 @@ _NAMES = (Kind.WORD, Kind.QUOTED)
 
 
 def checked(text: object) -> str:
-    """Return a snippet without surrounding comments. Raises ParserException unless it is self-contained."""
+    """Return an SQL fragment without surrounding comments, after checking that it is safe to embed.
+
+    Raises ParserException if it is empty, or has a semicolon, unbalanced brackets or an unclosed quote.
+    """
     if not isinstance(text, str):
         raise ParserException(f"expected an SQL string or an Expression, got {type(text).__name__}")
     lexemes, depth = significant(text), 0
@@ -44,7 +47,7 @@ def outermost(lexemes: list[Lexeme]) -> Iterator[tuple[int, Lexeme]]:
 
 
 def listed(text: str) -> list[str]:
-    """Split a list at its top-level commas."""
+    """Split SQL text at the commas outside of brackets, and return the non-empty items."""
     commas = [lexeme.start for _, lexeme in outermost(significant(text)) if lexeme.text == ","]
     parts = (text[start + 1 : end] for start, end in pairwise([-1, *commas, len(text)]))
     return [checked(part) for part in parts if significant(part)]
@@ -59,7 +62,7 @@ def bare_names(text: str) -> list[str] | None:
 
 
 def mentioned(text: str) -> set[str]:
-    """Return every word of a snippet that may be a name, folded."""
+    """Return the set of words and quoted identifiers in an SQL fragment, in lower case."""
     return {folded(lexeme.identifier) for lexeme in significant(text) if lexeme.kind in _NAMES}
 
 

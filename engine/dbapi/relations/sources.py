@@ -109,7 +109,7 @@ class Sources:
         return Relation(self._self, Query(source.sql, alias), alias, kind, None, source.frames)
 
     def _named(self, name: str, kind: str) -> Relation:
-        """Return a relation for the table, view, or caller's frame or relation that has this name."""
+        """Return a relation for the table, view, or caller's DataFrame or relation that has this name."""
         connection, table = self._self, snippets.quoted(name)
         with connection._between_statements():
             captured = connection._runner.capture(f"FROM {table}")
@@ -155,13 +155,19 @@ class Sources:
     def _run_now(
         self, text: str, parameters: Parameters, named: Mapping[str, object], arrow: WantsArrow | None = None
     ) -> Result:
-        """Run SQL at once with the `named` objects, and return its result, which always has a column."""
+        """Run SQL at once, with the relations in `named` readable as tables, and return its result.
+
+        A statement that returns no rows gets a Count or Success column.
+        """
         connection = self._self
         frames = {**connection._runner.capture(text), **named} if named else None
         return with_rows(connection._run(text, parameters, connection.messages, frames, arrow))
 
     def _inline_objects(self, text: str, objects: Mapping[str, object]) -> tuple[str, dict[str, object]]:
-        """Inline the objects that `text` names. Other frames, such as those under a view, keep their names."""
+        """Return SQL with relations' names replaced by subqueries and DataFrames' by unique names, and the DataFrames.
+
+        Those that it does not name itself, such as under a view, keep their names.
+        """
         if not objects:
             return text, {}
         named = tables_in(text)
@@ -176,7 +182,7 @@ class Sources:
     def _inline(
         self, text: str, parameters: Parameters, objects: dict[str, Any]
     ) -> tuple[str, Parameters, dict[str, Any]]:
-        """Inline the relations that a statement names, and return its SQL, parameters and frames."""
+        """Replace the lazy relations that SQL names by subqueries. Return the SQL, parameters and DataFrames."""
         relations = {name: one for name, one in objects.items() if isinstance(one, BoundRelation)}
         text, frames = self._inline_objects(text, relations)
         return (
@@ -186,7 +192,7 @@ class Sources:
         )
 
     def _source_of(self, named: object) -> Source:
-        """Return the SQL and frames that stand for a relation or frame. Raises ProgrammingError for others."""
+        """Return the FROM item for a relation or DataFrame, and the DataFrames it reads. Raises ProgrammingError."""
         if isinstance(named, BoundRelation):
             return named._as_query(self._self)
         if not is_frame(named):

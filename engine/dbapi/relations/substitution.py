@@ -61,13 +61,16 @@ class Source(NamedTuple):
 
 
 def frame_source(frame: object) -> Source:
-    """Return a source for a frame, under a name that no other live object has."""
+    """Return a `Source` that makes a DataFrame a table named `df_<id>`, which no other live object has."""
     name = f"df_{id(frame):x}"
     return Source(name, {name: frame})
 
 
 def inline_sources(text: str, sources: Mapping[str, Source]) -> tuple[str, dict[str, object]]:
-    """Replace the names of `sources` in a statement, and return its SQL and frames. Raises errors.Error."""
+    """Replace table names in SQL by the FROM items in `sources`. Return it and the DataFrames that it reads.
+
+    Raises errors.Error.
+    """
     lexemes = significant(text)
     by_name = {folded(name): source for name, source in sources.items()}
     at = {lexeme.start: index for index, lexeme in enumerate(lexemes)}
@@ -99,7 +102,7 @@ def inline_sources(text: str, sources: Mapping[str, Source]) -> tuple[str, dict[
 
 
 def tables_in(text: str) -> set[str]:
-    """Return the folded, unqualified table names in a statement."""
+    """Return the lowercase names of the tables that SQL refers to without a schema."""
     return {folded(one.name[0]) for one in _tables(significant(text))}
 
 

@@ -34,7 +34,7 @@ class _Interval(NativeForEmulated, _AbstractInterval):
 
     @classmethod
     def adapt_emulated_to_native(cls, impl: Any, **kw: Any) -> Any:
-        """Return this type in place of SQLAlchemy's emulated one."""
+        """Return the native INTERVAL type, to replace SQLAlchemy's emulated `Interval`."""
         return cls()
 
 
@@ -67,7 +67,7 @@ COLUMN_TYPES: dict[type[Any], type[Any]] = {
 
 
 def _path(value: int | str | Sequence[int | str]) -> str:
-    """Return a JSON Pointer, which allows any key, or a JSONPath if an index is negative."""
+    """Convert JSON keys and indexes to a JSON Pointer, which allows any key, or a JSONPath if one is negative."""
     steps = [value] if isinstance(value, (int, str)) else value
     if any(isinstance(step, int) and step < 0 for step in steps):
         return "$" + "".join(
@@ -192,7 +192,7 @@ class DdlCompiler(compiler.DDLCompiler):
         return text
 
     def post_create_table(self, table: Any) -> str:
-        """Render the sharding clauses."""
+        """Render the SHARD BY, SHARDS, COLOCATE WITH or REFERENCE clauses that follow CREATE TABLE."""
         options = table.dialect_options["duckraft"]
         if options["reference"]:
             return " REFERENCE"

@@ -312,7 +312,7 @@ class Reflection:
 
 
 def _index(name: str, unique: bool, expressions: Sequence[str]) -> dict[str, Any]:
-    """Describe an index from its expressions as DuckDB lists them, such as `"a b"` and `(lower(v))`."""
+    """Return SQLAlchemy's reflection dict for an index, given DuckDB's texts of its columns or expressions."""
     columns = [_column(text) for text in expressions]
     found: dict[str, Any] = {"name": name, "unique": unique, "column_names": columns}
     if None in columns:

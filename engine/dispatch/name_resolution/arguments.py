@@ -30,7 +30,10 @@ _READ = re.compile(r"query_table\s*\(\s*\"?(\w+)", re.IGNORECASE)
 
 
 def computed(context: Context, sql: str, lexemes: list[Lexeme], found: References) -> Iterator[Edit]:
-    """Yield edits that replace each computed name with its value as a string literal. Raises errors.Error."""
+    """Evaluate the expressions that name objects in calls such as `nextval`, and yield edits that inline them.
+
+    Raises errors.Error.
+    """
     for call in found.names:
         if call.sort is not ReferenceKind.FUNCTION or call.name[-1].lower() not in _TAKE_NAMES:
             continue
@@ -87,7 +90,7 @@ def _is_plain(given: list[Lexeme]) -> bool:
 
 
 def _relation(given: list[Lexeme]) -> list[Reference]:
-    """Return the table that an argument names as a string or identifier, in a list that is otherwise empty."""
+    """Return a one-item list of the table that an argument names as a string or identifier, or else []."""
     if len(given) == 1 and given[0].kind is Kind.STRING:
         return in_string(given[0], ReferenceKind.RELATION)
     name = reference_at(given, 0, ReferenceKind.RELATION)

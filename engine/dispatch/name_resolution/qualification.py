@@ -42,7 +42,7 @@ class Qualifier:
         """This is the database and schema of the object that a DDL statement creates or alters."""
 
     def edits(self, references: Sequence[Reference]) -> Iterator[Edit]:
-        """Yield the edits that qualify the names in the statement's head and in `references`. Raises errors.Error."""
+        """Yield the text edits that schema-qualify the objects a statement creates or uses. Raises errors.Error."""
         made, used = self._head.made, self._head.used
         if made is not None:
             self._own = self._place_for(made)
@@ -125,8 +125,11 @@ class Qualifier:
         return is_relative and _same(place, own)
 
     def _of_missing(self, reference: Reference) -> Iterator[Edit]:
-        """Yield edits for an unresolved name: a method call `x.f()`, or an object that must stay hidden from the
-        path."""
+        """Yield the text edits for a name that the search path does not find.
+
+        A method call `x.f()` of a macro becomes `schema.f(x)`. The name of an object outside the path is qualified so
+        that DuckDB does not find it either.
+        """
         *qualifiers, last = reference.name
         if reference.receiver is not None:
             place = self._find(Reference(ReferenceKind.FUNCTION, (last,), 0, 0), self._places)
@@ -162,7 +165,7 @@ class Qualifier:
         return [*found, PathEntry(self._database, first)]
 
     def _at(self, place: PathEntry, reference: Reference) -> Iterator[Edit]:
-        """Yield the edit that makes a name refer to the object in `place`, unless it already does."""
+        """Yield the text edit that qualifies a name with a given database and schema, unless it already is."""
         *qualifiers, last = reference.name
         is_home = place.database.lower() == HOME
         if reference.sort is ReferenceKind.SCHEMA:

@@ -33,12 +33,15 @@ class VersionStamp:
 
 
 def version_stamp(gateway: Gateway) -> VersionStamp:
-    """Return the database's current version counters. This is very cheap."""
+    """Return the counters that change with the database's rows, catalog and settings. This is very cheap."""
     return VersionStamp(gateway.versions.total, gateway.catalog.version, gateway.settings_version)
 
 
 def is_repeatable(context: Context, sql: str, since: VersionStamp) -> bool:
-    """Return whether all runs of a query begun after `since` have read the same data. `sql` has resolved names."""
+    """Return whether a query is deterministic, and its data, catalog and settings are unchanged since `since`.
+
+    The names in `sql` must be resolved.
+    """
     gateway = context.gateway
     if context.has_own_macros or gateway.has_foreign_functions:
         return False  # Temporary views count as the session's macros: the catalog has the SQL of neither.

@@ -69,7 +69,7 @@ class Resolver:
         """This maps the text of a select item to the alias clause that preserves its column name."""
 
     def resolved(self, sql: str, *, only_names: bool = False) -> Translation | None:
-        """Return the rewritten form of a statement in DuckDB's SQL, or None if it runs unchanged.
+        """Return SQL rewritten to be independent of the session's search path and settings, or None if it is already.
 
         `only_names` leaves calls such as `current_schema()` alone, for a dialect that answers them itself. Raises
         errors.Error, which aborts the open transaction like any other statement error.
@@ -97,7 +97,7 @@ class Resolver:
         ]
 
     def _dependencies(self) -> tuple[object, ...]:
-        """Return all state on which the rewrite of a statement depends."""
+        """Return the state that validates a cached name resolution: search path, settings, catalog version and more."""
         context, gateway = self._context, self._context.gateway
         settings = emulated_settings.values(context)
         return (
@@ -125,7 +125,8 @@ class Resolver:
         return known
 
     def _with_values(self, sql: str) -> Translation | None:
-        """Replace a statement's computed names with string literals. Return None if there is nothing to replace."""
+        """Rewrite SQL so that name expressions, as in `nextval('a' || 'b')`, become literals, or return None if none.
+        """
         if is_default_path(self._context.search_path or SearchPath()) or _TAKES_NAMES.search(sql) is None:
             return None
         lexemes = significant(sql)

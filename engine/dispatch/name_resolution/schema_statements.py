@@ -43,6 +43,6 @@ def listing(lexemes: list[Lexeme], path: SearchPath, known: Namespace) -> Edit |
 
 
 def searched_sql(path: SearchPath, *more: str) -> str:
-    """Return a parenthesized SQL list of the searched schemas, in the format of `_PLACE`."""
+    """Return an SQL `IN` list of the search path's schemas and `temp.main`, as lowercase 'database.schema'."""
     places = [f"{place.database or HOME}.{place.schema}".lower() for place in path.searched]
     return f"({', '.join(map(quote_string, ['temp.main', *places, *more]))})"

@@ -20,7 +20,7 @@ _BARE = frozenset({"CURRENT_SCHEMA", "CURRENT_CATALOG"})
 
 
 def answers(lexemes: list[Lexeme], path: SearchPath, emulated: Mapping[str, Value]) -> Iterator[Edit]:
-    """Yield edits that replace `current_schema()`, `current_setting('search_path')` and similar calls."""
+    """Yield text edits that replace calls such as `current_schema()` by their values in the session."""
     for index, lexeme in enumerate(lexemes):
         word = lexeme.upper
         if not word.startswith(("CURRENT_", "IN_SEARCH_PATH")):

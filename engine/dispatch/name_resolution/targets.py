@@ -44,7 +44,7 @@ class Head:
 
     @property
     def has_columns(self) -> bool:
-        """Return whether a parenthesis at `rest` lists names with types."""
+        """Return whether the DDL is for a table or macro, whose name may be followed by a list of typed names."""
         return self.kind in ("TABLE", "MACRO", "FUNCTION")
 
 

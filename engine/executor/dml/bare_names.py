@@ -23,7 +23,7 @@ SOURCE_ROW = "duckraft source row"
 def qualifiers(
     connection: duck.Connection, parts: DmlParts, alias: str, columns: Sequence[str]
 ) -> dict[int, str]:
-    """Return the qualifier to insert before each ambiguous name, by the name's offset in the statement.
+    """Map the offset of each ambiguous column in a MERGE's NOT MATCHED clauses to the table prefix it needs.
 
     `alias` and `columns` are those of the target. Other names cannot be ambiguous.
     """
@@ -47,7 +47,7 @@ def qualifiers(
 
 
 def with_qualifiers(piece: Piece, qualifiers: Mapping[int, str]) -> list[Piece]:
-    """Return a piece of SQL with the qualifiers inserted before its names."""
+    """Split an SQL fragment into pieces, inserting table prefixes such as `"t".` at the given offsets."""
     start = piece.offset
     if start is None:
         return [piece]

@@ -28,7 +28,7 @@ _SUBQUERY = regex(r"(?i)\(\s*(?:select|from|with|table)\b")
 def as_batch(
     context: Context, statement: Statement, targets: tuple[WriteTarget, ...]
 ) -> tuple[WriteTarget, ...]:
-    """Return a statement's targets, marked as a batch if it is a load that can lock keys, not its table.
+    """Return a write's targets, with `is_batch` set if a bulk insert can lock just its keys, not its table.
 
     Raises errors.Error.
     """
@@ -55,7 +55,7 @@ def as_batch(
 
 
 def source_tables(context: Context, statement: Statement) -> set[tuple[str, str]] | None:
-    """Return the keys of the tables that a load may read, or None if unknown or if it is not a load."""
+    """Return the tables that an INSERT or COPY … FROM may read, or None if unknown or for other statements."""
     if statement.kind is StatementKind.COPY_FROM:
         return set()
     parts = statement.insert
@@ -73,9 +73,11 @@ def source_tables(context: Context, statement: Statement) -> set[tuple[str, str]
 
 
 def _has_only_parents(context: Context, target: WriteTarget) -> bool:
-    """Return whether the checks that follow a load need no newer snapshot of its table than its writers have.
+    """Return whether a bulk insert needs no constraint checks afterwards, or only of foreign keys to other tables.
 
-    In a transaction block, and so in a group, each check would repeat the load on a new one.
+    The latter need no newer snapshot of its table than its writers have. They qualify only in autocommit on a table
+    that is not distributed: in a transaction block, and so in a group, each check would repeat the load on a new
+    snapshot.
     """
     breaks, table = target.breaks, target.table
     return not breaks or (
@@ -87,7 +89,7 @@ def _has_only_parents(context: Context, target: WriteTarget) -> bool:
 
 
 def _resolves_on_shards(context: Context, table: Table, parts: InsertParts) -> bool:
-    """Return whether each shard can resolve an upsert's conflicts alone, without the gateway."""
+    """Return whether each shard can resolve an upsert's conflicts from its own rows alone."""
     gateway = context.gateway
     return (
         bool(table.shard_key)

@@ -86,7 +86,10 @@ def run_dml_ctes(
 
 
 def with_native_changes(context: Context, statement: Statement, run: Callable[[], Result]) -> Result:
-    """Run a statement whose WITH may change temporary or attached tables, which DuckDB does itself."""
+    """Run a statement, recording its WITH clause's writes to temporary or attached tables in the transaction.
+
+    DuckDB performs such writes itself. If there are any, the result is read to its end and buffered.
+    """
     found = (
         statement.nested_writes if statement.kind in (StatementKind.QUERY, StatementKind.ROW_LOCKS) else []
     )
@@ -125,9 +128,10 @@ def _run(
     *,
     may_batch: bool = False,
 ) -> Result:
-    """Run a write without firing triggers. The open transaction already protects its tables from DDL.
+    """Lock a write's rows or tables, run it and enforce its constraints, without firing triggers.
 
-    `may_batch` says that it is a top-level statement, so its rows may stay in the write sets.
+    The open transaction already protects its tables from DDL. `may_batch` says that it is a top-level statement, so its
+    rows may stay in the write sets.
     """
     from ...gateway.participants.lookup import participant_of
     from . import dml
@@ -185,7 +189,10 @@ def _run(
 
 
 def _refuse_draws_in_returning(context: Context, statement: Statement, *, is_listed: bool) -> None:
-    """Reject sequence calls in a RETURNING that `is_returned_here` cannot handle. `is_listed` marks a catalog table."""
+    """Raise NotSupportedError if the RETURNING list that DuckDB is about to evaluate calls nextval or setval.
+
+    Unless the target is a catalog table (`is_listed`), only the database's own sequences count.
+    """
     from .events import sequence_texts
 
     texts = sequence_texts(context, statement.returning or "")
@@ -197,13 +204,16 @@ def _refuse_draws_in_returning(context: Context, statement: Statement, *, is_lis
 
 
 def _by_participant(targets: Sequence[WriteTarget]) -> list[list[WriteTarget]]:
-    """Split the targets into local and distributed ones. A TRUNCATE may have both."""
+    """Split a write's target tables into a list of undistributed and a list of distributed ones, if any.
+
+    A TRUNCATE may have both.
+    """
     kinds = sorted({one.table.is_distributed for one in targets})
     return [[one for one in targets if one.table.is_distributed == kind] for kind in kinds] or [[]]
 
 
 def _lock_read(context: Context, sql: str, targets: Sequence[WriteTarget]) -> None:
-    """Lock what a write reads, besides the rows that it writes, until the end of the transaction."""
+    """Take read locks on the tables that a SERIALIZABLE write reads, until the end of the transaction."""
     from ...gateway.connections.referenced_names import reachable_tables
 
     if guards := context.connections.row_guards:

@@ -90,7 +90,7 @@ class Target:
     policies: PolicyChecks | None = None
 
     def rows_sql(self) -> str:
-        """Return a query for the numbered rows that the statement may see."""
+        """Return SQL for the target table's rows with their shard and rowid, filtered by row-level security."""
         rows = self.participant.numbered(self.table, self.shards)
         return rows if self.policies is None else self.policies.visible(rows, self.parts.verb)
 
@@ -113,7 +113,7 @@ class Target:
         return [part for one in pieces for part in unqualified(one, self.table.schema, self.table.name)]
 
     def assigned(self, column: str, value: Piece | None) -> Assigned:
-        """Return an assignment of `value`, or of the default if it is None. DuckDB has validated the column."""
+        """Pair a column with the SQL of its new value, or of its default for None. DuckDB has validated the column."""
         known = next(one for one in self.columns if one.column.name.lower() == column.lower())
         if value is not None:
             return Assigned(known.column.name, tuple(self.own(value)))
@@ -129,7 +129,7 @@ def target_of(
     shards: Sequence[int],
     parameters: Parameters,
 ) -> Target:
-    """Validate a statement with DuckDB and return its target.
+    """Validate a cross-shard UPDATE, DELETE or MERGE with DuckDB, and describe its table as a `Target`.
 
     Raises errors.Error, in particular NotSupportedError if its rows cannot be identified by rowid.
     """
@@ -180,7 +180,7 @@ def _validate(connections: SessionConnections, target: Target, parameters: Param
 def change_rows(
     connections: SessionConnections, target: Target, parameters: Parameters, old_rows: str = ""
 ) -> Result:
-    """Run an UPDATE or DELETE by computing its rows at the gateway and applying them to the shards.
+    """Run an UPDATE or DELETE by computing the affected rows in one cross-shard query, then writing each shard.
 
     `old_rows` names a table on the gateway connection that receives the old versions of the affected rows. Raises
     errors.Error, in which case no shard has changed.
@@ -221,7 +221,10 @@ def apply_staged(
     stage: str,
     parameters: Parameters,
 ) -> Result:
-    """Write the staged rows to their shards, after checking for repeated matches, policies and placement."""
+    """Apply the row changes in a staging table to their shards, and return the statement's result.
+
+    It first checks for rows that matched twice, violate row-level security or belong to no shard.
+    """
     more = _keep_one_of_each(connections.gateway, target, computed, stage)
     if more:
         connections.notices.append(
@@ -265,10 +268,10 @@ def stage_rows(
     stage: str,
     parameters: Parameters,
 ) -> None:
-    """Write the rows of a query into the table `stage`, each with its destination shard.
+    """Create the staging table `stage` with the rows that a write affects, each with its destination shard.
 
-    The query `rows` returns SHARD, ROW, STEP and the columns of `value_column` and `old_values`. Rows without a step
-    are dropped.
+    The query `rows` returns SHARD, ROW, STEP and the columns of `value_column` and `old_values`. Rows to which no
+    action applies are dropped.
     """
     place = f"CAST({_place(target, computed)} AS INTEGER) AS {PLACE}"
     pieces = [Piece("SELECT * FROM (", None), *rows, Piece(f"\n) WHERE {STEP} IS NOT NULL", None)]
@@ -279,7 +282,10 @@ def stage_rows(
 
 
 def step_of(target: Target, number: int, action: Action, values: Sequence[Assigned] = ()) -> Computed:
-    """Build a step with its values. An INSERT gets the defaults of omitted columns, evaluated once for all shards."""
+    """Describe one INSERT, UPDATE or DELETE action of a write: its values, and whether it sets the shard key.
+
+    An INSERT gets the defaults of omitted columns, evaluated once for all shards.
+    """
     given = {value.column for value in values}
     if action is Action.INSERT:
         values = [
@@ -297,13 +303,16 @@ def step_of(target: Target, number: int, action: Action, values: Sequence[Assign
 
 
 def row_columns(target: Target, step: str) -> str:
-    """Return the select items that identify a row and its step. `step` is the SQL for the step number."""
+    """Return the select items for a target row's shard and rowid, and the number of the DML action it gets."""
     alias = quote_identifier(target.alias)
     return f"{alias}.{SHARD}, {alias}.{ROW}, {step} AS {STEP}"
 
 
 def value_column(target: Target, number: int, value: Assigned, step: Sequence[Piece] = ()) -> list[Piece]:
-    """Return the select item for a new value. If `step` is given, it is computed only for rows of step `number`."""
+    """Return the select item that computes a column's new value, cast to its type, for the staging table.
+
+    With `step`, the SQL that picks a row's MERGE clause, it is computed only for the rows of clause `number`.
+    """
     kind = column_of(target.table, value.column).type
     before = [Piece("CASE ", None), *step, Piece(f" WHEN {number} THEN ", None)] if step else []
     after = " END" if step else ""
@@ -317,7 +326,7 @@ def value_column(target: Target, number: int, value: Assigned, step: Sequence[Pi
 
 
 def old_values(target: Target, computed: Sequence[Computed], *, is_whole: bool = False) -> list[Piece]:
-    """Return the select items for a row's old values: its identity, or all values if a step may move it.
+    """Return select items for a row's old values: the identifying columns, or all if it may change shards.
 
     `is_whole` always selects all columns, including generated ones.
     """
@@ -334,14 +343,14 @@ def old_values(target: Target, computed: Sequence[Computed], *, is_whole: bool =
 
 
 def _key_columns(table: Table, step: Step) -> list[str]:
-    """Return the staged columns that hold a row's shard key after `step`."""
+    """Return the staging table's columns that hold a row's shard key after an INSERT or UPDATE action."""
     return [
         value_name(step.number, name) if name in step.columns else old_name(name) for name in table.shard_key
     ]
 
 
 def _place(target: Target, computed: Sequence[Computed]) -> str:
-    """Return the SQL that computes a row's shard after its step."""
+    """Return the SQL expression for a staged row's destination shard, which is its old one unless it moves."""
     table, cases = target.table, []
     for one in computed:
         step = one.step
@@ -361,7 +370,7 @@ def _place(target: Target, computed: Sequence[Computed]) -> str:
 def _not_placed(
     connection: duck.Connection, target: Target, computed: Sequence[Computed], stage: str
 ) -> NoShardError:
-    """Return the error for a row that belongs to no shard after its step."""
+    """Return the error that names the shard key of an inserted or updated row which no shard accepts."""
     steps = {one.step.number: one.step for one in computed}
     lost = f"FROM {stage} WHERE {PLACE} IS NULL"
     step = steps[duck.rows(connection, f"SELECT {STEP} {lost} LIMIT 1")[0][0]]
@@ -390,13 +399,16 @@ def _keep_one_of_each(
 
 
 def _changes(computed: Sequence[Computed]) -> str:
-    """Return the SQL condition that selects the staged rows whose step is not an INSERT."""
+    """Return the SQL condition that selects the staged rows whose action is not an INSERT."""
     numbers = [str(one.step.number) for one in computed if one.step.action is not Action.INSERT]
     return f"{STEP} IN ({', '.join(numbers)})"
 
 
 def _check_no_row_numbers(target: Target) -> None:
-    """Reject a statement that would see a shard's rowids, or the internal columns added to the target."""
+    """Raise NotSupportedError for a cross-shard write that would expose per-shard rowids or internal columns.
+
+    That is one with RETURNING rowid, a reference to the whole target row, or a table column named rowid.
+    """
     names = [column.name for column in target.table.columns]
     if any(name.lower() == "rowid" for name in names):
         raise NotSupportedError(
@@ -422,7 +434,7 @@ def _check_no_row_numbers(target: Target) -> None:
 
 
 def _expressions(parts: DmlParts) -> Iterable[Piece]:
-    """Return the user's expressions that the gateway evaluates with the target in scope."""
+    """Return the SQL of all conditions, values and error messages in an UPDATE, DELETE or MERGE."""
     found = [parts.condition]
     for clause in parts.clauses:
         found += [clause.condition, clause.message, *clause.values]

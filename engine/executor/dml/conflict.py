@@ -48,9 +48,9 @@ def moving_conflict(table: Table, parts: InsertParts) -> ConflictUpdate | None:
 def computed_conflict(
     gateway: Gateway, table: Table, parts: InsertParts, *, is_needed: bool = False
 ) -> ConflictUpdate | None:
-    """Return an INSERT's ON CONFLICT DO UPDATE if the gateway must evaluate it, and otherwise None.
+    """Return an INSERT's parsed ON CONFLICT DO UPDATE if the shards cannot each evaluate it, else None.
 
-    `is_needed` forces evaluation at the gateway. Raises NotSupportedError.
+    They cannot if it is volatile or sets the shard key, or if `is_needed` says so. Raises NotSupportedError.
     """
     clause = parts.on_conflict
     if "DEFAULT" in keywords(clause):
@@ -111,7 +111,7 @@ def run_conflict(
     parameters: Parameters,
     kept: Key | None = None,
 ) -> Result:
-    """Run an upsert as a MERGE at the gateway. Raises errors.Error.
+    """Run an INSERT … ON CONFLICT DO UPDATE as a cross-shard MERGE, and return its result. Raises errors.Error.
 
     `rows` names a temporary table with the complete rows to insert. `kept` is the conflict key, if duckraft enforces
     it.

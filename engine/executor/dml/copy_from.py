@@ -46,9 +46,9 @@ class CopiedFile:
 def copied_file(
     gateway: Gateway, connection: duck.Connection, text: str, parameters: Parameters
 ) -> CopiedFile | None:
-    """Describe the input of a COPY … FROM with numbered parameters, or return None for other SQL.
+    """Return a COPY … FROM's file, format, options, columns and reading query, or None for other SQL.
 
-    `connection` is the session's. Raises errors.Error.
+    The SQL has numbered parameters, and `connection` is the session's. Raises errors.Error.
     """
     parts = parse_copy(text)
     if parts is None:
@@ -60,7 +60,7 @@ def copied_file(
 
 
 def filled_columns(gateway: Gateway, connection: duck.Connection, parts: CopyParts) -> Sequence[Column]:
-    """Return the columns that a file fills, in a catalog table or one that only DuckDB knows. Raises errors.Error."""
+    """Return the columns that a COPY … FROM fills, also in a temporary or attached table. Raises errors.Error."""
     table = gateway.find_placed(parts.name)
     if table is not None:
         given, count = _columns(table, described_columns(gateway, table).insertable, parts)
@@ -113,7 +113,10 @@ def copied_rows(
     parts: CopyParts,
     parameters: Parameters,
 ) -> CopiedRows:
-    """Validate a COPY … FROM with numbered parameters, and describe its rows. Raises errors.Error."""
+    """Validate a COPY … FROM, and return the columns to insert with a query that reads the file and adds defaults.
+
+    The SQL has numbered parameters. Raises errors.Error.
+    """
     given, count = _columns(table, described.insertable, parts)
     file = _file(parts.file, parameters)
     kind = format_of(file, dict(parts.options))
@@ -164,7 +167,7 @@ def _validate(
 
 
 def _file(file: str, parameters: Parameters) -> str:
-    """Return the file name as a string literal, because its extension may determine the format."""
+    """Return a COPY's file name as SQL, with a parameter inlined, since the extension may determine the format."""
     given = parameters_in(file, parameters)
     return quote_string(str(next(iter(given.values())))) if isinstance(given, Mapping) else file
 

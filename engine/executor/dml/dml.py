@@ -165,7 +165,7 @@ class PlannedChange:
 
     @property
     def places_rows(self) -> bool:
-        """Return whether inserted or moved rows may land on shards on which no row matched."""
+        """Return whether the write is a MERGE or sets the shard key, so rows may land on shards where none matched."""
         key = {name.lower() for name in self.table.shard_key}
         return self.parts.verb == "MERGE" or any(
             column.lower() in key for clause in self.parts.clauses for column in clause.columns or ()
@@ -180,7 +180,7 @@ def _change(
     verb: str,
     old_rows: str,
 ) -> Result:
-    """Run an UPDATE, DELETE or MERGE directly on the shards if they can, or else compute it at the gateway."""
+    """Run an UPDATE, DELETE or MERGE as written on each shard if possible, else through one cross-shard query."""
     sql = statement.text
     planned = planned_change(gateway, statement, parameters)
     if planned is None:
@@ -206,7 +206,10 @@ def _change(
 
 
 def _reads_changed_reference(connections: SessionConnections, planned: PlannedChange) -> bool:
-    """Return whether a shard would read a reference table that the transaction has modified in another writer."""
+    """Return whether a write to a sharded table reads a reference table that its transaction has modified.
+
+    Those changes are on another connection than the shard's.
+    """
     own = connections.transactions.own
     if own is None or planned.table.is_reference:
         return False
@@ -216,7 +219,10 @@ def _reads_changed_reference(connections: SessionConnections, planned: PlannedCh
 def _run_in_duckdb(
     gateway: Gateway, connections: SessionConnections, statement: Statement, parameters: Parameters, verb: str
 ) -> Result:
-    """Pass a write of a non-catalog table to DuckDB, which modifies a temporary table or reports the error."""
+    """Run a write to a temporary, attached or unknown table directly in DuckDB, and return its result.
+
+    Raises NotSupportedError for a write to a sharded table whose form duckraft cannot parse.
+    """
     sql = statement.text
     connections.transactions.overlay_own_writes(sql)
     try:
@@ -256,13 +262,16 @@ def _routes_of_rows(
 def _validated_target(
     gateway: Gateway, connections: SessionConnections, planned: PlannedChange, parameters: Parameters
 ) -> Target:
-    """Have DuckDB validate a planned write, and return the `Target` for computing it at the gateway."""
+    """Have DuckDB validate a planned write, and return the description of its table for cross-shard execution."""
     shards = planned.routes[0].shards
     return target_of(gateway, connections, planned.table, planned.parts, planned.text, shards, parameters)
 
 
 def planned_change(gateway: Gateway, statement: Statement, parameters: Parameters) -> PlannedChange | None:
-    """Plan an UPDATE, DELETE or MERGE. Return None if it cannot be parsed or its target is not a catalog table."""
+    """Plan an UPDATE, DELETE or MERGE: its shards, its known keys, and whether each shard can run it alone.
+
+    Return None if it cannot be parsed or its target is not a catalog table.
+    """
     text = statement.numbered.text
     parts = statement.numbered.change
     table = gateway.find_placed(parts.target) if parts is not None else None

@@ -131,7 +131,7 @@ _BY_STATEMENT = "Use a FOR EACH STATEMENT trigger with a REFERENCING clause."
 
 
 def has_steps(context: Context, statement: Statement) -> bool:
-    """Return whether a write fires triggers, or its shards cannot evaluate its RETURNING."""
+    """Return whether a write needs several statements: it fires triggers, or shards cannot evaluate its RETURNING."""
     if has_triggers(context.gateway, statement):
         return True
     remote, sql = context.connections.remote, statement.text
@@ -144,7 +144,7 @@ def has_steps(context: Context, statement: Statement) -> bool:
 
 
 def is_returned_here(context: Context, event: Event) -> bool:
-    """Return whether the coordinator has to evaluate RETURNING over the written rows.
+    """Return whether RETURNING must be evaluated after the write: it advances a sequence, or shards cannot run it.
 
     DuckDB invalidates its whole instance if RETURNING advances a sequence of another database than the table's.
     """
@@ -169,7 +169,7 @@ def has_triggers(gateway: Gateway, statement: Statement) -> bool:
 
 
 def events_of(gateway: Gateway, statement: Statement) -> list[Event]:
-    """Return one event for each catalog table that a write targets."""
+    """Return an `Event` for each table that a write targets, with its operation and the triggers that it fires."""
     name, tag = _EVENTS[statement.kind]
     head, listed = statement.numbered.head_and_returning
     parts = statement.numbered.change if name in ("UPDATE", "DELETE") else None

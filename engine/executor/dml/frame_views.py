@@ -9,7 +9,10 @@ from .temporary import refresh_temporaries
 
 
 def register_frame(context: Context, name: str, frame: object) -> None:
-    """Register a frame as a temporary view. The gateway connection must be idle. Raises errors.Error."""
+    """Register a DataFrame as a temporary view on the session's connection, which must be idle.
+
+    Raises errors.Error.
+    """
     refresh_temporaries(context)
     context.connections.transactions.check_usable()
     duck.register(context.connections.gateway, name, frame)
@@ -19,7 +22,7 @@ def register_frame(context: Context, name: str, frame: object) -> None:
 
 
 def unregister_frame(context: Context, name: str) -> None:
-    """Unregister a frame's view. Raises errors.Error."""
+    """Remove the temporary view over a DataFrame from the session. Raises errors.Error."""
     refresh_temporaries(context)
     duck.guarded(lambda: context.connections.gateway.unregister(name))
     context.borrowed -= {folded(name)}
@@ -28,5 +31,5 @@ def unregister_frame(context: Context, name: str) -> None:
 
 
 def _note_transaction(context: Context) -> None:
-    """Record the open transaction, whose rollback may undo the change to the view."""
+    """Remember the open transaction, so that temporary names are reread when it ends: it may be rolled back."""
     context.temporaries_recorded_in = context.connections.transactions.explicit

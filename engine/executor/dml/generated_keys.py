@@ -49,16 +49,16 @@ class ValuesList:
 
     @property
     def counts(self) -> Counter[Drawn]:
-        """Return how many values each generating expression must produce."""
+        """Count the occurrences in the VALUES rows of each expression to evaluate in advance, such as `nextval`."""
         return Counter(item for row in self.rows for item in row if not isinstance(item, str))
 
     def written(self, parts: InsertParts, text: str, ask: Ask) -> str:
-        """Generate the values, and return the statement with them as literals. Raises errors.Error."""
+        """Evaluate the rows' sequence calls, and return the INSERT's SQL with their values. Raises errors.Error."""
         literals = {drawn: _literals(drawn, count, ask) for drawn, count in self.counts.items()}
         return self.with_literals(parts, text, literals) if literals else text
 
     def with_literals(self, parts: InsertParts, text: str, literals: Mapping[Drawn, Iterator[str]]) -> str:
-        """Return the statement with `literals` in place of its generating expressions."""
+        """Return the INSERT's SQL with the given literals in place of its sequence calls and random defaults."""
         values = (
             ", ".join(item if isinstance(item, str) else next(literals[item]) for item in row)
             for row in self.rows
@@ -104,7 +104,7 @@ def listed(
 def with_generated_keys(
     context: Context, statement: Statement, *, reserves: bool = False
 ) -> Iterator[Statement]:
-    """Yield a write, with its generated keys inlined if it inserts a few rows and generates nothing else.
+    """Yield a short INSERT … VALUES with its serial or random UUID keys inlined, or any other write unchanged.
 
     `reserves` makes serial values durable immediately, which the commit of a write set does not. Raises errors.Error.
     """
@@ -170,9 +170,9 @@ def _with_random_keys(context: Context, parts: InsertParts, text: str) -> str | 
 
 
 def serial_key_rows(context: Context, parts: InsertParts) -> ValuesList | None:
-    """Return the rows if each calls `nextval` once, usually for its shard key, and the timing is irrelevant.
+    """Return a short INSERT's parsed VALUES rows if their serial values can be generated in advance, else None.
 
-    Otherwise return None.
+    That takes one plain `nextval` call or default per row, usually for the shard key, and no `currval`.
     """
     table = context.gateway.find_placed(parts.name) if parts.is_values and not parts.prefix else None
     if table is None or "currval" in f"{parts.body} {parts.tail}".lower():
@@ -189,7 +189,7 @@ def serial_key_rows(context: Context, parts: InsertParts) -> ValuesList | None:
 
 
 def left_to_sequences(described: TableColumns, named: Sequence[str] | None) -> list[Insertable]:
-    """Return the columns not in `named` whose defaults use a sequence. None for `named` means all columns."""
+    """Return the columns that an INSERT omits and whose defaults use a sequence. With `named` None, it omits none."""
     if named is None:
         return []
     folded = {name.lower() for name in named}
@@ -202,7 +202,7 @@ def _draws(column: Insertable) -> bool:
 
 
 def _listed_rows(reader: Reader, start: int) -> list[list[tuple[int, int]]] | None:
-    """Return the spans of each row's values, or None if the list has anything but rows."""
+    """Return the token ranges of the values in each row of a VALUES list, or None if an item is not a row."""
     spans = reader.listed(start, reader.end)
     if any(reader.symbol(first) != "(" or reader.closing(first) != last - 1 for first, last in spans):
         return None
@@ -210,7 +210,7 @@ def _listed_rows(reader: Reader, start: int) -> list[list[tuple[int, int]]] | No
 
 
 def _item(reader: Reader, span: tuple[int, int], column: Insertable | None, is_random: bool) -> str | Drawn:
-    """Return a value's SQL text, or the expression and type from which to generate it."""
+    """Return a VALUES item's SQL, or (expression, type) if it is a sequence or UUID value to generate in advance."""
     piece = reader.piece(*span)
     written = "" if piece is None else piece.text
     if column is None:

@@ -47,13 +47,17 @@ class Identity:
 
     @property
     def staged(self) -> list[tuple[str, str]]:
-        """Return (name, type) for the staged columns by which `matched` finds a row."""
+        """Return (name, type) for the staging table's columns that locate a row: its old values, and maybe its rowid.
+        """
         old = [(old_name(column.name), column.type) for column in self.columns]
         return [*old, (SEEN, "BIGINT")] if self.by_number else old
 
 
 def identity_of(gateway: Gateway, table: Table, insertable: Sequence[Column]) -> Identity:
-    """Return the row identity of a table. `insertable` has its columns except the generated ones."""
+    """Return the columns that identify a row on any replica: the primary key, or else all `insertable` ones.
+
+    A key does not qualify if its values can be equal without being identical, like 0.0 and -0.0.
+    """
     keys = [key.columns for key in keys_on_shards(gateway, table) if key.kind is KeyKind.PRIMARY]
     collated = Collations(gateway.internal_connection).has(table)
     key = set(keys[0]) if keys else set()
@@ -71,7 +75,7 @@ def old_name(column: str) -> str:
 def matched(
     identity: Identity, source: str, target: str, changing: str, names: tuple[str, str]
 ) -> tuple[str, str]:
-    """Return a FROM item for the rows of `source`, and the condition that joins each to its row in the table.
+    """Return a FROM item for staged row changes, and the condition that joins each to the table row it changes.
 
     `names` has the aliases of the two sides. See `_located` for the other arguments.
     """
@@ -135,7 +139,7 @@ class _Values:
 
     @classmethod
     def of(cls, identity: Identity) -> _Values:
-        """Build the SQL expressions that compare an identity's columns between staged rows and table rows."""
+        """Build the SQL expressions that compare the row-identifying columns of staged rows and table rows."""
         values = cls([], [], [], [])
         for column in identity.columns:
             given, here = f"given.{old_name(column.name)}", f"here.{quote_identifier(column.name)}"
@@ -150,12 +154,12 @@ class _Values:
 
     @property
     def equal(self) -> str:
-        """Return the condition that a source row equals a table row."""
+        """Return the SQL condition that a staged row's old values equal a table row's, with NULL equal to NULL."""
         return _none_distinct(self.given_equal, self.here_equal)
 
     @property
     def same(self) -> str:
-        """Return the condition that a source row is identical to a table row."""
+        """Return the SQL condition that a staged row's old values are exactly a table row's, so 0.0 is not -0.0."""
         return _none_distinct(self.given_equal + self.given_exact, self.here_equal + self.here_exact)
 
 

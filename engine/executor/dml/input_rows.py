@@ -28,7 +28,10 @@ STAGING = "__duckraft_staging"
 def staging(
     connection: duck.Connection, table: Table, columns: Sequence[Insertable], parts: InsertParts
 ) -> Iterator[ComposedSql]:
-    """Yield the INSERT, redirected to a temporary table like `table`. Error messages still name `table`."""
+    """Create a temporary table like `table` for the block, and yield the INSERT's SQL redirected to it.
+
+    Error messages still name `table`.
+    """
     defined = ", ".join(
         f"{quote_identifier(one.column.name)} {one.column.type}"
         + (f" DEFAULT ({one.default})" if one.default else "")

@@ -132,7 +132,7 @@ def _load(
     parameters: Parameters,
     locked: WriteTarget | None,
 ) -> Result:
-    """Compute an INSERT's rows at the gateway, handle policies and conflicts, and load them into the shards."""
+    """Evaluate an INSERT's rows centrally, handle row-level security and conflicts, and load them into shards."""
     participant = participant_of(gateway, connections, table)
     must_differ = connections.refuses_repeated_keys and parts.updates_several
     is_staged = connections.transactions.keys.on_staged is not None
@@ -210,12 +210,12 @@ class _CheckedLoads:
         self._jobs: dict[tuple[str, str], tuple[str, Load]] = {}
 
     def get(self, table: Table, sql: str) -> Load | None:
-        """Return the validated load for exactly this SQL and table definition, or None."""
+        """Return the cached, validated bulk insert plan for exactly this SQL and table definition, or None."""
         text, job = self._jobs.get(table.key, ("", None))
         return job if text == sql and job is not None and job.table is table else None
 
     def put(self, sql: str, job: Load) -> None:
-        """Cache a validated load with its SQL, replacing the previous one for its table."""
+        """Cache a validated bulk insert plan with its SQL, replacing the previous one for its table."""
         self._jobs[job.table.key] = sql, job
 
 
@@ -261,7 +261,10 @@ def reorders_returning(parts: InsertParts, count: int) -> bool:
 def pinned_values(
     gateway: Gateway, table: Table, parts: InsertParts, sql: str
 ) -> PinnedRows | RoundRobinRows | None:
-    """Return the keys of a VALUES list that shards can run as the user's SQL, or None if they are uncertain."""
+    """Return the constant shard keys of an INSERT … VALUES that shards can run as written, or else None.
+
+    For a round-robin table, the result picks the next shard instead.
+    """
     if table.is_reference:
         return None
     analysis = _runs_alone(gateway, table, parts, sql)
@@ -277,7 +280,7 @@ def pinned_values(
 
 
 def keys_of_values(table: Table, names: Sequence[str], values: exp.Values) -> PinnedRows | None:
-    """Return the shard keys of VALUES rows that have the columns `names`, or None if they are uncertain."""
+    """Return the shard keys of VALUES rows that have the columns `names`, or None unless all are constants."""
     folded = [name.lower() for name in names]
     if not all(name.lower() in folded for name in table.shard_key):
         return None
@@ -342,7 +345,10 @@ def _job(
 def load_all(
     gateway: Gateway, connections: SessionConnections, job: Load, locked: WriteTarget | None
 ) -> Result:
-    """Distribute a job's rows to their shards atomically. Raises errors.Error."""
+    """Bulk insert a query's rows into their shards atomically, and return the INSERT's result.
+
+    Duplicate keys of an upsert are reported. Raises errors.Error.
+    """
     participant = participant_of(gateway, connections, job.table)
     if locked is not None and locked.is_batch:
         job = replace(job, is_batch=True, reads_tables=locked.reads_tables)
@@ -358,7 +364,10 @@ def load_all(
 
 
 def _local_batch(gateway: Gateway, connections: SessionConnections, job: Load) -> LocalBatch | None:
-    """Return the `LocalBatch` that locks a load's keys, or None unless it is a batch for local shards."""
+    """Return the `LocalBatch` that takes key locks for a bulk insert.
+
+    None means that the table is distributed, or that the insert does not lock its keys as it reads its rows.
+    """
     if not job.is_batch or job.table.is_distributed:
         return None
     from ...gateway.participants.batches import LocalBatch  # Imported lazily: it needs numpy.
@@ -368,7 +377,7 @@ def _local_batch(gateway: Gateway, connections: SessionConnections, job: Load) -
 
 
 def _with_drawn_defaults(gateway: Gateway, job: Load) -> Load:
-    """Extend a job's query with the sequence defaults, which the shards cannot evaluate."""
+    """Return a bulk insert whose query also computes the omitted serial columns, which the shards cannot."""
     drawn = sequence_defaults(gateway, job.table, job.columns)
     if not drawn:
         return job

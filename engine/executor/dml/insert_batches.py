@@ -33,17 +33,20 @@ class InsertTarget:
 
     @property
     def head(self) -> str:
-        """Return the INSERT's SQL up to its rows."""
+        """Return the SQL `INSERT INTO schema.table (columns)`."""
         table = f"{quote_identifier(self.table.schema)}.{quote_identifier(self.table.name)}"
         return f"INSERT INTO {table} ({', '.join(quote_identifier(one.name) for one in self.columns)})"
 
     def from_texts(self, sources: Iterable[str]) -> str:
-        """Return the INSERT that loads `text_rows`. `sources` has an expression over c0, c1, … for each column."""
+        """Return an INSERT … SELECT that casts uploaded Arrow string columns to the table's types.
+
+        `sources` has an expression over c0, c1, … for each column.
+        """
         casts = (f"CAST({source} AS {one.type})" for source, one in zip(sources, self.columns, strict=True))
         return from_arrow(self.head, ", ".join(casts))
 
     def text_rows(self, batches: Iterable[Iterable[Sequence[str | None]]]) -> pa.RecordBatchReader:
-        """Return a stream of these batches, each of which is given as columns."""
+        """Convert batches of text values, given column by column, to an Arrow stream with columns c0, c1, …."""
         import pyarrow as pa
 
         schema = pa.schema([(f"c{at}", pa.string()) for at in range(len(self.columns))])
@@ -54,7 +57,7 @@ class InsertTarget:
 
 
 def target_of(context: Context, parts: InsertParts) -> InsertTarget | None:
-    """Return the target of an INSERT, or None if a temporary table may be meant or DuckDB has an error to raise."""
+    """Return an INSERT's table and columns, or None if the table may be temporary or a name is invalid."""
     table = context.gateway.find_placed(parts.name)
     if table is None or folded(table.name) in context.temporaries:
         return None
@@ -79,6 +82,6 @@ def as_lists(head: str, rows: Sequence[Sequence[Any]], size: int) -> Iterator[tu
 
 
 def counts_statements(context: Context, parts: InsertParts) -> bool:
-    """Return whether a trigger could tell how many statements insert into a table of this name."""
+    """Return whether a table of the INSERT's name has a statement-level trigger, which would notice batching."""
     triggers = triggers_of(context.gateway.catalog)
     return any(one.table[2] == parts.name[-1].lower() and not one.parts.for_each_row for one in triggers)

@@ -83,11 +83,14 @@ class Load:
         return Write(self.table, sql, columns, self.parameters, returning, self.keeps_first)
 
     def in_lock_order(self, shards: Iterable[int]) -> list[int]:
-        """Sort shards of the table. Replication groups are locked in the order of their names."""
+        """Sort shard numbers in locking order: by replication group name for a distributed table, else by number."""
         return sorted(shards, key=self.table.groups.__getitem__ if self.table.groups else None)
 
     def numbered_query(self, placement: str | None = None) -> str:
-        """Return the query with `placement`, if any, and then the shard number appended. NULL means no shard."""
+        """Return the SQL of the rows to load, with each row's shard number, or NULL for none, as the last column.
+
+        `placement` is an optional select item to put before it.
+        """
         added = filter(None, (placement, f"CAST({shard_sql(self.table)} AS USMALLINT) AS {SHARD}"))
         return f"SELECT *, {', '.join(added)} FROM ({self.query}\n)"
 

@@ -22,10 +22,10 @@ _BATCH_ROWS = 16_384
 def run_listed(
     context: Context, sql: str, check: Callable[[str], object], run: Callable[[str], Result]
 ) -> Result | None:
-    """Run an INSERT of many literals, or return None for any other statement.
+    """Run a long INSERT … VALUES of literals without DuckDB's parser, or return None for any other statement.
 
     `check` gets a short INSERT of the same form, and raises errors.Error if the client may not run it. `run` executes
-    the equivalent INSERT … SELECT.
+    the equivalent INSERT … SELECT from Arrow.
     """
     if (found := insert_head(sql)) is None or (target := target_of(context, found[1])) is None:
         return None

@@ -76,7 +76,7 @@ def load(
 ) -> Loaded:
     """Insert a query's rows into their shards, and return the row count and any RETURNING rows.
 
-    `batch` locks its keys, if it is a batch for local shards. Raises errors.Error.
+    `batch`, if given, locks their keys in a table that is not distributed. Raises errors.Error.
     """
     if job.returning or must_be_staged(job.table):
         return load_staged(connections, participant, job, batch)
@@ -107,7 +107,7 @@ def load(
 
 
 def _beginning(pieces: Iterator[_Placed]) -> tuple[list[_Placed], bool]:
-    """Return the first pieces of a load, and whether it is so small that these are all."""
+    """Read (shard, rows) batches up to the size limit of a small load. Return them, and whether that was all."""
     first, count, size_bytes = [], 0, 0
     for shard, rows in pieces:
         first.append((shard, rows))
@@ -120,7 +120,7 @@ def _beginning(pieces: Iterator[_Placed]) -> tuple[list[_Placed], bool]:
 def _write(
     connections: SessionConnections, job: Load, loader: Loader, pieces: Iterator[_Placed], *, is_serial: bool
 ) -> dict[int, _Lane]:
-    """Write pieces to their shards, serially or with a thread each, and return the finished lanes by shard."""
+    """Insert Arrow batches into their shards, serially or in a thread per shard. Return the writers by shard."""
     failed, shards = threading.Event(), job.in_lock_order(range(len(job.table.placements)))
     lanes = {shard: _Lane(shard, loader, job, failed) for shard in shards}
     # Where no other session writes, the groups need not be locked in order, and can work at the same time.
@@ -141,9 +141,9 @@ def _write(
 
 
 def _sizes(limit: int | None, lanes: int) -> tuple[int, int]:
-    """Return the sizes of a batch and of a lane's WAL chunk, given `memory_limit`, which counts neither.
+    """Return the byte limits of a load's Arrow batches and of each shard's WAL chunks, given `memory_limit`.
 
-    The batches in flight take about a quarter of `limit`, and so do the chunks of all lanes.
+    DuckDB counts neither. The batches in flight take about a quarter of `limit`, and so do the chunks of all shards.
     """
     if limit is None:
         return BATCH_BYTES, CHUNK_BYTES
@@ -184,9 +184,10 @@ def _feed(
 
 
 def _pieces(job: Load, numbered: Iterable[pa.RecordBatch], placement: str | None) -> Iterator[_Placed]:
-    """Yield the query's result as (shard, rows) pieces, in order.
+    """Split Arrow batches by their shard number column, or round robin, and yield (shard, rows) in order.
 
-    With a placement, each piece has the rows of one shard inside a group, so the group need not copy them again.
+    With `placement`, the rows are also split by their shard inside a replication group, which then need not copy them
+    again. Raises NoShardError.
     """
     strategy, offset = job.table.strategy, job.dealt
     for batch in numbered:
@@ -226,7 +227,10 @@ def _gathered(pieces: list[tuple[int, Piece]]) -> list[tuple[int, pa.RecordBatch
 def _numbered(
     connections: SessionConnections, job: Load, placement: str | None, batch_bytes: int
 ) -> Generator[pa.RecordBatch, None, None]:
-    """Yield non-empty batches of at most about `BATCH_ROWS` rows, with the shard number as the last column."""
+    """Yield a load's rows as Arrow batches of up to about `BATCH_ROWS`, with the shard number as the last column.
+
+    They come from running its query or, if that would change nothing, straight from the caller. None is empty.
+    """
     handed = connections.handed_rows
     if (
         handed is not None
@@ -265,7 +269,7 @@ def _numbered(
 
 
 def _are_ready(job: Load, schema: pa.Schema) -> bool:
-    """Return whether the caller's Arrow rows already match the job's query, and can be routed without DuckDB."""
+    """Return whether uploaded Arrow rows have the target's types, and can be hashed to shards without DuckDB."""
     from ...storage.arrow_types import has_types  # Imported lazily: it needs Arrow.
 
     is_unchanged = job.handed in ("*", ", ".join(map(quote_identifier, schema.names)))
@@ -273,7 +277,10 @@ def _are_ready(job: Load, schema: pa.Schema) -> bool:
 
 
 def _validated(rows: pa.RecordBatchReader) -> Iterator[pa.RecordBatch]:
-    """Validate and yield rows that DuckDB sees only after the commit, when it must not reject them."""
+    """Yield Arrow batches in slices of `BATCH_ROWS`, raising DataError for malformed data.
+
+    DuckDB sees these rows only after the commit, when it must not reject them.
+    """
     import pyarrow as pa
 
     for batch in rows:
@@ -286,7 +293,7 @@ def _validated(rows: pa.RecordBatchReader) -> Iterator[pa.RecordBatch]:
 
 
 def _placed(job: Load, batch: pa.RecordBatch) -> pa.RecordBatch:
-    """Append the shard numbers to some rows, unless their query has computed them."""
+    """Return an Arrow batch with a column of shard numbers hashed from its keys, unless its query added one."""
     if (strategy := _hashed_in_arrow(job)) is None:
         return batch
     columns = [batch.column(job.columns.index(name)) for name in job.table.shard_key]
@@ -345,7 +352,7 @@ class _Lane:
         self._thread: threading.Thread | None = None
 
     def put(self, piece: pa.RecordBatch) -> None:
-        """Queue rows for the writer. Wait while the queue is full, unless the load has failed."""
+        """Queue rows for the shard's writer thread, starting it if needed. Wait for room unless the load has failed."""
         if self._thread is None:
             run = contextvars.copy_context().run
             self._thread = start_thread(run, self._write, piece.schema, name=f"duckraft-load-{self._shard}")
@@ -366,7 +373,7 @@ class _Lane:
                 continue
 
     def join(self) -> None:
-        """Wait for the writer."""
+        """Wait until the shard's writer thread has finished, if it was started."""
         if self._thread is not None:
             self._thread.join()
 
@@ -379,7 +386,7 @@ class _Lane:
             return repeated_rows(connection, ROWS_NAME, self._job.unique)
 
     def write_all(self, pieces: Sequence[pa.RecordBatch]) -> None:
-        """Write the lane's entire input in the calling thread. Raises errors.Error."""
+        """Insert all of this shard's Arrow batches in the calling thread, bypassing the queue. Raises errors.Error."""
         with work(CHANGE, self._job.table.placements[self._shard]) as done:
             done.rows = sum(piece.num_rows for piece in pieces)
             self._load(pieces[0].schema, iter(pieces), done)
@@ -417,9 +424,10 @@ def _with_keys_kept(
 def _queued_batches(
     batches: queue.Queue[pa.RecordBatch | None], failed: threading.Event, done: Work
 ) -> Iterator[pa.RecordBatch]:
-    """Yield a lane's batches, and record the waiting time in `done`.
+    """Yield the batches from a shard's queue until its end, and record their rows and the waiting time in `done`.
 
-    DuckDB holds this generator, so it must reference no connection. Such a cycle would never be freed.
+    Raises _AbandonedError if the load fails. DuckDB holds this generator, so it must reference no connection. Such a
+    cycle would never be freed.
     """
     while True:
         try:

@@ -52,7 +52,7 @@ def run_merge(
     text: str,
     parameters: Parameters,
 ) -> Result:
-    """Run a MERGE with numbered parameters on a catalog table. Raises errors.Error."""
+    """Parse, validate and run a MERGE with numbered parameters on all of a table's shards. Raises errors.Error."""
     parts = parse_dml(text)
     if parts is None:
         invariant(False, "this MERGE is one of the known forms")
@@ -63,7 +63,7 @@ def run_merge(
 
 
 def merge(connections: SessionConnections, target: Target, parameters: Parameters) -> Result:
-    """Run a MERGE as one join at the gateway, and apply the resulting rows to the shards.
+    """Run a MERGE as one cross-shard join into a staging table, and apply the resulting rows to the shards.
 
     Raises errors.Error, in which case no shard has changed.
     """
@@ -106,7 +106,7 @@ def merge(connections: SessionConnections, target: Target, parameters: Parameter
 
 
 def _is_deterministic(target: Target) -> bool:
-    """Return whether the clause conditions are deterministic, so that the step can be recomputed for each value."""
+    """Return whether a MERGE's WHEN conditions call no volatile function, so they can be evaluated repeatedly."""
     conditions = [clause.condition for clause in target.parts.clauses if clause.condition is not None]
     return not any(calls_volatile_function(condition.text) for condition in conditions)
 
@@ -135,7 +135,7 @@ def _joined(connections: SessionConnections, target: Target, parameters: Paramet
 
 
 def _step(target: Target) -> list[Piece]:
-    """Return the SQL for a row's step number, which is NULL for DO NOTHING.
+    """Return the SQL CASE for the number of the MERGE clause that applies to a row, or NULL to do nothing.
 
     Dependent expressions repeat it, because DuckDB cannot reuse the alias of an expression with a subquery.
     """
@@ -164,7 +164,7 @@ def _step(target: Target) -> list[Piece]:
 def _computed(
     connections: SessionConnections, target: Target, number: int, clause: Clause, parameters: Parameters
 ) -> Computed | None:
-    """Return the step for a clause, or None if the clause writes nothing."""
+    """Return the action and column assignments of a MERGE's WHEN clause, or None if it writes nothing."""
     if clause.action is Action.DELETE:
         return step_of(target, number, clause.action)
     if clause.action not in (Action.UPDATE, Action.INSERT):
@@ -182,7 +182,7 @@ def _computed(
 def _of_source(
     connections: SessionConnections, target: Target, parameters: Parameters
 ) -> tuple[tuple[str, ...], tuple[Piece, ...]]:
-    """Return the names of the source's columns, and an expression for each."""
+    """Return the column names of a MERGE's source, and a qualified SQL reference to each."""
     names = _source_columns(connections, target, parameters)
     name = relation_name(_required(target.parts.source).text) or SOURCE_ROW
     return names, tuple(Piece(f"{quote_identifier(name)}.{quote_identifier(one)}", None) for one in names)
@@ -199,7 +199,10 @@ def _source_columns(
 
 
 def _source_row(connections: SessionConnections, target: Target, parameters: Parameters) -> str:
-    """Return an extra struct column for a source that is a join, if its columns are used unqualified."""
+    """Return a select item that packs a MERGE's source columns into a struct, or "" if none is needed.
+
+    A source that is a join has no name of its own with which to qualify its columns.
+    """
     row = quote_identifier(SOURCE_ROW)
     takes_all = any(clause.star is not None for clause in target.parts.clauses)
     is_join = relation_name(_required(target.parts.source).text) is None
@@ -212,7 +215,7 @@ def _source_row(connections: SessionConnections, target: Target, parameters: Par
 
 
 def _message(target: Target, step: Sequence[Piece]) -> list[Piece]:
-    """Return the select item for the messages of ERROR clauses, if there are any. `step` comes from `_step`."""
+    """Return the select item that computes a row's message for a MERGE's THEN ERROR clauses, or [] without any."""
     pieces: list[Piece] = []
     for number, clause in enumerate(target.parts.clauses):
         if clause.action is Action.ERROR and clause.message is not None:
@@ -230,7 +233,7 @@ def _message(target: Target, step: Sequence[Piece]) -> list[Piece]:
 
 
 def _raise_errors(connections: SessionConnections, target: Target, stage: str) -> None:
-    """Raise IntegrityError if a row takes a step that is an ERROR."""
+    """Raise IntegrityError if any staged row of a MERGE has matched a WHEN … THEN ERROR clause."""
     clauses = target.parts.clauses
     errors = [str(number) for number, clause in enumerate(clauses) if clause.action is Action.ERROR]
     if not errors:

@@ -79,7 +79,7 @@ def _changed(clause: Clause, change: Callable[[Piece], Piece]) -> Clause:
 
 
 def _over(piece: Piece, relation: str, columns: Sequence[str], *, is_condition: bool = False) -> Piece:
-    """Wrap an expression in a subquery over these columns of `relation`, under the same name.
+    """Wrap an SQL expression in a one-row subquery, so that its names bind to these columns of `relation` first.
 
     A volatile expression is left alone, because DuckDB runs a subquery only once for identical rows.
     """

@@ -39,7 +39,7 @@ class Choice:
     def values(
         self, key_type: KeyType, parameters: Parameters, literals: Sequence[str] | None
     ) -> list[Any] | None:
-        """Return the values coerced to the key's type, or None if any is uncertain."""
+        """Return the constants that a shard key column may equal, in its type, or None if one cannot be determined."""
         found: list[Any] = []
         for constant in self.constants:
             value = constant.value(parameters, literals)
@@ -64,13 +64,13 @@ class PinnedRows:
 
     @classmethod
     def of_values(cls, table: Table, rows: Sequence[Sequence[Constant]]) -> PinnedRows:
-        """Build the keys of a VALUES list. `rows` has each row's constants for the key columns."""
+        """Describe the shard keys that an INSERT … VALUES writes, given each row's constants for the key columns."""
         chosen = tuple(tuple(Choice((constant,), takes_null=True) for constant in row) for row in rows)
         return cls(table, types_of(table.strategy.key), chosen)
 
     @classmethod
     def of_conditions(cls, table: Table, comparisons: Sequence[Comparison]) -> PinnedRows | None:
-        """Build the keys that satisfy all `comparisons`, or return None if a key column is unconstrained."""
+        """Describe the shard keys that a WHERE's = and IN conditions allow, or return None if a key column has none."""
         columns: list[Choice] = []
         for column in table.strategy.key:
             choices = (
@@ -105,7 +105,7 @@ class PinnedRows:
         return len(self.rows)
 
     def shards(self, parameters: Parameters, literals: Sequence[str] | None = None) -> set[int] | None:
-        """Return the database shards of all keys, or None if a key is uncertain or has no shard."""
+        """Return the set of shards that store the write's shard keys, or None if a key is unknown or has no shard."""
         found: set[int] = set()
         for values in self._values(parameters, literals):
             shard = None if values is None else self._shard(values)
@@ -117,7 +117,7 @@ class PinnedRows:
     def keys(
         self, parameters: Parameters, literals: Sequence[str] | None = None
     ) -> tuple[PinnedKey, ...] | None:
-        """Return the distinct keys in the lock order that all writes share.
+        """Return the distinct (shard, shard key) pairs that the write must lock, in the order that all writes use.
 
         Return None if a key is uncertain or has no shard, or if there are more than MOST_KEYS.
         """

@@ -51,9 +51,9 @@ class PolicyChecks:
     guard: RowGuard
 
     def visible(self, rows: str, verb: str) -> str:
-        """Restrict a query of the table to the rows that policies let this kind of write see.
+        """Wrap a query of the table in the row-level security filter for this kind of write, and return the SQL.
 
-        OFFSET keeps the user's conditions away from the hidden ones.
+        OFFSET 0 keeps DuckDB from evaluating the user's conditions on hidden rows.
         """
         condition, name = self.guard.filters[verb], quote_identifier(self.table.name)
         return f"SELECT * FROM ({rows}) AS {name} WHERE {condition} OFFSET 0" if condition else rows
@@ -75,7 +75,10 @@ class PolicyChecks:
                 self._check(self.guard.new_rows[step.action], old | assigned, rows)
 
     def check_conflicts(self, relation: str, key: Sequence[str], *, has_condition: bool) -> None:
-        """Ensure that no row of an upsert conflicts with a hidden one. `key` has the unique key's expressions."""
+        """Raise an error if a row of an upsert conflicts with an existing row that row-level security hides.
+
+        `key` has the unique key's expressions.
+        """
         parts = ", ".join(f"{part} AS v{at}" for at, part in enumerate(key))
         same = " AND ".join(f"new.v{at} = old.v{at}" for at in range(len(key)))
         hidden = (
@@ -126,7 +129,7 @@ class PolicyChecks:
             yield name
 
     def _rows(self, query: str) -> Sequence[Row]:
-        """Run a query at the gateway, reading tables through the participant, and return all its rows."""
+        """Run a policy's query over all shards, within the write's transaction, and return all its rows."""
         participant = participant_of(self.gateway, self.connections, self.table)
         with participant.reading(ComposedSql(((query, None),)), None, query) as source:
             return duck.rows(self.connections.gateway, source.sql)

@@ -24,14 +24,14 @@ if TYPE_CHECKING:
 
 
 def needs_exact(wants: WantsArrow | None, columns: Sequence[Column]) -> bool:
-    """Return whether Python's values of these returned columns may not be enough for a client."""
+    """Return whether RETURNING rows must stay in Arrow: the client demands it, or Python would alter a type."""
     return wants == query_start.exactly or any(INEXACT.search(column.type) for column in columns)
 
 
 def wants_exact(wants: WantsArrow | None, sql: str, table: Table | None) -> WantsArrow | None:
-    """Return the client's Arrow selector if RETURNING may have values that Python cannot represent, else None.
+    """Return the callback that requests Arrow if RETURNING may have values that Python would alter, else None.
 
-    `table` is the target, if it is a catalog table.
+    `wants` is the client's callback, and `table` the target, if it is a catalog table.
     """
     if wants is None or "returning" not in sql.lower():
         return None
@@ -66,7 +66,10 @@ def exact_result(result: Result) -> Result:
 
 
 def assemble_table(rows: Sequence[Row], names: Sequence[str]) -> pa.Table | None:
-    """Assemble row references into one Arrow table with the columns `names`. Return None if there are none."""
+    """Gather RETURNING rows, given as (Arrow table, row index), into one Arrow table with the columns `names`.
+
+    Return None if there are no rows, or they are plain Python values.
+    """
     if not rows or not isinstance(rows[0][0], ReturnedArrow):
         return None
     import pyarrow as pa

@@ -15,15 +15,15 @@ from ...types import Row, quote_identifier
 
 
 def hash_of(columns: Iterable[str]) -> str:
-    """Return the SQL that computes a row's mark from these columns."""
+    """Return SQL for a hash of these columns, by which RETURNING rows are matched to their input rows."""
     return f"system.main.hash({', '.join(map(quote_identifier, columns))})"
 
 
 def in_order(marks: Iterable[Hashable], given: Iterable[tuple[Hashable, Row]]) -> list[Row]:
-    """Return the rows of `given` in input order.
+    """Sort the RETURNING rows of an INSERT into the order of its input rows.
 
-    `marks` has the mark of each input row, and `given` pairs each returned row with its mark. Some input rows may
-    return nothing.
+    `marks` has each input row's key hash or shard number, and `given` pairs each returned row with its own. Some input
+    rows may return nothing.
     """
     waiting: defaultdict[Hashable, deque[Row]] = defaultdict(deque)
     for mark, row in given:
@@ -34,5 +34,5 @@ def in_order(marks: Iterable[Hashable], given: Iterable[tuple[Hashable, Row]]) -
 
 
 def without_mark(rows: Sequence[Row]) -> list[tuple[Hashable, Row]]:
-    """Split the trailing mark off each row, giving the (mark, row) pairs that `in_order` takes."""
+    """Split the trailing key hash off each RETURNING row, and return (hash, row) pairs."""
     return [(row[-1], row[:-1]) for row in rows]

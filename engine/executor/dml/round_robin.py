@@ -36,7 +36,7 @@ class RoundRobin:
         self._lock = threading.Lock()
 
     def next(self, table: Table, rows: int) -> PinnedKey:
-        """Return the database shard for the next `rows` rows, and their lock key."""
+        """Assign `rows` rows to the shard that has received the fewest, and return it with a unique lock key."""
         shards = table.strategy.shard_count
         with self._lock:
             counts = self._counts.get(table.key)
@@ -63,5 +63,5 @@ class RoundRobinRows:
         parameters: Parameters = None,  # noqa: ARG002
         literals: Sequence[str] | None = None,  # noqa: ARG002
     ) -> tuple[PinnedKey, ...]:
-        """Return the database shard whose turn it is, with a lock key in place of the shard keys."""
+        """Advance the round robin, and return one (shard, unique lock key) pair for the INSERT's rows."""
         return (self.turns.next(self.table, self.count),)

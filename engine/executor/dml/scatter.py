@@ -31,7 +31,10 @@ class Piece:
     rows: Indices | None = None
 
     def gathered(self) -> pa.RecordBatch:
-        """Copy the rows into their own batch. This is the costly step, and is fastest while the batch is in cache."""
+        """Return the rows selected for one shard as their own Arrow batch.
+
+        Copying is fastest while they are in cache.
+        """
         import pyarrow as pa
         import pyarrow.compute as compute
 
@@ -49,7 +52,10 @@ class Piece:
 
 
 def scatter(batch: pa.RecordBatch, shard_numbers: ShardNumbers, shard_count: int) -> list[tuple[int, Piece]]:
-    """Return (shard, piece) for each shard that gets rows. Each row has a shard number below `shard_count`."""
+    """Partition an Arrow batch by its rows' shard numbers, and return (shard, row selection) pairs, none empty.
+
+    All numbers must be below `shard_count`.
+    """
     import numpy as np
 
     counts = np.bincount(shard_numbers, minlength=shard_count)
@@ -87,7 +93,7 @@ def scatter_round_robin(batch: pa.RecordBatch, offset: int, shard_count: int) ->
 
 
 def _gather_views(column: pa.Array, rows: Indices) -> pa.Array:
-    """Return the values at the positions `rows` of a view column, which Arrow's `take` does not support."""
+    """Return the values at the positions `rows` of an Arrow string or binary view array, which `take` cannot."""
     import numpy as np
     import pyarrow as pa
 

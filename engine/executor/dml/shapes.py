@@ -66,7 +66,10 @@ class WriteShape:
     keys: InsertedKeys | None = None
 
     def known(self, parameters: Parameters, literals: Sequence[str]) -> KnownWrite | None:
-        """Bind the shape to values. Return None unless its keys are certain and on exactly one shard."""
+        """Bind a cached write plan to a statement's values, giving its shard and the keys to lock.
+
+        Return None unless its keys are certain and on exactly one shard.
+        """
         is_sequence = not isinstance(parameters, Mapping)
         if is_sequence and len(parameters or ()) != self.parameter_count:
             return None
@@ -90,7 +93,7 @@ class KnownWrite:
     literals: Sequence[str]
 
     def may_have_lost(self, count: int) -> bool:
-        """Return whether duplicate input keys could explain why only `count` rows were written."""
+        """Return whether a multi-row upsert that wrote only `count` rows may have skipped duplicate input keys."""
         given = self.shape.pinned.count
         return self.shape.updates_several and count < given and len(self.keys) < given
 
@@ -107,12 +110,12 @@ class WriteShapes:
         return len(self._shapes)
 
     def find(self, text: str, parameters: Parameters) -> KnownWrite | None:
-        """Return the write for `text`, or None if its shape is not cached or it does not qualify."""
+        """Return a write's shard and lock keys from its cached plan, or None without a plan or a single shard."""
         found = self.shape_of(text)
         return None if found is None else found[0].known(parameters, found[1])
 
     def shape_of(self, text: str) -> tuple[WriteShape, Sequence[str]] | None:
-        """Return the cached shape of `text` and its literals, or None."""
+        """Return the write plan cached for this SQL apart from its literals, and those literals, or else None."""
         if not self._shapes or len(text) > LONGEST_TEXT or not begins_as_write(text):
             return None
         if text[-1:] == ";":
@@ -126,7 +129,7 @@ class WriteShapes:
         return shape, found[1]
 
     def learn(self, text: str, parameters: Parameters) -> None:
-        """Cache the shape of a statement that has run, unless it is already cached.
+        """Analyze a write that has run, and cache how to route statements that differ from it only in their values.
 
         Raises errors.Error if the columns cannot be read from DuckDB.
         """
@@ -140,7 +143,10 @@ class WriteShapes:
         self._shapes[found[0]] = (version, shape)
 
     def _shape(self, shape: str, literals: Sequence[str], parameters: Parameters) -> WriteShape | None:
-        """Analyze a write's fingerprint into a reusable `WriteShape`, or return None if it does not qualify."""
+        """Build a reusable routing plan from a write's SQL without literals, or return None if it cannot have one.
+
+        It must name its shard keys or go round robin, and fire no triggers.
+        """
         markers = markers_of(shape, literals)
         if markers is None:
             return None
@@ -172,7 +178,7 @@ class WriteShapes:
     def _inserted_keys(
         self, shape: WriteShape, statement: Statement, breaks: TableKeys, markers: Sequence[str]
     ) -> InsertedKeys | None:
-        """Return the unique and foreign key checks for a plain one-row INSERT's shape, or None for other inserts."""
+        """Return the reusable unique and foreign key checks for a plain one-row INSERT, or None for other inserts."""
         parts = statement.insert
         if parts is None or parts.resolves or shape.pinned.count != 1:
             return None
@@ -180,7 +186,7 @@ class WriteShapes:
         return InsertedKeys.of(breaks, rows, partial(_with_slot, slots=_slots(markers)))
 
     def _insert(self, statement: Statement) -> WriteShape | None:
-        """Return the shape of an INSERT … VALUES that a shard can run as written, or None."""
+        """Return the reusable routing plan for an INSERT … VALUES that a shard can run as written, or None."""
         text = statement.text
         parts = statement.insert
         table = None if parts is None else self._gateway.find_placed(parts.name)
@@ -202,7 +208,7 @@ class WriteShapes:
         )
 
     def _change(self, statement: Statement, parameters: Parameters) -> WriteShape | None:
-        """Return the shape of an UPDATE or DELETE that names its shard keys and moves no rows, or None."""
+        """Return the reusable routing plan for an UPDATE or DELETE by shard key that moves no rows, or None."""
         text = statement.text
         planned = planned_change(self._gateway, statement, parameters)
         if planned is None or planned.pinned is None or planned.places_rows:
@@ -221,7 +227,10 @@ class WriteShapes:
         )
 
     def _is_replayable(self, table: Table, text: str) -> bool:
-        """Return whether the WAL may store this SQL, with values for `now()`. A group decides that for itself."""
+        """Return whether a write is deterministic, apart from `now()`, so that the WAL may store its SQL.
+
+        This is always true for a distributed table, whose replication group decides for itself.
+        """
         if table.is_distributed:
             return True
         defaults = [
@@ -235,7 +244,10 @@ _MARK = "7305119"
 
 
 def markers_of(shape: str, literals: Sequence[str]) -> list[str] | None:
-    """Return a marker of the same kind for each literal, encoding its slot, or None if the shape contains `_MARK`."""
+    """Return a placeholder string or number for each literal that encodes its position, to trace it in parsing.
+
+    Return None if the SQL already contains the digits that identify such placeholders.
+    """
     if _MARK in shape:
         return None
     return [
@@ -244,17 +256,20 @@ def markers_of(shape: str, literals: Sequence[str]) -> list[str] | None:
 
 
 def _marked_value(marker: str) -> str | int:
-    """Return the value that a marker literal parses to: a string without its quotes, or an integer."""
+    """Return the value that a placeholder literal parses to: a string without its quotes, or an integer."""
     return marker[1:-1] if marker[0] == "'" else int(marker)
 
 
 def _slots(markers: Sequence[str]) -> dict[str | int, int]:
-    """Map each marker's value to its slot, which is its position among the statement's literals."""
+    """Map each placeholder literal's value to its position among the statement's literals."""
     return {_marked_value(marker): slot for slot, marker in enumerate(markers)}
 
 
 def with_slots(pinned: PinnedRows, markers: Sequence[str]) -> PinnedRows | None:
-    """Bind each key literal, written as one of `markers`, to its slot. Return None if one has no slot."""
+    """Return a write's shard keys with each placeholder linked to the position of the literal it stands for.
+
+    A cached plan can then take its keys from another statement. Return None if a literal is not one of `markers`.
+    """
     slots = _slots(markers)
     rows: list[tuple[Choice, ...]] = []
     for row in pinned.rows:
@@ -270,7 +285,7 @@ def with_slots(pinned: PinnedRows, markers: Sequence[str]) -> PinnedRows | None:
 
 
 def _with_slot(constant: Constant, slots: Mapping[str | int, int]) -> Constant | None:
-    """Bind a marker constant to its literal's slot, or return None if it has none.
+    """Return a placeholder constant with the position of the literal it stands for, or None if it is unknown.
 
     Parameters, Booleans and NULL are returned unchanged.
     """

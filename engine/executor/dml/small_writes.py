@@ -25,7 +25,7 @@ from .write_target import WriteTarget
 
 
 def run_small(context: Context, sql: str, parameters: Parameters) -> Result | None:
-    """Run a write of a cached shape, or return None if it does not qualify. Raises errors.Error."""
+    """Run a single-shard write by its cached routing plan, or return None if none applies. Raises errors.Error."""
     known = _known(context, sql, parameters)
     if known is None:
         return None
@@ -36,7 +36,7 @@ def run_small(context: Context, sql: str, parameters: Parameters) -> Result | No
 
 
 def _known(context: Context, sql: str, parameters: Parameters) -> KnownWrite | None:
-    """Return the cached write for a statement if its meaning is independent of the session, and otherwise None."""
+    """Return a write's shard and keys from its cached plan, or None if there is none that the session may use."""
     transactions = context.connections.transactions
     if not begins_as_write(sql) or context.has_own_macros or transactions.default_read_only:
         return None

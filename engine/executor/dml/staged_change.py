@@ -73,18 +73,18 @@ class StagedChange:
 
     @property
     def steps_by_number(self) -> dict[int, Step]:
-        """Return the steps, keyed by number."""
+        """Return the write's INSERT, UPDATE and DELETE actions, by the number that marks their staged rows."""
         return {step.number: step for step in self.steps}
 
 
 def value_name(step: int, column: str) -> str:
-    """Return the name of the staged column that holds a step's new values for `column`."""
+    """Return the quoted name of the staging column for the new value that one DML clause assigns to `column`."""
     return quote_identifier(f"duckraft {step} {column}")
 
 
 @contextmanager
 def staging_table(connection: duck.Connection) -> Iterator[str]:
-    """Yield a unique name for a gateway table that all connections can see, and drop the table on exit."""
+    """Yield a unique name for an in-memory staging table that all connections can see, and drop it on exit."""
     name = f"memory.duckraft.{quote_identifier(f'change {uuid.uuid4().hex}')}"
     try:
         yield name
@@ -97,7 +97,7 @@ RowRoute: TypeAlias = tuple[int, int | None, int | None]
 
 
 def row_routes(connection: duck.Connection, stage: str) -> list[RowRoute]:
-    """Return the distinct (step, source, destination) triples of the staged rows."""
+    """Return the distinct (DML clause number, old shard, new shard) triples of the rows in a staging table."""
     found = duck.rows(connection, f"SELECT DISTINCT {STEP}, {SHARD}, {PLACE} FROM {stage}")
     return [(step, shard, place) for step, shard, place in found]
 
@@ -105,9 +105,10 @@ def row_routes(connection: duck.Connection, stage: str) -> list[RowRoute]:
 def apply(
     connections: SessionConnections, change: StagedChange, routes: Sequence[RowRoute], counted: int = 0
 ) -> Result:
-    """Apply a staged write to the shards. `routes` covers all staged rows. Raises errors.Error.
+    """Apply the row changes in a staging table to the shards, and return the combined result.
 
-    `counted` is added to the reported row count.
+    A row that changes shards is deleted and then inserted. `routes` covers all staged rows, and `counted` is added to
+    the reported row count. Raises errors.Error.
     """
     moving = {
         (step, shard, place)
@@ -146,7 +147,7 @@ class _Applier:
         self._run(shard, own, [(STEP, "INTEGER"), *old], lambda source: _leave_sql(change, shard, source))
 
     def stay(self, shard: int) -> None:
-        """Change the rows that stay on a shard, and insert those that are new there."""
+        """Apply the staged updates, deletes and inserts of one shard, except for rows that move between shards."""
         change = self._change
         own = f"{PLACE} = {shard} AND ({SHARD} IS NULL OR {SHARD} = {shard})"
         columns = [(STEP, "INTEGER")]
@@ -205,7 +206,7 @@ class _Applier:
 
 
 def _joined(change: StagedChange, shard: int, source: str) -> tuple[str, str, str]:
-    """Return the aliased target, the aliased staged rows, and their join condition."""
+    """Return the SQL to join a shard's table to its staged changes: both FROM items, and the join condition."""
     steps = [str(step.number) for step in change.steps if step.action is not Action.INSERT]
     changing = f"given.{STEP} IN ({', '.join(steps)})" if steps else "false"
     alias, numbered = quote_identifier(change.alias), change.participant.with_rowid(change.table, shard)
@@ -220,7 +221,7 @@ def _leave_sql(change: StagedChange, shard: int, source: str) -> str:
 
 
 def _stay_sql(change: StagedChange, shard: int, source: str) -> str:
-    """Return the SQL for the rows that stay on a shard.
+    """Return the UPDATE, DELETE or MERGE that applies the staged changes of rows that do not change shards.
 
     It avoids MERGE where possible: for 100,000 of a million rows, UPDATE takes a third of the time.
     """
@@ -236,14 +237,14 @@ def _stay_sql(change: StagedChange, shard: int, source: str) -> str:
 
 
 def _sets(step: Step) -> str:
-    """Return the SET list that assigns a step's staged new values to its columns."""
+    """Return the SET list that assigns the new values from the staging table to an UPDATE's columns."""
     return ", ".join(
         f"{quote_identifier(column)} = {_CHANGE}.{value_name(step.number, column)}" for column in step.columns
     )
 
 
 def _clause(step: Step) -> str:
-    """Return the WHEN clause of a MERGE that deletes, updates or inserts the staged rows of one step."""
+    """Return the WHEN clause of a shard's MERGE that applies one delete, update or insert to its staged rows."""
     condition = f"AND {_CHANGE}.{STEP} = {step.number} THEN"
     if step.action is Action.DELETE:
         return f"WHEN MATCHED {condition} DELETE"

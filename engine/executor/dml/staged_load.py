@@ -37,21 +37,21 @@ _SAFE = re.compile(
 
 
 def must_be_staged(table: Table) -> bool:
-    """Return whether a table has a column whose values Arrow might alter or cannot gather."""
+    """Return whether a bulk load needs a staging table, since Arrow might alter or cannot split a column's type."""
     return not are_arrow_safe(table.columns)
 
 
 def are_arrow_safe(columns: Iterable[Column]) -> bool:
-    """Return whether Arrow preserves the values of all these columns, and can gather their rows."""
+    """Return whether all columns have scalar types that Arrow preserves exactly and can split among shards."""
     return all(_SAFE.fullmatch(column.type) for column in columns)
 
 
 def load_staged(
     connections: SessionConnections, participant: Participant, job: Load, batch: LocalBatch | None
 ) -> Loaded:
-    """Store a load's rows in a gateway table, insert each shard's share, and return the outcome.
+    """Bulk insert through a staging table, from which each shard takes its rows. Raises errors.Error.
 
-    Raises errors.Error.
+    Return the row count, and any RETURNING rows in input order.
     """
     reader = connections.gateway
     stage = f"memory.duckraft.{quote_identifier(f'load {uuid.uuid4().hex}')}"
@@ -97,13 +97,16 @@ def _marks(reader: duck.Connection, stage: str, job: Load) -> Iterator[Hashable]
 
 
 def _input_order(job: Load) -> str:
-    """Return an ORDER BY that keeps the input order, since another session may have turned off order preservation."""
+    """Return ` ORDER BY rowid ASC` to read staged rows in input order for RETURNING, or else "".
+
+    Another session may have turned off order preservation.
+    """
     is_ordered = job.returning and "rowid" not in (name.lower() for name in job.columns)
     return " ORDER BY rowid ASC" if is_ordered else ""
 
 
 def _round_robin_query(job: Load, strategy: SpreadStrategy) -> str:
-    """Return the job's query with round-robin shard numbers."""
+    """Return the SQL of a bulk insert's rows, with an added column of round-robin shard numbers."""
     number = f"(system.main.row_number() OVER () - 1 + {job.dealt}) % {strategy.shard_count}"
     return f"SELECT *, CAST({number} AS USMALLINT) AS {SHARD} FROM ({job.query}\n)"
 

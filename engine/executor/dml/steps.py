@@ -124,6 +124,6 @@ def _new_name(context: Context, stack: ExitStack) -> str:
 
 
 def _drop(connection: duck.Connection, name: str) -> None:
-    """Drop a temporary table that passed rows between steps, ignoring errors."""
+    """Drop a temporary table that passed rows to a trigger or CTE, ignoring errors."""
     with suppress(Error):  # The error that ended the statement is the one to report.
         duck.drop_table(connection, name)

@@ -37,7 +37,7 @@ class WriteTargets:
         self._enforced_keys = gateway.shared(EnforcedKeys)
 
     def of(self, statement: Statement, parameters: Parameters) -> tuple[WriteTarget, ...]:
-        """Return what a statement can write, its named table first, or nothing if that is not a catalog table.
+        """Return the tables, shards and keys that a write must lock, its own table first; () for a non-catalog table.
 
         The caller must block concurrent DDL. Raises errors.Error if the statement is invalid.
         """
@@ -50,7 +50,10 @@ class WriteTargets:
         return tuple(target for several in targets for target in several)
 
     def _with_keys(self, target: WriteTarget, statement: Statement) -> WriteTarget:
-        """Add the constraints that the statement can violate to a target."""
+        """Return a write target with the unique and foreign keys that duckraft must check for the statement.
+
+        Its key locks widen to whole shards if the rows to compare cannot be selected by those keys.
+        """
         enforced = self._enforced_keys.of(target.table)
         if not enforced:
             return target
@@ -66,7 +69,10 @@ class WriteTargets:
         return replace(target, breaks=breaks, change=change)
 
     def _with_related(self, target: WriteTarget) -> tuple[WriteTarget, ...]:
-        """Return a target together with the tables that DuckDB reads to check its foreign keys."""
+        """Return the lock targets for a write's table and those linked to it by DuckDB's own foreign keys.
+
+        If there are any, whole shards are locked instead of keys.
+        """
         related = self.related(target.table)
         if not related:
             return (target,)

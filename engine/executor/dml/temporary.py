@@ -85,7 +85,7 @@ def shadows_table(context: Context, sql: str) -> bool:
 
 
 def qualify_temporaries(context: Context, statement: Statement) -> Statement | None:
-    """Qualify the temporary tables that an UPDATE, DELETE or MERGE of a permanent table reads.
+    """Return an UPDATE, DELETE or MERGE of a permanent table with `temp.main.` before its temporary tables.
 
     No shard then mistakes them for its own tables. Return None for any other statement.
     """

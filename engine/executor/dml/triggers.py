@@ -92,7 +92,7 @@ class _Steps:
     chain: tuple[Trigger, ...] = ()
 
     def change(self, statement: Statement, parameters: Parameters) -> Result:
-        """Run a write with its triggers."""
+        """Run a write's BEFORE triggers, the write and its AFTER triggers, and return its result with any RETURNING."""
         events = self._begin(statement)
         if not any(event.passes_rows or is_returned_here(self.context, event) for event in events):
             result = self.step(self.context, statement, parameters)
@@ -114,7 +114,10 @@ class _Steps:
         return exact_result(Result(columns, tag, rows=found, rowcount=count))
 
     def without_changes(self, text: str, parameters: Parameters) -> str:
-        """Run the DML in the WITH clause of numbered SQL, and return the SQL with the results in its place."""
+        """Run the DML in a WITH clause, and return the SQL with each such CTE reading a table of its result.
+
+        The SQL has numbered parameters.
+        """
         if not all(one.is_at_top for one in find_writable_ctes(text)):
             raise ProgrammingError(
                 "WITH clause containing a data-modifying statement must be at the top level",
@@ -164,7 +167,7 @@ class _Steps:
         return passed_table(context, self.stack, query, parameters_in(query, parameters))
 
     def _begin(self, statement: Statement) -> list[Event]:
-        """Fire a write's BEFORE triggers and return its events."""
+        """Check and fire a write's BEFORE triggers, and return an `Event` with the triggers of each target table."""
         events = [self._in_chain(event) for event in events_of(self.context.gateway, statement)]
         for event in events:
             event.check(self.chain)
@@ -172,7 +175,10 @@ class _Steps:
         return events
 
     def _in_chain(self, event: Event) -> Event:
-        """Drop an event's triggers if the chain has returned to their table through another event, as DuckDB does."""
+        """Return a write's event, without its triggers and with a warning if another trigger of its table caused it.
+
+        DuckDB skips such triggers too.
+        """
         is_back = any(one.table[1:] == event.table.key for one in self.chain)
         if not is_back or not event.triggers or any(one in self.chain for one in event.triggers):
             return event
@@ -189,7 +195,7 @@ class _Steps:
         return rows, count
 
     def _write_and_capture(self, event: Event, parameters: Parameters) -> tuple[str, str, int]:
-        """Run a write, and return the tables of its old and new rows, and their count."""
+        """Run a write, capturing its old and new rows in temporary tables. Return their names and the row count."""
         context, head = self.context, event.head
         rows = empty_like(context, self.stack, event.table)
         old = empty_like(context, self.stack, event.table) if event.passes_old_rows else ""
