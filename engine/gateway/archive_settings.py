@@ -27,7 +27,7 @@ class ArchiveSetting:
 
     @property
     def names_file(self) -> bool:
-        """Return whether the value is a location outside the database."""
+        """Return whether this setting takes a path or URL: the archive location or its key file."""
         return self.field in ("location", "key_file")
 
     def text(self, settings: ArchiveSettings) -> str:

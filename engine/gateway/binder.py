@@ -121,7 +121,7 @@ class GatewayBinder:
             self._parameters = None
 
     def noted(self, planned: Planned) -> Planned:
-        """Attach to a plan made inside `given` the estimate that running it may correct."""
+        """Return the plan with the row estimate that it was chosen by, so that its actual row count can correct it."""
         if self._estimate is None:
             return planned
         return replace(planned, plan=replace(planned.plan, estimate=self._estimate))
@@ -166,7 +166,10 @@ class GatewayBinder:
         return None if rows is None else rows[0]
 
     def estimated_rows(self, sql: str, counted: Counted | None = None) -> int | None:
-        """Estimate a query's row count, or return None if DuckDB cannot. The planner's `Binder` describes `counted`."""
+        """Return DuckDB's estimate of a query's row count, or None if it has none.
+
+        With `counted`, the estimate is corrected by the counts of earlier runs, and recorded for further feedback.
+        """
         rows = _none_on_error(lambda: self._try(f"EXPLAIN (FORMAT json) {sql}"))
         guess = None if rows is None else _estimate(json.loads(rows[0][1])[0])
         if guess is None or counted is None:

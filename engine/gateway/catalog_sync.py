@@ -19,7 +19,10 @@ from .names import REPLACEMENT
 
 
 def sync_with_catalog(gateway: Gateway, before: Catalog) -> None:
-    """Update the gateway's objects from the catalog `before` to the current one. Raises errors.Error."""
+    """Drop and create the views, macros, types and sequences in DuckDB that differ since the catalog `before`.
+
+    Raises errors.Error.
+    """
     drop_removed_objects(gateway, before, gateway.catalog)
     _show(gateway, before, gateway.catalog)
     after = gateway.catalog.grouped
@@ -27,7 +30,10 @@ def sync_with_catalog(gateway: Gateway, before: Catalog) -> None:
 
 
 def drop_removed_objects(gateway: Gateway, before: Catalog, after: Catalog) -> None:
-    """Drop the objects that were removed or replaced. Their dependents may disappear with them."""
+    """Drop from DuckDB the views, macros, types, sequences and schemas that a new catalog removes or replaces.
+
+    Their dependents may disappear with them.
+    """
     kept = set(after.definitions)
     for definition in reversed([each for each in before.definitions if each not in kept]):
         gateway.views.forget_waiting(definition.key)
@@ -53,7 +59,7 @@ def drop_removed_objects(gateway: Gateway, before: Catalog, after: Catalog) -> N
 
 
 def _show(gateway: Gateway, before: Catalog, after: Catalog) -> None:
-    """Create the new objects in dependency order."""
+    """Create in DuckDB the schemas, types, sequences, views, macros and comments that are new in a catalog."""
     make_schemas(gateway, after)
     known = set(before.definitions)
     new = [each for each in after.definitions if each not in known]
@@ -71,7 +77,7 @@ def _show(gateway: Gateway, before: Catalog, after: Catalog) -> None:
 
 
 def tables_with_views(catalog: Catalog) -> list[Table]:
-    """Return the tables that get views. A replacement gets none, since the shards may already have renamed it."""
+    """Return the ready tables, except those being built to replace another, which the shards may have renamed."""
     return [table for table in catalog.ready_tables() if not table.name.endswith(REPLACEMENT)]
 
 

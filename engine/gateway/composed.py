@@ -25,7 +25,7 @@ class ComposedSql:
 
     @property
     def sql(self) -> str:
-        """Return the complete text."""
+        """Return the SQL text, joined from the user's pieces and the generated ones."""
         return "".join(text for text, _ in self.pieces)
 
     def user_position(self, position: int) -> int | None:

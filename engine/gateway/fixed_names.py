@@ -104,7 +104,7 @@ class ParsedDefinition:
 def parse_definitions(
     connection: duck.Connection, definitions: Iterable[Definition]
 ) -> list[ParsedDefinition]:
-    """Find the references of views, macros and other definitions, with one query on `connection`."""
+    """Parse view and macro definitions, and return each with the relations, functions and types that it names."""
     found = [(known, bodies(known.kind, known.sql)) for known in definitions]
     queries = [_before(body) + known.sql[body.start : body.end] for known, places in found for body in places]
     references = iter(mentions(connection, queries))
@@ -178,7 +178,7 @@ def _with_full_names(
 
 
 def _before(body: Body) -> str:
-    """Return the prefix that turns a body into a query."""
+    """Return "SELECT " for a macro body that is an expression, or "" for a body that is already a query."""
     return "" if body.is_query else "SELECT "
 
 

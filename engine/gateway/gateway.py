@@ -254,15 +254,15 @@ class Gateway:
         return self.catalog.shard(number).node if self.cluster is None else self.cluster.node
 
     def find_table(self, name: tuple[str, ...]) -> Table | None:
-        """Resolve a name of one to three parts to a local table or None, for access to its shards."""
+        """Resolve a name to a table in this node's shards, or None if it is unknown or distributed across groups."""
         return None if self.is_elsewhere(name) else self.catalog.table(*self.schema_and_name(name))
 
     def find_placed(self, name: tuple[str, ...]) -> Table | None:
-        """Resolve a name to a local or distributed table or None, for access to its rows through a participant."""
+        """Resolve a name to a table, distributed or not, with the placements of its rows, or return None."""
         return None if self.is_elsewhere(name) else self.placed.table(*self.schema_and_name(name))
 
     def find_listed(self, name: tuple[str, ...]) -> Table | None:
-        """Resolve a name to a local or distributed table or None, to check its existence, columns or keys."""
+        """Resolve a name to the definition of a table, distributed or not, for its columns or keys, or return None."""
         return None if self.is_elsewhere(name) else self.catalog.listed_table(*self.schema_and_name(name))
 
     def find_grouped(self, name: tuple[str, ...]) -> DistributedTable | None:
@@ -399,13 +399,13 @@ class Gateway:
         return cast("T", found)
 
     def publish_setting(self, name: str, value: str) -> None:
-        """Publish the value of one of duckraft's global settings to all sessions."""
+        """Make `current_setting()` and `duckdb_settings()` show a new value of a global setting in all sessions."""
         with self.system_lock, self.internal_connection(about_rows=False) as connection:
             self.own_settings = {**self.own_settings, name: value}
             user_catalog.show_settings(connection, self.own_settings)
 
     def show_archive_settings(self) -> None:
-        """Publish the current catalog's archive settings to all sessions, however that catalog reached this node."""
+        """Update `current_setting()` and `duckdb_settings()` for all sessions if the archive settings have changed."""
         if self.catalog.archive == self._shown_archive:
             return
         with self.system_lock, self.internal_connection(about_rows=False) as connection:
@@ -428,7 +428,7 @@ class Gateway:
         return closing(duck.cursor(self.instance))
 
     def statistics_connection(self) -> closing[duck.Connection]:
-        """Return a connection for sizes and statistics. It lacks the rows that a checkpoint holds back."""
+        """Flush the memtables that no checkpoint has pinned, and return a new connection for sizes and statistics."""
         self.transactions.flush_unpinned()
         return self.internal_connection(about_rows=False)
 
@@ -444,7 +444,10 @@ class Gateway:
             connections.close()
 
     def close(self) -> None:
-        """Checkpoint all shards and release the directory. Whatever cannot be written remains in the WAL."""
+        """Checkpoint all shards, close the WAL and DuckDB, and release the data directory.
+
+        Whatever cannot be written remains in the WAL.
+        """
         supervisor = self.transactions.supervisor
         supervisor.close()
         self.sequences.give_back()

@@ -89,7 +89,10 @@ def keys_json(connection: duck.Connection, table: Table, text: str | None) -> st
 
 
 def _constraints(connection: duck.Connection, table: Table) -> Iterator[dict[str, object]]:
-    """Yield the keys in their order. The place of each is the number of the shards' constraints that precede it."""
+    """Yield a dict for each primary, unique and foreign key of a table, for `duckdb_constraints()`.
+
+    The place of each is the number of the shards' constraints that precede it.
+    """
     numbers = {column.name.lower(): number for number, column in enumerate(table.columns)}
 
     def described(key: UniqueKey | ForeignKey, kind: str, text: str) -> dict[str, object]:
@@ -116,7 +119,10 @@ def _constraints(connection: duck.Connection, table: Table) -> Iterator[dict[str
 def _index(
     table: Table, index: TableIndex, condition: str | None, written: Callable[[str], str]
 ) -> dict[str, object]:
-    """Describe an index. `condition` is its WHERE clause, which may be empty, or None if the index is not unique."""
+    """Return an index's name, comment, uniqueness, expressions and CREATE INDEX text, for `duckdb_indexes()`.
+
+    `condition` is its WHERE clause, which may be empty, or None if the index is not unique.
+    """
     target = ("" if table.key[0] == "main" else f"{written(table.schema)}.") + written(table.name)
     target += index.definition if index.definition.startswith("(") else f" {index.definition}"
     listed, is_unique = index.definition[columns_at(index.definition) :], condition is not None

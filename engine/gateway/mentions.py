@@ -43,7 +43,7 @@ def mentions(connection: duck.Connection, queries: Sequence[str]) -> list[list[M
 def _inside(
     node: Any, hidden: frozenset[str], place: int = _NOWHERE, *, is_shown: bool = False
 ) -> Iterator[Mention]:
-    """Yield the references in a subtree.
+    """Yield the relations, functions and types that a syntax subtree names, with their offsets.
 
     `hidden` has the folded names of the CTEs in scope. `place` is the offset of the enclosing table function.
     """

@@ -106,7 +106,7 @@ class OutlineTable:
 
 
 def export_outline(connection: duck.Connection, folder: Path) -> tuple[str, list[OutlineTable]]:
-    """Return the schema script of the attached outline as EXPORT writes it, and its tables.
+    """Run EXPORT DATABASE on the empty copy of the schema, and return its `schema.sql` text and its tables.
 
     The tables are in an order that satisfies foreign keys. `folder` receives temporary files.
     """
@@ -127,7 +127,7 @@ def export_outline(connection: duck.Connection, folder: Path) -> tuple[str, list
 
 
 def parse_load_statement(statement: str) -> CopyParts:
-    """Parse a statement of a `load.sql` script. Raises DataError."""
+    """Parse a COPY … FROM of an export's `load.sql` into its parts. Raises DataError for any other statement."""
     parts = parse_copy(statement)
     if parts is None:
         raise DataError(
@@ -137,7 +137,7 @@ def parse_load_statement(statement: str) -> CopyParts:
 
 
 def _columns(connection: duck.Connection, name: tuple[str, str]) -> tuple[Column, ...]:
-    """Return the columns of an outline table, except for the generated ones."""
+    """Return the names and types of a table's non-generated columns, from the empty copy of the schema."""
     found = duck.rows(
         connection,
         "SELECT column_name, data_type FROM system.main.duckdb_columns() WHERE database_name = $1"
@@ -148,7 +148,7 @@ def _columns(connection: duck.Connection, name: tuple[str, str]) -> tuple[Column
 
 
 def missing_view_comment(view: Definition) -> str:
-    """Return the SQL comment that replaces a missing view in a script, since loading that view would fail too."""
+    """Return a view's DDL as an SQL comment for a dump, because it references a missing object and would not load."""
     return f"/* references a missing object: {view.sql.replace('*/', '* /')} */"
 
 
@@ -284,7 +284,7 @@ def triggers(gateway: Gateway) -> list[Definition]:
 def _make(
     connection: duck.Connection, definitions: list[Definition]
 ) -> tuple[list[Definition], list[Definition]]:
-    """Run the statements in rounds while there is progress.
+    """Run CREATE statements, retrying failed ones while there is progress, at last without their foreign keys.
 
     Return those that succeeded, in order, and the views that never did. Raises errors.Error for any other failure.
     """
@@ -314,7 +314,10 @@ def _make(
 
 
 def _exportable(gateway: Gateway, definition: Definition) -> Definition:
-    """Strip the foreign keys from a self-referencing table, which DuckDB cannot export."""
+    """Return a definition that DuckDB can export: a self-referencing table loses its foreign keys.
+
+    Raises errors.Error for a table with aggregate states.
+    """
     table = gateway.find_table((definition.schema, definition.name)) if definition.kind == "table" else None
     may_have_states = definition.kind == "table" and STATE in definition.sql
     if may_have_states and (placed := gateway.find_placed((definition.schema, definition.name))):

@@ -48,7 +48,7 @@ class SequenceBlocks:
         """This is true if a view, macro, prepared statement or temporary table may advance a sequence implicitly."""
 
     def note_definition(self, sql: str) -> None:
-        """Record a definition through which later statements may advance a sequence without naming it."""
+        """If the DDL of a view, macro or table may advance a sequence, assume from now on that any statement may."""
         self._draws_unseen = self._draws_unseen or may_advance_sequence(sql)
 
     def may_draw(self, sql: str) -> bool:
@@ -71,7 +71,7 @@ class SequenceBlocks:
         return any(sequence.key[1] in named for sequence in self._gateway.catalog.sequences)
 
     def restore(self) -> None:
-        """Create the catalog's sequences at the gateway, each positioned after its last block. Raises errors.Error."""
+        """Create the catalog's sequences in DuckDB, each continuing after its reserved values. Raises errors.Error."""
         for sequence in self._gateway.catalog.sequences:
             self.make(sequence)
             self.skip_block(sequence)
@@ -84,7 +84,10 @@ class SequenceBlocks:
                 duck.execute(self._gateway.instance, comment.sql)
 
     def skip_block(self, sequence: Sequence) -> None:
-        """Advance a sequence past its last block, any value of which may have been issued. Raises errors.Error."""
+        """Advance a sequence past its durably reserved values, any of which may have been issued.
+
+        Raises errors.Error.
+        """
         name = ".".join(map(quote_identifier, (sequence.schema, sequence.name)))
         if sequence.reserved is None and sequence.first is not None:
             duck.execute(
@@ -101,11 +104,14 @@ class SequenceBlocks:
         self.forget(sequence)
 
     def forget(self, sequence: Sequence) -> None:
-        """Discard the block of a sequence that was dropped or replaced."""
+        """Forget the reserved range of values of a sequence that was dropped or replaced."""
         self._blocks.pop(sequence.key, None)
 
     def settle(self) -> None:
-        """Reserve every value drawn so far in the catalog file. Raises errors.Error."""
+        """Durably reserve a new range for each sequence that has left its own, so that a crash reissues no value.
+
+        Raises errors.Error.
+        """
         if not self._gateway.catalog.sequences or not self._needed_blocks():
             return
         with self._gateway.write_lock:
@@ -125,12 +131,12 @@ class SequenceBlocks:
         return block is not None and all(min(block) <= value <= max(block) for value in values)
 
     def with_reserved(self, catalog: Catalog) -> Catalog:
-        """Update a catalog with the reservations that other sessions have made since it was built."""
+        """Return a catalog updated with the sequence values that other sessions have reserved since it was built."""
         known = self._gateway.catalog.sequences
         return _reserving(catalog, {one.key: one.reserved for one in known if one.reserved is not None})
 
     def give_back(self) -> None:
-        """Release the unused reservations before the database closes. They remain if the catalog cannot be saved."""
+        """Release the reserved but unused sequence values at shutdown, to leave no gap. Errors are ignored."""
         if not self._blocks or self._gateway.catalog.standby is not None:
             return
         with self._gateway.write_lock, suppress(Error):
@@ -139,7 +145,7 @@ class SequenceBlocks:
                 self._gateway.catalogs.publish(drawn)
 
     def as_drawn(self) -> tuple[Sequence, ...]:
-        """Return the sequences, each reserved only up to its last drawn value.
+        """Return the sequences, each reserved only up to its last drawn value, and forget the reserved ranges.
 
         A session that draws more must reserve again before exposing it. The caller holds the write lock. Raises
         errors.Error.

@@ -52,7 +52,10 @@ def rows_sql(values: Mapping[str, str]) -> str:
 
 
 def rewrite_current_setting(sql: str) -> str:
-    """Redirect each `current_setting('x')` of a duckraft setting to `READER`, without shifting any position."""
+    """Return SQL in which each `current_setting('x')` of a duckraft setting calls the macro that reads it.
+
+    No position in the text shifts.
+    """
     if "current_setting" not in sql.lower():
         return sql
     lexemes = significant(sql)

@@ -41,7 +41,7 @@ class ShardFiles:
         self._catalogs = catalogs
 
     def ensure(self, numbers: Iterable[int]) -> None:
-        """Create any of these shards that are missing. Raises errors.Error.
+        """Create any of these shards that are missing, and add them to the catalog. Raises errors.Error.
 
         The shard of the reference tables is always included, because every search path names it.
         """
@@ -62,7 +62,7 @@ class ShardFiles:
                 pass
 
     def attach(self, number: int, path: Path) -> None:
-        """Attach an existing shard. Raises errors.Error."""
+        """Attach a shard's existing file to DuckDB, and register it with the transaction layer. Raises errors.Error."""
         shard.attach(self._instance, number, path, self._catalogs.in_force.database_id)
         self._transactions.add_shard(number, self._instance)
 

@@ -104,7 +104,7 @@ class ShardStatistics:
         return round(known * self._width(table)) if known else 0
 
     def bounds(self, table: Table, columns: Sequence[str]) -> list[ShardBounds | None]:
-        """Return the bounds of these lowercase columns for each of the table's shards, in order.
+        """Return the minimum and maximum of these lowercase columns on each of the table's shards, in order.
 
         An entry is None if the shard is being written, or if a checkpoint holds back its latest rows.
         """
@@ -149,7 +149,7 @@ class ShardStatistics:
     def _read_bounds(
         self, table: Table, columns: Sequence[str], numbers: Sequence[int]
     ) -> dict[int, dict[str, Bounds | None]]:
-        """Read the bounds from DuckDB, and return them by table shard and column."""
+        """Read each column's minimum and maximum from DuckDB's statistics, and return them by shard and column."""
         asked = ", ".join(f"system.main.stats({quote_identifier(name)})" for name in columns)
         parts = [
             f"(SELECT {number}, {asked} FROM {shard_table(table, number)} LIMIT 1)" for number in numbers

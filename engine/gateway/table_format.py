@@ -22,7 +22,7 @@ class NodeFormats:
 
 
 def outdated_nodes(gateway: Gateway) -> list[str]:
-    """Return the nodes that may not support bare shards."""
+    """Return the names of the nodes whose release may be too old to enforce keys without DuckDB's indexes."""
     formats = gateway.shared(NodeFormats).reported()
     # Such a table proves that all nodes were upgraded, including those that are down now.
     if None in formats.values() and any(table.has_bare_shards for table in gateway.catalog.tables.values()):

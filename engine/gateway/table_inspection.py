@@ -128,7 +128,10 @@ def _rewrite_call(
 
 
 def _replacement(gateway: Gateway, name: tuple[str, ...], word: str, fetch: Fetch) -> str | None:
-    """Return the call or parenthesized query that replaces a function, or None if `name` is not a duckraft table."""
+    """Return SQL that applies `pragma_table_info`, `storage_info` or the like to a table's shards, not its view.
+
+    Return None if `name` is not a duckraft table.
+    """
     table = gateway.find_placed(name)
     if table is None:
         return None

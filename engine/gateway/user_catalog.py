@@ -114,8 +114,7 @@ _INDEX_OIDS = 1 << 28
 
 
 def _key_field(field: str) -> str:
-    """Return SQL for a field of the `key_descriptions.py` description of table `h`. It is NULL for a table without
-    keys."""
+    """Return SQL that reads a field of the JSON that describes the keys of table `h`, or NULL if it has no keys."""
     return field_sql("h.kept_keys", field)
 
 
@@ -162,7 +161,7 @@ _ALL_CONSTRAINTS = f"""
 
 
 def table_lists(homes: str, shards: str = "true") -> dict[str, str]:
-    """Return the queries of the lists that depend on the user's tables, by the names of their macros.
+    """Return by name the queries that replace `duckdb_tables()` and its kin, to list user tables instead of shards.
 
     `homes` is `HOMES`, or a copy that several lists share. `shards` is a condition on `database_name` that all shards
     in `homes` satisfy.
@@ -266,7 +265,7 @@ def row_counts_sql(counts: Mapping[tuple[str, str], int]) -> str:
 
 
 def _table_macro(name: str, query: str) -> str:
-    """Return the CREATE MACRO statement for a list, in a form that DuckDB binds only when the list is read.
+    """Return the CREATE MACRO that shadows a DuckDB catalog function with a query, which is bound only when read.
 
     Binding all macros at creation would add 20 ms to each open. DuckDB defers binding if the query text depends on an
     argument, so the macro has a dummy argument, which cannot select any other text.

@@ -33,7 +33,7 @@ log = logger("duckraft.recovery")
 def make_definition(
     connection: duck.Connection, names: KnownNames, known: ParsedDefinition, comments: Iterable[Comment]
 ) -> None:
-    """Create an object that does not exist yet, and apply the comments that refer to it. Raises errors.Error."""
+    """Create a user's view, macro or type in DuckDB with qualified names, and its comments. Raises errors.Error."""
     for sql in qualified_ddl(connection, names, known):
         duck.execute(connection, sql)
     for comment in comments:
@@ -73,13 +73,13 @@ class GatewayViews:
         return hidden
 
     def show(self, *tables: Table) -> None:
-        """Create or replace the views of tables, and retry the waiting definitions."""
+        """Create or replace the views that union tables' shards, and retry user views that lacked a dependency."""
         for table, text in self._with_texts(tables):
             self._show(table, text)
         self.make_definitions()
 
     def _with_texts(self, tables: Sequence[Table]) -> list[tuple[Table, str | None]]:
-        """Pair each table with its shards' CREATE TABLE text, or with None if it has no local constraints."""
+        """Pair each table with its shards' CREATE TABLE text, or with None if it has no per-shard key constraints."""
         texts = texts_of(self._instance, [table for table in tables if local_constraints(table)])
         return [(table, texts.get(table.key)) for table in tables]
 
@@ -108,7 +108,7 @@ class GatewayViews:
         ]
 
     def create_stubs(self, tables: Iterable[DistributedTable]) -> None:
-        """Create or replace the stub tables and views of distributed tables."""
+        """Create or replace the empty tables and the views through which this node binds distributed tables."""
         for one in tables:
             stub_tables.make(self._instance, one)
             for sql in self._keys_sql(one.table):
@@ -116,7 +116,7 @@ class GatewayViews:
             self._stubs[one.table.key] = one
 
     def is_behind(self, key: tuple[str, str]) -> bool:
-        """Return whether a distributed table's stub lags behind the current catalog. Any thread may call this."""
+        """Return whether the empty table that stands for a distributed one is outdated. Any thread may call this."""
         one, shown = self._catalogs.in_force.grouped.get(key), self._stubs.get(key)
         if one is None or one is shown:
             return False
@@ -148,14 +148,17 @@ class GatewayViews:
             duck.execute(self._instance, f"DROP VIEW IF EXISTS {view}")
 
     def await_definitions(self, definitions: Iterable[Definition]) -> None:
-        """Create these definitions now, or as soon as the objects that they reference exist."""
+        """Create these user views, macros or types now, or as soon as the objects that they reference exist."""
         self._waiting += parse_definitions(
             self._instance, (one for one in definitions if one.kind != TRIGGER)
         )
         self.make_definitions()
 
     def make_definitions(self) -> None:
-        """Create all waiting definitions that have become valid. They may reference each other in any order."""
+        """Retry creating the views, macros and types that lacked a dependency, and refresh the list of triggers.
+
+        They may reference each other in any order.
+        """
         self._hidden = self._show_readable(self._hidden)
         self.show_triggers()
         if not self._waiting:
@@ -174,7 +177,7 @@ class GatewayViews:
             self._triggers = triggers
 
     def forget_waiting(self, key: tuple[str, str, str]) -> bool:
-        """Remove a definition from the waiting list, and return whether it was there."""
+        """Stop retrying a view, macro or type that lacks a dependency, and return whether it was pending."""
         count = len(self._waiting)
         self._waiting = [known for known in self._waiting if known.definition.key != key]
         return len(self._waiting) < count

@@ -70,7 +70,7 @@ class Checker:
             self.object_checker.check(uses_of_expressions(self.connection, text))
 
     def words(self, sql: str) -> None:
-        """Check DDL by its tokens: it must contain no query and no forbidden function call."""
+        """Raise ProgrammingError if the tokens of DDL contain a query, or a call that the principal may not make."""
         if (calls := calls_in_definition(sql)) is None:
             raise unanalyzable_error()
         for name, constant in calls:

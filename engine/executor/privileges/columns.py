@@ -32,7 +32,7 @@ class ColumnSearch:
         self._macros: set[tuple[str, frozenset[str], bool]] = set()
 
     def finds(self, part: Any, aliases: frozenset[str] = frozenset(), *, is_direct: bool = False) -> bool:
-        """Return whether a subtree may read a hidden column.
+        """Return whether a syntax subtree may read a column on which the role has no SELECT privilege.
 
         `aliases` are the table's names in scope. `is_direct` means that the table is in the innermost FROM, so that `*`
         includes it.

@@ -74,7 +74,7 @@ def check_statement(
 ) -> bool:
     """Raise ProgrammingError unless a principal may run a statement. `trace` collects what the statement uses.
 
-    Return whether the outcome is valid for every session and every statement of the same shape.
+    Return whether the permission may be cached for all sessions, and for the same SQL with other literals.
     """
     is_trigger = statement.object_kind == "TRIGGER"
     check = triggers.define_trigger if is_trigger else _CHECKS.get(statement.kind)

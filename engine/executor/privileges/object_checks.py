@@ -127,7 +127,7 @@ class ObjectChecker:
             self._note_files(uses)
 
     def check_as(self, role: str, uses: Uses) -> None:
-        """Check the body of a view that runs as `role`. An empty name stands for a superuser."""
+        """Raise ProgrammingError unless `role` has the privileges for a view's body. "" stands for a superuser."""
         if self._has_all(role):
             self._check_superuser_view(uses)
         else:
@@ -179,7 +179,7 @@ class ObjectChecker:
         )
 
     def target(self, kind: str, name: Name) -> Object | None:
-        """Return the object that a name denotes, whether or not it exists, or None if it is in another database."""
+        """Return the (kind, schema, name) that a name denotes, existing or not, or None if in another database."""
         folded = tuple(part.lower() for part in name)
         if kind == "SCHEMA":
             return (kind, "main", folded[-1]) if len(folded) == 1 or folded[0] == "memory" else None
@@ -191,7 +191,7 @@ class ObjectChecker:
         return kind, schema.lower(), last.lower()
 
     def elsewhere(self, name: Name) -> None:
-        """Check a name in another database. `temp` belongs to the session, and attached databases count as files."""
+        """Require the file privileges for a name in an attached database. Allow `temp`, and refuse internal ones."""
         first = name[0].lower()
         if first.startswith("duckraft") and first != "duckraft":
             raise denied(f'"{name[0]}" is internal to duckraft', hint="Refer to the table by its own name.")
@@ -360,7 +360,7 @@ class ObjectChecker:
         return uses
 
     def _check_superuser_view(self, uses: Uses) -> None:
-        """Check the body of a superuser's view.
+        """Check the privileges of the views and macros that a superuser's view uses, and record what it reads.
 
         Its privileges do not extend to the views and macros of other roles, who could change them.
         """
@@ -405,7 +405,7 @@ class ObjectChecker:
         return not owner or self._gateway.catalog.access.is_superuser(owner)
 
     def _check_outside(self, name: Name, right: TablePrivilege) -> None:
-        """Check a name that may denote a file, or a table in an attached database."""
+        """Require READ_FILES, or WRITE_FILES for a write, for a name that may be a file or an attached table."""
         first = name[0].lower()
         if first.startswith("duckraft") or name[-1].lower().startswith(ROWS_PREFIX):
             raise denied(f'"{name[0]}" is internal to duckraft', hint="Refer to the table by its own name.")
@@ -474,7 +474,7 @@ class ObjectChecker:
         self._check_macro(name)
 
     def is_table(self, name: Name) -> bool:
-        """Return whether a name denotes an existing local table."""
+        """Return whether a name denotes an existing table that is not distributed across replication groups."""
         target = self.target(RELATION, name)
         return target is not None and target[1:] in self._gateway.catalog.tables
 
@@ -497,7 +497,7 @@ class ObjectChecker:
             raise denied(f"permission denied for function {name}: privilege {needed} is required", needed)
 
     def _check_extension(self, name: str) -> None:
-        """Check a function that is not built into DuckDB: it is an extension's or duckraft's, or does not exist."""
+        """Require LOAD_EXTENSIONS for calling a function that is neither built into DuckDB nor duckraft's own."""
         found = duck.rows(
             self._connection,
             "SELECT database_name, internal FROM system.main.duckdb_functions()"
@@ -518,7 +518,7 @@ class ObjectChecker:
             )
 
     def _check_macro(self, name: str) -> bool:
-        """Return whether a name denotes a user's macro, and if so, check its bodies."""
+        """Return whether a name denotes a user's macro, and if so, require the privileges that its bodies need."""
         if not self._gateway.has_macro(name):
             return False
         if not self._first("macro", name):
@@ -536,16 +536,16 @@ class ObjectChecker:
         return True
 
     def check_new_macro(self, name: str) -> None:
-        """Check the body of a macro that exists only on this connection. `name` is folded. Raises ProgrammingError."""
+        """Raise ProgrammingError unless the principal may use all that the uncommitted macro `name` (folded) uses."""
         for uses, _ in self._bodies(name):
             self.check_stored(uses)
 
     def _macros(self, name: str) -> list[tuple[Uses, str]]:
-        """Return the uses and the owner of each macro with this name."""
+        """Return for each user macro of this name the relations and functions that its body uses, and its owner."""
         return self._bodies(name) if self._gateway.has_macro(name) else []
 
     def _bodies(self, name: str) -> list[tuple[Uses, str]]:
-        """Return the uses and the owner of each macro of this name in DuckDB's catalog, even an uncommitted one."""
+        """Return the objects used by each macro of this name in DuckDB, even an uncommitted one, and its owner."""
         found: list[tuple[Uses, str]] = []
         for known, text, function_type, schema in duck.rows(self._connection, _MACROS):
             if str(known).lower() != name:

@@ -72,7 +72,7 @@ _INSIDE = "\0inside"
 
 
 def _are_in_texts(sql: str) -> bool:
-    """Return whether all Unicode spaces are certainly in plain strings, and all dollar signs there or in parameters."""
+    """Return whether SQL certainly has no Unicode space or dollar quote outside its single-quoted strings."""
     if _HARD_TO_QUOTE.search(sql):
         return False
     rest = _QUOTED.sub(lambda found: "''" if found[0][0] == "'" else found[0], sql)
@@ -243,7 +243,7 @@ def _reaches_other_sessions(parsed: Configuration) -> bool:
 
 
 def _stays_inside(context: Context, statement: Statement) -> bool:
-    """Return whether a statement uses nothing outside the database. A yes is cached like a permission."""
+    """Return whether a statement accesses no files, secrets or other external resources. True is cached."""
     sql = statement.text
     permissions, version = context.gateway.permissions, context.gateway.catalog.version
     is_shared = not context.temporaries and not context.has_own_macros
@@ -274,7 +274,10 @@ def _principal(context: Context) -> Principal:
 
 
 def shape_of(sql: str) -> str:
-    """Return the tokens with numbers and compared or inserted strings masked, since these cannot name objects."""
+    """Return a statement's permission cache key: its SQL with numbers and compared or inserted strings masked.
+
+    Those literals cannot name objects.
+    """
     pieces: list[str] = []
     before, lexemes = "", scan(sql)
     inserted = _inserted_values(lexemes)

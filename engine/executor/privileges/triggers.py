@@ -57,7 +57,10 @@ def define_trigger(checker: Checker, statement: Statement) -> None:
 
 
 def check_may_fire(context: Context, trigger: Trigger) -> None:
-    """Raise errors.Error unless the body of a trigger may run in a session now."""
+    """Raise errors.Error unless a trigger's owner has the privileges for its body.
+
+    It also raises if row-level security applies to the body, or a temporary object shadows a name in it.
+    """
     _check_hides_nothing(context, trigger)
     gateway = context.gateway
     catalog = gateway.catalog
@@ -88,7 +91,7 @@ def check_may_fire(context: Context, trigger: Trigger) -> None:
 
 
 def _uses(connection: duck.Connection, parts: TriggerParts) -> Uses:
-    """Return what a trigger's body uses, apart from the rows of the write that fires it."""
+    """Return the relations and functions that a trigger's body uses, apart from the rows that fire it."""
     body = parts.body_over("SELECT 1", "SELECT 1")
     merged = parse_dml(body) if Statement(body).kind is StatementKind.MERGE else None
     return uses_of_dml(connection, body) if merged is None else uses_of_merge(connection, merged)

@@ -86,9 +86,10 @@ class Trace:
 
 
 def uses_of_query(connection: duck.Connection, sql: str, before: int = 0) -> Uses:
-    """Return what a query uses. Raises ProgrammingError if it is invalid or cannot be analyzed.
+    """Return the relations and functions that a query reads, writes and calls, according to DuckDB's parser.
 
-    `before` is the number of characters that precede the user's own text.
+    `before` is the number of characters that precede the user's own text. Raises ProgrammingError if the query is
+    invalid or cannot be analyzed.
     """
     uses = Uses(trees=_parsed(connection, sql, before))
     _walk(uses.trees, frozenset(), uses)
@@ -107,7 +108,7 @@ def uses_of_expressions(connection: duck.Connection, sql: str) -> Uses:
 
 
 def uses_of_merge(connection: duck.Connection, parts: DmlParts) -> Uses:
-    """Return what a MERGE uses, by analyzing queries built from its clauses."""
+    """Return the relations and functions that a MERGE reads, writes and calls, from queries built of its clauses."""
     source = "" if parts.source is None else parts.source.text
     looked_at: list[Piece | None] = [parts.condition, parts.returning]
     for clause in parts.clauses:
@@ -172,7 +173,7 @@ def unanalyzable_error() -> ProgrammingError:
 
 
 def _walk(value: Any, tables: frozenset[str], uses: Uses) -> None:
-    """Add what a subtree uses to `uses`. `tables` has the folded names of the CTEs in scope."""
+    """Add the relations and functions in a syntax subtree to `uses`. `tables` has the folded CTE names in scope."""
     if isinstance(value, list):
         for item in value:
             _walk(item, tables, uses)

@@ -65,7 +65,7 @@ class Reads:
 
     @property
     def is_distributed(self) -> bool:
-        """Return whether the tables are distributed. They are either all local or all distributed."""
+        """Return whether the query's tables are distributed across replication groups. Either all are, or none is."""
         return self.tables[0].is_distributed
 
 

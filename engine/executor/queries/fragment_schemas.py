@@ -45,10 +45,10 @@ FragmentSchemas = dict[str, FragmentSchema]
 def describe_fragment(
     fragment: Fragment, connection: duck.Connection, text: str, parameters: Parameters, *, is_remote: bool
 ) -> FragmentSchema:
-    """Describe a fragment by binding `text`, a query with the same columns. Nothing is run. Raises errors.Error.
+    """Return a plan fragment's columns, Arrow schema, and select lists for sending and receiving its rows.
 
-    `is_remote` means that the rows must cross the network, so it is worth asking DuckDB for the types of their
-    aggregate states.
+    `text`, a query with the same columns, is bound but not run. `is_remote` means that the rows must cross the network,
+    so it is worth asking DuckDB for the types of their aggregate states. Raises errors.Error.
     """
     used = parameters_in(text, parameters)
     columns = tuple(

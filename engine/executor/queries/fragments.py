@@ -57,7 +57,7 @@ def classify_fragment(context: Context, statement: Statement) -> Statement:
 
 
 def run_fragment(context: Context, sql: str) -> Result | None:
-    """Run a fragment of a bound plan on the session's snapshot.
+    """Run this group's fragment of a distributed query on the session's snapshot, and return its result.
 
     Return None if it must take the general statement path. Raises errors.Error.
     """
@@ -92,7 +92,7 @@ def run_fragment(context: Context, sql: str) -> Result | None:
 
 
 def receive_rows(context: Context, sql: str, rows: pa.RecordBatchReader) -> Result | pa.RecordBatchReader:
-    """Buffer the rows of an exchange in memory until the snapshot ends.
+    """Keep shuffled or broadcast rows in memory as a relation until the snapshot ends, and return a row count result.
 
     If they must go into a table instead, return a reader of the rows. Raises errors.Error.
     """
@@ -131,7 +131,10 @@ def over_shards(sql: str, catalog: Catalog) -> str:
 
 
 def _enter_snapshot(context: Context, sql: str) -> bool:
-    """Begin a statement and return True if the coordinator's transaction reads a snapshot and has not written."""
+    """Lock a fragment's tables and begin its statement on the transaction's snapshot, and return True.
+
+    Return False, and do nothing, if the transaction has written or has no lasting snapshot.
+    """
     transactions = context.connections.transactions
     transaction = transactions.explicit
     if transaction is None or transaction.has_written:

@@ -22,9 +22,10 @@ _SCANNED = regex(r'(?i)\bfrom\s+(?:(?:"[^"]*"|\w+)\.)??(?:(?:"([^"]*)"|(\w+))\.)
 def run_narrowed(
     context: Context, sql: str, parameters: Parameters, shard: int | None, run: Callable[[str], Result]
 ) -> Result | None:
-    """Run a query over its candidate rows, or return None if no key map helps. Raises errors.Error.
+    """Run a query as an index scan, reading only the rows that the in-memory key indexes find for its filters.
 
-    `shard` is the only shard that the query reads, or None. `run` starts an SQL text on a new or already held snapshot.
+    Return its result, or None if no index helps or one changed meanwhile. `shard` is the only shard that the query
+    reads, or None. `run` starts an SQL text on a new or already held snapshot. Raises errors.Error.
     """
     if context.connections.snapshots.overlay is not None or not _may_help(context, sql, shard):
         return None
@@ -48,7 +49,7 @@ def run_narrowed(
 
 
 def _may_help(context: Context, sql: str, shard: int | None) -> bool:
-    """Return whether a query appears to filter a table with a large key map, and can safely run twice."""
+    """Return whether a query appears to filter a table with a large in-memory key index, and can safely run twice."""
     gateway = context.gateway
     for found in _SCANNED.finditer(sql) if _WHERE.search(sql) else ():
         table = gateway.catalog.table(found[1] or found[2] or "main", found[3] or found[4] or "")
@@ -66,7 +67,7 @@ def _shards(table: Table, shard: int | None) -> tuple[int, ...]:
 
 
 def _candidates(context: Context, read: FilteredTable, parameters: Parameters, shard: int | None) -> str:
-    """Return a query for the rows of a table that may match, or "" if the table has to be scanned."""
+    """Return SQL for the rows that a table's in-memory indexes find for its equality filters, or "" for a full scan."""
     transactions, table = context.connections.transactions, context.gateway.find_table(read.name)
     if table is None or read.name[-1].lower() in context.temporaries:
         return ""

@@ -65,9 +65,9 @@ def limit_bytes(connections: SessionConnections) -> int | None:
 def run_within_memory(
     context: Context, plan: Plan, sql: str, parameters: Parameters, run_plan: Callable[[], Result]
 ) -> Result:
-    """Start a query by its plan, or with single-stream scans if memory is expected or found to be short.
+    """Start a query by its plan, or in a low-memory form if it is predicted to run out of memory or does so.
 
-    Raises errors.Error.
+    That form merges each table's shards into a single stream. Raises errors.Error.
     """
     gateway, connections = context.gateway, context.connections
     if _reads_moved_rows(context, sql):
@@ -100,7 +100,10 @@ def _reads_moved_rows(context: Context, sql: str) -> bool:
 
 
 def needs_single_stream(context: Context, sql: str) -> bool:
-    """Return whether a fragment on a held snapshot needs single-stream scans. Raises errors.Error."""
+    """Return whether a fragment may run out of memory unless each table's shards are scanned as one stream.
+
+    The estimate is cautious, since the fragment cannot be retried. Raises errors.Error.
+    """
     gateway = context.gateway
     read = 0 if _reads_moved_rows(context, sql) else _bytes_in(gateway, _sharded_tables(gateway, sql))
     return gateway.shared(_ShortagePredictor).is_short(context.connections, sql, None, read, is_final=True)
@@ -110,7 +113,7 @@ def needs_single_stream(context: Context, sql: str) -> bool:
 def single_stream_scans_for(
     gateway: Gateway, connections: SessionConnections, query: str, parameters: Parameters
 ) -> Iterator[None]:
-    """Provide single-stream scans, if a query is expected to need them, while the block runs it on the gateway.
+    """During the block, scan each table's shards as one stream if the query would otherwise be short of memory.
 
     `parameters` are those of the whole statement. Raises errors.Error.
     """
@@ -127,7 +130,7 @@ def single_stream_scans_for(
 
 
 def _run_single_stream(context: Context, sql: str, parameters: Parameters) -> Result:
-    """Run the user's original SQL over the gateway's views, with single-stream scans."""
+    """Start the user's SQL over temporary views that merge each table's shards into one stream, to save memory."""
     connection, snapshots = context.connections.gateway, context.connections.snapshots
     context.connections.watch(connection)
     context.execution.measure = None  # The SQL that runs is not the plan's.
@@ -189,11 +192,11 @@ class _ShortagePredictor:
     def is_short(
         self, connections: SessionConnections, sql: str, parameters: Parameters, read: int, *, is_final: bool
     ) -> bool:
-        """Estimate whether a query over the gateway's views needs single-stream scans. Raises errors.Error.
+        """Predict whether a query's sorts and joins need too much of `memory_limit` to scan its shards separately.
 
         `read` is the approximate input size in bytes. `is_final` means that the query cannot be retried if the estimate
         is wrong. Filters are then assumed to pass all rows, and DuckDB's estimate of the group count is included,
-        although it is usually far too high.
+        although it is usually far too high. Raises errors.Error.
         """
         limit = limit_bytes(connections)
         if limit is None or read * _OVERHEAD_FACTOR < limit:
@@ -234,7 +237,10 @@ class _SingleStreamViews:
         self._made: list[str] = []
 
     def open(self) -> None:
-        """Create the views, except where a view of uncommitted writes already has the name. Raises errors.Error."""
+        """Shadow each table with a temporary view that merges its shards into one stream. Raises errors.Error.
+
+        A table that already has a view of uncommitted writes is skipped.
+        """
         taken = {name for (name,) in duck.rows(self._connection, _TEMPORARY_VIEWS)}
         for table in self._tables:
             if rows_name(table) not in taken:

@@ -15,7 +15,10 @@ from ..context import Context
 
 @contextmanager
 def own_writes_overlay(context: Context) -> Iterator[None]:
-    """Provide the overlay of the transaction's own writes (`SessionTransactions.own`) while the block runs."""
+    """Set up an overlay through which the block's cross-shard SQL can read the transaction's uncommitted writes.
+
+    It is `SessionTransactions.own`, and is dropped afterwards. Without such writes this does nothing.
+    """
     transactions = context.connections.transactions
     if transactions.own is not None or transactions.explicit is None or not transactions.writers():
         yield

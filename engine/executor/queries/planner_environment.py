@@ -153,7 +153,7 @@ class SessionEnvironment:
 
 
 def local_exchanges(context: Context, sql: str, *, on_replicas: bool) -> Exchanges | None:
-    """Return the `Exchanges` for shuffling a query's rows between local shards, or None if it must gather them."""
+    """Return what the planner needs to shuffle a query's rows between this node's shards, or None if it may not."""
     gateway, transaction = context.gateway, context.connections.transactions.explicit
     is_repeatable = transaction is not None and transaction.isolation is Isolation.REPEATABLE_READ
     if is_repeatable or context.connections.snapshots.is_held:

@@ -48,7 +48,7 @@ def last_costs(connection: duck.Connection, plan: Plan) -> Costs:
 
 
 def last_scans(connection: duck.Connection) -> Scans | None:
-    """Return what the connection's last statement has scanned, or None if it was not profiled."""
+    """Return the scanned and matched row counts by table of a connection's last statement, or None if unprofiled."""
     operators = _last_operators(connection)
     return total_scans(_scans(_Operator.of(operators[0]))) if operators else None
 
@@ -59,7 +59,7 @@ def _last_operators(connection: duck.Connection) -> list[dict[str, Any]]:
 
 
 def costs_of(plan: Plan, operators: list[dict[str, Any]], planning_ms: float, execution_ms: float) -> Costs:
-    """Return the costs of a plan's parts, given the operator tree from `operators_in`."""
+    """Return the rows and time of each fragment, shard and the merge of a plan, from DuckDB's profiled operators."""
     root = _Operator.of(operators[0])
     while root.kind in ("RESULT_COLLECTOR", "EXPLAIN_ANALYZE") and len(root.children) == 1:
         root = root.children[0]
@@ -116,7 +116,7 @@ class _Operator:
         return cls(node["type"], own, total, tables, children, str(table or ""))
 
     def cost(self) -> Cost:
-        """Return the operator's output, with the time and scanned rows of its whole subtree."""
+        """Return the operator's output row count and bytes, with the time and scanned rows of its whole subtree."""
         return replace(self.own, work_ms=self.total.work_ms, scanned=self.total.scanned)
 
 
@@ -137,7 +137,7 @@ class _Attribution:
             self.fragments[fragment.name] = {}
 
     def walk(self, operator: _Operator) -> None:
-        """Attribute the subtree of an operator to fragments."""
+        """Charge the profiled time and rows under an operator to the plan fragments and shards that they belong to."""
         if operator.kind == "UNION":
             for position, branch in enumerate(operator.children):
                 if not self._give(branch, position, len(operator.children)):

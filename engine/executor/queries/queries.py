@@ -127,7 +127,7 @@ def _plan_within(context: Context, sql: str, parameters: Parameters) -> Plan:
 def _checked(
     context: Context, transaction: Transaction, plan: Plan, sql: str, parameters: Parameters
 ) -> Plan:
-    """Return the plan, or one that runs the original SQL if a bind error would end the transaction's snapshot."""
+    """Return the plan, or one for the original SQL if it does not bind and that error would end a held snapshot."""
     is_held = transaction.isolation is Isolation.REPEATABLE_READ or context.connections.snapshots.is_held
     if not is_held or not plan.fragments():
         return plan
@@ -176,7 +176,7 @@ def _reads_beyond_routes(context: Context, plan: Plan, sql: str) -> bool:
 
 
 def _filters(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Filters:
-    """Return filters for the rows that a plan may read, or None if it must wait for a flush of all writes."""
+    """Return filters for the rows a plan may read, so only matching buffered writes are flushed. None means all."""
     if not context.connections.snapshots.may_overlay:
         return None
     if _reads_beyond_routes(context, plan, sql):
@@ -197,7 +197,7 @@ def _sees_own_writes(context: Context, plan: Plan, sql: str) -> bool:
 
 
 def _run_over_writes(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Result:
-    """Run a query that may read several shards, of which the transaction has written some."""
+    """Start a multi-shard query so that it sees the transaction's uncommitted writes, and return its result."""
     snapshots = context.connections.snapshots
     shards = shards_read(context, plan, sql)
     try:
@@ -222,7 +222,10 @@ def _start_over(
     plan: Plan | None,
     text: str = "",
 ) -> Result:
-    """Start the SQL that `bind` returns, over the transaction's writes. `text` is the user's SQL if that runs."""
+    """Start the query that `bind` builds, on a consistent snapshot plus the transaction's uncommitted writes.
+
+    `text` is the user's SQL if that runs.
+    """
     transactions = context.connections.transactions
     connection = context.connections.gateway
     overlay = transactions.overlay(
@@ -253,7 +256,7 @@ def _start_over(
 
 
 def run_routed(context: Context, sql: str, parameters: Parameters) -> Result | None:
-    """Run a statement whose shape is known to need only one shard. Return None if this fast path does not apply."""
+    """Run a query on the single shard that the plan cache routes it to, without planning, or else return None."""
     if Hint.PLANNED in context.request.hints:
         return None
     route = _known_route(context, sql, parameters)
@@ -303,7 +306,7 @@ def _run_by_unique_key(context: Context, sql: str, parameters: Parameters) -> Re
 
 
 def _run_on(context: Context, shard: int, filters: Filters, sql: str, parameters: Parameters) -> Result:
-    """Start a query of a cached shape on one shard, narrowed by a key map if possible, and record its route."""
+    """Start a query on the shard of its cached route, by an index scan if possible, and record it for monitoring."""
     execution = context.execution
     execution.tier, execution.shards, execution.was_known = Tier.ROUTE, (shard,), True
     start = partial(_start_on, context, shard, filters, parameters)
@@ -324,7 +327,10 @@ def _start_on(context: Context, shard: int, filters: Filters, parameters: Parame
 
 
 def _may_route(transaction: Transaction) -> bool:
-    """Return whether a single-shard query in this transaction needs nothing but that shard."""
+    """Return whether a transaction lets a query skip planning and go straight to one shard.
+
+    It must be active, not SERIALIZABLE, and must not have written a reference table.
+    """
     if transaction.state is not State.ACTIVE or transaction.failure is not None:
         return False  # The transaction accepts only a statement that ends it.
     if transaction.isolation is Isolation.SERIALIZABLE:
@@ -334,13 +340,13 @@ def _may_route(transaction: Transaction) -> bool:
 
 
 def known_shard(context: Context, sql: str, parameters: Parameters) -> int | None:
-    """Return the shard to which a statement of a cached shape is routed, or None if that is unknown."""
+    """Return the single shard to which the plan cache routes a query, or None if it has no such route."""
     route = _known_route(context, sql, parameters)
     return None if route is None else route[0]
 
 
 def route_or_plan(context: Context, sql: str, parameters: Parameters) -> Plan:
-    """Return the plan by which a query would run now, which for a known shape is only its shard."""
+    """Return a single-shard plan if the plan cache has a route for the query, and otherwise its full plan."""
     from ...planner.plan import Plan
 
     if (shard := known_shard(context, sql, parameters)) is None:
@@ -398,7 +404,7 @@ def _planned(
     without: Tier | None = None,
     on_replicas: bool = False,
 ) -> Planned:
-    """Plan a query, and cache its shape.
+    """Run the planner on a query, and cache its route for the same SQL with other literals.
 
     `without` is a tier that must not be used. `on_replicas` means that other nodes read some of the shards.
     """
@@ -431,7 +437,7 @@ def _planned(
 def shared_plan(
     context: Context, plan: Plan, sql: str, parameters: Parameters
 ) -> tuple[Plan, ReplicaScan | None, str | None]:
-    """Return the plan to run, the assignment of its shards to nodes (None if this one reads alone), and why."""
+    """Decide whether replicas share a query's scans, and return the plan, their assignment or None, and the reason."""
 
     def split() -> Plan:
         return _planned(context, sql, parameters, prune=False, on_replicas=True).plan
@@ -448,7 +454,7 @@ def stream(context: Context, connection: duck.Connection, sql: str, parameters: 
 
 
 def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Result:
-    """Start a query by its plan: on one shard, attached or streamed. If that fails, try the original SQL."""
+    """Start a planned query on one shard or several, and return its result. If the plan fails, try the original SQL."""
     if plan.tier is Tier.LOCAL and not _tables_read(context, plan, sql):
         return stream(context, context.connections.gateway, sql, parameters)
     snapshots = context.connections.snapshots
@@ -499,7 +505,7 @@ def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Resu
 def _run_overlaid(
     context: Context, shards: set[int], sql: str, parameters: Parameters, filters: Filters
 ) -> Result:
-    """Run the user's own text over views that include the writes which a checkpoint holds back."""
+    """Start the user's query over views that add the committed writes which cannot be flushed during a checkpoint."""
     connection, snapshots = context.connections.gateway, context.connections.snapshots
     context.execution.measure = None  # The SQL that runs is not the plan's.
     opening = _opening(context, connection, sql, parameters)
@@ -552,7 +558,7 @@ def _opening(
     parsed: duck.Statement | None = None,
     plan: Plan | None = None,
 ) -> QueryStart:
-    """Return a `QueryStart` that has not run yet, in the session's result format. `plan` names the columns."""
+    """Return an object that will start a query in the session's result format. `plan` names the columns."""
     names = None if plan is None else plan.names
     return QueryStart(connection, sql, parameters, parsed, context.wants_arrow, names)
 

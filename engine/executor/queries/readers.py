@@ -27,7 +27,7 @@ _turns = itertools.count()
 def choose_readers(
     context: Context, plan: Plan, numbers_of: Callable[[Plan], Collection[int]], split: Callable[[], Plan]
 ) -> tuple[Plan, ReplicaScan | None, str | None]:
-    """Return the plan to run, the assignment of its shards to nodes, and the reason for that decision.
+    """Decide whether other nodes scan some of a query's shards, and return the plan, their assignment and why.
 
     The assignment is None if this node reads alone, and the reason is None if there was no choice. `numbers_of` returns
     the database shards that a plan reads. `split` plans the statement so that few rows leave each shard.

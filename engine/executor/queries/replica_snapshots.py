@@ -101,7 +101,7 @@ class MarkedSnapshots:
 
     @property
     def count(self) -> int:
-        """Return the number of markers with existing or pending snapshots on this node."""
+        """Return the number of multi-node queries for which this node holds or awaits snapshots."""
         return len(self._marks)
 
     def close(self) -> None:
@@ -128,9 +128,10 @@ class MarkedSnapshots:
     # On every node, by the thread that applies the log
 
     def reached(self, mark: str, request: bytes) -> None:
-        """Take the snapshots that a marker asks of this node, or run the coordinator's waiting callback.
+        """Apply a snapshot marker of the Raft log: snapshot the shards that this node is to read for a query.
 
-        All earlier log entries have been applied on this node, and no later ones.
+        On the coordinator, run its waiting callback instead. All earlier log entries have been applied on this node,
+        and no later ones.
         """
         turn = self._turns.get(mark)
         if turn is not None:
@@ -171,9 +172,10 @@ class MarkedSnapshots:
 
     @contextmanager
     def held(self, mark: str, timeout_s: float) -> Iterator[threading.Event]:
-        """Retain the snapshots of a marker while the block runs. Raises errors.Error if they are not taken in time.
+        """Wait for the snapshots taken at a Raft log marker, keep them during the block, and then release them.
 
-        The block should end once the yielded event is set, which means that the snapshots are no longer needed.
+        The block should end once the yielded event is set, which means that the snapshots are no longer needed. Raises
+        errors.Error if they are not taken in time.
         """
         found = self._snapshots(mark)
         interruption.watchdog.forget(found)
@@ -220,7 +222,10 @@ class MarkedSnapshots:
                     found.connections[number].close()
 
     def _snapshots(self, mark: str) -> _Snapshots:
-        """Return the entry of a marker, and create it if necessary."""
+        """Return the record of the snapshots for a Raft log marker.
+
+        A new one is created, and expires unless claimed.
+        """
         with self._lock:
             found = self._marks.get(mark)
             if found is None:
@@ -254,7 +259,7 @@ class _MarkerCallback:
         self._error: Exception | None = None
 
     def come(self) -> None:
-        """Run the callback, unless the thread has stopped waiting."""
+        """Run the callback now that its Raft log marker is applied, and wake the waiter, unless that has given up."""
         with self._lock:
             if self._is_over:
                 return

@@ -77,7 +77,10 @@ def run_cached(
     run: Callable[[], Result],
     group_versions: Callable[[], Hashable | None],
 ) -> Result:
-    """Return a statement's result from the cache if possible, and otherwise from `run`. Raises errors.Error."""
+    """Return a query's result from the result cache, or else call `run` and cache its rows as they are read.
+
+    Other statements and uncacheable queries just run. Raises errors.Error.
+    """
     if statement.verb not in _QUERY_VERBS:
         return run()
     asked = _cacheable_query(context, statement.written, parameters)
@@ -144,7 +147,7 @@ def explain_cache_use(context: Context, cache: ResultCache, sql: str, parameters
 
 
 def _cacheable_query(context: Context, sql: str, parameters: Parameters) -> _CacheableQuery | str:
-    """Return the cache's description of a query, or the reason why it bypasses the cache. Raises errors.Error."""
+    """Return a query's result cache key and dependencies, or the reason why it is uncacheable. Raises errors.Error."""
     gateway = context.gateway
     if why_not := _bypass_reason(context):
         return why_not
@@ -202,7 +205,7 @@ def _schema_version(gateway: Gateway) -> Hashable | None:
 
 
 def _reads(context: Context, sql: str, definitions: Hashable) -> Reads:
-    """Return what a query's result depends on, analyzing each shape once per catalog version."""
+    """Return the tables and parameters that a query's result depends on, or why it is uncacheable. This is cached."""
     gateway = context.gateway
     known, catalog, has_foreign = (
         gateway.shared(_AnalysisCache).reads,
@@ -252,14 +255,14 @@ def _text_of(value: object) -> str | None:
 
 
 def _form(wants: WantsArrow | None) -> Hashable:
-    """Return the part of a cache key that identifies the kind of reader. Its format choice is compared separately."""
+    """Return the part of a result cache key that says how the client chooses between Arrow and Python rows."""
     if isinstance(wants, Always):
         return type(wants).__name__, tuple(wants.types), wants.is_exact
     return getattr(wants, "__code__", type(wants).__name__)
 
 
 def _needed(context: Context, sql: str, parameters: Parameters, homes: set[int]) -> set[int]:
-    """Return the shards among `homes` that the result of the query just started depends on."""
+    """Return the shards among `homes` on which a write would invalidate the result of the query just started."""
     execution = context.execution
     if execution.plan is not None:
         # A shard that statistics have pruned may later receive matching rows.
@@ -272,7 +275,10 @@ def _needed(context: Context, sql: str, parameters: Parameters, homes: set[int])
 
 
 def _is_valid(gateway: Gateway, entry: Entry) -> bool:
-    """Return whether an entry is still valid. It is not if a shard has failed, since the reader must get that error."""
+    """Return whether none of a cached result's shards has been written since, or has failed.
+
+    The reader of a failed shard must get its error.
+    """
     stores = gateway.transactions.stores
     return gateway.versions.unchanged(entry.shards) and all(
         number in stores and stores[number].failure is None for number, _ in entry.shards
@@ -280,7 +286,10 @@ def _is_valid(gateway: Gateway, entry: Entry) -> bool:
 
 
 def _read_ahead(result: Result, copy: ResultCopy) -> Answer | None:
-    """Read a result into its copy and close it. Return the cached answer, if any. Raises QueryCanceledError."""
+    """Drain and close a result so that its rows are cached, and return the cached copy, or None if incomplete.
+
+    Raises QueryCanceledError.
+    """
     try:
         while copy.is_whole and result.fetchmany(BATCH_ROWS):
             pass

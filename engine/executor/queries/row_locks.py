@@ -38,7 +38,7 @@ _Place = tuple[LockTarget, int, tuple[Any, ...] | None]
 
 
 def select_locking(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run a query that may end with FOR UPDATE or FOR SHARE. Raises errors.Error."""
+    """Run a query, and lock its rows if it has FOR UPDATE or FOR SHARE. Raises errors.Error."""
     locking = statement.row_locks
     if locking is None:
         return queries.run_query(context, statement, parameters)

@@ -12,7 +12,7 @@ from ..context import Context
 
 
 def with_rowids(context: Context, sql: str) -> str:
-    """Rewrite a statement so that `rowid` works across shards, or return `sql` itself if it references none.
+    """Return SQL text rewritten so that `rowid` is unique across shards, or the same text if it has no `rowid`.
 
     The result is for the gateway connection. If the transaction has written, call this inside
     `own_rows.own_writes_overlay`. Raises errors.Error.

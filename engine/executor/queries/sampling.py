@@ -54,7 +54,7 @@ class Samples:
         return self._context.gateway.statistics.rows(table, shard)
 
     def size_classes(self) -> tuple[int, ...]:
-        """Return numbers that change when a table has grown or shrunk enough to warrant a new plan."""
+        """Return the bit length of each table's row count, which changes when its size warrants a new plan."""
         return tuple(self.rows(table).bit_length() for table in self._tables)
 
     def rows(self, table: Table) -> int:

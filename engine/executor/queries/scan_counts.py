@@ -30,7 +30,10 @@ class FragmentRun:
 
     @contextmanager
     def profiling(self, connection: duck.Connection) -> Iterator[None]:
-        """Profile a run in this process. The connection may be the session's own, so its setting is restored."""
+        """Turn DuckDB's profiler on for the block, and store the scanned and matched row counts of its query.
+
+        The connection may be the session's own, so its setting is restored.
+        """
         ((was_on,),) = duck.rows(connection, "SELECT system.main.current_setting('enable_profiling')")
         if not was_on:
             duck.execute(connection, PROFILING_ON)
@@ -50,7 +53,10 @@ class FragmentRun:
 
 @contextmanager
 def counting_scans() -> Iterator[list[FragmentRun]]:
-    """Count the fragments that the block runs, also in threads that copy its context."""
+    """Yield a list that collects the scan counts of each fragment that the block runs, for EXPLAIN ANALYZE.
+
+    Threads that copy the block's context are included.
+    """
     token = _runs.set(runs := list[FragmentRun]())
     try:
         yield runs
@@ -59,7 +65,7 @@ def counting_scans() -> Iterator[list[FragmentRun]]:
 
 
 def counted_run() -> FragmentRun | None:
-    """Register a run that is about to begin, or return None if the statement does not count scans."""
+    """Register and return a record for one fragment run's scan counts, or None outside EXPLAIN ANALYZE."""
     if (runs := _runs.get()) is None:
         return None
     runs.append(run := FragmentRun())

@@ -76,7 +76,7 @@ class RemoteReaders(Protocol):
 
     @property
     def are_groups(self) -> bool:
-        """Return whether each reader has only its own rows, and is read through a single session."""
+        """Return whether the readers are replication groups, each with only its own rows and a single session."""
         ...
 
     def bring(self, fragment: Fragment) -> None:
@@ -84,7 +84,7 @@ class RemoteReaders(Protocol):
         ...
 
     def stand_in(self, fragment: Fragment) -> str:
-        """Return local SQL that has the columns of a fragment, and also its rows if they are local."""
+        """Return SQL that binds on this node with a fragment's columns. It has the rows too if they are stored here."""
         ...
 
     def lanes(self, shards: Sequence[int], place: Callable[[int], int]) -> list[list[int]]:
@@ -115,7 +115,7 @@ class RemoteReaders(Protocol):
         ...
 
     def close(self) -> None:
-        """End all reading. This is idempotent."""
+        """Stop the remote reads of the query, and release what they hold. This is idempotent."""
         ...
 
 
@@ -163,7 +163,10 @@ class Streams:
         connections.on_interrupt.add(self.interrupt)
 
     def bind(self, plan: Plan) -> str:
-        """Run a plan's exchanges, and return its merge SQL over the bound fragments. Raises errors.Error."""
+        """Run a plan's shuffles, expose its fragments to DuckDB as streams or tables, and return the final query's SQL.
+
+        Raises errors.Error.
+        """
         fragments = plan.fragments()
         materializes = len(fragments) > 1 or plan.reads_more or _is_recursive(plan)
         if plan.is_bound or (self._spread is not None and self._spread.are_groups):
@@ -180,7 +183,10 @@ class Streams:
         return plan.merge_sql(lambda fragment: bound[fragment.name])
 
     def _substitute(self, copy: Fragment, relation: str) -> None:
-        """Point the view of a distributed table at a copy. Columns that were not copied are NULL."""
+        """Shadow a distributed table with a temporary view of its fetched rows.
+
+        Columns that were not fetched are NULL.
+        """
         table = copy.routes[0].table
         copied = {column.name for column in self._forms[copy.name].columns}
         columns = ", ".join(
@@ -196,8 +202,10 @@ class Streams:
         duck.execute(self._gateway, f"CREATE TEMP VIEW {view} AS {query}")
 
     def _bound(self, fragment: Fragment, materializes: bool, buffer: RowBuffer | None) -> str:
-        """Return a fragment's relation for the merge SQL. With `materializes`, materialize it in the buffer or a
-        table."""
+        """Expose a fragment's rows to the gateway's DuckDB, and return the subquery that reads them.
+
+        They are streamed, or with `materializes` stored first in the buffer or a table.
+        """
         relation, stream = self._relation(fragment)
         if stream is None:
             return relation
@@ -512,7 +520,7 @@ def start(
 
 
 def _part(move: Move, shard: int) -> tuple[str, Fragment]:
-    """Return the name and the source of the table in which a shard finds its rows of an exchange."""
+    """Return the name of the table that stores an exchange's rows for a shard, and the fragment that fills it."""
     if move.kind is MoveKind.MATERIALIZE:
         return f"{move.name}_{shard}", replace(move.source, shards=(shard,))
     return move.name, move.source

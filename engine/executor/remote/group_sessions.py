@@ -169,7 +169,7 @@ class GroupSessions:
         return remote.connection
 
     def _configure(self, group: str, remote: RemoteSession) -> None:
-        """Send a group's remote session the settings and the schema fence that it does not have yet."""
+        """Send a group's remote session any settings that it lacks, and the schema version that this node expects."""
         remote.configure(self._settings(), self._setting_sql)
         self._note_use(group)
         if setting := self._new_fence(group, remote):
@@ -192,7 +192,7 @@ class GroupSessions:
         return wanted
 
     def _new_fence(self, group: str, remote: RemoteSession) -> Setting | None:
-        """Return the fence setting that still has to be sent to a remote session, if any."""
+        """Return the SET that tells a group which schema version this node planned for, or None if none is needed."""
         if not self.planned.tables and (self._node is not None or self._fence not in remote.settings):
             return None
         setting = (f"SET {self._fence} = {self._fence_value(group)}", None)
@@ -204,7 +204,7 @@ class GroupSessions:
             return statement(self._context, name, setting)
 
     def _fence_value(self, group: str) -> str:
-        """Return the catalog version that a primary must have, or the layouts that a replica may have."""
+        """Return as SQL the catalog version expected of a group's primary, or the range of layouts for a replica."""
         gateway = self._context.gateway
         if self._node is None:
             return str(gateway.shared(ConfirmedVersions).get(group, 0))
@@ -213,7 +213,7 @@ class GroupSessions:
         return f"'{first}-{catalog.resharding.layout}'"
 
     def open_group(self, group: str) -> GroupSession:
-        """Return the connected and configured remote session in a replication group other than HOME."""
+        """Return the connected and configured remote session in a replication group that is not the metadata group."""
         return cast("GroupSession", self.open(group))
 
     def exchange_session(self, group: str) -> GroupSession:
@@ -221,7 +221,7 @@ class GroupSessions:
         return self.reader(group).open_group(group)
 
     def reader(self, group: str) -> GroupSessions:
-        """Return the `GroupSessions` through which a group is currently read."""
+        """Return the session set through which a group is read: that of a chosen replica, or else this one."""
         return self.read_by.get(group, self)
 
     def replicas(self, group: str) -> Sequence[str]:
@@ -262,7 +262,10 @@ class GroupSessions:
 
     @contextmanager
     def releasing(self) -> Iterator[dict[str, str]]:
-        """Release the open transaction, and yield the secrets with which another node can `adopt` it in the block."""
+        """Hand over the open transaction: yield a secret per group with which another node can take it over.
+
+        Whatever is not taken over in the block is rolled back.
+        """
         try:
             yield {group: self.exchange_session(group).release() for group in self.begun}
         finally:
@@ -278,13 +281,16 @@ class GroupSessions:
         self._adopted.add(group)
 
     def lend(self, *, is_over_views: bool = False) -> GroupSessions:
-        """Lend separate sessions for one result, until `give_back`. `is_over_views` sets `Hint.OVER_VIEWS`."""
+        """Return a spare set of group sessions, so that a result can keep streaming while later statements run.
+
+        The caller returns it with `give_back`. `is_over_views` sets `Hint.OVER_VIEWS`.
+        """
         lent = self._spare.pop() if self._spare else GroupSessions(self._context, self._groups, self)
         lent._snapshot_hints = Hint.PLANNED | Hint.OVER_VIEWS if is_over_views else Hint.PLANNED
         return lent
 
     def give_back(self, lent: GroupSessions) -> None:
-        """Take back lent sessions after their result has been read or abandoned."""
+        """Roll back the spare sessions that a finished result has used, and keep them for reuse or close them."""
         lent.roll_back()
         if self._spare or self._is_closed:
             lent.close()
@@ -348,7 +354,7 @@ class GroupSessions:
                 )
 
     def begin_load(self, group: str, request: Execute) -> None:
-        """Start a streaming bulk INSERT on a group's primary, retrying if the schema fence rejects it."""
+        """Start a streaming bulk INSERT on a group's primary, retrying if this node's schema was out of date."""
         retry = Retry(_TIMEOUT_S)
         while True:
             session = self.open_group(group)
@@ -398,7 +404,7 @@ class GroupSessions:
         return was_lost
 
     def end(self, group: str, request: End | Prepare) -> Task[None]:
-        """End the transaction in a group. Raises errors.Error, in which case it has ended as well."""
+        """Send a group the COMMIT, ROLLBACK or PREPARE of its transaction. Raises errors.Error, which ends it too."""
         self._begun.discard(group)
         self.changed.discard(group)
         self.snapshot_groups.discard(group)
@@ -445,7 +451,10 @@ class GroupSessions:
                 there.roll_back()
 
     def drop(self, group: str, table: str) -> None:
-        """Drop a temporary table, and again after an open transaction, whose end might restore it. Never raises."""
+        """Drop a temporary table in a group, and again after an open transaction, which might restore it.
+
+        Never raises.
+        """
         if (remote := self._sessions.get(group)) is None:
             return
         remote.temporary_tables.add(table)
@@ -504,7 +513,10 @@ def groups_of(context: Context) -> list[str]:
 
 
 def sessions_of(context: Context) -> GroupSessions:
-    """Return the session's `GroupSessions`. Raises NotSupportedError if the database has no groups."""
+    """Return the manager of a session's connections to replication groups, creating it on first use.
+
+    Raises NotSupportedError if the database has no groups.
+    """
     if context.group_sessions is None:
         if context.gateway.groups is None:
             raise NotSupportedError(

@@ -81,7 +81,7 @@ class PrimaryConnection:
 
     @property
     def has_groups(self) -> bool:
-        """Return whether the primary has also taken over the open transaction's group sessions."""
+        """Return whether the primary now coordinates the open transaction's work in the replication groups."""
         return self.transaction is not None and self.transaction is self.handed_over
 
     def check(self) -> None:
@@ -140,7 +140,10 @@ class PrimaryConnection:
         return count
 
     def begin(self, context: Context, cluster: Cluster, transaction: Transaction) -> None:
-        """Continue the session's open transaction on the primary. Raises errors.Error."""
+        """Begin the session's transaction on the primary, with its isolation level and savepoints, if not yet done.
+
+        Raises errors.Error.
+        """
         if self.transaction is transaction:
             return
         is_bound = context.connections.transactions.shared.is_tied_to_node(transaction)
@@ -168,7 +171,7 @@ class PrimaryConnection:
             self._knows_definitions = True
 
     def forget_definitions(self) -> None:
-        """Make `sync_schema` wait again, because the schema changed before the transaction locked it."""
+        """Mark this node's schema as possibly stale, so that the next `sync_schema` catches up with the primary."""
         self._knows_definitions = False
 
     def end(self, context: Context, cluster: Cluster, sql: str) -> str:

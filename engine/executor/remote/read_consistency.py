@@ -34,7 +34,10 @@ class ReadConsistency:
         self._has_changed = True
 
     def wait(self, cluster: Cluster, timeout_s: float = ATTEMPT_WAIT_S) -> None:
-        """Wait until a read may begin. Raises OperationalError (57P03) on timeout."""
+        """Wait until this node has applied the commits that the session's consistency level requires for a read.
+
+        Raises OperationalError (57P03) on timeout.
+        """
         self._wait(cluster, timeout_s, only_definitions=False)
 
     def wait_for_schema(self, cluster: Cluster) -> None:
@@ -60,7 +63,7 @@ class ReadConsistency:
             self._seen, self._has_changed = cluster.position, False
 
     def is_met(self, cluster: Cluster) -> bool:
-        """Return whether a read may begin now. This never blocks, so an event loop may call it."""
+        """Return whether this node is up to date enough for the session to read now. This never blocks."""
         needs_primary = self.consistency is Consistency.STRONG or self._has_changed
         if needs_primary and self.consistency is not Consistency.WEAK and not cluster.is_primary:
             return False  # It would have to ask the primary.

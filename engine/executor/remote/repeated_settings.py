@@ -22,7 +22,7 @@ _NOT_FORWARDED = frozenset({"consistency", "max_staleness", "failover_timeout", 
 
 
 def settings(context: Context) -> dict[str, Setting]:
-    """Return the session's own settings by name. Node-wide settings are omitted."""
+    """Return by name the SET statements that reproduce a session's settings remotely, except node-wide ones."""
     own: dict[str, Setting] = {
         name: (f"SET {name} = {quote_string(value)}", None)
         for name, value in context.own_settings.items()

@@ -48,7 +48,7 @@ class RemoteSession:
         self.settings[name] = _UNKNOWN
 
     def clean_up(self, sql: str) -> None:
-        """Run a statement that releases something. If it fails, closing the connection releases everything."""
+        """Run a cleanup such as ROLLBACK remotely. If it fails, close the connection, which releases everything."""
         try:
             self.connection.execute(sql).close()
         except Error:

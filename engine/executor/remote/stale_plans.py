@@ -53,11 +53,14 @@ class PlannedTables:
 
     @property
     def tables(self) -> list[DistributedTable]:
-        """Return the tables of the running statement, including those of its nested statements."""
+        """Return the distributed tables of the running statement and its nested ones, as they were when planned."""
         return self._tables if self._of is self._context.execution else []
 
     def add(self, tables: Iterable[DistributedTable], *, writes: bool = False) -> None:
-        """Record more tables. With `writes`, the statement depends on their defaults, constraints and triggers."""
+        """Record distributed tables that the statement was planned for, to detect later that they have changed.
+
+        With `writes`, the statement also depends on their defaults, constraints and triggers.
+        """
         self._writes = writes or (self._writes and bool(self.tables))
         if not self.tables:
             self._layout = 0 if self._context.begun is None else self._context.begun[0]

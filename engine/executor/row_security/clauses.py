@@ -76,7 +76,10 @@ def may_be_simple(reader: Reader) -> bool:
 
 
 def is_simple(connection: duck.Connection, sql: str, verb: str) -> bool:
-    """Return whether DuckDB reads a text as a statement on one table whose only filter is MARKER."""
+    """Return whether DuckDB parses SQL as a single-table statement whose only filter is the placeholder `MARKER`.
+
+    Policies can then be added directly to its WHERE clause.
+    """
     try:
         if verb in ("UPDATE", "DELETE"):
             node = uses_of_dml(connection, sql).trees[0]["node"]["cte_map"]["map"][0]["value"]["query_node"]

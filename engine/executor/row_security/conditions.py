@@ -50,7 +50,10 @@ class Condition:
 def applicable(
     security: RowSecurity, roles: frozenset[str], command: str, *, is_new: bool
 ) -> list[Condition]:
-    """Return the stored conditions for the old or new rows of a command. Without a permissive policy no row passes."""
+    """Return the USING or WITH CHECK conditions of the policies that apply to these roles and this command.
+
+    Permissive policies are joined by OR, and without one no row passes.
+    """
     found = [
         (policy, sql)
         for policy in security.policies
@@ -74,7 +77,7 @@ def all_of(conditions: Iterable[Condition]) -> str:
 
 
 def literal(value: Value) -> str:
-    """Return the SQL of a parameter's value."""
+    """Return an integer, string, UUID or None as an SQL literal."""
     if value is None or isinstance(value, int):
         return "NULL" if value is None else f"({value})"
     return quote_string(value) if isinstance(value, str) else f"CAST('{value}' AS UUID)"
@@ -99,12 +102,15 @@ class SessionParameters:
         self._values: BoundedCache[tuple[Value, ...], tuple[Value]] = BoundedCache(_CACHED_VALUES)
 
     def parameterized(self, stored: Condition) -> list[Condition]:
-        """Split a condition into its conjuncts, with parameters for session values. Raises errors.Error."""
+        """Split a policy's condition at AND, with parameters for the settings and user names that it reads.
+
+        Raises errors.Error.
+        """
         sql = with_session_values(stored.sql, lambda value, _: f"CAST(${self._name(value)} AS VARCHAR)")
         return [self._equality(one, stored.policy) or Condition(one, stored.policy) for one in conjuncts(sql)]
 
     def value(self, name: str, setting: Callable[[str], str | None]) -> Value:
-        """Return the value of a parameter in a session. Raises errors.Error."""
+        """Compute a policy's parameter, such as a tenant id, from the session's settings. Raises errors.Error."""
         source = self._sources.get(name)
         if source is None:
             raise ProgrammingError(f"there is no parameter ${name}", sqlstate="42P02")
@@ -140,8 +146,10 @@ class SessionParameters:
         return None
 
     def _computed(self, sql: str) -> _Computed | None:
-        """Return a `_Computed` if the SQL uses only session values and Python can represent its result, or else
-        None."""
+        """Describe a policy's expression as one that can be computed in advance, or return None if it cannot.
+
+        It may use only the session's settings and pure functions, and Python must be able to represent its result.
+        """
         reader = Reader(sql)
         for at, one in enumerate(reader.lexemes):
             is_type = one.upper in _TYPE_WORDS and (

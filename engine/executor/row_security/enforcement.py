@@ -64,7 +64,10 @@ class _Rewrite:
 
 
 def secure(context: Context, statement: Statement, parameters: Parameters) -> Secured | None:
-    """Apply the policies to an authorized statement, or return None if there are none. Raises errors.Error."""
+    """Return a statement rewritten for its role's row-level security policies, or None if none apply.
+
+    Its privileges must have been checked. Raises errors.Error.
+    """
     is_expiry = context.client.address == TTL_JOB and ROLLING_UP not in statement.written
     if not may_have_policies(context) or is_expiry or statement.reads_nothing:
         return None
@@ -85,7 +88,10 @@ def secure(context: Context, statement: Statement, parameters: Parameters) -> Se
 
 
 def run_secured(proceed: Handler, context: Context, secured: Secured) -> Result:
-    """Run a secured statement. Its nested statements on this node are not checked or rewritten again."""
+    """Run a statement that was rewritten for row-level security, with the checks on its written rows active.
+
+    Its nested statements on this node are not checked or rewritten again.
+    """
     connections = context.connections
     context.is_secured = context.execution.has_policies = True
     connections.row_guards = secured.guards
@@ -144,9 +150,10 @@ def _reads_no_rows(statement: Statement) -> bool:
 
 
 def _bind(context: Context, rewrite: _Rewrite, original: Statement, parameters: Parameters) -> Secured:
-    """Fill the session's values into a cached rewrite, dropping its guards if the listed rows already pass.
+    """Return a runnable statement by filling the session's settings into a cached row-level security rewrite.
 
-    Raises ProgrammingError (42501) if `row_security` is off.
+    The checks on written rows are dropped if an INSERT's VALUES already pass. Raises ProgrammingError (42501) if
+    `row_security` is off.
     """
     session, setting = context.gateway.shared(SessionParameters), context.security.get
     if setting(ROW_SECURITY) == "off":

@@ -51,7 +51,7 @@ def table_sql(table: Object) -> str:
 
 
 def without_session_values(condition: str) -> str:
-    """Replace the session values in a policy's condition by NULL, so that DuckDB can bind it."""
+    """Replace the settings and user names that a policy's condition reads by NULL, so that DuckDB can bind it."""
     return with_session_values(condition, lambda *_: "CAST(NULL AS VARCHAR)")
 
 
@@ -93,7 +93,10 @@ class Inspector:
         return self._gateway.catalog.version == self._catalog.version
 
     def trace(self, statement: Statement) -> Trace:
-        """Check the privileges for a statement, and return what it uses."""
+        """Check the role's privileges for a statement, and return the relations and functions it uses.
+
+        This is cached.
+        """
         trace = self.cached(shape_of(statement.text), self._trace, statement)
         self._ctes |= trace.ctes
         return trace
@@ -108,7 +111,8 @@ class Inspector:
         return trace
 
     def body_trace(self, role: str, query: str) -> Trace:
-        """Check and trace a query that is inlined into the statement and runs as `role`."""
+        """Check the privileges of `role` for the body of a view, macro or policy, and return the objects that it uses.
+        """
         trace = self.cached((role, query), self._body_trace, role, query)
         self._ctes |= trace.ctes
         if trace.protected:
@@ -126,7 +130,10 @@ class Inspector:
         return trace
 
     def policy_trace(self, role: str, table: Object, condition: str) -> Trace:
-        """Check and trace a policy's condition, and ensure that the statement cannot shadow its names."""
+        """Check the privileges for a policy's condition, and return the relations and functions that it uses.
+
+        Raises NotSupportedError if a temporary object or CTE shadows one of them.
+        """
         trace, names = self.cached((role, table, condition), self._policy_trace, role, table, condition)
         self._check_not_hidden(trace, names)
         return trace
@@ -154,11 +161,11 @@ class Inspector:
             )
 
     def is_simple(self, sql: str, verb: str) -> bool:
-        """Return whether a statement is on one table, with `clauses.MARKER` as its only filter. This is cached."""
+        """Return whether a statement is on one table and filters only by a placeholder for policies. This is cached."""
         return self.cached(shape_of(sql), self._is_simple, sql, verb)
 
     def _is_simple(self, sql: str, verb: str) -> bool:
-        """Ask DuckDB's parser whether a statement is on one table, with `clauses.MARKER` as its only filter."""
+        """Ask DuckDB's parser whether a statement is on one table and filters only by a placeholder for policies."""
         with self._gateway.internal_connection(about_rows=False) as connection:
             return clauses.is_simple(connection, sql, verb)
 
@@ -209,7 +216,7 @@ class Inspector:
         return self.cached(relation, self._describe, f"FROM {table_sql(relation)}")
 
     def check_binds(self, query: str) -> None:
-        """Refuse a body that names a missing column, which would bind to one of the statement around it."""
+        """Raise unless a view's or macro's body binds on its own, since inlined it could capture an outer column."""
         sql = with_parameters_replaced(query, lambda _: "NULL")
         self.cached(sql, self._describe, sql)
 

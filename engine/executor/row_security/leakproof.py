@@ -57,9 +57,10 @@ class Leakproof:
 
 
 def leakproof(condition: str, alias: str, types: Mapping[str, str]) -> Leakproof | None:
-    """Return a condition as `Leakproof` if it safely compares a column of `alias` to constants, or else None.
+    """Describe a condition if it only compares a column to constants and cannot fail, or else return None.
 
-    `types` maps the table's lowercase column names to types.
+    Such a condition may run before row-level security. `alias` names the table, and `types` maps its lowercase column
+    names to types.
     """
     lexemes = significant(condition)
     if [one.identifier.lower() for one in lexemes[:2]] == [alias.lower(), "."]:

@@ -86,7 +86,10 @@ class Rewriter:
         return self._with_subqueries(statement, role, trace, is_outermost=True)
 
     def conditions(self, role: str, table: Object, command: str, *, is_new: bool = False) -> list[Condition]:
-        """Return the conditions on the old or new rows of a command, with the policies of their own subqueries."""
+        """Return the policy conditions that a role's existing or new rows of a table must meet for a command.
+
+        Policies are applied to the subqueries in those conditions too.
+        """
         access, found = self._inspector.access, list[Condition]()
         for stored in applicable(access.row_security[table], access.acting_as(role), command, is_new=is_new):
             trace = self._inspector.policy_trace(role, table, stored.sql)
@@ -98,7 +101,8 @@ class Rewriter:
         return found
 
     def visible(self, table: Object, trace: Trace, command: str) -> list[Condition]:
-        """Return the conditions on the rows that an UPDATE or DELETE finds."""
+        """Return the policy conditions for the rows that an UPDATE or DELETE may touch, with SELECT's if it reads them.
+        """
         role = self._inspector.role
         read = self.conditions(role, table, "SELECT") if table in trace.inspected else []
         return self.conditions(role, table, command) + read
@@ -159,7 +163,7 @@ class Rewriter:
         return edited(statement.text, edits)
 
     def _relation(self, name: Reference, clauses: Clauses, role: str, trace: Trace) -> str | None:
-        """Return the query that takes the place of a table or view, or None if it needs none."""
+        """Return the policy-filtered query that replaces a table or view, or None if no policy affects it."""
         inspector = self._inspector
         if (temporary := inspector.temporary_view(name.name)) is not None:
             return self._expanded(temporary, role, name.name[-1])
@@ -177,7 +181,7 @@ class Rewriter:
         return f"SELECT * FROM {rows} WHERE {' AND '.join(filters)} {BARRIER}"
 
     def _macro(self, statement: Statement, call: Reference, role: str) -> str | None:
-        """Expand a macro call that runs as the current role, or return None.
+        """Return a macro call's inlined body with policies applied, or None if it needs none or runs as another role.
 
         In another role's view, the macro's owner could redefine it to read with that role's privileges.
         """
@@ -204,7 +208,11 @@ class Rewriter:
         return [one.sql for one in safe], len(safe) == len(parts)
 
     def _verify(self, probe: str, role: str | None, table: Object) -> None:
-        """Reject a text that still has a protected table. `role` runs a body, and is None for the statement itself."""
+        """Raise NotSupportedError if DuckDB's parser finds a table with policies that the rewrite has missed.
+
+        `probe` is the SQL with the rewritten names blanked out. `role` runs a body, and is None for the statement
+        itself.
+        """
         inspector = self._inspector
         try:
             trace = inspector.trace(Statement(probe)) if role is None else inspector.body_trace(role, probe)
@@ -267,7 +275,7 @@ def _as_subquery(reader: Reader, name: Reference, end: int, clauses: Clauses, qu
 
 
 def _without_schema(reader: Reader, table: Reference) -> Iterator[Edit]:
-    """Shorten `schema.table.column`, because a subquery has no schema."""
+    """Yield the edits that shorten `schema.table.column` to `table.column`, because a subquery has no schema."""
     wanted = [("main", *table.name)[-2].lower(), ".", table.name[-1].lower(), "."]
     names = [one.identifier.lower() for one in reader.lexemes]
     for at, name in enumerate(names):

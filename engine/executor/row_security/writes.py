@@ -33,7 +33,10 @@ class ListedValues:
     user_parameters: frozenset[str]
 
     def match(self, expected: Value, given: Callable[[str], object]) -> bool:
-        """Return whether all values certainly equal `expected`. `given` looks up one of the user's parameters."""
+        """Return whether all of an INSERT's values for a policy's column certainly equal the session's value.
+
+        `given` looks up one of the user's parameters.
+        """
         values = [*self.literals, *map(given, self.user_parameters)]
         return expected is not None and all(
             type(one) in (str, type(expected)) and str(one) == str(expected) for one in values
@@ -43,7 +46,10 @@ class ListedValues:
 def guards_of(
     gateway: Gateway, rewriter: Rewriter, statement: Statement, trace: Trace
 ) -> dict[Object, RowGuard]:
-    """Return the guards for the tables that a rewritten statement writes. Raises errors.Error."""
+    """Return by table the row-level security filters and checks for the rows that a statement writes.
+
+    Raises errors.Error.
+    """
     verbs = {one.kind.name for one in (statement, *statement.nested_writes) if one.kind in ROW_WRITES}
     guards = {}
     for key in trace.protected if verbs else ():
@@ -90,14 +96,14 @@ def _guard(
 
 
 def _checks(conditions: Iterable[Condition]) -> tuple[Check, ...]:
-    """Convert policy conditions to the `Check`s of a `RowGuard`."""
+    """Convert policy conditions to the (SQL, policy name) checks that written rows must pass."""
     return tuple(Check(one.sql, one.policy) for one in conditions)
 
 
 def _keeps_conditions(
     gateway: Gateway, table: Table, update: Statement, rewriter: Rewriter, trace: Trace
 ) -> bool:
-    """Return whether an UPDATE's old rows meet the conditions on new rows, and it assigns none of their columns."""
+    """Return whether an UPDATE needs no WITH CHECK, because USING implies it and no policy column is assigned."""
     (key,), parts = trace.protected, update.change
     old = {one.sql for one in rewriter.visible(key, trace, "UPDATE")}
     new = {one.sql for one in rewriter.conditions(trace.role, key, "UPDATE", is_new=True)}

@@ -63,7 +63,10 @@ def is_on(context: Context, name: str) -> bool:
 
 
 def apply(context: Context, name: str, sql: str, *, resets: bool) -> None:
-    """Run a SET, RESET or PRAGMA of the emulated setting with this canonical name. Raises errors.Error."""
+    """Validate a SET, RESET or PRAGMA of a DuckDB setting that duckraft emulates, and store the value.
+
+    `name` is canonical. A setting without effect adds a notice. Raises errors.Error.
+    """
     with validation_instance() as connection:
         duck.execute(connection, sql)
         if not name.endswith("_on_shutdown"):  # Those names are pragmas, which have no value to show.

@@ -20,7 +20,10 @@ _FORGIVING = "SYNTACTIC_ERRORS_DO_NOT_INVALIDATE"
 
 
 def run_by_policy(context: Context, sql: str, run: Callable[[], Result]) -> Result:
-    """Run a client statement, under a savepoint if the invalidation policy forgives errors. Raises errors.Error."""
+    """Run a statement, under a savepoint if the session has asked that syntax errors not abort its transaction.
+
+    Raises errors.Error.
+    """
     if context.connections.transactions.explicit is None:
         context.kept.pop(CURRENT_POLICY, None)  # This policy belonged to a transaction that has ended.
         return run()

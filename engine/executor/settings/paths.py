@@ -87,7 +87,7 @@ def check_is_not_current(context: Context, statement: Statement) -> None:
 
 
 def _names(connection: duck.Connection, parsed: Configuration) -> list[tuple[str, ...]]:
-    """Return the names in the value that a statement assigns."""
+    """Return the possibly qualified schema names that a USE, SET schema or SET search_path gives."""
     found = name_at(parsed.value, 0)
     if found is not None and found[1] == len(parsed.value):
         return [found[0]]

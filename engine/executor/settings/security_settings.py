@@ -146,7 +146,10 @@ class SecuritySettings:
         self.assign(name, self.variables[name])
 
     def prepare_for(self, sql: str) -> None:
-        """Update DuckDB's variables if a text may read them, also through a view or macro. Raises errors.Error."""
+        """Copy custom settings such as `app.tenant` into DuckDB's variables, if the SQL may read variables.
+
+        It may do so through a view or macro. Raises errors.Error.
+        """
         context = self._context
         if not (self.values or context.client.user):
             return

@@ -84,7 +84,7 @@ class _Lane:
         return next(iter(self.waiting[role].values()))[0]
 
     def charge(self, scan: Scan, cost: float) -> None:
-        """Delay the next turn of a scan's role by `cost`, and move its shape to the end of that role's rotation."""
+        """Advance a role's fair-queueing time by a scan's `cost`, and let the role's other query shapes go first."""
         self.virtual_time = max(self.virtual_time, self.turns[scan.role])
         self.turns[scan.role] = self.virtual_time + cost
         shapes = self.waiting[scan.role]
@@ -166,7 +166,7 @@ class Policy:
             self.running.add(scan)
 
     def finish(self, scan: Scan, duration_s: float, now: float) -> None:
-        """Free the slot of a scan that has started, and learn from its duration."""
+        """Free the slot of a finished scan, and update the estimated duration of queries of its shape."""
         scan.is_finished = True
         self.running.discard(scan)
         self._learn(scan.shape, max(duration_s, _MIN_COST_S))
@@ -189,14 +189,14 @@ class Policy:
         self._estimates_s[shape] = math.sqrt(self._estimates_s.get(shape, duration_s) * duration_s)
 
     def _lane_of(self, scan: Scan) -> int:
-        """Return the lane for the estimated duration of a scan's shape, or UNKNOWN if there is no estimate."""
+        """Return the index of the queue for a scan's estimated duration, or UNKNOWN if its query has no estimate."""
         if (estimate_s := self._estimates_s.get(scan.shape)) is None:
             return UNKNOWN
         exceeded = bisect_right(LANE_BOUNDS_S, estimate_s)
         return UNKNOWN + exceeded if exceeded else CHEAP
 
     def _expire(self, now: float) -> None:
-        """Free the slots of scans paused beyond the grace period, and mark overdue unknown shapes as not cheap."""
+        """Free the slots of scans that have been paused too long, and rate first-time queries that overrun as slow."""
         for scan in list(self.running):
             if scan.paused_at + GRACE_S <= now:
                 self.running.remove(scan)
@@ -205,7 +205,7 @@ class Policy:
                 self._learn(scan.shape, 2 * LANE_BOUNDS_S[0])
 
     def _release_held(self) -> None:
-        """Move held scans into their lanes, in arrival order, as far as each role's concurrency limit allows."""
+        """Move new scans into the queues for their durations, in arrival order, up to each role's concurrency limit."""
         for role, held in list(self._held.items()):
             while held and self._is_below_limit(role):
                 scan = held.popleft()
@@ -215,7 +215,10 @@ class Policy:
                 del self._held[role]
 
     def _next(self, lane: _Lane, now: float) -> Scan | None:
-        """Return the next scan of a lane that has a slot. A quiet role may overtake one of no higher priority."""
+        """Return the waiting scan of a queue that may start now, or None if no slot is free.
+
+        A role that runs nothing there may overtake one of no higher priority.
+        """
         if (first := self._first(lane)) is None or self._has_slot(first, now):
             return first
         busy = {one.role for one in self.running if one.lane == first.lane}
@@ -230,7 +233,7 @@ class Policy:
         return scan if scan is not None and self._has_slot(scan, now) else None
 
     def _first(self, lane: _Lane) -> Scan | None:
-        """Return the scan whose turn it is, after moving on those whose shapes have turned out to be slower."""
+        """Return the next scan in a queue's fair order, or None. Scans now known to be slower move to slower queues."""
         while lane.waiting:
             scan = lane.first_of(min(lane.waiting, key=lane.turns.__getitem__))
             if (slower := self._lane_of(scan)) <= scan.lane:
@@ -248,7 +251,7 @@ class Policy:
         return limit is None or in_lanes + sum(one.role == role for one in self.running) < limit
 
     def _slots(self, scan: Scan, now: float) -> int:
-        """Return the slot count for a scan's lane: doubled if cheap, and halved if slow while cheap scans arrive."""
+        """Return how many scans like this may run at once: doubled if cheap, halved if slow while cheap ones arrive."""
         if (
             scan.lane == CHEAP
         ):  # These spend about half of their time waiting for the interpreter or a hand-off.
@@ -256,7 +259,7 @@ class Policy:
         return (scan.slots + 1) // 2 if scan.lane > UNKNOWN and now < self._reserved_until else scan.slots
 
     def _has_slot(self, scan: Scan, now: float) -> bool:
-        """Return whether a scan may start now, counting only unexpired leases in its own and earlier lanes."""
+        """Return whether a slot is free for a scan, ignoring running scans that are of a slower class or overdue."""
         holders = [one for one in self.running if one.lane <= scan.lane and now < one.lease_ends_at]
         roles = {one.role for one in holders if one.lane == scan.lane}
         return not roles or len(holders) < self._slots(scan, now) + (0 if scan.role in roles else scan.slots)

@@ -58,7 +58,7 @@ class Scheduler:
             self._policy.resume(scan)
 
     def finish(self, scan: Scan, duration_s: float) -> None:
-        """Free a slot, now or at the next tick.
+        """Report a scan's end and duration, which frees its slot for a waiting scan now or at the next tick.
 
         This must not block: the garbage collector may end an abandoned result in the thread that holds the lock.
         """

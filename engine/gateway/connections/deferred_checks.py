@@ -52,7 +52,7 @@ class DeferredChecks:
     modes: Mapping[str, bool] = field(default_factory=dict)
 
     def defers(self, check: Check) -> bool:
-        """Return whether a check is deferred in this state."""
+        """Return whether a constraint check waits until COMMIT under these SET CONSTRAINTS modes."""
         return check.is_deferred(requested=self.modes.get(check.name.lower(), self.modes.get("")))
 
 

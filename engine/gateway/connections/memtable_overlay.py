@@ -56,7 +56,7 @@ class MemtableOverlay:
 
 
 def _rows_on(connection: duck.Connection, table: Table, shard: int, writes: WriteSet) -> str:
-    """Return a query for the rows of one shard of a table, as these writes leave them."""
+    """Copy a shard's unflushed writes to temporary tables, and return SQL for a table's rows with them applied."""
     names = [quote_identifier(column.name) for column in table.columns]
     stored = f"SELECT {', '.join(names)} FROM {shard_table(table, shard)}"
     if table.key not in writes.table_keys:

@@ -82,7 +82,7 @@ class Overlay:
         self._parameters: Parameters = None
 
     def is_changed(self, table: Table, shard: int) -> bool:
-        """Return whether the table's shard with this index may have writes that only its writer sees."""
+        """Return whether the transaction may have uncommitted writes in this shard of a table."""
         number = table.placements[shard]
         return number in self._written and (self._changed is None or self._changed(table, number))
 
@@ -151,7 +151,7 @@ class Overlay:
         return table
 
     def _copied(self, table: Table, shard: int, *, numbered: bool = False) -> str:
-        """Copy a shard's rows, as its writer sees them, to a temporary table at the gateway, and return its name."""
+        """Copy a shard's rows, including uncommitted ones, to a temporary table at the gateway, and return its name."""
         key = (table.key, shard, numbered)
         if key not in self._copies:
             number = f", rowid AS {quote_identifier(ROW)}" if numbered else ""
@@ -168,7 +168,7 @@ class Overlay:
         return self._copies[key]
 
     def _union(self, fragment: Fragment) -> str:
-        """Return a query for the rows of a fragment on all its shards."""
+        """Return a UNION ALL of a fragment's rows on all its shards, including the transaction's uncommitted writes."""
         own = [shard for shard in fragment.shards if self._is_own(fragment, shard)]
         others = [shard for shard in fragment.shards if shard not in own]
         if not own and not self._changed_references(fragment):
@@ -177,7 +177,7 @@ class Overlay:
         return " UNION ALL ".join([*parts, *self._fetched(fragment, own)] if own else parts)
 
     def _is_own(self, fragment: Fragment, shard: int) -> bool:
-        """Return whether a fragment's rows on a shard depend on writes that only the shard's writer sees."""
+        """Return whether a fragment reads a table in which the transaction has uncommitted writes on this shard."""
         place = fragment.place(shard)
         return any(
             self.is_changed(table, 0 if table.is_reference else shard)
@@ -196,7 +196,10 @@ class Overlay:
         return fragment.sql(lambda table: self.relation(table, 0 if table.is_reference else shard))
 
     def _fetched(self, fragment: Fragment, own: Sequence[int]) -> list[str]:
-        """Return gateway queries for a fragment's rows on the shards that the transaction has written."""
+        """Run a fragment on the shards with uncommitted writes, copy its rows here, and return queries for them.
+
+        If its output cannot be transferred, its tables are copied instead.
+        """
         states = dict(fragment.states)
         rows = self._new_table()
         # Bind at the gateway first, so that invalid SQL cannot abort a writer's transaction.
@@ -216,7 +219,7 @@ class Overlay:
         return [f"SELECT * FROM {rows}"]
 
     def _lend(self, fragment: Fragment, writer: duck.Connection, lent: ExitStack) -> dict[str, str] | None:
-        """Copy a fragment's written reference tables to a writer, and return the names of the copies.
+        """Copy the written reference tables that a fragment reads to a shard's connection, and return their names.
 
         Closing `lent` drops the copies. Return None if the tables cannot be copied.
         """
@@ -239,7 +242,7 @@ def _drop(connection: duck.Connection, what: str) -> None:
 
 
 def _writer_sql(fragment: Fragment, shard: int, lent: Mapping[str, str]) -> str:
-    """Return a fragment's SQL for one shard, to run on its writer. `lent` maps reference tables to their copies."""
+    """Return a fragment's SQL for one shard, with reference tables replaced by their temporary copies in `lent`."""
 
     def name_of(table: Table) -> str:
         name = shard_table(table, shard)

@@ -33,7 +33,7 @@ class ParseCache:
         return len(self._statements)
 
     def statement(self, connection: duck.Connection, text: str) -> duck.Statement | None:
-        """Return the parsed statement, or None if the text has more than one. Raises errors.Error."""
+        """Return DuckDB's parse of SQL from an LRU cache, or None if it has several statements. Raises errors.Error."""
         version = self._gateway.settings_version
         if version != self._version:
             self._statements.clear()

@@ -36,9 +36,9 @@ class TransactionPreparer:
         self._transactions = transactions
 
     def prepare(self, name: str, owner: Owner) -> Task[bool]:
-        """Prepare the open transaction, or roll it back and return False if it had failed.
+        """Run PREPARE TRANSACTION: store the open transaction durably, detach it from the session, and return True.
 
-        Raises errors.Error, which also rolls it back.
+        A failed transaction is rolled back, and gives False. Raises errors.Error, which also rolls it back.
         """
         own = self._transactions
         if not own.is_in_memory or not own.open().keeps_definitions:
@@ -66,7 +66,10 @@ class TransactionPreparer:
         return True
 
     def stage(self, transaction: Transaction, writer: ShardWriter, connections: SessionConnections) -> None:
-        """Take a writer's DuckDB transaction out of the session, open if possible. Raises errors.Error."""
+        """Detach a shard's open DuckDB transaction at PREPARE, and keep it so that COMMIT PREPARED needs no replay.
+
+        It is rolled back instead if it has no writes, or the database is in memory. Raises errors.Error.
+        """
         # An in-memory database has no checkpoints, so nothing would ever end the old snapshot.
         if not (writer.changed and writer.is_open) or writer.store.log is None:
             writer.roll_back()
@@ -196,7 +199,11 @@ class TransactionPreparer:
     def _apply(
         self, head: Head, writers: Mapping[int, ShardWriter], pinned: Mapping[int, Bodies | None]
     ) -> None:
-        """Make the prepared writes part of the ending transaction. What is logged does not depend on what is staged."""
+        """Apply and log a prepared transaction's writes in the internal transaction of COMMIT PREPARED.
+
+        A shard's DuckDB transaction is reused if it is still open, and otherwise its writes are replayed. What is
+        logged is the same.
+        """
         shared = self._transactions.shared
         for number in head.shards:
             writers[number].staged = shared.staged.take(head.transaction, number)

@@ -44,7 +44,7 @@ class Savepoints:
         return tuple(one.name for one in self._made)
 
     def has_at(self, level: int) -> bool:
-        """Return whether any savepoint was created at this DDL level."""
+        """Return whether a savepoint was created when the transaction had exactly `level` undo points for its DDL."""
         return any(one.level == level for one in self._made)
 
     def add(self, savepoint: Savepoint) -> None:

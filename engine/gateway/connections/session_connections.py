@@ -87,7 +87,10 @@ class SessionConnections:
 
     @property
     def gateway(self) -> duck.Connection:
-        """Return the gateway connection. Only the thread that runs the session's statement may access it."""
+        """Return the session's DuckDB connection that sees all shards, after registering any uploaded rows on it.
+
+        Only the thread that runs the session's statement may access it.
+        """
         if self.handed_rows is not None:
             self.handed_rows.register(self._gateway)
         return self._gateway

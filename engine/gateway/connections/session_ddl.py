@@ -67,7 +67,7 @@ class SessionDdl:
 
     @property
     def level(self) -> int:
-        """Return the number of levels that the open transaction has begun."""
+        """Return how many undo points the transaction's DDL has: one at its first DDL, and one after each savepoint."""
         return len(self._levels)
 
     @property
@@ -123,7 +123,7 @@ class SessionDdl:
         return scope
 
     def acquire(self, transaction: Transaction, wanted: Sequence[Lock]) -> None:
-        """Wait for locks of a `DdlScope`. Raises errors.Error.
+        """Acquire the catalog and table locks of a DDL statement in order, waiting for each. Raises errors.Error.
 
         The fragments of a distributed query lock its tables in any order, which can deadlock with this. Outside a
         transaction block, DDL has done nothing yet, so it gives its locks back and queues again.
@@ -156,9 +156,9 @@ class SessionDdl:
         own.shared.locks.acquire(transaction.id, *lock, timeout_s=own.lock_timeout_s, yields=yields)
 
     def prepare(self, transaction: Transaction, is_affected: Callable[[str], bool]) -> None:
-        """Spill all of the transaction's writes to its writers, once its DDL has the locks. Raises errors.Error.
+        """Before DDL runs, apply the transaction's buffered writes to DuckDB, and run the affected deferred checks.
 
-        `is_affected` selects, by name, the tables whose deferred constraints must be checked now.
+        The DDL must have its locks. `is_affected` selects the tables to check by name. Raises errors.Error.
         """
         own = self._transactions
         if transaction.snapshot is not None:
@@ -170,11 +170,14 @@ class SessionDdl:
             self._before_commit()
 
     def written(self, transaction: Transaction) -> frozenset[tuple[str, str]]:
-        """Return the keys of the tables that the transaction may have written."""
+        """Return the (schema, name) pairs of the tables that the transaction may have written."""
         return tables_of((whole for whole, _ in transaction.locked), transaction.changed_shards)
 
     def begin_level(self, transaction: Transaction) -> bool:
-        """Begin a level if the next DDL statement needs one, and return whether it did. Raises errors.Error."""
+        """Record an undo point before a transaction's first DDL, or its first since a savepoint.
+
+        Return whether one was needed. Raises errors.Error.
+        """
         is_saved = self._savepoints.has_at(self.level)
         if is_saved:
             operations = {number: list(one.operations()) for number, one in transaction.writers.items()}

@@ -85,7 +85,7 @@ class SessionSnapshots:
             self.refresh(transaction, None, touched)
 
     def hold_for_gateway(self, transaction: Transaction) -> None:
-        """Take the snapshot of a transaction that will read at the gateway alone, which is a fraction of the work."""
+        """Take a transaction's snapshot only on the connection that sees all shards, not on each shard's own."""
         self._hold(transaction, is_gateway_only=True)
 
     def hold_for_views(self, transaction: Transaction) -> None:
@@ -98,10 +98,10 @@ class SessionSnapshots:
         self._held, self._reading = [self._connections.gateway], None
 
     def hold_now(self, transaction: Transaction, *, is_gateway_only: bool = False) -> None:
-        """Hold a new snapshot, including the transaction's writes, for the following queries. Raises errors.Error.
+        """Take a new snapshot, including the transaction's writes, that its following queries share.
 
-        Commits may be paused meanwhile, so slow work is left to `catch_up`. `is_gateway_only` has the effect of
-        `hold_for_gateway`.
+        Commits may be paused meanwhile, so replaying the writes is left to `catch_up`. `is_gateway_only` skips the
+        per-shard connections. Raises errors.Error.
         """
         self._end_held("COMMIT")
         transaction.redefined = None
@@ -145,7 +145,7 @@ class SessionSnapshots:
         self.catch_up()
 
     def follow_ddl(self, transaction: Transaction) -> None:
-        """Restart the writers whose snapshots predate DDL, and so may lack a table. Raises errors.Error."""
+        """Restart and replay the per-shard transactions whose snapshots predate DDL. Raises errors.Error."""
         count = self._shared.schema_changes
         stale = [one.number for one in transaction.writers.values() if one.base and one.base[2] != count]
         if stale and transaction.snapshot is None:
@@ -154,15 +154,15 @@ class SessionSnapshots:
                 self.refresh(transaction, None, stale)
 
     def catch_up(self) -> None:
-        """Replay the writes of the writers that `hold_now` has restarted. Raises errors.Error."""
+        """Replay uncommitted writes on the shard connections that moved to a newer snapshot. Raises errors.Error."""
         if self._stale_writers:
             behind, self._stale_writers = self._stale_writers, []
             self._rebuild(behind)
 
     def let_go(self, *, keeps_changes: bool = True) -> None:
-        """Release a held snapshot if the isolation level is READ COMMITTED or weaker. Raises errors.Error.
+        """Release the snapshot that several queries have shared, if the isolation level is READ COMMITTED or weaker.
 
-        `keeps_changes=False` skips `catch_up`, for writers that are about to restart anyway.
+        Pending replays of uncommitted writes are run, unless `keeps_changes` is False. Raises errors.Error.
         """
         transaction = self._explicit
         if self._held and transaction is not None and transaction.isolation.has_statement_snapshots:
@@ -302,7 +302,8 @@ class SessionSnapshots:
 
     @contextmanager
     def _overlaying(self, numbers: Collection[int], filters: Filters) -> Iterator[int]:
-        """Begin a snapshot, and yield the number of its last commit while the shards are still frozen."""
+        """Begin a snapshot with an overlay of unflushed writes, and yield its commit number while commits are paused.
+        """
         self._admit(numbers)
         reader = self._connections.gateway
         with self._shared.frozen(numbers, filters, waits=False) as (commits, unflushed):
@@ -345,9 +346,9 @@ class SessionSnapshots:
         self.end_reading(must_commit=True)
 
     def sync_with_writers(self) -> None:
-        """Synchronize the snapshots of the writers and the gateway connection, until `end_reading`.
+        """Put the gateway connection and those with uncommitted writes on the same snapshot, until `end_reading`.
 
-        This is for statements that read through both, in a transaction that has written. Raises errors.Error.
+        This is for statements that read through both. Raises errors.Error.
         """
         transaction = self._explicit
         if transaction is not None and not self._held:
@@ -386,7 +387,7 @@ class SessionSnapshots:
         return made
 
     def give_back(self, gateway: duck.Connection, snapshots: Mapping[int, duck.Connection]) -> None:
-        """Release the connections from `take`, and the snapshot of their `gateway` connection. Never raises."""
+        """Close the extra per-shard connections of a query's snapshot, and end it on `gateway`. Never raises."""
         with suppress(Error):
             self.end_reading(gateway)
         transaction = self._explicit
@@ -428,9 +429,9 @@ class SessionSnapshots:
         numbers: Collection[int] | None,
         touched: Collection[int] | None = None,
     ) -> None:
-        """Restart the stale writers, so that they see the latest commits.
+        """Restart the per-shard transactions that have missed a commit, and replay their uncommitted writes.
 
-        The gateway gets the same snapshot of the shards in `numbers`. `touched` limits the writers, or is None for all.
+        The gateway gets the same snapshot of the shards in `numbers`. `touched` limits the shards, or is None for all.
         """
         writers = [
             writer for writer in transaction.writers.values() if touched is None or writer.number in touched
@@ -454,10 +455,11 @@ class SessionSnapshots:
             writer.rebuild(own)
 
     def begin_writer(self, writer: ShardWriter, *, is_certain: bool = False) -> None:
-        """Begin a writer's DuckDB transaction. The caller is inside the gate, so nothing commits meanwhile.
+        """Begin the DuckDB transaction that writes one shard, and record which commits its snapshot includes.
 
-        `is_certain` means that the statement reads only locked rows, so the snapshot may be taken lazily. Concurrent
-        commits then write other rows, and force the writer to restart before it reads those.
+        The caller has paused commits. `is_certain` means that the statement reads only locked rows, so the snapshot may
+        be taken lazily. Concurrent commits then write other rows, and force the writer to restart before it reads
+        those.
         """
         writer.begin()
         if not is_certain:
@@ -501,7 +503,7 @@ class SessionSnapshots:
             self._shared.pins.admit_scan(numbers)
 
     def _commits_of(self, writer: ShardWriter) -> tuple[int, int, int]:
-        """Return the change counts of all that a writer sees: its shard, the reference tables and the schema."""
+        """Return the commit counts of a writer's shard and of the reference tables, and the count of schema changes."""
         shared = self._shared
         return writer.store.commits, shared.stores[REFERENCE_SHARD].commits, shared.schema_changes
 
@@ -545,7 +547,10 @@ class SessionSnapshots:
                 self._shared.snapshots.hold(commits)
 
     def _hold_writers(self, transaction: Transaction) -> None:
-        """Move the writers to a snapshot of the latest commit. The caller is inside the gate."""
+        """Restart the per-shard transactions that have missed a commit, and queue their writes for replay.
+
+        The caller has paused commits.
+        """
         for writer in transaction.writers.values():
             if writer.base == self._commits_of(writer):
                 writer.store.look(writer.connection)  # The writer may have deferred its snapshot.

@@ -37,12 +37,13 @@ class Uses:
 
     @cached_property
     def keys(self) -> Set[Key]:
-        """Return the keys of all these objects."""
+        """Return the (schema, name) of every object that the statement reads, writes or calls."""
         return {*self.read, *self.written, *self.called}
 
     @cached_property
     def locks(self) -> list[Lock]:
-        """Return the locks that the statement needs, in the order in which all sessions take them."""
+        """Return the intention locks on the catalog and on the statement's tables, in the order that all sessions use.
+        """
         modes = dict.fromkeys(self.read, Mode.INTENTION_SHARED)
         modes |= dict.fromkeys(self.written, Mode.INTENTION_EXCLUSIVE)
         return _in_order(Mode.INTENTION_EXCLUSIVE, modes)
@@ -66,7 +67,8 @@ class DdlScope:
 
     @property
     def locks(self) -> list[Lock]:
-        """Return the locks that the statement needs, in the order in which all sessions take them."""
+        """Return the catalog lock and the exclusive or shared table locks of DDL, in the order that all sessions use.
+        """
         modes = dict.fromkeys(self.frozen, Mode.SHARED) | dict.fromkeys(self.changed, Mode.EXCLUSIVE)
         return _in_order(Mode.EXCLUSIVE if self.is_global else Mode.INTENTION_EXCLUSIVE, modes)
 

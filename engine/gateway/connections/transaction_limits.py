@@ -58,7 +58,7 @@ class TransactionLimits:
         self._idle: _Timer | None = None
 
     def enter(self, running: Running | None, *, waits: bool) -> bool:
-        """Begin a statement, or return False if that would block and `waits` is false.
+        """Mark the session as busy and stop its idle timer. Return False if that would block and `waits` is false.
 
         `running` is None for a statement that cannot be canceled.
         """
@@ -71,7 +71,10 @@ class TransactionLimits:
         return True
 
     def leave(self) -> None:
-        """End a statement, whose rows may still be unread, and update the timers."""
+        """Mark the session as idle after a statement, and set its timers, or roll back a transaction that was killed.
+
+        The statement's rows may still be unread.
+        """
         try:
             transaction = self._transactions.explicit
             if (transaction, self.transaction_timeout_s) != self._timed:

@@ -106,7 +106,7 @@ class SessionTransactions:
 
     @property
     def snapshot_tick(self) -> int | None:
-        """Return the key maps' tick from before the transaction's shared snapshot, or None without such a snapshot."""
+        """Return the key indexes' logical time at BEGIN if statements share a snapshot, and otherwise None."""
         is_held = self.snapshots.is_held or (self.current is not None and self.current.snapshot is not None)
         return self._began_at if is_held else None
 
@@ -172,7 +172,7 @@ class SessionTransactions:
             self._reserve_sequences(transaction)
 
     def _reserve_sequences(self, transaction: Transaction) -> None:
-        """Reserve the drawn sequence values, unless there are only write sets, whose values are already reserved."""
+        """Durably reserve the sequence values drawn so far, unless all writes took the fast path, which has done so."""
         if transaction.defines or not all(writer.rows for writer in transaction.writers.values()):
             self._before_commit()
 
@@ -449,7 +449,7 @@ class SessionTransactions:
     def defining(
         self, scope: Callable[[], DdlScope], wait: Callable[[DdlScope], object] | None = None
     ) -> Iterator[DdlScope]:
-        """Hold the locks for DDL outside a transaction block, as `SessionDdl.lock` takes them. Raises errors.Error."""
+        """Hold the DDL and table locks of autocommit DDL during the block, and yield its scope. Raises errors.Error."""
         invariant(self.explicit is None, "a transaction changes definitions by way of `definitions`")
         transaction = self.shared.begin(self.session, read_only=self.default_read_only, implicit=True)
         try:
@@ -471,7 +471,7 @@ class SessionTransactions:
             complete(self.commit_implicit(transaction))
 
     def commit_implicit(self, transaction: Transaction) -> Task[None]:
-        """Commit a transaction inside the block of `implicit`. Raises errors.Error."""
+        """Commit a statement's autocommit transaction, with its buffered writes, as a task. Raises errors.Error."""
         if transaction.has_written:
             self.write_sets.finish()
             self._reserve_sequences(transaction)
@@ -493,7 +493,7 @@ class SessionTransactions:
 
     @contextmanager
     def atomic(self, numbers: Sequence[int], *, is_certain: bool = False) -> Iterator[dict[int, ShardWriter]]:
-        """Yield writers for these shards, in the statement's transaction.
+        """Yield a `ShardWriter` for each of these shards, in the open transaction or one that commits afterwards.
 
         `is_certain` means that the statement reads only rows whose keys are locked.
         """
@@ -565,7 +565,7 @@ class SessionTransactions:
         return writer
 
     def _release(self, verb: str) -> None:
-        """Clear the savepoints, snapshots and other session state of a transaction that has ended."""
+        """Clear an ended transaction's savepoints, checks and snapshots. ROLLBACK also undoes its temporary objects."""
         self._savepoints.clear()
         self.keys.clear()
         self.write_sets.forget()

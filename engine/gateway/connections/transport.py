@@ -42,7 +42,7 @@ def is_transferable(columns: Sequence[Column], states: States) -> bool:
 
 
 def are_plain(columns: Sequence[Column]) -> bool:
-    """Return whether these columns can leave a shard without the checks that `duck.open_export` adds."""
+    """Return whether columns need no checks for Arrow export: no INTERVAL, aggregate state or too deep nesting."""
     return not nests_too_deep(columns) and not any(_CHECKED.search(column.type) for column in columns)
 
 

@@ -74,7 +74,10 @@ class UndoLog:
         self._kept.add(name.lower())
 
     def undo(self, connection: duck.Connection, mark: int = 0) -> None:
-        """Undo the changes since a mark, and skip those that cannot be undone."""
+        """Drop the temporary or attached objects created since a mark, and restore the rows of temporary tables.
+
+        Changes that cannot be undone are skipped.
+        """
         for change in reversed(self._changes[mark:]):
             with suppress(Error), interruption.uninterruptible():
                 for *place, _ in _listed(connection, change.kind, "oid = ?", change.oid):

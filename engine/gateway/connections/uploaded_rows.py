@@ -31,7 +31,7 @@ class UploadedRows:
         self._is_pending = True
 
     def take(self) -> pa.RecordBatchReader:
-        """Return the rows to a caller that reads them without DuckDB."""
+        """Return the Arrow reader of the uploaded rows, which will then not be registered as a table in DuckDB."""
         self._is_pending = False
         return self._rows
 

@@ -33,12 +33,15 @@ class SessionWriteSets:
         self._caches: dict[int, tuple[object, RowCache]] = {}
 
     def continues_run(self, rows: int) -> bool:
-        """Count the rows of an insert after a spill, and return whether buffering them pays off."""
+        """Count inserted rows, and return whether enough have come in a row to resume buffering them in memory."""
         self._inserts += rows
         return self._inserts > _RUN
 
     def cache_of(self, writer: ShardWriter) -> RowCache:
-        """Return a cache of the rows that a writer sees, valid until the next spill or the writer's next snapshot."""
+        """Return a primary key cache of a shard's rows as this transaction sees them, with its uncommitted writes.
+
+        It is valid until buffered writes are next applied to DuckDB, or the shard's snapshot changes.
+        """
         known = self._caches.get(writer.number)
         if known is None or known[0] != writer.base:
             cache = RowCache(
@@ -51,7 +54,7 @@ class SessionWriteSets:
         return known[1]
 
     def spill(self, *, ends_run: bool = True) -> None:
-        """Apply the write sets to DuckDB, since the next statement may use their rows. Raises errors.Error."""
+        """Apply the transaction's buffered writes to DuckDB, so that SQL can see them. Raises errors.Error."""
         self._caches.clear()
         if ends_run:
             self._inserts = 0
@@ -66,7 +69,7 @@ class SessionWriteSets:
                 writers[number].record_rows(writes)
 
     def spill_if_large(self, number: int) -> None:
-        """Spill if a shard's write set has reached its memory limit. Raises errors.Error."""
+        """Apply all buffered writes to DuckDB if this shard's have reached their memory limit. Raises errors.Error."""
         writes = self._transactions.open().write_sets.get(number)
         if writes is not None and writes.size_bytes >= FLUSH_BYTES:
             self.spill(ends_run=False)
@@ -77,7 +80,11 @@ class SessionWriteSets:
         self._caches.clear()
 
     def finish(self, *, rebuilds: bool = False) -> None:
-        """Turn the write sets into writers for the commit. `ShardWriter` describes `rebuilds`. Raises errors.Error."""
+        """Record the transaction's buffered writes as each shard's WAL operations, ready to commit or prepare.
+
+        They are applied to DuckDB only if it also has other writes, DDL or deferred checks. `ShardWriter` describes
+        `rebuilds`. Raises errors.Error.
+        """
         transaction = self._transactions.open()
         if not transaction.write_sets:
             return

@@ -46,7 +46,7 @@ class UniqueCheck:
 
     @property
     def about(self) -> Hashable:
-        """Return a key that is equal for checks that can be merged."""
+        """Return the table and constraint name, by which deferred checks of the same unique key are merged."""
         return self.unique.key.table.key, self.name, "unique"
 
     @property
@@ -70,7 +70,7 @@ class UniqueCheck:
         return None if is_affected(self.unique.key.table.name) else replace(self, written=None)
 
     def run(self) -> None:
-        """Raise IntegrityError if two rows have one of the values."""
+        """Lock the values written to a unique key, and raise IntegrityError if two rows on any shards share one."""
         if self.placed is not None:
             _refuse_repeated(self.unique, self._count(self.placed))
             return
@@ -82,7 +82,7 @@ class UniqueCheck:
             _refuse_repeated(self.unique, self.finder.count(self.unique.key, suspects))
 
     def _suspects(self) -> list[Value] | None:
-        """Return the few new values that the key maps cannot prove unique, or None if all rows must be checked."""
+        """Return the new values whose hashes repeat or are in a shard's key index, or None to check the whole table."""
         import numpy as np
 
         from ...transactions.hash_runs import NONE, repeated
@@ -145,7 +145,7 @@ class ForeignKeyCheck:
 
     @property
     def about(self) -> Hashable:
-        """Return a key that is equal for checks that can be merged."""
+        """Return the child table, constraint name and side, by which deferred checks of a foreign key are merged."""
         return self.link.child.table.key, self.name, self.are_gone
 
     @property
@@ -176,7 +176,10 @@ class ForeignKeyCheck:
         return replace(self, only_new=False, is_anywhere=True)
 
     def lock(self, wait: ValueWait = "wait") -> bool:
-        """Lock the values, and return False if one was skipped. Raises the errors of lock acquisition."""
+        """Lock a foreign key's values: shared if newly referenced, and exclusive if removed from the parent.
+
+        Return False if one was skipped. Raises the errors of lock acquisition.
+        """
         finder, parent, child = self.finder, self.link.parent, self.link.child
         values = self.values if self.link.by_value else None
         purpose = Purpose.TAKEN if self.are_gone else Purpose.REFERRED
@@ -193,7 +196,10 @@ class ForeignKeyCheck:
         return self.finder.has_all(self.link.parent, self.values or ())
 
     def run(self) -> None:
-        """Raise IntegrityError if a child row references one of the values and the parent lacks it."""
+        """Lock the values, and raise IntegrityError if a child row references one that the parent lacks.
+
+        Raises SerializationError if a distributed parent was resharded meanwhile.
+        """
         parent = self.link.parent.table
         try:
             self._run()

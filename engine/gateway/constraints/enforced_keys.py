@@ -63,7 +63,7 @@ class Key:
 
     @cached_property
     def texts(self) -> tuple[str, ...]:
-        """Return SQL for each part as a string, which is NULL in rows that fail the key's condition."""
+        """Return SQL for each of the key's columns or expressions as a string, or NULL outside a partial key."""
         texts = (self.text_of(at, part) for at, part in enumerate(self.parts))
         return tuple(
             f"CASE WHEN {self.condition} THEN {text} END" if self.condition else text for text in texts
@@ -71,7 +71,7 @@ class Key:
 
     @cached_property
     def present(self) -> str:
-        """Return the SQL condition for the rows that have a key value."""
+        """Return the SQL condition that no part of the key is NULL, and that a partial key's predicate holds."""
         known = [f"{part} IS NOT NULL" for part in self.parts]
         return " AND ".join([*known, self.condition] if self.condition else known)
 
@@ -93,11 +93,11 @@ class Key:
 
     @cached_property
     def compared(self) -> tuple[str, ...]:
-        """Return SQL for all parts without their collations."""
+        """Return SQL for each of the key's columns or expressions without its collation, for bytewise comparison."""
         return tuple(self.without_collation(at, part) for at, part in enumerate(self.parts))
 
     def value_of(self, given: Sequence[Any]) -> Value | None:
-        """Convert Python values for the parts to a key value, or return None if the result is uncertain."""
+        """Convert one row's Python values for a key to a tuple of DuckDB's strings, or None if that is uncertain."""
         texts: list[str] = []
         for one, kind in zip(given, self.types, strict=True):
             typed = (
@@ -211,7 +211,7 @@ class TableKeys:
 
     @property
     def keys(self) -> list[Key]:
-        """Return the `Key` that each of these constraints has in this table."""
+        """Return this table's side of each cross-shard unique key, and of each foreign key from or to it."""
         own = [one.key for one in self.uniques] + [one.child for one in self.parents]
         return own + [one.parent for one in self.children]
 
@@ -243,7 +243,10 @@ class EnforcedKeys:
         self._known: tuple[Mapping[tuple[str, str], Table], dict[tuple[str, str], TableKeys]] = ({}, {})
 
     def of(self, table: Table) -> TableKeys:
-        """Return the keys of a table in the current catalog. Raises errors.Error if DuckDB cannot provide the types."""
+        """Return a table's cross-shard unique keys and the foreign keys from and to it, cached per catalog.
+
+        Raises errors.Error if DuckDB cannot provide the types.
+        """
         catalog = self._gateway.placed
         tables, known = self._known
         if tables is not catalog.tables:
@@ -289,7 +292,7 @@ def bind_unique_key(
 
 
 def bind_foreign_key(gateway: Gateway, child: Table, key: ForeignKey, parent: Table) -> BoundForeignKey:
-    """Bind a foreign key to its child and parent tables. Raises errors.Error."""
+    """Return a foreign key with the SQL and comparable types of its child and parent columns. Raises errors.Error."""
     pairs = sorted(zip(key.parent_columns, key.columns, strict=True))
     theirs = key_of(gateway, parent, [name for name, _ in pairs])
     own = key_of(gateway, child, [name for _, name in pairs])
@@ -308,7 +311,7 @@ def bind_foreign_key(gateway: Gateway, child: Table, key: ForeignKey, parent: Ta
 
 
 def key_of(gateway: Gateway, table: Table, columns: Sequence[str]) -> Key:
-    """Return a `Key` for these columns of a table. Raises errors.Error."""
+    """Return a `Key` with the SQL, types and collation needed to find rows by these columns. Raises errors.Error."""
     known = {column.name.lower(): column.type for column in table.columns}
     for name in columns:
         if name.lower() not in known:

@@ -103,7 +103,7 @@ class Finder:
         return found
 
     def participant(self, table: Table) -> Participant:
-        """Return the participant that stores a table."""
+        """Return the object that locks, writes and scans a table's shards, here or in replication groups."""
         return participant_of(self.gateway, self._connections, table, self._altering)
 
     def rows(self, table: Table, scans: Scans, parameters: Parameters = None) -> list[Row]:
@@ -120,7 +120,7 @@ class Finder:
 
     @contextmanager
     def workspace(self) -> Iterator[ScanWorkspace]:
-        """Yield a workspace for a query over many rows of several shards."""
+        """Yield a separate DuckDB connection, as a `ScanWorkspace`, on which scans of several shards can be joined."""
         with self.gateway.internal_connection(about_rows=False) as connection:
             yield ScanWorkspace(self, connection)
 

@@ -32,7 +32,7 @@ class Located:
 
 
 def maps_of(gateway: Gateway, unique: BoundUniqueKey) -> tuple[MappedKey, list[TableMaps]] | None:
-    """Return a unique key's `MappedKey` and the key maps of each shard, or None unless every shard maps it."""
+    """Return how a unique key is hashed, and each shard's in-memory indexes, or None if a shard does not index it."""
     table = unique.key.table
     if gateway.catalog.tables.get(table.key) is not table:
         return None
@@ -44,7 +44,7 @@ def maps_of(gateway: Gateway, unique: BoundUniqueKey) -> tuple[MappedKey, list[T
 
 
 def shards_with(gateway: Gateway, unique: BoundUniqueKey, values: Collection[Value]) -> set[int] | None:
-    """Return the shards that may have one of the values, or None if that is unknown."""
+    """Return the shards whose index or memtable may have one of a unique key's values, or None if that is unknown."""
     if not values or (mapped := maps_of(gateway, unique)) is None:
         return None
     (key, maps), table = mapped, unique.key.table
@@ -59,7 +59,7 @@ def shards_with(gateway: Gateway, unique: BoundUniqueKey, values: Collection[Val
 
 
 def _hashes(unique: BoundUniqueKey, key: MappedKey, values: Collection[Value], connect: Connect) -> Words:
-    """Return the key map hashes of these values, computed in Python if possible and otherwise by DuckDB."""
+    """Hash a unique key's values for its in-memory index, in Python if possible and otherwise in DuckDB."""
     import numpy as np
 
     if is_computable(key, connect):

@@ -31,7 +31,10 @@ class Verification:
 
 
 def verifications(gateway: Gateway, table: Table) -> list[Verification]:
-    """Return the verifications of a table's unique keys and of the foreign keys from and to it. Raises errors.Error."""
+    """Return CHECK TABLE's queries for violations of a table's unique keys and of the foreign keys from and to it.
+
+    Raises errors.Error.
+    """
     catalog = gateway.placed
     keys = [*keys_on_shards(gateway, table), *table.global_keys]
     with gateway.internal_connection(about_rows=False) as connection:
@@ -55,9 +58,10 @@ def verifications(gateway: Gateway, table: Table) -> list[Verification]:
 
 
 def unmapped_rows(gateway: Gateway, table: Table) -> int | None:
-    """Return how many rows a local table's key maps lack, or None if it can have none. Raises errors.Error.
+    """Return how many of a table's rows are missing from its in-memory key indexes, or None if it has none here.
 
-    Only the maps that are built are checked. A faulty one is dropped, so that the next lookup builds it again.
+    Only the indexes that are built are checked. A faulty one is dropped, so that the next lookup builds it again.
+    Raises errors.Error.
     """
     counts = []
     for number in table.homes:

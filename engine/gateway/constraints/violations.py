@@ -86,7 +86,7 @@ def _candidate_constraints(connection: duck.Connection, table: Table, message: s
 
 
 def _may_have(connection: duck.Connection, table: Table, key: Constraint, value: str) -> bool:
-    """Return whether a key's types allow this value."""
+    """Return whether the value in a duplicate key message could be this key's, judging by its type or commas."""
     types = [column.type for column in table.columns if column.name in key.columns]
     if len(types) != 1:
         return "," in value

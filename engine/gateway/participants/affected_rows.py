@@ -56,13 +56,16 @@ def verb_of(sql: str) -> str | None:
 
 
 def listed_rows(operation: Operation) -> int:
-    """Return the number of rows in an INSERT operation that can be merged with others."""
+    """Return the number of rows in the VALUES list of a logged INSERT, which must be of the mergeable form."""
     reader = Reader(operation.sql[operation.head :])
     return len(reader.listed(0, reader.end))
 
 
 def of_change(sql: str, table: str) -> AffectedRows:
-    """Return the rows that an UPDATE, DELETE, MERGE or TRUNCATE may affect. `table` is its qualified target."""
+    """Return SQL clauses that select the rows an UPDATE, DELETE, MERGE or TRUNCATE may affect, or in doubt all rows.
+
+    `table` is its qualified target.
+    """
     parts = parse_dml(sql)
     if parts is None or parts.using or any(one.match is Match.BY_SOURCE for one in parts.clauses):
         return everything(table)
@@ -82,7 +85,10 @@ def only_adds(sql: str) -> bool:
 
 
 def of_upsert(sql: str, table: str, conflicts: Conflicts) -> AffectedRows:
-    """Return the rows that an upsert may update. Its input is cast and aligned by inserting it into an empty table."""
+    """Return SQL clauses that select the existing rows an upsert may update, or in doubt all rows.
+
+    Its input is cast and aligned by inserting it into an empty table.
+    """
     parts = parse_insert(sql)
     if parts is None or parts.prefix or conflicts.trial is None or _may_default(parts, conflicts):
         return everything(table)

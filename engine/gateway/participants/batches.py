@@ -73,7 +73,7 @@ class LocalBatch:
         self._is_locked = False
 
     def note(self, batch: pa.RecordBatch) -> pa.RecordBatch:
-        """Record the keys of a batch whose last column is the shard number, and return the batch."""
+        """Record a batch's key hashes for later locking, and return the batch. Its last column is the shard number."""
         if not (self._types or self._unique) or self._rows > MOST_LOCKED_ROWS:
             return batch
         connect = self._transactions.shared.stores[self._table.homes[0]].key_maps.connect
@@ -126,7 +126,10 @@ class LocalBatch:
                 self._hashes.setdefault(shard, []).append([one[rows] if len(one) else one for one in columns])
 
     def lock_first(self, *, has_all_rows: bool) -> bool:
-        """Lock what can be locked before the rows are written. Return whether `check` has to follow the writing."""
+        """Before a load writes, lock its keys if all rows are known, or its table if the rows cannot be replayed.
+
+        Return whether `check` must verify the unique keys afterwards.
+        """
         own = self._transactions
         if has_all_rows:
             self.lock(refreshes=self._is_upsert)
@@ -138,7 +141,10 @@ class LocalBatch:
         return True
 
     def lock(self, *, refreshes: bool) -> None:
-        """Lock the recorded keys. With `refreshes`, the writers then see the latest commits."""
+        """Lock all keys of a load at once, or its whole table if there are too many or that is not possible.
+
+        With `refreshes`, the transaction then sees the latest commits.
+        """
         own, table, transaction = self._transactions, self._table, self._transactions.open()
         self._is_locked = True
         for shard in range(len(table.placements)):
@@ -171,7 +177,10 @@ class LocalBatch:
             own.shared.lock(transaction, self._table, number, None, timeout_s=own.lock_timeout_s)
 
     def buffer(self, pieces: Sequence[tuple[int, pa.RecordBatch]]) -> bool:
-        """Put all rows, which are locked, into the write sets if they violate nothing. Return whether that was done."""
+        """Buffer a load's locked rows in the transaction's memory instead of DuckDB, and return whether it did.
+
+        It does so only if they are small and certainly violate no constraint.
+        """
         table, transaction = self._table, self._transactions.open()
         if not self._keys or transaction.writers or transaction.write_sets:
             return False
@@ -200,7 +209,7 @@ class LocalBatch:
         return True
 
     def _buffer_deltas(self, deltas: Sequence[Table], rows: pa.RecordBatch) -> None:
-        """Add inserted rows to the write sets of delta tables. A column that the rows lack is NULL."""
+        """Buffer inserted rows for the change tables of incremental views. A column that the rows lack is NULL."""
         transaction, given = self._transactions.open(), [one.name for one in self._write.columns]
         # The id is a column, so that the batches of many transactions can be flushed by one statement.
         ids = pa.py_buffer(np.full(rows.num_rows, delta_id(transaction.log_id), np.int64))
@@ -257,7 +266,10 @@ class LocalBatch:
         )
 
     def check(self, counts: dict[int, int]) -> None:
-        """Check the keys of the written rows, given their count per shard. The writers may predate the locks."""
+        """Lock a load's keys if not yet done, and raise IntegrityError if its rows duplicate a per-shard unique key.
+
+        `counts` has the written rows per shard. The writers may predate the locks.
+        """
         if not self._is_locked:
             self.lock(refreshes=False)
         own, table, transaction = self._transactions, self._table, self._transactions.open()
@@ -291,7 +303,7 @@ class _BufferedTables:
         self._known: dict[tuple[str, str], tuple[Table, _Buffered | None]] = {}
 
     def of(self, table: Table) -> _Buffered | None:
-        """Return the cached facts for buffering a table's loads, or None if only DuckDB can check its rows."""
+        """Return a table's cached NOT NULL and default columns, or None if only DuckDB can check its rows."""
         known = self._known.get(table.key)
         if known is None or known[0] is not table:
             known = self._known[table.key] = table, self._read(table)

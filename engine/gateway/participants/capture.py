@@ -66,7 +66,10 @@ class ShardCapture:
 
     @staticmethod
     def finish(captures: Sequence[ShardCapture], transactions: SessionTransactions) -> None:
-        """Send a statement's changes to one table to the WAL and the delta tables, from the session's thread only."""
+        """Log a statement's changed rows for subscribers, and append them to the change tables of incremental views.
+
+        Only the session's thread may call this.
+        """
         for one in captures:
             for chunk in one._chunks(one._streamed) if one._streamed else ():
                 one._writer.record(Operation(CAPTURED, list(one._table.key), chunk))
@@ -85,7 +88,10 @@ class ShardCapture:
 
     @staticmethod
     def _delta_rows(captures: Sequence[ShardCapture]) -> Iterator[tuple[Table, Rows]]:
-        """Yield chunks for each delta table. As Arrow, the changes are read once for all, and joined across shards."""
+        """Yield (change table, chunk of changed rows) pairs for each incremental view of the written table.
+
+        As Arrow, the changes are read once for all, and joined across shards.
+        """
         deltas, columns = captures[0]._deltas, captures[0]._columns
         names, types = [one.name for one in columns], [one.type for one in columns]
         if not arrow_carries(types):
@@ -107,7 +113,10 @@ class ShardCapture:
 
 
 def _append(writers: Mapping[int, ShardWriter], chunks: Iterable[tuple[Table, Rows]]) -> None:
-    """Insert and log deltas in order. DuckDB inserts a large chunk while this thread logs it and reads the next."""
+    """Insert chunks of changed rows into the change tables of incremental views, and log them, in order.
+
+    DuckDB inserts a large chunk while this thread logs it and reads the next.
+    """
     with ExitStack() as running:
         for delta, rows in chunks:
             running.close()

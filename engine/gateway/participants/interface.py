@@ -80,7 +80,7 @@ class Write:
 
     @property
     def no_rows(self) -> str:
-        """Return an empty relation with the input columns."""
+        """Return an SQL subquery that has the names and types of the write's input columns, and no rows."""
         nulls = (f"CAST(NULL AS {one.type}) AS {quote_identifier(one.name)}" for one in self.columns)
         return f"(SELECT {', '.join(nulls)} WHERE false)"
 
@@ -97,7 +97,7 @@ class Participant(Protocol):
         """Lock rows until the transaction ends. Return False if one was skipped."""
 
     def unlock(self, rows: LockedRows, *, shared: bool = False) -> None:
-        """Undo one call of `lock` that nothing depends on."""
+        """Release the row locks of one earlier `lock` call before the transaction ends. Nothing may depend on them."""
 
     def lock_table(self, table: Table, mode: Mode, wait: WaitPolicy) -> None:
         """Lock a whole table, as LOCK TABLE does."""
@@ -118,27 +118,34 @@ class Participant(Protocol):
         """Run the user's own DML on each shard, with one value for `now()`. The statement writes nothing else."""
 
     def write(self, write: Write, shard: int, query: str | None) -> Result:
-        """Run a statement on the rows of a query of the session's gateway connection, or for None on no rows."""
+        """Run DML on one shard with a gateway query's rows as its input, or no rows for None, and return its result."""
 
     def prepare_load(self, table: Table) -> None:
-        """Do what `loader` would need the gateway connection for, before the load's query occupies that."""
+        """Read what a bulk load needs from the session's connection, such as settings, before its query occupies that.
+        """
 
     def loader(self, write: Write, chunk_bytes: int) -> AbstractContextManager[Loader]:
-        """Provide a `Loader` for a bulk load without RETURNING. Each shard may buffer `chunk_bytes`."""
+        """Yield a function that bulk-loads Arrow batches into one shard, and returns their row count.
+
+        It does not support RETURNING. Each shard may buffer `chunk_bytes`.
+        """
 
     def placement(self, table: Table) -> str | None:
-        """Return the column that a load may add to its rows (`placed_rows.py`), or None for local shards.
+        """Return the select item that computes a loaded row's shard inside its group, or None if not distributed.
 
         Call this inside `writing`.
         """
 
     def with_rowid(self, table: Table, shard: int) -> str:
-        """Return a relation of a shard's rows whose `rowid` equals their `ROW`, for the SQL of a `Write`."""
+        """Return SQL for a shard's rows, in which a write can find by `rowid` the rows that were read earlier."""
 
     # Reads
 
     def numbered(self, table: Table, shards: Sequence[int]) -> str:
-        """Return a query, for `reading`, of these shards' rows with `SHARD`, `ROW` and `rowid` as leading columns."""
+        """Return a query for these shards' rows, with their shard, row number and table-wide `rowid` in front.
+
+        It must run through `reading`.
+        """
 
     def reading(
         self, query: ComposedSql, parameters: Parameters, names: str
@@ -156,7 +163,7 @@ class Participant(Protocol):
         """Return the shards of a table that the transaction may have written."""
 
     def marks(self, table: Table, shards: Collection[int]) -> Mapping[int, Mark]:
-        """Return the current position of the transaction's inserts in each shard."""
+        """Return a rowid position for each shard, by which a later scan finds only the rows inserted after now."""
 
     def scan(
         self, table: Table, scans: Scans, parameters: Parameters = None, *, flushes: bool = True
@@ -191,7 +198,7 @@ class Remote(Participant, Protocol):
 
 
 def combined(verb: str, results: Iterable[Result]) -> Result:
-    """Combine the results of a statement's parts into one. `verb` begins its command tag."""
+    """Merge the results of a statement's parts by joining their rows and adding their counts. `verb` begins the tag."""
     columns: Sequence[Column] = ()
     rows: list[Row] = []
     count = 0

@@ -133,7 +133,10 @@ class LocalParticipant:
     def execute(
         self, table: Table, shards: Sequence[int], sql: str, parameters: Parameters, *, returning: bool
     ) -> Sequence[Result]:
-        """Run the user's DML on each shard, check local keys, log and capture it, and return one result per shard."""
+        """Run the user's DML on each shard, check per-shard unique keys, and return one result per shard.
+
+        The statement is logged to the WAL, and its changed rows are captured for subscribers and incremental views.
+        """
         results, captures, settings = [], [], self._settings(table, sql, parameters)
         with self._transactions.atomic([table.placements[shard] for shard in shards]) as writers:
             text = with_time_literals(next(iter(writers.values())).connection, sql)
@@ -157,7 +160,7 @@ class LocalParticipant:
         return results
 
     def write(self, write: Write, shard: int, query: str | None) -> Result:
-        """Run a write on one shard over a gateway query's rows, log it with those rows, and check local keys.
+        """Run DML on one shard over a gateway query's rows, log it with those rows, and check per-shard unique keys.
 
         If `query` is None, it runs on no rows, and nothing is logged.
         """
@@ -235,7 +238,8 @@ class LocalParticipant:
         ShardCapture.finish(captures, self._transactions)
 
     def _runs(self, table: Table, rows: Iterator[pa.RecordBatch]) -> Iterable[Iterator[pa.RecordBatch]]:
-        """Divide a load into statements. Those of a sorted table hold their rows in memory, on all shards at once."""
+        """Split a load's batches into one stream per INSERT: several for a sorted table, to bound memory, or else one.
+        """
         if not table.sort_key or (limit_bytes := self._transactions.shared.memory.limit_bytes) is None:
             return [rows]
         return portions(rows, limit_bytes // (_SORT_SHARE * len(table.placements)))
@@ -247,7 +251,7 @@ class LocalParticipant:
         capture: ShardCapture | None,
         operations: Iterator[Operation],
     ) -> int:
-        """Run and log a load's upsert, check local keys, and return the row count.
+        """Run and log a load's upsert, check per-shard unique keys, and return the row count.
 
         It goes in chunks, since its rows are read more than once.
         """
@@ -362,7 +366,8 @@ class LocalParticipant:
     def scan(
         self, table: Table, scans: Scans, parameters: Parameters = None, *, flushes: bool = True
     ) -> list[Row]:
-        """Return the rows of these scans, including the transaction's writes, narrowed by key maps if possible."""
+        """Return the rows of these per-shard scans, including the transaction's writes, using key indexes if possible.
+        """
         if scans and self._altering is None:
             own, stores = self._transactions, self._transactions.shared.stores
             maps = [stores[table.placements[shard]].key_maps for shard in scans]
@@ -380,7 +385,10 @@ class LocalParticipant:
         return self._scan(table, scans, parameters, flushes=flushes)
 
     def _scan(self, table: Table, scans: Scans, parameters: Parameters, *, flushes: bool) -> list[Row]:
-        """Return the rows of scans as they are: on session connections where needed, and the rest in one query."""
+        """Run per-shard scans without indexes, and return their rows, including the transaction's writes.
+
+        They run on session connections where needed, and the rest in one query.
+        """
         own, others = self._assign_connections(table, scans, in_snapshot=True, flushes=flushes)
         found = [row for connection, query in own for row in duck.rows(connection, query, parameters)]
         if others:
@@ -464,7 +472,7 @@ def _common_equalities(scans: Scans) -> Equalities:
 
 
 def _scan_sql(table: Table, shard: int, scan: Scan) -> str:
-    """Return the SELECT for a scan of one shard, limited by rowid to the rows after its mark if it has one."""
+    """Return the SELECT for a scan of one shard, limited by rowid to newly inserted rows if it asks for those."""
     is_new = (
         ""
         if scan.after is None or hides_rowid(table)
@@ -479,7 +487,7 @@ def _union(queries: Sequence[str]) -> str:
 
 
 def _chunked(batches: Iterator[pa.RecordBatch], most_bytes: int | None) -> Iterator[Rows]:
-    """Yield each batch as a chunk, or all batches as one chunk if `most_bytes` is None."""
+    """Serialize Arrow batches for the WAL: each as its own chunk, or all as one if `most_bytes` is None."""
     if most_bytes is not None:
         yield from (arrow_rows([compact(batch)]) for batch in batches)
     elif whole := [compact(batch) for batch in batches]:

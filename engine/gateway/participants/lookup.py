@@ -22,7 +22,7 @@ def participant_of(
     table: Table | None,
     altering: Mapping[int, ShardWriter] | None = None,
 ) -> Participant:
-    """Return the session's remote participant for a distributed table, and a local one for any other.
+    """Return the object that locks, writes and scans a table: in its groups if distributed, or else on this node.
 
     `table` is None for a temporary table. `altering` has the writers of uncommitted DDL, which scans then use.
     """

@@ -16,6 +16,9 @@ TABLE_FENCE, GLOBAL_FENCE = "duckraft table fence", "duckraft fence"
 
 
 def is_coordinator(gateway: Gateway, client: Client) -> bool:
-    """Return whether a session may use these names: a node's session in a group, which has no roles or subgroups."""
+    """Return whether a client is a coordinator's session in a replication group, and so may use internal SQL names.
+
+    That is a node or the embedding program, without a user, in a database that has no groups of its own.
+    """
     is_trusted = bool(client.node) or client.protocol == "embedded"
     return is_trusted and not client.identity and gateway.groups is None

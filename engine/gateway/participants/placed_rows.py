@@ -35,7 +35,10 @@ def placement_sql(table: Table) -> str:
 
 
 def are_placed(schema: pa.Schema, table: Table, columns: Sequence[str]) -> bool:
-    """Return whether rows have exactly these columns, followed by a valid shard number column or `UNPLACED`."""
+    """Return whether an Arrow schema has exactly these columns, plus the shard number that a coordinator adds.
+
+    That column must match this table's sharding, or be the dummy `UNPLACED`.
+    """
     names: list[str] = schema.names
     if names[:-1] != list(columns):
         return False

@@ -148,7 +148,7 @@ class _Part:
         )
 
     def _scans(self, scan: Scan) -> Scans:
-        """Expand a group's scan to one per local shard, or if it has a mark, to one per written shard."""
+        """Expand a group's scan to one per shard, or if it reads only newly inserted rows, to one per written shard."""
         if scan.after is None:
             return dict.fromkeys(self._shards, scan)
         return {
@@ -156,7 +156,10 @@ class _Part:
         }
 
     def _rows(self, keys: Sequence[Key] | None) -> list[LockedRows]:
-        """Pair each key with its local shard. A key that does not determine its shard stands for the whole table."""
+        """Return the lock requests for these shard keys.
+
+        None, or a key whose shard is unknown, locks the whole table.
+        """
         table, whole = self._table, LockedRows(self._table, self._table.homes)
         if keys is None:
             return [whole]

@@ -67,7 +67,10 @@ class RowChanges:
             self._last = duck.rows(connection, last)[0][0] or BEFORE_NEW_ROWS
 
     def note(self, operation: Operation, *, has_settings: bool = True) -> None:
-        """Copy the rows that an operation may change. `has_settings` means that its settings are already applied."""
+        """Before a write runs, copy the rows that it may update or delete to a temporary table, to compare later.
+
+        `has_settings` means that its settings are already applied.
+        """
         if not self._has_numbers:
             return
         reached = self._reach(number_parameters(operation.sql))

@@ -63,7 +63,10 @@ class ShardStatement:
     def run(
         self, connections: SessionConnections, writer: ShardWriter, *, returning: bool, suffix: str = ""
     ) -> Result:
-        """Run the statement without checking the keys. `suffix` is a RETURNING clause, which is not logged."""
+        """Run the DML on one shard and return its result, without checking unique keys or logging it.
+
+        `suffix` is a RETURNING clause.
+        """
         try:
             with writer.keyed.running(self.sql + suffix, self._parameters) as sql:
                 text = self._text if sql == self._text.sql else ComposedSql(((sql, None),))
@@ -77,7 +80,8 @@ class ShardStatement:
             raise
 
     def check(self, writer: ShardWriter, rows: int) -> None:
-        """Raise IntegrityError if the statement, which has written `rows` rows, has violated a local key."""
+        """Raise IntegrityError if the statement, which has written `rows` rows, has duplicated a per-shard unique key.
+        """
         table = self._table
         if not rows or not (keys := table.local_keys):
             return

@@ -133,7 +133,7 @@ def _duplicate(connection: duck.Connection, key: MappedKey, rows: str) -> Sequen
 
 @contextmanager
 def _evaluating(writer: ShardWriter, key: MappedKey) -> Iterator[None]:
-    """Give the expressions of a key the same meaning in every session."""
+    """Run the block with default settings, so that a unique key's expressions mean the same in every session."""
     own = () if key.is_plain else settings.deviating(writer.connection)
     try:
         with settings.overridden(writer.connection, (), own):

@@ -179,7 +179,7 @@ def _clauses(
 
 
 def _whole_rows(table: Table, described: TableColumns, parts: InsertParts) -> str | None:
-    """Return a relation with the new rows as the table would store them, or None if they do not fit its columns."""
+    """Return a subquery of an INSERT's rows with defaults filled in and values cast, or None if they do not fit."""
     known = {one.column.name.lower(): one for one in described.insertable}
     given = list(map(str.lower, parts.columns or known))
     if len(known.keys() & given) != len(given):

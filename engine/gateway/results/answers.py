@@ -48,7 +48,7 @@ class Answer:
     arrow: bytes | None = None
 
     def suits(self, wants: WantsArrow | None) -> bool:
-        """Return whether a reader asks for the format in which this answer is stored."""
+        """Return whether a client wants this cached result in the format that it has: Arrow or Python values."""
         return _requested_format(wants, self.columns) == self.wished
 
     def result(self) -> Result:
@@ -108,12 +108,15 @@ class ResultCopy:
             self._rows = []
 
     def end(self) -> None:
-        """Finish the answer after the last row, if the copy is complete."""
+        """After the last row, store the copied rows in the result cache, unless the copy was abandoned."""
         if self.is_whole:
             self._made(Answer(self._columns, self._format, len(self._rows), self._size_bytes, self._rows))
 
     def passing(self, schema: pa.Schema, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-        """Yield the batches while serializing a copy, since DuckDB's own buffers are larger than they report."""
+        """Pass Arrow batches on, and store a copy in the result cache at their end, unless it grows too large.
+
+        The copy is serialized, since DuckDB's own buffers are larger than they report.
+        """
         import pyarrow as pa
 
         sink, count = pa.BufferOutputStream(), 0

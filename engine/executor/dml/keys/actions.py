@@ -31,9 +31,10 @@ class Action:
     def statement(
         self, finder: Finder, targets: Callable[[Statement, Parameters], Collection[WriteTarget]]
     ) -> tuple[Statement, Parameters] | None:
-        """Return the statement and parameters for the action, or None if no row references the values.
+        """Return the DELETE or UPDATE of the child table that performs this foreign key action, with its parameters.
 
-        `targets` returns what a statement locks. Raises errors.Error.
+        None means that no row references the parent keys. If few rows do, they are locked first; `targets` returns what
+        a statement locks. Raises errors.Error.
         """
         table = self.link.child.table
         if len(self.values) > MAX_LISTED_VALUES:
@@ -81,11 +82,14 @@ class Action:
 
     @property
     def _renewed(self) -> dict[Value, tuple[str | None, ...]]:
-        """Return the new key values that cascade to the child, by old value."""
+        """Map each updated parent key to its new value if the action is CASCADE. Otherwise the result is empty."""
         return {old: new for old, new in self.values.items() if new is not None and self.verb == "CASCADE"}
 
     def _listed(self, parameters: list[object]) -> tuple[str, str, list[str]]:
-        """Return an empty source, the row condition and SQL for the new values. Append the values to `parameters`."""
+        """Return the SQL parts of a foreign key action on few keys: "" for FROM, the WHERE condition, the SET values.
+
+        The key values are appended to `parameters`.
+        """
         child = self.link.child
 
         def given(at: int, text: str | None) -> str:

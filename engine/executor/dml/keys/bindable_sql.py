@@ -15,7 +15,11 @@ from ...context import Context
 
 
 def bindable(context: Context, sql: str, kind: StatementKind) -> str:
-    """Return bindable SQL with the same parameters and result, which must not be run. Raises ProgrammingError."""
+    """Rewrite an upsert, or DML on a distributed table, so that the local DuckDB can bind and describe it.
+
+    The returned SQL has the same parameters and result columns, and must not be run. Other SQL is returned unchanged.
+    Raises ProgrammingError.
+    """
     gateway = context.gateway
     if kind is StatementKind.INSERT and gateway.placed.tables:
         from .conflicts import as_bindable  # Imported lazily: it needs the planner.

@@ -41,9 +41,9 @@ _CASTS_TO_TEXT = [
 
 
 def arbiter_keys(gateway: Gateway, table: Table, parts: InsertParts) -> Sequence[Key]:
-    """Return an INSERT's arbiter keys if duckraft enforces one, or if one is given by name or expression.
+    """Return the unique keys whose conflicts an upsert resolves, or none if the shards can detect those themselves.
 
-    Otherwise the result is empty. Raises ProgrammingError.
+    They cannot if a key spans shards, or is given by name or expression. Raises ProgrammingError.
     """
     if not parts.resolves or not (table.global_keys or _NOT_ONLY_COLUMNS.search(parts.tail)):
         return ()
@@ -168,7 +168,7 @@ def _key_called(gateway: Gateway, table: Table, name: str) -> Key:
 
 
 def _indexed_key(gateway: Gateway, table: Table, target: IndexClause) -> Key:
-    """Return the local key on expressions that a target names. Raises ProgrammingError."""
+    """Return the per-shard unique expression index that an ON CONFLICT target names. Raises ProgrammingError."""
     for key in keys_on_shards(gateway, table):
         if _matches_target(table, key, target):
             return bind_unique_key(gateway, table, key).key

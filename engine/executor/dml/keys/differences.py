@@ -65,7 +65,8 @@ class Difference:
             self._relations = [self._gathering.relation(table, self._queries, is_kept=True)]
 
     def finish(self, rows: int) -> None:
-        """Capture the state after the statement, which has changed `rows` rows."""
+        """Read the table's key values again after the statement has changed `rows` rows, to compare with the old ones.
+        """
         if self._before is None:
             self._relations.append(self._gathering.relation(self._table, self._queries))
         elif self.newer is not None:
@@ -77,7 +78,7 @@ class Difference:
             self._after = self._read(self._queries)
 
     def come(self, key: Key) -> tuple[Placed, ...] | None:
-        """Return the added values, once per row, or None if there are more than `MAX_LISTED_VALUES`."""
+        """Return a (shard, value) pair for each key value that the statement added, or None if there are too many."""
         if self._before is None:
             found = self._except(key, *reversed(self._relations), limit=MAX_LISTED_VALUES + 1)
         elif self._after is None:
@@ -87,8 +88,10 @@ class Difference:
         return tuple(found) if len(found) <= MAX_LISTED_VALUES else None
 
     def gone(self, key: Key, *, are_all_wanted: bool) -> frozenset[Value] | None:
-        """Return the values that left their shard, or None if there are more than `MAX_LISTED_VALUES` and not all are
-        wanted."""
+        """Return the key values that the statement removed from a shard.
+
+        None means that there are more than `MAX_LISTED_VALUES`, a limit that `are_all_wanted` lifts.
+        """
         if self._before is None:
             found = self._except(
                 key, *self._relations, limit=None if are_all_wanted else MAX_LISTED_VALUES + 1
@@ -119,7 +122,7 @@ class Difference:
         return Counter(one for one in placed if None not in one[1])
 
     def _except(self, key: Key, one: str, other: str, *, limit: int | None) -> list[Placed]:
-        """Return the values that occur more often in `one` than in `other`."""
+        """Return the (shard, key value) pairs of the relation `one` EXCEPT ALL those of `other`, skipping NULL keys."""
         names = [f"v{self._texts.index(text)}" for text in key.texts]
         select = f"SELECT shard, {', '.join(names)} FROM {{}} WHERE {' AND '.join(f'{n} IS NOT NULL' for n in names)}"
         query = f"{select.format(one)} EXCEPT ALL {select.format(other)} LIMIT {limit or 'ALL'}"

@@ -52,7 +52,7 @@ def enforce_constraints(
 def constraint_scope(
     transactions: SessionTransactions, *, has_several: bool = True
 ) -> Iterator[PendingKeyWork]:
-    """Yield the queue of actions and checks, which run when the outermost statement ends.
+    """Yield a queue for foreign key actions and constraint checks, and run them when the outermost scope ends.
 
     `has_several` lets several statements share an implicit transaction.
     """
@@ -87,7 +87,10 @@ class _Enforcer:
         self._finder = Finder(context.gateway, context.connections)
 
     def run(self, targets: Sequence[WriteTarget], run: Callable[[], Result]) -> Result:
-        """Run the statement and queue its actions and checks. Only a TRUNCATE has several targets."""
+        """Run a write, queue the foreign key actions and constraint checks that it needs, and return its result.
+
+        Only a TRUNCATE has several targets.
+        """
         change, breaks = targets[0].change, targets[0].breaks
         if change.empties:
             result = run()

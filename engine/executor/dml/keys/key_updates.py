@@ -26,7 +26,7 @@ class KeyUpdates:
         }
 
     def note(self, connection: duck.Connection, steps: Sequence[Step], stage: str) -> None:
-        """Read the updated and deleted keys from the staged rows. Raises errors.Error."""
+        """Record for each foreign key the parent keys that a staged write deletes or updates. Raises errors.Error."""
         for link in self.links:
             key, count = link.parent, len(link.parent.columns)
             olds = [key.text_of(at, old_name(name)) for at, name in enumerate(key.columns)]

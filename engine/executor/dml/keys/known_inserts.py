@@ -31,7 +31,11 @@ class InsertedKeys:
     def of(
         cls, breaks: TableKeys, rows: ListedRows, with_slot: Callable[[Constant], Constant | None]
     ) -> InsertedKeys | None:
-        """Collect the key values, or return None unless all are constants. `with_slot` binds one to its position."""
+        """Collect the constants that a one-row INSERT gives to its unique and foreign keys, to check them in advance.
+
+        Return None if one is not a constant, or a key cannot be checked that way. `with_slot` binds a constant to its
+        position.
+        """
         if any(one.definition.deferrable for one in breaks.uniques) or not all(
             one.by_value for one in breaks.parents
         ):
@@ -54,9 +58,10 @@ class InsertedKeys:
     def admit(
         self, context: Context, target: WriteTarget, parameters: Parameters, literals: Sequence[str]
     ) -> bool:
-        """Lock the row and its key values, and return whether it needs no check after the insert.
+        """Lock a row to be inserted and its key values, and return whether its unique and foreign keys will hold.
 
-        Raises errors.Error.
+        Deferred foreign key checks are queued instead. False means that the general path must run the INSERT. Raises
+        errors.Error.
         """
         finder = Finder(context.gateway, context.connections)
         shard = target.table.placements.index(target.shards[0])

@@ -40,7 +40,10 @@ Named = Sequence[tuple[BoundUniqueKey, Collection[Value]]]
 def narrowed(
     context: Context, statement: Statement, parameters: Parameters, targets: tuple[WriteTarget, ...]
 ) -> tuple[WriteTarget, ...]:
-    """Narrow a write's targets to the rows that unique keys identify, and lock those. Raises errors.Error."""
+    """Lock only the rows that a write selects by a unique key, and return its lock targets reduced to those rows.
+
+    Any other write's targets are returned unchanged. Raises errors.Error.
+    """
     if len(targets) != 1 or not (targets[0].table.global_keys or targets[0].table.foreign_keys):
         return targets
     (target,) = targets
@@ -98,7 +101,7 @@ def _narrow_insert(
 def _narrow_upsert(
     finder: Finder, target: WriteTarget, parts: InsertParts, rows: ListedRows, parameters: Parameters
 ) -> WriteTarget | None:
-    """Narrow an upsert's target to its own rows and those that they may conflict with, or return None."""
+    """Lock an upsert's new rows and those they may conflict with, and return them as a target, or None if unknown."""
     table = target.table
     keys = arbiter_keys(finder.gateway, table, parts)
     if not keys or rows.values is None or not table.shard_key or moving_conflict(table, parts) is not None:
@@ -137,7 +140,10 @@ def _narrow_modify(
 def _with_rows(
     finder: Finder, target: WriteTarget, named: Named, own: Sequence[PinnedKey]
 ) -> WriteTarget | None:
-    """Lock the rows with the `named` values, and the keys `own`. Return the narrowed target, or None if unknown."""
+    """Lock the rows with the unique key values `named` or the shard keys `own`, and any value that no row has.
+
+    Return the write target reduced to those rows, or None if they cannot be determined.
+    """
     transactions = finder.transactions
     transaction = transactions.open()
     if transaction.isolation is Isolation.REPEATABLE_READ:
@@ -171,7 +177,8 @@ def _with_rows(
 def _rows_with(
     finder: Finder, unique: BoundUniqueKey, values: Collection[Value]
 ) -> dict[Value, PinnedKey] | None:
-    """Map each existing value to the lock key of its row, or return None if one cannot be determined."""
+    """Map each unique key value that a row has to that row's shard and shard key, or return None if one is uncertain.
+    """
     key, table = unique.key, unique.key.table
     if not values:
         return {}

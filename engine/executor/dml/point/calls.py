@@ -35,7 +35,10 @@ class StatementCompiler(Compiler):
     """These are the names and types of the values after the row. One without a name counts iterations."""
 
     def value(self, node: exp.Expr, kind: str) -> Evaluate:
-        """Compile a value to store. A computed text is checked, since it may be too long for a write set."""
+        """Compile an expression into a function that computes a column's new value, cast to the type `kind`.
+
+        A computed text is checked, since it may be too long for a write set.
+        """
         value = super().value(node, kind)
         return (
             unary(text_of, Term(value), kind).evaluate
@@ -63,7 +66,7 @@ class StatementCompiler(Compiler):
         return compile_node(self, node)
 
     def _typed(self, node: exp.Expr) -> Term:
-        """Compile an argument. Only NULL and `error()` remain without a type."""
+        """Compile a function argument, typing a bare literal as INTEGER or VARCHAR. NULL and `error()` stay untyped."""
         term, inner = self._term(node), node.unnest()
         if term.type is not None or term is NULL or term.evaluate is _decline:
             return term
@@ -74,7 +77,10 @@ class StatementCompiler(Compiler):
         return Term(term.evaluate, _PARAMETER, term.slot, is_constant=True)
 
     def _passed(self, term: Term, parameter: str) -> Term:
-        """Check and convert an argument for a parameter of a `Signature`."""
+        """Return a compiled argument converted for a function's parameter.
+
+        Raises UnsupportedError if it needs a cast.
+        """
         if not _fits(term, parameter):
             raise UnsupportedError("an argument needs an implicit cast")
         if term.type == _PARAMETER:
@@ -150,7 +156,8 @@ class StatementCompiler(Compiler):
     def _choice(
         self, labels: Sequence[Evaluate], results: Sequence[exp.Expr], subject: Evaluate = lambda *_: True
     ) -> Term:
-        """Compile the choice of the first result whose label equals the subject, or else of the last."""
+        """Compile the branches of a CASE or `if`: the first label equal to the subject wins, or else the last result.
+        """
         (*values, default), kind = self._alike(results)
         branches = [*zip(labels, values, strict=True)]
 
@@ -279,7 +286,7 @@ class StatementCompiler(Compiler):
 
 
 def _function_name(node: exp.Expr) -> str:
-    """Return the lowercase name of the function that a node calls, or "" unless it is a marked call."""
+    """Return the lowercase name of the function that a node calls, or "" unless it is a call with `CALL_PREFIX`."""
     is_call = isinstance(node, exp.Anonymous) and node.name.startswith(CALL_PREFIX)
     return node.name.removeprefix(CALL_PREFIX).lower() if is_call else ""
 

@@ -92,7 +92,10 @@ class PointPlan:
 def compile_shape(
     shape: str, literals: Sequence[str], find: Callable[[tuple[str, ...]], PointTable], describe: Describe
 ) -> PointPlan:
-    """Compile a statement shape. `find` resolves a table name. Raises UnsupportedError."""
+    """Compile SQL whose literals are masked into a `PointPlan`, which runs it by primary key without DuckDB.
+
+    `find` resolves a table name. Raises UnsupportedError.
+    """
     markers = markers_of(shape, literals)
     if markers is None:
         raise UnsupportedError(_NO_POINT)

@@ -62,7 +62,10 @@ _Write = tuple[int, Key, Row | None, Row | None, Collection[int] | None]
 
 
 def run_point(context: Context, sql: str, parameters: Parameters) -> Result | None:
-    """Run a point statement, or return None to fall back to DuckDB. Raises errors.Error."""
+    """Run a read or write by primary key in Python, and return its result, or None if DuckDB must run it.
+
+    Raises errors.Error.
+    """
     if (found := fingerprint(sql)) is None:
         return None
     catalog, plans, (shape, literals) = context.gateway.catalog, context.gateway.shared(PointPlans), found
@@ -95,7 +98,10 @@ def run_point(context: Context, sql: str, parameters: Parameters) -> Result | No
 
 
 def find_point(context: Context, sql: str) -> tuple[PointPlan, list[Any]] | None:
-    """Return a statement's plan for `try_point` with its literal values, or None. Raises errors.Error."""
+    """Return the fast path plan and the literal values of a statement by primary key, for running it without blocking.
+
+    None means that it has no such plan. Raises errors.Error.
+    """
     found = fingerprint(sql)
     plan = found and context.gateway.shared(PointPlans).find(*found)
     if (
@@ -112,7 +118,10 @@ def find_point(context: Context, sql: str) -> tuple[PointPlan, list[Any]] | None
 def try_point(
     context: Context, catalog: Catalog, plan: PointPlan, uses: Uses, sql: str, arguments: list[Any]
 ) -> Result | None:
-    """Run a statement if it needs no wait or commit, or else return None. A query never returns Arrow."""
+    """Run a read or write by primary key, and return its result, or None if it fails or needs a wait or commit.
+
+    A query never returns Arrow.
+    """
     execution = _Execution(context, catalog, plan, waits=False)
     try:
         if _obstacle(context, plan, sql):
@@ -125,9 +134,9 @@ def try_point(
 def write_task(
     context: Context, catalog: Catalog, plan: PointPlan, uses: Uses, sql: str, arguments: list[Any]
 ) -> Task[Result | None]:
-    """Run a write that may wait for its keys and for its own commit. Raises errors.Error.
+    """Run a write by primary key as a task that yields for row locks, and commits it unless a transaction is open.
 
-    It returns None, and has had no effect, if it needs anything else.
+    It returns the result, or None, without any effect, if it would have to wait for anything else. Raises errors.Error.
     """
     transactions = context.connections.transactions
     if _obstacle(context, plan, sql):
@@ -161,7 +170,10 @@ def accept_query(context: Context, sql: str) -> None:
 
 
 def run_serial(context: Context, statement: Statement, run: Callable[[Statement], Result]) -> Result | None:
-    """Run a known INSERT with its generated keys inlined, which may make it a point statement, or return None."""
+    """Run an INSERT with its generated keys drawn in advance as literals, so that it may take the fast path.
+
+    Return its result, or None if its shape is not known to generate keys or they cannot be inlined.
+    """
     found, transactions = fingerprint(statement.written), context.connections.transactions
     if found is None or context.has_own_macros or not context.gateway.shared(PointPlans).draws_keys(found[0]):
         return None
@@ -184,7 +196,7 @@ def path_of(context: Context, sql: str) -> str:
 
 
 def _obstacle(context: Context, plan: PointPlan, sql: str) -> str:
-    """Return why the session cannot use a plan now, or an empty string if it can."""
+    """Return why the session cannot run a plan on the primary key fast path now, or "" if it can."""
     if context.own_settings.get(FAST_PATH) == "off":
         return f"{FAST_PATH} is off"
     settings = context.connections.deviating(context.gateway.settings_version)
@@ -328,7 +340,7 @@ class _Execution:
     def _cached_rows(
         self, transaction: Transaction | None, places: Sequence[tuple[int, Key]]
     ) -> list[Row | None]:
-        """Read rows from memory while no commit becomes visible. A cache miss yields UNKNOWN."""
+        """Return the rows for (shard, key) pairs from memory, as of one commit. A cache miss gives UNKNOWN."""
         layout, shared = self._plan.table.layout, self._transactions.shared
         own, gate = transaction.write_sets if transaction else {}, shared.gate
 
@@ -346,7 +358,7 @@ class _Execution:
             return [read(*place) for place in places]
 
     def _fill(self, missed: Sequence[tuple[int, Key]]) -> None:
-        """Load the pages of these keys into the row cache, unless that would be futile or slower than DuckDB."""
+        """Load the pages of these keys into the row cache. Raises UnsupportedError if futile or slower than DuckDB."""
         pages = {(number, page_of(key)): (number, key) for number, key in missed}
         caches = {number: self._transactions.shared.stores[number].memtable.cache for number, _ in pages}
         are_settled = [cache.note_miss(self._plan.table.layout) for cache in caches.values()]
@@ -470,7 +482,10 @@ class _Execution:
     def _change(
         self, arguments: Arguments, old: Row | None, given: Row
     ) -> tuple[Row | None, Collection[int] | None] | None:
-        """Return the new row and its assigned positions for `WriteSet.put`, or None if nothing changes."""
+        """Compute what a write makes of one row, and return the new row and the positions of its updated columns.
+
+        The row is None for a DELETE. The result is None if nothing changes.
+        """
         plan = self._plan
         if old is None and plan.verb == "INSERT" and not plan.resolves_conflicts:
             return given, None
@@ -488,7 +503,7 @@ class _Execution:
         return new, values
 
     def _matches(self, arguments: Arguments, row: Row | None) -> bool:
-        """Return whether a row matches.
+        """Return whether a row passes the statement's WHERE conditions other than the primary key.
 
         All filters run, even without a row, to raise a constant's error like DuckDB.
         """
@@ -531,7 +546,7 @@ class _Execution:
         return places
 
     def _try_lock(self, keys: Sequence[PinnedKey]) -> None:
-        """Lock keys without waiting, for a transaction that has no writer or snapshot to refresh."""
+        """Lock rows by key, or raise `_KeyLockedError` rather than wait. No snapshot is refreshed."""
         shared, transaction = self._transactions.shared, self._transactions.open()
         for number, key in keys:
             if not shared.lock(transaction, self._plan.table.table, number, key, wait="skip"):

@@ -85,7 +85,7 @@ class Compiler:
         self._written = written or {}
 
     def value(self, node: exp.Expr, kind: str) -> Evaluate:
-        """Compile an expression and cast it to `kind`. Raises UnsupportedError."""
+        """Compile an SQL expression into a Python function whose result is cast to `kind`. Raises UnsupportedError."""
         return self._cast(self._term(node), kind).evaluate
 
     def condition(self, node: exp.Expr) -> Evaluate:
@@ -165,7 +165,10 @@ class Compiler:
         return self._converted(cast, term, kind)
 
     def _converted(self, convert: Callable[[Any], Any], term: Term, kind: str) -> Term:
-        """Apply `convert` to a term. In lazy code, a constant's conversion is also registered to run always."""
+        """Return a compiled expression whose non-NULL values pass through the function `convert`.
+
+        In a branch that may be skipped, a constant is still converted on every run, since DuckDB may reject it.
+        """
         converted = unary(convert, term, kind)
         if self.is_lazy and term.is_constant:
             if self.constants and self.constants[-1] is term.evaluate:
@@ -288,7 +291,7 @@ def _within_scale(scale: int, value: Any) -> Any:
 
 
 def _common_type(terms: Sequence[Term]) -> str:
-    """Return a type in which the operands give DuckDB's result, provided that they fit it."""
+    """Return the SQL type to which operands are cast to give DuckDB's result. Raises UnsupportedError if unsure."""
     kinds = {term.type for term in terms if term.type}
     others = kinds.difference(SIGNED)
     if kinds and not others:

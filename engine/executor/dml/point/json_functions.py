@@ -72,7 +72,7 @@ def _dump(value: Any, encoder: json.JSONEncoder = _COMPACT) -> str:
 
 
 def path_of(path: Any) -> Path:
-    """Parse an index, a key, a JSON pointer, or a JSONPath without wildcards."""
+    """Parse an array index, a key, a JSON pointer or a JSONPath into (key, index) steps. Raises UnsupportedError."""
     if type(path) is int and abs(path) < 2**31:
         return ((None, path),)
     return _steps(checked(path, type(path) is str))
@@ -105,7 +105,7 @@ def _find(value: Any, path: Path) -> Any:
 
 
 def _with(value: Any, path: Path, new: Any) -> Any:
-    """Return a copy that has `new` at a path whose parent exists. `_MISSING` removes the value."""
+    """Copy a parsed JSON value with `new` at a path whose parent exists. `_MISSING` removes the value there."""
     (key, index), copy = path[0], value.copy()
     at = key if type(value) is dict else index
     copy[at] = _with(value[at], path[1:], new) if path[1:] else new

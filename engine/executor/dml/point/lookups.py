@@ -34,7 +34,10 @@ class Lookup:
 
 
 def find_lookup(context: Context, sql: str) -> Lookup | None:
-    """Return the query as a `Lookup`, or None if it is any other statement. Raises errors.Error."""
+    """Describe a `SELECT columns FROM table WHERE primary_key = $1`, or return None for any other statement.
+
+    Raises errors.Error.
+    """
     version, found = context.gateway.catalog.version, fingerprint(sql)
     plan = found and context.gateway.shared(PointPlans).compile(*found)
     if not plan or isinstance(plan, str) or plan.verb != "SELECT" or plan.parameter_count != 1:

@@ -36,7 +36,10 @@ class RowSet:
     limit: int | None = None
 
     def result(self, rows: list[Row], output: Sequence[int]) -> list[Row]:
-        """Compute the result from the matching table rows. `output` has the positions of the selected columns."""
+        """Apply a query's aggregates, ORDER BY, DISTINCT and LIMIT to its matching rows, and return the result rows.
+
+        `output` has the positions of the selected columns.
+        """
         if self.aggregates:
             return [tuple([aggregate(rows) for aggregate in self.aggregates])]
         for at, descends in reversed(self.order):

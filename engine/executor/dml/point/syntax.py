@@ -45,7 +45,7 @@ class Verbatim(DollarParameters):
 
 
 def parsed(sql: str) -> exp.Expr:
-    """Parse a statement or an expression. Raises UnsupportedError."""
+    """Parse SQL into a sqlglot tree. Raises UnsupportedError if that fails, or for a function the fast path lacks."""
     for one in references_in(sql).names:  # sqlglot would parse some unsupported functions as supported ones.
         if one.sort is ReferenceKind.FUNCTION and (name := one.name[-1].lower()) not in FUNCTIONS | _KEYWORDS:
             raise UnsupportedError(f"only DuckDB can evaluate {name}()")

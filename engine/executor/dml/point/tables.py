@@ -80,7 +80,10 @@ class PointTable:
 
 
 def describe(gateway: Gateway, table: Table) -> PointTable:
-    """Build the `PointTable` of a table. Raises UnsupportedError if the fast path cannot use it, or errors.Error."""
+    """Collect the columns, keys, defaults and constraints that the primary key fast path needs for a table.
+
+    Raises UnsupportedError if the fast path cannot use the table, or errors.Error.
+    """
     if table.is_reference:
         raise UnsupportedError("it uses a reference table")
     described = described_columns(gateway, table)
@@ -137,7 +140,7 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
 def scope_of(
     columns: tuple[Column, ...], *qualifiers: str, first: int = 0
 ) -> dict[tuple[str, str], tuple[int, str]]:
-    """Return a `Compiler` scope for the columns, numbering their positions from `first`."""
+    """Map each (qualifier, column name) to the column's type and its position in a row, counted from `first`."""
     return {
         (folded(qualifier), folded(one.name)): (at, type_name(one.type))
         for at, one in enumerate(columns, first)

@@ -21,7 +21,7 @@ _TOKEN = re.compile(rf"\(|{_VALUE}")
 def as_single_rows(
     shape: str, literals: Sequence[str], parameters: Sequence[Any]
 ) -> tuple[str, list[list[Any]]] | None:
-    """Return the shape of a single-row INSERT and the parameters for each row.
+    """Split a multi-row INSERT into the SQL of a one-row INSERT with placeholders, and each row's parameters.
 
     Return None unless the statement is a multi-row INSERT whose values are all literals or parameters.
     """

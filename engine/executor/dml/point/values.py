@@ -57,7 +57,7 @@ def type_name(kind: str) -> str:
 
 @cache
 def cast_to(kind: str) -> Cast | None:
-    """Return the cast to a type, or None if only DuckDB can represent that type."""
+    """Return a Python function that casts values to an SQL type as DuckDB does, or None if there is none."""
     if kind.removeprefix("U") in SIGNED:
         count = 1 << (8 << SIGNED.index(kind.removeprefix("U")))
         return partial(_integer, *((-count // 2, count // 2) if kind in SIGNED else (0, count)))
@@ -74,7 +74,10 @@ def decimal_size(kind: str) -> tuple[int, int]:
 
 
 def is_inexact_sql(name: str, kind: str) -> str:
-    """Return an SQL condition for stored values that no cast here can produce, or "" if the type has none."""
+    """Return an SQL condition for a column's values that the fast path cannot represent, or "" if there are none.
+
+    These are non-finite doubles, extreme dates and very long values.
+    """
     if kind == "DOUBLE":
         return f"NOT system.main.isfinite({name})"
     if kind in ("DATE", "TIMESTAMP", "TIMESTAMPTZ"):
@@ -83,7 +86,7 @@ def is_inexact_sql(name: str, kind: str) -> str:
 
 
 def checked(value: Any, is_certain: bool) -> Any:
-    """Return the value if DuckDB certainly gives the same, and raise UnsupportedError otherwise."""
+    """Return `value` if `is_certain`, and otherwise raise UnsupportedError so that DuckDB runs the statement."""
     if not is_certain:
         raise UnsupportedError("a value needs DuckDB's cast")
     return value
