@@ -62,7 +62,10 @@ class Execution:
         return sum(cost.bytes or 0 for shards in self.costs.values() for cost in shards.values())
 
     def place(self, part: str, shard: int) -> int:
-        """Translate a shard number in `costs` or `periods` to a database shard. Fragments use table shards."""
+        """Translate the shard number under which a statement part's cost is recorded to a database-wide shard number.
+
+        A plan fragment numbers the shards within its table. The numbers of other parts are returned unchanged.
+        """
         for fragment in () if self.plan is None else self.plan.fragments():
             if fragment.name == part:
                 return fragment.place(shard)

@@ -51,7 +51,7 @@ class Metric(Generic[S]):
 
 
 def unlabeled(value: float) -> Readings:
-    """Return the reading of a metric without labels."""
+    """Wrap a number as a metric's list of readings: a single one, without labels."""
     return [((), value)]
 
 

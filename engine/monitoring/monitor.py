@@ -67,7 +67,10 @@ class Monitor:
     def finish(
         self, execution: Execution, duration_s: float, waited_s: float = 0.0, *, at: float | None = None
     ) -> None:
-        """Record a statement that finished at `at` (None: now). `Execution` defines the durations."""
+        """Record a finished statement in the statistics, samples, traces and, if it was slow, the slow query log.
+
+        `at` is its finish time (None: now). `Execution` defines the durations.
+        """
         if sys.is_finalizing():
             return  # The interpreter may already have torn down what is needed below.
         execution.finished_at = time.time() if at is None else at
@@ -110,7 +113,7 @@ class Monitor:
             return tallies.stats(time.time(), window)
 
     def reset_statements(self) -> None:
-        """Reset the statistics that `statements` returns."""
+        """Reset the statistics per normalized statement. Those per statement kind are kept."""
         with self._counted() as tallies:
             tallies.reset(time.time())
 

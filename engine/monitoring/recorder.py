@@ -33,7 +33,7 @@ class Recorder:
         self._lock = threading.Lock()
 
     def add(self, name: str, shard: int, cost: Cost) -> None:
-        """Add to a shard's cost."""
+        """Add rows, bytes and work time to the cost of a statement part on one shard."""
         with self._lock:
             shards = self.parts.setdefault(name, {})
             shards[shard] = shards[shard].plus(cost) if shard in shards else cost
@@ -44,7 +44,10 @@ class Recorder:
         self.periods[name, shard] = min(began, first), time.time()
 
     def expect(self, name: str, nodes: Mapping[int, str]) -> None:
-        """Announce upcoming work. `nodes` maps each shard to its node, with an empty name for this node."""
+        """Register upcoming work on shards, so that progress reports show it as waiting.
+
+        `nodes` maps each shard to its node, with an empty name for this node.
+        """
         with self._lock:
             self._expected |= {(name, shard): node for shard, node in nodes.items()}
 
@@ -92,7 +95,7 @@ class Work:
 
 @contextmanager
 def recording(execution: Execution | None = None) -> Iterator[Recorder]:
-    """Record the statement that runs in the enclosed block, and expose the live counts in `execution`."""
+    """Yield a new recorder for the per-shard costs and progress of the enclosed block, exposed live in `execution`."""
     recorder = Recorder()
     if execution is not None:
         execution.costs, execution.periods, execution.steps = recorder.parts, recorder.periods, recorder.steps
@@ -104,7 +107,7 @@ def recording(execution: Execution | None = None) -> Iterator[Recorder]:
 
 
 def expect(name: str, nodes: Mapping[int, str]) -> None:
-    """Announce upcoming work to the current recorder, if any; see `Recorder.expect`."""
+    """Register upcoming work on shards with the current recorder, if any, so that its progress shows as waiting."""
     recorder = _current.get()
     if recorder is not None:
         recorder.expect(name, nodes)
@@ -121,7 +124,10 @@ def record_commit_phases(phases: Sequence[tuple[str, float]]) -> None:
 
 @contextmanager
 def work(name: str, shard: int) -> Iterator[Work]:
-    """Time the enclosed block as work on `shard`: a table shard for a fragment, a database shard for a write."""
+    """Record the enclosed block's time as work on a shard, and yield a `Work` in which it sets its rows and bytes.
+
+    `shard` is a table shard for a fragment, and a database shard for a write.
+    """
     recorder = _current.get()
     done = Work()
     if recorder is None:

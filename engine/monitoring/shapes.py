@@ -41,7 +41,8 @@ class Shapes:
         self._known: BoundedCache[str, Shape] = BoundedCache(MOST_TEXTS)
 
     def of(self, text: str) -> Shape:
-        """Return a statement's shape."""
+        """Return a statement's normalized text with `?` for values, its fingerprint and its kind, cached if possible.
+        """
         known = self._known.get(text)
         if known is not None:
             return known
@@ -55,7 +56,7 @@ class Shapes:
 
 
 def shape_of(text: str) -> Shape:
-    """Compute a statement's shape by lexing its whole text."""
+    """Normalize a statement to a text with `?` for each value, and return that with its fingerprint and kind."""
     from hashlib import blake2b  # Imported lazily: it loads OpenSSL.
 
     pieces: list[str] = []

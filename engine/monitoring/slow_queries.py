@@ -105,7 +105,7 @@ class SlowQueries:
         return list(self._last)
 
     def was_slow(self, statement: str) -> bool:
-        """Return whether a statement of the same shape was slow recently."""
+        """Return whether this statement, with any literal values, was slow recently."""
         return bool(self._shapes) and _shape_of(statement) in self._shapes
 
     def add(self, one: Execution) -> None:

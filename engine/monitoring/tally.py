@@ -41,12 +41,13 @@ class Tally:
             self.merge_one(stats)
 
     def merge_one(self, stats: StatementStats, shape: Shape | None = None) -> None:
-        """Add statistics under `shape`, which defaults to their own."""
+        """Merge one statement's statistics into the entry for a normalized statement (`shape`), by default their own.
+        """
         shape = shape or stats.shape
         (self._stats.get(shape.fingerprint) or self._new(shape)).merge(stats)
 
     def stats(self) -> Collection[StatementStats]:
-        """Return the statistics of each shape, including the overflow shapes."""
+        """Return the statistics of each normalized statement, including the catch-all entries per statement kind."""
         return self._stats.values()
 
     def copied(self) -> list[StatementStats]:
@@ -56,14 +57,18 @@ class Tally:
         return list(copies.stats())
 
     def _new(self, shape: Shape) -> StatementStats:
-        """Create and return empty statistics for a shape. A full tally first merges its cheapest shapes."""
+        """Add and return empty statistics for a normalized statement.
+
+        A full tally first merges its cheapest entries.
+        """
         if len(self._stats) >= self._most:
             self._drop_half()
         stats = self._stats[shape.fingerprint] = StatementStats(shape)
         return stats
 
     def _drop_half(self) -> None:
-        """Merge the half of the shapes with the least total time into overflow shapes."""
+        """Make room by merging the half of the entries with the least total time into a catch-all per statement kind.
+        """
         known = sorted(self._stats.values(), key=lambda one: one.total_s, reverse=True)
         self._stats = {one.shape.fingerprint: one for one in known[: self._most // 2]}
         for stats in known[self._most // 2 :]:
@@ -71,7 +76,7 @@ class Tally:
 
 
 def overflow_shape(kind: str) -> Shape:
-    """Return the overflow shape for statements of a kind that are not tracked individually."""
+    """Return the catch-all key, "(other statements: kind)", for statements that get no statistics of their own."""
     return Shape(f"other {kind}", f"(other statements: {kind})", kind)
 
 
@@ -84,7 +89,10 @@ class _Window:
         """Each slice has a start time and a tally."""
 
     def add(self, begun_at: float, tally: Tally) -> None:
-        """Add a tally that began at `begun_at` and spans less than one slice."""
+        """Merge statement statistics into the newest time slice, starting one if it is due, and drop expired slices.
+
+        The `tally` began at `begun_at`, and spans less than one slice.
+        """
         if not self._parts or begun_at >= self._parts[-1][0] + self._length_s / _PARTS:
             self._parts.append((begun_at, Tally(MAX_SHAPES_PER_SLICE)))
         self._parts[-1][1].merge(tally)
@@ -132,7 +140,8 @@ class Tallies:
         self._clear()
 
     def stats(self, now: float, window: str = "") -> list[StatementStats]:
-        """Return statistics per shape for one of `WINDOWS_S`, or since the last `reset`."""
+        """Return statistics per normalized statement for the last minute, hour or day, or else since the last `reset`.
+        """
         self._flush(now)
         if not window:
             return self._all.copied()

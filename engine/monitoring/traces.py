@@ -143,7 +143,7 @@ def _attributes(one: Execution) -> dict[str, AttributeValue]:
 
 
 def _parent(tail: str) -> Context:
-    """Return the trace context named in a statement's tail, or an empty context that starts a new trace."""
+    """Return the trace context of a `traceparent` comment at a statement's end, or an empty one for a new trace."""
     found = _PARENT.search(tail)
     carrier = {} if found is None else {"traceparent": found[1]}
     return TraceContextTextMapPropagator().extract(carrier, Context())

@@ -44,7 +44,7 @@ class AdvisoryCall:
 
     @property
     def result(self) -> Column:
-        """Return the column of the call's single result row."""
+        """Return the name and type of the call's result column: BOOLEAN for try and unlock, otherwise VARCHAR."""
         answers = self.action in (AdvisoryAction.TRY, AdvisoryAction.UNLOCK)
         return Column(self.column, "BOOLEAN" if answers else "VARCHAR")
 

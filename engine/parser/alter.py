@@ -117,11 +117,11 @@ class Alteration:
         return self.path[0].lower() if self.action is action and not self.is_field else None
 
     def position(self, index: int) -> int:
-        """Return the position of a lexeme, for an error."""
+        """Return the 1-based character position in the ALTER of the lexeme at `index`, for an error message."""
         return significant(self.text)[index].start + 1
 
     def sql(self, part: Sequence[Lexeme]) -> str:
-        """Return the user's text of one of the parts."""
+        """Return the original SQL text that a run of the ALTER's lexemes covers, or "" for an empty run."""
         return self.text[part[0].start : part[-1].end] if part else ""
 
     @property

@@ -23,9 +23,9 @@ class Body:
 
 
 def definition_kind(text: str, object_kind: str) -> str:
-    """Return the catalog kind for a CREATE whose keyword is `object_kind`.
+    """Return `MACRO` or `MACRO TABLE` for a CREATE MACRO or FUNCTION, and any other `object_kind` unchanged.
 
-    Table macros are a separate kind, as in DuckDB.
+    Table macros are a separate kind in the catalog, as in DuckDB.
     """
     if object_kind not in ("MACRO", "FUNCTION"):
         return object_kind
@@ -52,7 +52,7 @@ def view_body(text: str) -> Body | None:
 
 
 def enum_query(text: str) -> Body | None:
-    """Return the query that gives the labels of a CREATE TYPE … AS ENUM, if it has one."""
+    """Return the text span of the query in a CREATE TYPE … AS ENUM (SELECT …), or None if there is no query."""
     lexemes = significant(text)
     for at, (word, opening) in enumerate(pairwise(lexemes), start=1):
         if word.identifier.upper() == "ENUM" and opening.text == "(":
@@ -119,7 +119,7 @@ def _is_constant(value: Sequence[Lexeme]) -> bool:
 
 
 def macro_bodies(text: str) -> list[Body]:
-    """Return the body of each overload in a CREATE MACRO."""
+    """Return the text span of each overload's body in a CREATE MACRO."""
     lexemes = significant(text)
     found: list[Body] = []
     index = find_word(lexemes, "AS")

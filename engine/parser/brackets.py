@@ -14,7 +14,7 @@ NESTING = {"(": 1, "[": 1, "{": 1, ")": -1, "]": -1, "}": -1}
 
 
 def outermost(lexemes: Sequence[Lexeme], start: int = 0, end: int | None = None) -> Iterator[int]:
-    """Yield the indexes from `start` to the end of its level, without the lexemes inside further brackets."""
+    """Yield the lexeme indexes from `start` to `end` or the enclosing bracket, skipping the contents of nested ones."""
     return _on_level(lexemes, range(start, len(lexemes) if end is None else end))
 
 
@@ -44,7 +44,10 @@ def closing(lexemes: Sequence[Lexeme], opening: int) -> int:
 
 
 def comma_spans(lexemes: Sequence[Lexeme], start: int, end: int) -> list[tuple[int, int]]:
-    """Return the first index and the end of each item of a list. An item may be empty, but an empty list has none."""
+    """Split a lexeme range at its top-level commas into (start, end) index pairs. An empty range has none.
+
+    An item may be empty.
+    """
     commas = [at for at in outermost(lexemes, start, end) if lexemes[at].text == ","]
     return list(zip([start, *(at + 1 for at in commas)], [*commas, end], strict=True)) if start < end else []
 

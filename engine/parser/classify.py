@@ -234,7 +234,8 @@ def begins_as_write(text: str) -> bool:
 
 @cached_by_text
 def classify(text: str) -> Classified:
-    """Classify the single statement in `text`."""
+    """Return a statement's kind, such as query, INSERT or DROP, with its object kind and modifiers, from its keywords.
+    """
     lexemes = significant(text)
     if not lexemes or all(lexeme.text == ";" for lexeme in lexemes):
         return Classified(StatementKind.EMPTY)
@@ -349,7 +350,10 @@ def _is_about_roles(lexemes: list[Lexeme]) -> bool:
 
 
 def _kind_of_query(text: str) -> StatementKind:
-    """Distinguish plain queries from those that may lock, such as writable CTEs. The handler checks further."""
+    """Classify a query as ROW_LOCKS (writable CTE or locking clause), ADVISORY (advisory lock call) or plain QUERY.
+
+    The test may give false positives, so the handler checks further.
+    """
     if find_writable_ctes(text):
         return StatementKind.ROW_LOCKS
     if may_be_advisory(text):
@@ -394,7 +398,7 @@ def _classify_explain(lexemes: list[Lexeme]) -> Classified:
 
 
 def _classify_show(lexemes: list[Lexeme]) -> Classified:
-    """Classify a SHOW as an admin command, one of duckraft's lists, or a query that DuckDB answers."""
+    """Classify a SHOW as an admin command, a read of a duckraft system table, or a query that DuckDB answers."""
     # DuckDB lists the tables of one schema.
     words = [lexeme.upper for lexeme in lexemes[1:3]]
     in_schema = words[1:] in (["FROM"], ["IN"]) and words[0] != "SHARDS"

@@ -350,7 +350,7 @@ class ClauseParser(Words):
             )
 
     def replication(self) -> str:
-        """Parse `SYNC`, `SEMI SYNC [(replicas)]` or `ASYNC`."""
+        """Consume a replication mode, and return it as `sync`, `async`, `semi sync` or `semi sync (n)`."""
         if self.take("SYNC"):
             return "sync"
         if self.take("ASYNC"):

@@ -7,7 +7,7 @@ from .references import BEGINS_QUERY
 
 
 def conjuncts(condition: str) -> list[str]:
-    """Return conditions, without their outer parentheses, whose conjunction is the given one."""
+    """Split an SQL condition at its top-level ANDs, and return the text of each part without outer parentheses."""
     condition = unwrapped(condition)
     reader, start, parts, open_betweens = Reader(condition), 0, [], 0
     if reader.find(0, "OR") is not None:

@@ -158,7 +158,10 @@ def spans_of(item: list[Lexeme], *words: str) -> list[tuple[int, int]]:
 
 
 def text_after_name(sql: str, word: str) -> str:
-    """Return what follows the name after a keyword, in a statement that DuckDB has written."""
+    """Return the SQL after a keyword and the qualified name that follows it, such as `(a INT)` for `TABLE t(a INT)`.
+
+    DuckDB must have written the statement.
+    """
     lexemes = significant(sql)
     found = name_at(lexemes, [lexeme.upper for lexeme in lexemes].index(word) + 1)
     if found is None:
@@ -196,12 +199,12 @@ def foreign_keys_in(item: list[Lexeme]) -> Iterator[ForeignKeyClause]:
 
 
 def unique_in(item: list[Lexeme]) -> UniqueClause | None:
-    """Return an item's first UNIQUE constraint, or None."""
+    """Return the first UNIQUE constraint in a column definition or table constraint, or None."""
     return next((clause for clause in unique_keys_in(item) if not clause.is_primary), None)
 
 
 def unique_keys_in(item: list[Lexeme]) -> Iterator[UniqueClause]:
-    """Yield an item's unique and primary keys. Raises ProgrammingError."""
+    """Yield the unique and primary keys in a column definition or table constraint. Raises ProgrammingError."""
     for index in _outermost(item):
         is_primary = [lexeme.upper for lexeme in item[index : index + 2]] == ["PRIMARY", "KEY"]
         if item[index].upper != "UNIQUE" and not is_primary:
@@ -304,7 +307,7 @@ def _timing(item: list[Lexeme], at: int) -> tuple[bool, bool, int]:
 
 
 def _outermost(item: list[Lexeme]) -> Iterator[int]:
-    """Yield the indexes of an item's top-level lexemes, except the column name."""
+    """Yield the indexes of the top-level lexemes of a table constraint, or of a column definition after its name."""
     return (at for at in outermost(item) if at > 0 or is_table_constraint(item))
 
 

@@ -73,7 +73,10 @@ def parse_database(text: str) -> CreateDatabase | DropDatabase:
 
 
 def _name(words: Words) -> str:
-    """Consume a name and fold it to lowercase unless it is quoted, as PostgreSQL does."""
+    """Consume a name, and return it in lowercase unless it is quoted, as PostgreSQL does.
+
+    Raises ProgrammingError (42602) unless it is printable and 1 to 63 bytes long.
+    """
     lexeme, position = words.next, words.position
     name = words.name()
     if not 0 < len(name.encode(errors="replace")) <= _NAME_BYTES or not name.isprintable():

@@ -151,7 +151,10 @@ class WrittenType:
 
 
 def written_types(sql: str) -> list[tuple[str, WrittenType | None]]:
-    """Return (column, type) for each typed column in CREATE or ALTER TABLE. Unrecognized types are None."""
+    """Return (column, parsed type) for each column in CREATE or ALTER TABLE.
+
+    The type is None unless it is one that PostgreSQL may interpret differently, such as VARCHAR or NUMERIC.
+    """
     lexemes = significant(sql)
     return [(column, type_at(lexemes, index)) for column, index in typed_columns(lexemes)]
 
@@ -178,9 +181,10 @@ def qualify_postgresql_types(sql: str) -> str:
 
 
 def as_duckdb(sql: str) -> tuple[str, dict[str, str]]:
-    """Return the statement with DuckDB's types, and the declared types by folded column name.
+    """Replace `postgresql.` column types in DDL with DuckDB's; return the SQL and the declared types by folded name.
 
-    Replacements are padded to the original length to preserve positions.
+    A declared type, such as `varchar(50)`, keeps what DuckDB's type loses, or is empty. Replacements are padded to the
+    original length to preserve positions.
     """
     declared: dict[str, str] = {}
     pieces: list[str] = []
@@ -220,12 +224,12 @@ def digits_of(number: Decimal) -> tuple[int, int]:
 
 
 def declared_types(columns: Sequence[Column]) -> dict[str, str]:
-    """Return the declared types of the columns that have one, by folded name."""
+    """Map lowercase column names to their declared types, such as `varchar(50)`, where DuckDB's type loses detail."""
     return {folded(column.name): column.declared for column in columns if column.declared}
 
 
 def redeclared(sql: str, declared: Mapping[str, str], written: Callable[[str, str], str]) -> str:
-    """Replace the types of columns that have a declared type in DuckDB's CREATE TABLE text.
+    """Rewrite DuckDB's CREATE TABLE text with the column types that the user declared, such as `varchar(50)`.
 
     `declared` is keyed by folded name. `written` builds the replacement from the declared type and DuckDB's type.
     """
@@ -257,7 +261,7 @@ def _ends_type(reader: Reader, index: int, depth: int) -> bool:
 
 
 def typed_columns(lexemes: list[Lexeme]) -> Iterator[tuple[str, int]]:
-    """Yield each typed column's name and the index at which its type starts."""
+    """Yield each column name in a CREATE or ALTER TABLE with the lexeme index at which its type starts."""
     words = [lexeme.upper for lexeme in lexemes]
     if "TABLE" not in words[:5]:
         return
@@ -281,7 +285,7 @@ def _created(lexemes: list[Lexeme], opening: int) -> Iterator[tuple[str, int]]:
 
 
 def _altered(lexemes: list[Lexeme], words: list[str], index: int) -> Iterator[tuple[str, int]]:
-    """Yield the column of ADD [COLUMN] [IF NOT EXISTS] name type or ALTER [COLUMN] name [SET DATA] TYPE type."""
+    """Yield the name of the column that an ALTER TABLE adds or retypes, with the lexeme index of its type."""
     verb = words[index : index + 1]
     index += 2 if words[index + 1 : index + 2] == ["COLUMN"] else 1
     if verb == ["ADD"] and words[index : index + 1] and words[index] not in _CONSTRAINTS:
@@ -299,7 +303,10 @@ def _altered(lexemes: list[Lexeme], words: list[str], index: int) -> Iterator[tu
 
 
 def type_at(lexemes: Sequence[Lexeme], index: int) -> WrittenType | None:
-    """Parse the type at `index`, or return None if this module does not track it."""
+    """Parse the type at a lexeme into its name, modifiers and array depth, if PostgreSQL may interpret it differently.
+
+    That covers the character, NUMERIC, FLOAT, bit, time and JSONB types. Any other gives None.
+    """
     if index >= len(lexemes):
         return None
     start = lexemes[index].start

@@ -237,7 +237,10 @@ def _is_deterministic(lexemes: Sequence[Lexeme], user_names: frozenset[str]) -> 
 
 
 def _is_known(lexemes: Sequence[Lexeme], index: int, opened: str) -> bool:
-    """Return whether a word is a column or deterministic. `opened` is the word before its enclosing parenthesis."""
+    """Return whether the word at `index` is a plain name, or a keyword, type or function known to be deterministic.
+
+    `opened` is the word before its enclosing parenthesis.
+    """
     lexeme = lexemes[index]
     upper = lexeme.upper
     before = lexemes[index - 1] if index else None

@@ -129,7 +129,10 @@ def _alias(reader: Reader, index: int) -> tuple[str | None, int]:
 
 
 def _with_tail(reader: Reader, head: DmlParts, clause: Clause, source: int | None, index: int) -> DmlParts:
-    """Parse the source, WHERE and RETURNING. `source` is the index after FROM or USING, if any."""
+    """Complete a parsed UPDATE or DELETE with its FROM or USING list, its WHERE and its RETURNING.
+
+    `source` is the lexeme index after FROM or USING, if any.
+    """
     end = reader.end
     returning = reader.find(index, "RETURNING")
     where = reader.find(index, "WHERE", end=returning)
@@ -234,7 +237,7 @@ def _clause(reader: Reader, index: int, end: int) -> Clause | None:
 
 
 def relation_name(source: str) -> str | None:
-    """Return the qualifier of a source such as `s`, `main.s AS x` or `(SELECT …) x (a, b)`; None for a join."""
+    """Return the alias or name of a FROM item such as `s`, `main.s AS x` or `(SELECT …) x (a, b)`; None for a join."""
     reader = Reader(source)
     name, index = None, 0
     if reader.symbol(0) != "(":
@@ -263,9 +266,10 @@ _QUERIES = frozenset({"SELECT", "FROM", "WITH", "VALUES"})
 
 
 def unqualified(piece: Piece, schema: str, name: str) -> list[Piece]:
-    """Rewrite `schema.name.` as `name.` in a piece, so that it refers to an alias of that name.
+    """Rewrite `schema.name.` as `name.` in SQL, and return the remaining slices with their original offsets.
 
-    The schema stays in a subquery that reads a table of that name from another schema, which would hide the alias.
+    The name then refers to an alias. The schema stays in a subquery that reads a table of that name from another
+    schema, which would hide the alias.
     """
     lexemes = significant(piece.text)
     hidden = _hidden_by_namesake(Reader(piece.text), schema, name)
@@ -344,7 +348,7 @@ _OUTSIDE_FROM = frozenset({"SELECT", "ON", "WHERE", "BY", "HAVING", "QUALIFY", "
 
 
 def _star(reader: Reader, index: int) -> Star:
-    """Return whether a MERGE action without a column list matches BY NAME or, by default, BY POSITION."""
+    """Return how a MERGE action without a column list matches columns: BY NAME or, by default, BY POSITION."""
     by_name = reader.word(index) == "BY" and reader.word(index + 1) == "NAME"
     return Star.NAME if by_name else Star.POSITION
 

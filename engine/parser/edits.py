@@ -24,7 +24,10 @@ class Edit:
 
 
 def edited(sql: str, edits: Iterable[Edit]) -> str:
-    """Return the text with the edits made, or the same object if there are none."""
+    """Return SQL text with each edit's span replaced by its new text. An edit that overlaps an earlier one is skipped.
+
+    Without edits, the result is the same string object.
+    """
     pieces: list[str] = []
     position = 0
     for edit in in_order(edits):
@@ -41,7 +44,7 @@ def in_order(edits: Iterable[Edit]) -> list[Edit]:
 
 
 def _order(number: int, edit: Edit) -> tuple[int, int, int]:
-    """Return a sort key. At one offset, closing insertions precede opening ones, and replacements come last."""
+    """Return a text edit's sort key: by offset, and then closing insertions, opening insertions and replacements."""
     return edit.start, 0 if edit.closes else 1 if edit.end == edit.start else 2, -number
 
 
@@ -51,7 +54,7 @@ def text_at(lexemes: list[Lexeme], index: int) -> str:
 
 
 def folded_at(lexemes: list[Lexeme], index: int) -> str:
-    """Return the identifier at `index`, folded as in PostgreSQL, or an empty string if there is none."""
+    """Return the identifier at a lexeme index, in lowercase unless it is quoted, or "" if there is none."""
     if not 0 <= index < len(lexemes):
         return ""
     lexeme = lexemes[index]

@@ -82,7 +82,7 @@ def _action(words: Words) -> Action:
 
 
 def labels_after(labels: Sequence[str], action: Action) -> list[str]:
-    """Return an enum's labels after an action. Raises ProgrammingError for a missing or duplicate label."""
+    """Return an enum's labels after ADD or RENAME VALUE. Raises ProgrammingError for a missing or duplicate label."""
     changed = list(labels)
     match action:
         case AddValue(label, _, neighbor, is_after):
@@ -95,7 +95,7 @@ def labels_after(labels: Sequence[str], action: Action) -> list[str]:
 
 
 def enum_sql(labels: Sequence[str]) -> str:
-    """Return the type with these labels, spelled as DuckDB prints it."""
+    """Return the type text `ENUM('a', 'b', …)` for these labels, spelled as DuckDB prints it."""
     return f"ENUM({', '.join(map(quote_string, labels))})"
 
 

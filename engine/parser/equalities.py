@@ -89,7 +89,7 @@ def _conjuncts(reader: Reader, start: int, end: int) -> Iterator[tuple[int, int]
 
 
 def _sides(reader: Reader, start: int, end: int) -> Iterator[tuple[tuple[int, int], list[tuple[int, int]]]]:
-    """Yield each side of `a = b` with the other, or the parts of `a IN (b, c)`."""
+    """Yield (candidate column, values) as lexeme spans: both ways round for `a = b`, and once for `a IN (b, c)`."""
     for at in range(start + 1, end - 1):
         if reader.depths[at] != reader.depths[start]:
             continue

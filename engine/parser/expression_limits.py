@@ -51,7 +51,8 @@ class _Chain:
     longest: int = 0
 
     def end(self) -> int:
-        """End the expression and return its cost, excluding that of its operands."""
+        """Reset the operator count, and return the chain's optimizer cost: its cubed length less its longest operand's.
+        """
         length, within = self.operators + self.within, self.within
         self.longest = max(self.longest, length)
         self.operators = self.within = 0

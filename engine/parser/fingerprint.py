@@ -35,7 +35,8 @@ _FIXED, _STRING, _NUMBER = 1, 2, 3
 
 @cached_by_text
 def fingerprint(text: str) -> tuple[str, tuple[str, ...]] | None:
-    """Return a text's shape and its literals as written, or None if it is too unusual for the fast path."""
+    """Return SQL with placeholders for its literals, and those literals as written; None if it is too long or unusual.
+    """
     if len(text) > LONGEST_TEXT:
         return None
     text = without_terminator(text)
@@ -62,12 +63,12 @@ def fingerprint(text: str) -> tuple[str, tuple[str, ...]] | None:
 
 
 def without_terminator(text: str) -> str:
-    """Remove the blanks and semicolons at the end of a text, which are no part of its shape."""
+    """Strip the trailing whitespace and semicolons from SQL text."""
     return text.rstrip(" \t\r\n;")
 
 
 def with_literals(shape: str, literals: Sequence[str]) -> str:
-    """Fill a shape with literals, which must match its placeholders in number and kind."""
+    """Rebuild SQL by putting literals into a fingerprint's placeholders, which they must match in number and kind."""
     left = iter(literals)
     return "".join(
         next(left) if part.lastindex in (_STRING, _NUMBER) else part.group() for part in _PART.finditer(shape)

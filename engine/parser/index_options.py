@@ -29,7 +29,7 @@ class IndexOptions:
 
     @classmethod
     def of(cls, definition: str) -> IndexOptions:
-        """Read the options from a CREATE INDEX."""
+        """Read an index's declared sort orders and WHERE condition from the WITH options of its stored CREATE INDEX."""
         lexemes = significant(definition)
         given = {name.text: value.string for name, value in zip(lexemes, lexemes[2:], strict=False)}
         orders = given.get(_ORDERS)

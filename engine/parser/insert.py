@@ -41,7 +41,7 @@ class InsertParts:
 
     @property
     def on_conflict(self) -> str:
-        """Return the tail without RETURNING."""
+        """Return the text of the INSERT's ON CONFLICT clause without any RETURNING, or "" if it has none."""
         return split_returning(self.tail)[0]
 
     @property
@@ -100,7 +100,7 @@ class ConflictUpdate:
 
 
 def parse_conflict(tail: str) -> ConflictUpdate | None:
-    """Parse an INSERT's tail, or return None if it is not ON CONFLICT DO UPDATE."""
+    """Parse an ON CONFLICT DO UPDATE into its target, assignments, WHERE and RETURNING; return None for other text."""
     reader = Reader(tail)
     do = reader.find(0, "DO")
     if do is None or reader.word(do + 1) != "UPDATE" or reader.word(do + 2) != "SET":

@@ -127,7 +127,7 @@ def parse_lock(text: str) -> LockStatement:
 
 
 def may_lock_rows(text: str) -> bool:
-    """Return whether a text may have a locking clause."""
+    """Return whether SQL may have FOR UPDATE or FOR SHARE, by a cheap word search that allows false positives."""
     return "for" in text.lower() and _FOR.search(text) is not None and _STRENGTH.search(text) is not None
 
 
@@ -172,7 +172,7 @@ def locking_subquery(reader: Reader) -> tuple[int, int] | None:
 
 
 def _clauses(reader: Reader) -> Iterator[tuple[int, int, RowLock]]:
-    """Yield (start index, end index, lock) for each locking clause."""
+    """Yield (start index, end index, parsed lock) for each FOR UPDATE or FOR SHARE clause."""
     for index in range(reader.end):
         strength_end = _strength_end(reader, index)
         if strength_end is not None and (reader.depths[index] == 0 or _in_query(reader, index)):

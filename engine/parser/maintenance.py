@@ -24,7 +24,10 @@ class Maintenance:
 
 
 def parse_maintenance(text: str) -> Maintenance | None:
-    """Parse a maintenance statement, or return None for any other. Raises ProgrammingError (42601)."""
+    """Parse the verb and target of a CHECKPOINT, VACUUM, ANALYZE or OPTIMIZE, or return None for other statements.
+
+    Raises ProgrammingError (42601).
+    """
     if (verb := first_word(text)) not in (
         "CHECKPOINT",
         "FORCE",

@@ -55,7 +55,7 @@ def calls_and_operators(sql: str) -> list[str]:
 
 
 def calls_in_definition(sql: str) -> list[tuple[str, str | None]] | None:
-    """Return the lowercase name of each call with the string that its arguments begin with, if any.
+    """Return (lowercase function name, leading string argument or None) for each call in a DDL statement.
 
     The result is None if the text may contain a query, or ends inside a quote.
     """

@@ -12,7 +12,7 @@ _ASCII = str.maketrans(string.ascii_uppercase, string.ascii_lowercase)
 
 
 def folded(name: str) -> str:
-    """Fold a name as DuckDB does, in ASCII only. `str.lower` would also turn the Kelvin sign into a k."""
+    """Lowercase only a name's ASCII letters, as DuckDB does. `str.lower` would also turn the Kelvin sign into a k."""
     return name.translate(_ASCII)
 
 
@@ -42,7 +42,7 @@ def name_at(lexemes: Sequence[Lexeme], index: int) -> tuple[tuple[str, ...], int
 
 
 def after_condition(lexemes: Sequence[Lexeme], index: int) -> int:
-    """Return the index after IF [NOT] EXISTS, if that begins at `index`. IF or EXISTS alone is a name."""
+    """Return the lexeme index after an IF [NOT] EXISTS at `index`, or else `index`. IF or EXISTS alone is a name."""
     words = [lexeme.upper for lexeme in lexemes[index : index + 3]]
     return index + (3 if words == ["IF", "NOT", "EXISTS"] else 2 if words[:2] == ["IF", "EXISTS"] else 0)
 

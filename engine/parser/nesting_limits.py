@@ -54,7 +54,10 @@ def check(text: str, parse: Callable[[str], object]) -> None:
 
 @cached_by_text
 def _check_lexemes(text: str) -> bool:
-    """Enforce the lexical limits, and return whether the text may have nested CTEs."""
+    """Check the limits on nesting, operator chains and alias expansion, and return whether SQL may have nested CTEs.
+
+    Raises ProgrammingError (54001).
+    """
     if text.count("(") > MAX_PARENTHESES or text.count("+") + text.count("-") > MAX_SIGNS:
         _check_depth(significant(text))
     expression_limits.check(text)

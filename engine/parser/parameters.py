@@ -14,7 +14,10 @@ from .lexer import Kind, scan
 
 
 def parameters_in(piece: str, parameters: Parameters) -> Parameters:
-    """Return only the parameters that a piece of numbered SQL uses, because DuckDB rejects extra ones."""
+    """Return, by name or number, only the parameter values that SQL with `$n` placeholders uses; None if it uses none.
+
+    DuckDB rejects extra ones.
+    """
     if parameters is None:
         return None
     used = parameter_names(piece)
@@ -24,7 +27,7 @@ def parameters_in(piece: str, parameters: Parameters) -> Parameters:
 
 
 def check_parameters(text: str, parameters: Parameters) -> None:
-    """Raise ProgrammingError unless the values given are those that the numbered text asks for."""
+    """Raise ProgrammingError (08P01) if a `$n` or `$name` placeholder has no value, or a value has no placeholder."""
     wanted, given = parameter_names(text), set(named_parameters(parameters))
     if wanted - given:
         listed = ", ".join(f"${name}" for name in sorted(wanted - given))

@@ -36,7 +36,7 @@ _DIGITS_MAX = 18
 
 
 def statement_of(verb: Verb, *arguments: str | int) -> str:
-    """Build a PARTITIONS statement."""
+    """Return the SQL `PARTITIONS <verb> <arguments>`, with string arguments quoted."""
     listed = (quote_string(one) if isinstance(one, str) else str(one) for one in arguments)
     return f"PARTITIONS {verb} {', '.join(listed)}"
 

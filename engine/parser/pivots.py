@@ -21,7 +21,10 @@ _NO_VALUE = "no value to pivot on"
 
 
 def with_values(sql: str, ask: Callable[[str], Sequence[str]]) -> str:
-    """Add explicit value lists to every PIVOT. `ask` runs a query that returns one text column."""
+    """Return SQL in which every PIVOT lists its values in `IN (…)`, looking up missing lists with queries.
+
+    `ask` runs a query that returns one text column.
+    """
     if "PIVOT" not in sql.upper():
         return sql
     lexemes = significant(sql)
@@ -58,7 +61,10 @@ def _outermost(lexemes: list[Lexeme], level: list[int]) -> list[int]:
 
 
 def _listed(sql: str, lexemes: list[Lexeme], pivot: int, ask: Callable[[str], Sequence[str]]) -> str | None:
-    """Add a value list to the first column of a PIVOT that lacks one, or return None if all have one."""
+    """Query the values of a PIVOT's first ON column that lists none, and return the SQL with that `IN (…)` list added.
+
+    Return None if every column has a list.
+    """
 
     def text(start: int, end: int) -> str:
         return sql[lexemes[start].start : lexemes[end - 1].end]

@@ -24,7 +24,7 @@ class PreparedCommand:
 
     @property
     def key(self) -> str:
-        """Return the name under which the session stores the statement."""
+        """Return the prepared statement's name in lowercase, under which the session stores it."""
         return self.name.lower()
 
 

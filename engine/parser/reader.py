@@ -87,7 +87,10 @@ class Reader:
         return tuple(lexeme.identifier for lexeme in found)
 
     def rows(self, start: int) -> list[list[str | None]] | None:
-        """Return the expressions of the rows that end the text, with None for DEFAULT; or None if more follows."""
+        """Parse the VALUES rows from lexeme `start` to the end into lists of SQL expressions, with None for DEFAULT.
+
+        Return None if there is anything but parenthesized rows.
+        """
         found = []
         for first, end in self.listed(start, self.end):
             if self.symbol(first) != "(" or self.closing(first) != end - 1:

@@ -154,7 +154,7 @@ def reference_at(lexemes: list[Lexeme], index: int, sort: ReferenceKind) -> tupl
 
 
 def in_string(lexeme: Lexeme, sort: ReferenceKind) -> list[Reference]:
-    """Return the reference that a string literal names, as a possibly empty list."""
+    """Parse the object name in a string literal, as in `nextval('s.a')`, into a list of one `Reference`, or none."""
     inside = significant(lexeme.string or "")
     found = name_at(inside, 0)
     if not inside:
@@ -187,7 +187,7 @@ class _Reader:
         return lexeme.text if lexeme.kind is Kind.SYMBOL else lexeme.upper or "?"
 
     def _step(self, level: _Level, index: int) -> int:
-        """Consume the construct at `index`, and return the next index."""
+        """Scan the bracket, keyword or name at `index`, recording any object reference, and return the next index."""
         word, before = self._word(index), self._word(index - 1)
         is_subscript = word == "[" and (before in _CLOSE or self._lexemes[index - 1].kind is not Kind.SYMBOL)
         if not (before == "." or word == "." or is_subscript or word == "("):

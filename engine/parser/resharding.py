@@ -75,7 +75,7 @@ class Request:
 
     @property
     def expressions(self) -> list[str]:
-        """Return all expressions that must be evaluated."""
+        """Return the SQL expressions of all range bounds and directory values in the resharding request."""
         listed = (*self.clause.bounds, *(entry.values for entry in self.clause.entries))
         return [value for values in (self.values, self.to_values, *listed) for value in values]
 

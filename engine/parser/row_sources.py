@@ -63,7 +63,7 @@ def _precedes_source(reader: Reader, at: int) -> bool:
 
 
 def outer_equalities(reader: Reader) -> Equalities:
-    """Return the equalities that the outermost WHERE clause requires, whichever relations their columns belong to."""
+    """Map each column that the outermost WHERE restricts with `=` or IN to the SQL of its values, in any relation."""
     if (where := reader.find(0, "WHERE")) is None:
         return {}
     end = reader.find(where, *_ENDS_WHERE) or reader.end

@@ -60,17 +60,17 @@ def with_sequences(text: str, other: Callable[[tuple[str, ...]], tuple[str, ...]
 
 
 def on_shards(text: str) -> str:
-    """Replace each `nextval('name')` with its placeholder for shards."""
+    """Replace each `nextval('name')` in SQL with an `error()` call that names it, since shards have no sequences."""
     return _with_stand_ins(text, _REASON)
 
 
 def in_groups(text: str) -> str:
-    """Replace each `nextval('name')` with its placeholder for replication groups."""
+    """Replace each `nextval('name')` in SQL for a replication group with an `error()` call that names the sequence."""
     return _with_stand_ins(text, _REASON_IN_GROUPS)
 
 
 def from_groups(text: str) -> str:
-    """Restore the `nextval` calls in DDL that comes from a replication group."""
+    """Turn the `error()` placeholders in DDL from a replication group back into `nextval('name')` calls."""
     return _STAND_IN_IN_GROUPS.sub(lambda found: f"nextval('{found.group(1)}')", text)
 
 
@@ -86,7 +86,7 @@ def _with_stand_ins(text: str, reason: str) -> str:
 
 
 def at_gateway(default: str) -> str:
-    """Restore the `nextval` calls in a column default that comes from a shard."""
+    """Turn the `error()` placeholders in a column default from a shard back into `nextval('name')` calls."""
     return _STAND_IN.sub(lambda found: f"nextval('{found.group(1)}')", default)
 
 

@@ -26,7 +26,10 @@ class SessionValue:
 
 
 def with_session_values(sql: str, replacement: Callable[[SessionValue, str], str]) -> str:
-    """Replace `current_user`, `current_setting('a.b')` and the like. The function also gets the replaced text."""
+    """Return SQL with each `current_user`, `current_setting('a.b')` and the like replaced by a callback's result.
+
+    `replacement` receives the role or setting that is read, and the original text.
+    """
     reader, edits = Reader(sql), []
     for at in range(reader.end):
         before = reader.word(at - 1) or (reader.symbol(at - 1) if at else "")

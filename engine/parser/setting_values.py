@@ -30,7 +30,10 @@ class Values:
 
 
 def one_of(*words: str, unsupported: Collection[str] = ()) -> Values:
-    """Accept `words` in any case, with blanks, hyphens or underscores. Reject PostgreSQL's `unsupported` values."""
+    """Return a setting validator that accepts one of `words`, in any case and with blanks, hyphens or underscores.
+
+    It raises NotSupportedError for PostgreSQL's `unsupported` values.
+    """
     known = {word.replace("_", " "): str(word) for word in words}
 
     def read(value: str, name: str) -> str | None:
@@ -44,7 +47,7 @@ def one_of(*words: str, unsupported: Collection[str] = ()) -> Values:
 
 
 def boolean(*others: str) -> Values:
-    """Accept on and off with their synonyms, and these other words."""
+    """Return a setting validator that normalizes Boolean spellings to `on` or `off`, and also accepts `others`."""
     known = _BOOLEANS | {word: word for word in others}
     return Values(", ".join(("on", "off", *others)), lambda value, _: known.get(value.strip().lower()))
 
@@ -57,7 +60,7 @@ def is_on(name: str, value: str) -> bool:
 
 
 def matching(pattern: str, takes: str, fold: Callable[[str], str] = str.lower) -> Values:
-    """Accept what matches a pattern in any case, and store it without blanks."""
+    """Return a setting validator that accepts a regex's matches in any case, removes blanks, and folds their case."""
 
     def read(value: str, _name: str) -> str | None:
         is_valid = re.fullmatch(pattern, value.strip(), re.IGNORECASE | re.ASCII)
@@ -67,7 +70,10 @@ def matching(pattern: str, takes: str, fold: Callable[[str], str] = str.lower) -
 
 
 def duration(least: str = "", most: str = "", *, zero: str = "", off: str = "") -> Values:
-    """Accept a duration within optional bounds. `zero` and `off` describe those values if they are special."""
+    """Return a setting validator that accepts a duration within optional bounds, and normalizes it, as in `5s`.
+
+    `zero` and `off` describe those values if they are special.
+    """
     takes = "a duration" + (most and f" from {least} to {most}") + (zero and f"; 0 for {zero}")
 
     def read(value: str, name: str) -> str:

@@ -29,7 +29,7 @@ class ShownList:
 
 
 def parse_shown_list(statement: Statement) -> ShownList:
-    """Parse a SHOW of one of duckraft's lists into the system table to query and the offset of the rest."""
+    """Parse `SHOW <system table> …` into the relation to query and the offset of any further clauses, such as WHERE."""
     name, start = LIST_ALIASES.get(statement.object_kind, statement.object_kind), statement.body_start
     relation = f"memory.duckraft.{name}"
     lexemes = significant(statement.text[start:])

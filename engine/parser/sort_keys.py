@@ -34,7 +34,7 @@ def is_sortable(column: Column) -> bool:
 
 
 def sort_key_text(key: SortKey) -> str:
-    """Return the list that follows SORTED BY, without its parentheses."""
+    """Format a sort key as the column list of SORTED BY without parentheses, such as `"a", "b" DESC`."""
     return ", ".join(
         quote_identifier(one.name) + " DESC" * one.is_descending + " NULLS FIRST" * one.nulls_first
         for one in key
@@ -53,9 +53,10 @@ def usable_prefix(key: SortKey, columns: Sequence[Column]) -> SortKey:
 
 
 def sort_terms(key: SortKey, columns: Sequence[Column]) -> list[tuple[str, str]]:
-    """Return the expression and direction of each usable part of a key, for a FROM clause with just these columns.
+    """Return ORDER BY (expression, direction) pairs for a sort key, up to its first missing or unsortable column.
 
-    Texts are sorted by their bytes whatever their collation, since zone maps compare bytes.
+    The FROM clause must have exactly these columns. Texts are sorted by their bytes whatever their collation, since
+    zone maps compare bytes.
     """
     names, terms = [column.name.lower() for column in columns], []
     for one in usable_prefix(key, columns):

@@ -55,7 +55,10 @@ class Statement:
 
     @cached_property
     def text(self) -> str:
-        """Return the bare statement with positions preserved. Raises ProgrammingError (42601) if there are several."""
+        """Return the SQL without its semicolon, and with leading comments blanked so that positions are preserved.
+
+        Raises ProgrammingError (42601) if there are several statements.
+        """
         return single_statement(self.written)
 
     @cached_property
@@ -78,7 +81,7 @@ class Statement:
 
     @property
     def reader(self) -> Reader:
-        """Return a `Reader`, which adds the depth of each lexeme."""
+        """Return a `Reader` over the statement's lexemes, which knows how deeply each is nested in brackets."""
         return Reader(self.text)
 
     @cached_property
@@ -99,7 +102,7 @@ class Statement:
 
     @cached_property
     def target_span(self) -> tuple[Name, int, int] | None:
-        """Return the target's name with its start and end offsets, or None."""
+        """Return the name of the object that DML or DDL acts on, with its start and end offsets, or None."""
         return find_target(self.text)
 
     @property
@@ -211,7 +214,7 @@ class Statement:
 
     @cached_property
     def definition_kind(self) -> str:
-        """Return the catalog kind of the object that the statement creates."""
+        """Return the kind of object that a CREATE defines, such as `VIEW`, `MACRO` or `MACRO TABLE`."""
         return definition_kind(self.text, self.object_kind)
 
     @cached_property

@@ -79,7 +79,7 @@ def split_by_table(sql: str) -> Sequence[str]:
 
 
 def single_table_statement(verb: str, name: Name) -> str:
-    """Build the statement that applies `verb` to one table."""
+    """Return `verb` followed by a quoted table name, such as `TRUNCATE "s"."t"`."""
     return f"{verb} {'.'.join(map(quote_identifier, name))}"
 
 

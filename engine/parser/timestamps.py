@@ -77,7 +77,7 @@ def datetime_of(time_us: int) -> datetime:
 
 
 def _local_to_utc(written: datetime, zone: tzinfo | None, text: str) -> datetime:
-    """Convert a wall-clock time in `zone` (None: the host's) to UTC."""
+    """Convert a wall-clock time in `zone` (None: the host's) to UTC. Raises DataError if it is ambiguous or skipped."""
     first, second = (written.replace(tzinfo=zone, fold=fold) for fold in (0, 1))
     if first.timestamp() != second.timestamp():
         raise DataError(

@@ -254,7 +254,7 @@ def _modes(words: Words) -> Modes:
 
 
 def _with_mode(modes: Modes, words: Words) -> tuple[str, Modes]:
-    """Parse the next mode, and return its category and the updated modes."""
+    """Parse one transaction mode (isolation, READ ONLY/WRITE or DEFERRABLE); return its category and the new modes."""
     if words.take("ISOLATION"):
         words.expect("LEVEL")
         return "isolation", replace(modes, isolation=_level(words))

@@ -34,7 +34,10 @@ class TriggerParts:
     body_start: int
 
     def body_over(self, old: str, new: str) -> str:
-        """Return the body with the queries `old` and `new` as its transition tables, unless its CTEs shadow them."""
+        """Return the trigger body's SQL with its OLD and NEW transition tables defined as CTEs over the given queries.
+
+        A table is left out if the body has its own CTE of that name.
+        """
         own = cte_names(self.body)
         tables = [
             f"{quote_identifier(name)} AS ({query})"

@@ -9,7 +9,7 @@ from .reader import Reader
 
 
 def collapse_uniform_rows(sql: str) -> tuple[str, dict[int, int]]:
-    """Remove the VALUES rows that are shaped like their list's first row from SQL with `$1`, `$2`, ….
+    """Return SQL without the VALUES rows that differ from their list's first only in numbers and `$n` parameters.
 
     Also return a map from each removed parameter's number to its counterpart in the first row.
     """

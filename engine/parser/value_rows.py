@@ -86,7 +86,10 @@ class ValuesList:
 
 
 def insert_head(text: str) -> tuple[str, InsertParts] | None:
-    """Return a plain `INSERT INTO … VALUES` up to its first row, and its parts. The rows are not tokenized."""
+    """Return the text of an `INSERT INTO … VALUES` before its first row, and its parsed parts; None for other forms.
+
+    The rows are not tokenized.
+    """
     if (found := _VALUES.search(text, 0, _LONGEST_HEAD)) is None:
         return None
     head = text[: found.end()]
@@ -117,7 +120,7 @@ def without_rows(text: str) -> str:
 
 @lru_cache(maxsize=64)
 def _patterns(types: tuple[str, ...]) -> tuple[re.Pattern[str], re.Pattern[str]] | None:
-    """Return the patterns for one row and for a whole list, or None if a type is unsupported."""
+    """Return regexes for one VALUES row and for a whole list of these column types, or None if one is unsupported."""
     literals = [_literal(type_) for type_ in types]
     if None in literals:
         return None
@@ -179,7 +182,10 @@ class Rows:
 
 
 def rows_in(sql: str) -> Rows | None:
-    """Read an INSERT of constants and parameters, each with an optional cast. Any other text gives None."""
+    """Parse an INSERT … VALUES of constants and parameters into its head and each column's value texts and casts.
+
+    Any other text gives None.
+    """
     if (head := insert_head(sql)) is None:
         return None
     cells: list[tuple[str, str | None, str]] = []

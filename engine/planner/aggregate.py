@@ -25,12 +25,13 @@ class Grouping:
 
     @property
     def is_aggregated(self) -> bool:
-        """Return whether the block groups or aggregates."""
+        """Return whether the SELECT has grouping keys or aggregate calls."""
         return bool(self.groups or self.aggregates)
 
 
 def grouping_of(block: Block, binder: Binder) -> Grouping | str:
-    """Return a block's grouping, or the reason why two-phase aggregation is impossible."""
+    """Return a SELECT's GROUP BY expressions and aggregate calls, or the reason why it cannot aggregate in two phases.
+    """
     select = block.select
     group = select.args.get("group")
     if group is not None and any(
@@ -129,7 +130,7 @@ def _unaliased(projection: exp.Expr) -> exp.Expr:
 
 
 def counted_in(select: exp.Select, grouping: Grouping) -> Counted | None:
-    """Return where execution reveals a block's actual number of groups or rows, or None if it does not."""
+    """Return whether a SELECT's actual group or row count shows in its RESULT or its PROFILE, or None for neither."""
     parts = {name for name, part in select.args.items() if part}
     if select.parent is not None or parts & {"distinct", "qualify"} or select.find(exp.Explode, exp.Unnest):
         return None
@@ -144,7 +145,10 @@ def not_mergeable(grouping: Grouping) -> str | None:
 
 
 def anchor_grouped_by_shard_key(block: Block, grouping: Grouping) -> TableRef | None:
-    """Return an anchor table whose whole shard key is grouped by, so that no group spans shards; or None."""
+    """Return a table whose whole shard key is in the GROUP BY, so that no group spans shards; or None.
+
+    Only a sharded table that contributes a row to every joined row qualifies.
+    """
     grouped = {
         (column.table.lower(), column.name.lower())
         for column in grouping.groups

@@ -72,7 +72,7 @@ class Analysis:
         return spreads or _DATABASE_NAME.search(self.text) is not None
 
     def refs_of(self, scope: exp.Expr) -> list[TableRef]:
-        """Return the references in the FROM clause of `scope`."""
+        """Return the references to catalog tables in the FROM clause of a SELECT or DML statement."""
         return self.by_scope.get(id(scope), [])
 
 
@@ -250,7 +250,7 @@ def source_count(scope: exp.Expr) -> int:
 
 
 def resolve(analysis: Analysis, scope: exp.Expr, column: exp.Column) -> TableRef | None:
-    """Return the reference in `scope` that owns a column, or None if none certainly does."""
+    """Return the table in a statement's FROM clause that a column belongs to, or None if that is uncertain."""
     if column.args.get("db") is not None:
         return None
     refs = analysis.refs_of(scope)

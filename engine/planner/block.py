@@ -50,7 +50,7 @@ class Block:
 
     @property
     def own_refs(self) -> list[TableRef]:
-        """Return the references in the block's own FROM clause."""
+        """Return the table references in the SELECT's own FROM clause, without those in its subqueries."""
         return [ref for ref in self.refs if ref.scope is self.select]
 
 
@@ -154,7 +154,10 @@ def _shards(
 
 
 def render(expression: exp.Expr, block: Block) -> tuple[Piece, ...]:
-    """Render a block's expression as SQL in which each table is a slot, aliased to its original name."""
+    """Render part of a SELECT as SQL strings and table placeholders, to be filled with each shard's table names.
+
+    Each table keeps its original name as an alias.
+    """
     refs = block.analysis.refs
 
     def slotted(node: exp.Expr) -> exp.Expr:

@@ -76,7 +76,8 @@ class PlanCache:
         return None if found is None else found[0].shard(parameters, found[1])
 
     def routed_shape(self, text: str, catalog_version: int) -> tuple[RoutedShape, Sequence[str]] | None:
-        """Return the cached routing for a statement's shape with the statement's literals, or None on a miss."""
+        """Return the routing rule cached for a statement's fingerprint, and the statement's literals; None on a miss.
+        """
         if not self._shapes or len(text) > LONGEST_TEXT or (found := fingerprint(text)) is None:
             return None
         shape = self._shapes.get(found[0])
@@ -105,7 +106,10 @@ class PlanCache:
         return None if values is None else (shape.routers[0].table, shape.unique, values)
 
     def keep(self, text: str, shape: RoutedShape) -> None:
-        """Cache the routing of `text`, if each routing constant can be located in it unambiguously."""
+        """Cache a statement's shard routing, for reuse by statements that differ only in their literals.
+
+        Nothing is cached unless each routing constant can be located in the text unambiguously.
+        """
         found = fingerprint(text) if len(text) <= LONGEST_TEXT else None
         if found is None:
             return
@@ -128,7 +132,10 @@ class PlanCache:
         return plan if plan is not None and plan.catalog_version == catalog_version else None
 
     def store_plan(self, key: str, parameters: Parameters, planned: Planned) -> None:
-        """Cache a plan under a key from `plan_key`."""
+        """Cache a query plan under its key and, if it has parameters, the shards that they select.
+
+        Skip very long keys.
+        """
         if len(key) > LONGEST_TEXT:
             return
         if parameters is not None:
@@ -153,7 +160,10 @@ def _with_shards(key: str, routers: Sequence[RefRouter], parameters: Parameters)
 
 
 def _with_slots(shape: RoutedShape, literals: Sequence[str]) -> RoutedShape | None:
-    """Bind each literal constant of `shape` to its index in `literals`, or return None if one is ambiguous."""
+    """Return a routing rule whose constants refer to a statement's literals by position, so that it fits other values.
+
+    Return None if the position of a routing constant is ambiguous.
+    """
     values = [literal_value(literal) for literal in literals]
     routers: list[RefRouter] = []
     for router in shape.routers:
@@ -174,7 +184,10 @@ def _with_slots(shape: RoutedShape, literals: Sequence[str]) -> RoutedShape | No
 
 
 def _placed(comparison: Comparison, values: Sequence[Any]) -> Comparison | None:
-    """Bind a comparison's literals to their indexes in `values`, or return None unless each occurs exactly once."""
+    """Return a comparison whose literals record their positions among the statement's literal `values`.
+
+    Return None unless each occurs exactly once.
+    """
     constants: list[Constant] = []
     for constant in comparison.constants:
         if constant.parameter is None and not isinstance(constant.literal, bool | None):

@@ -14,7 +14,8 @@ from .conditions import Conditions, Link
 
 
 def aligned(refs: Sequence[TableRef], conditions: Conditions) -> bool:
-    """Return whether all these references to sharded tables are aligned, directly or transitively."""
+    """Return whether these sharded tables are all co-located and joined on their whole shard keys, even transitively.
+    """
     reached = list(refs[:1])
     for one in reached:  # The list grows during the loop.
         reached += [
@@ -24,7 +25,7 @@ def aligned(refs: Sequence[TableRef], conditions: Conditions) -> bool:
 
 
 def _key_equated(one: TableRef, other: TableRef, links: Sequence[Link]) -> bool:
-    """Return whether the links equate the shard keys of two co-located references, column by column."""
+    """Return whether two tables are co-located, and join equalities equate their shard keys column by column."""
     if one.table is not other.table and not colocated(one.table, other.table):
         return False
     pairs = list(zip(one.table.shard_key, other.table.shard_key, strict=True))

@@ -34,7 +34,8 @@ class Constant:
     as_type: str | None = None
 
     def value(self, parameters: Parameters, literals: Sequence[str] | None) -> Any:
-        """Return the value for given parameters and, optionally, literals of the same shape; or UNDECIDED."""
+        """Evaluate the constant, with its sign and cast, for one execution's parameters and literals; else UNDECIDED.
+        """
         if self.parameter is not None:
             value = _parameter(parameters, self.parameter)
         elif literals is not None and self.slot is not None:
@@ -94,7 +95,7 @@ class Comparison:
     def predicate(
         self, key_type: str, parameters: Parameters, literals: Sequence[str] | None
     ) -> Predicate | None:
-        """Convert the comparison to a predicate on values of `key_type`, or return None if that is uncertain."""
+        """Return the set or interval of `key_type` values that satisfy the comparison, or None if that is uncertain."""
         if self.operator is Operator.IS_NULL:
             return OneOf((None,))
         values = []
@@ -137,7 +138,8 @@ _MIRRORED = {
 
 
 def constant_of(node: exp.Expr | None) -> Constant | None:
-    """Convert an expression to a `Constant`, or return None if it is not one."""
+    """Convert a literal or parameter node, with any minus sign or cast, to a `Constant`; return None for other nodes.
+    """
     if node is None:
         return None
     node = node.unnest()
@@ -167,7 +169,10 @@ def constant_of(node: exp.Expr | None) -> Constant | None:
 
 
 def comparison_of(condition: exp.Expr) -> tuple[exp.Column, Comparison] | None:
-    """Convert a condition to its column and `Comparison`, or return None for any other form."""
+    """Parse a condition such as `k = 1`, `k IN (…)` or `k < $1` into its column and `Comparison` with constants.
+
+    Return None for any other form.
+    """
     if isinstance(condition, (exp.EQ, exp.NullSafeEQ, exp.LT, exp.LTE, exp.GT, exp.GTE)):
         column, other, mirrored = condition.left.unnest(), condition.right, False
         if not isinstance(column, exp.Column):

@@ -101,7 +101,7 @@ _WITHIN = frozenset({"expressions", "from_", "joins", "where", "group", "having"
 def _collect_membership(
     analysis: Analysis, scope: exp.Expr, condition: exp.In, conditions: Conditions, allowed: set[TableRef]
 ) -> None:
-    """Link x and y in `x IN (SELECT y …)`, if rows with a different y cannot affect the result for x."""
+    """Record `x IN (SELECT y …)` as a join equality of x and y, if rows with another y cannot affect the result."""
     subquery = condition.args.get("query")
     inner = subquery.unnest() if subquery is not None else None
     if not isinstance(inner, exp.Select) or {name for name, value in inner.args.items() if value} - _WITHIN:
@@ -128,7 +128,7 @@ def _link(
     conditions: Conditions,
     targets: set[TableRef],
 ) -> None:
-    """Record an equality of two columns, in each direction whose target is in `targets`."""
+    """Record a join equality of two tables' columns, so that filters can propagate to the tables in `targets`."""
     owners = [_resolve_outwards(analysis, scope, column) for column in columns]
     text = condition.sql(dialect=DIALECT)
     for source, target in ((0, 1), (1, 0)):
@@ -139,7 +139,7 @@ def _link(
 
 
 def _resolve_outwards(analysis: Analysis, scope: exp.Expr, column: exp.Column) -> TableRef | None:
-    """Resolve a column to its reference, also searching outer queries if the column is qualified."""
+    """Return the table reference that owns a column, or None. A qualified column is also sought in outer queries."""
     found = resolve(analysis, scope, column)
     if found is not None or not column.table:
         return found
@@ -195,7 +195,7 @@ def has_column(ref: TableRef, name: str) -> bool:
 
 
 def refs_before(analysis: Analysis, scope: exp.Expr, join: exp.Join) -> list[TableRef]:
-    """Return the references of `scope` to the left of `join`."""
+    """Return the table references to the left of a join in a statement's FROM clause."""
     nodes = _sources_before(scope, join)
     return [ref for ref in analysis.refs_of(scope) if any(ref.node is node for node in nodes)]
 
@@ -276,7 +276,7 @@ def _propagate(conditions: Conditions, is_collated: Callable[[Table], bool]) -> 
 
 
 def _compare_alike(link: Link, is_collated: Callable[[Table], bool]) -> bool:
-    """Return whether a constant compares the same way with both linked columns.
+    """Return whether a constant compares the same way with both columns of a join equality.
 
     '10' is above '9' as a number but below it as text, and 'A' equals 'a' under the NOCASE collation.
     """

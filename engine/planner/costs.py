@@ -51,7 +51,7 @@ Scans = Mapping[tuple[str, str], TableScan]
 
 
 def total_scans(scans: Iterable[tuple[tuple[str, str], TableScan]]) -> Scans:
-    """Add up scans by the keys of their tables."""
+    """Sum the rows scanned, the rows matched and the number of scans per (schema, table)."""
     totals: dict[tuple[str, str], TableScan] = {}
     for key, scan in scans:
         known = totals.get(key, TableScan(0, 0, 0))

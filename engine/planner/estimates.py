@@ -45,7 +45,7 @@ class Estimate:
     rows: float
 
     def feedback_lines(self) -> list[str]:
-        """Return the EXPLAIN lines that describe a significant correction, if any."""
+        """Return an EXPLAIN line if earlier runs have significantly corrected DuckDB's row estimate, else []."""
         own = f"about {self.rows:,.0f} {self.what}, instead of the estimated {self.guess:,.0f}"
         return [own] if _are_far(self.rows, self.guess) else []
 
@@ -70,7 +70,8 @@ class Estimates:
         return len(self._corrections)
 
     def of(self, question: str, what: str, counted: Counted, guess: float) -> Estimate:
-        """Return DuckDB's `guess` as an estimate corrected by any feedback."""
+        """Return DuckDB's row estimate for a query, scaled by any correction learned from its runs or similar queries.
+        """
         correction = None
         if self._corrections:
             correction = self._corrections.get(hash(question)) or self._corrections.get(_shape(question))
@@ -78,7 +79,7 @@ class Estimates:
         return Estimate(question, what, counted, guess, rows)
 
     def learn(self, estimate: Estimate, rows: int) -> bool:
-        """Record the actual row count, and return whether the query should be replanned.
+        """Store a correction if the actual row count is far from the estimate, and return whether to replan the query.
 
         If the count depends on parameters, every run may be misestimated, so replanning backs off exponentially.
         """

@@ -81,7 +81,7 @@ def explain_write(
 def plan_values(
     plan: Plan, text: str, node_of: NodeOf, costs: Costs | None = None, nodes: str | None = None
 ) -> Values:
-    """Return a query plan as JSON-serializable values; see `explain`."""
+    """Return a query plan as a dict for JSON EXPLAIN: its strategy, reason, SQL, shards, fragments and any costs."""
     values: Values = {"tier": str(plan.tier), "reason": plan.reason, **_total_values(costs)}
     if learned := _learned(plan):
         values["learned"] = learned
@@ -114,7 +114,7 @@ def plan_values(
 def write_plan_values(
     verb: str, routes: Sequence[TableRoute], node_of: NodeOf, costs: Costs | None, changed: Mapping[int, Cost]
 ) -> Values:
-    """Return a write's plan as JSON-serializable values; see `explain_write`."""
+    """Return a write's plan as a dict for JSON EXPLAIN: its verb, each table's shards, and any costs per shard."""
     values: Values = {"tier": "change", "statement": verb, **_total_values(costs)}
     values["tables"] = [_route_values(route) for route in routes]
     if costs is not None:
@@ -187,7 +187,7 @@ def _fragment_lines(
 def _move_lines(
     move: Move, last: bool, indent: str, node_of: NodeOf, costs: Costs | None, shown: set[str]
 ) -> list[str]:
-    """Render an exchange, or a back reference if its name is already in `shown`."""
+    """Return EXPLAIN's lines for a shuffle or broadcast and its source, or "see above" if it was already `shown`."""
     branch, stem = ("└─ ", "   ") if last else ("├─ ", "│  ")
     if move.name in shown:
         return [f"{indent}{branch}{move.name}: see above"]

@@ -37,7 +37,7 @@ def render_plan(values: Values, form: str) -> str:
 
 
 def _parts(value: Any) -> list[Values]:
-    """Return the plan nodes in a value, which are none for a scalar or a list of scalars."""
+    """Return the child plan nodes in a JSON value: the value itself if it is a dict, or the dicts in a list."""
     return [one for one in (value if isinstance(value, list) else [value]) if isinstance(one, dict)]
 
 

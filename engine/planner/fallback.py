@@ -45,7 +45,7 @@ Sources = tuple[Sequence[Source], Catalog]
 
 
 def plan_fallback(used: Sources, parameters: Parameters, binder: Binder, reason: str) -> Plan:
-    """Return the plan that runs a query over copies of its tables."""
+    """Return a plan that copies each table's needed rows and columns to the gateway, and runs the query there."""
     sources, catalog = used
     analyses = [_analysed(source, catalog) for source in sources]
     everywhere = _names_used_through_stars(analyses)
@@ -65,7 +65,7 @@ def plan_fallback(used: Sources, parameters: Parameters, binder: Binder, reason:
 
 
 def _analysed(source: Source, catalog: Catalog) -> Analysis | None:
-    """Analyze a source, or return None unless it is a query in which every scan is found."""
+    """Parse the SQL of a query, view or macro; return None unless it is a query whose table scans are all found."""
     analysis = analyse(source.text, catalog, must=True)
     if analysis is None or not isinstance(analysis.root, exp.Query | exp.Pivot):
         return None
@@ -77,7 +77,7 @@ def _analysed(source: Source, catalog: Catalog) -> Analysis | None:
 def _rows(
     table: Table, scans: Sequence[tuple[Analysis, TableRef]], parameters: Parameters, binder: Binder
 ) -> tuple[TableRoute, str]:
-    """Return the route and WHERE clause that cover all `scans`. Without scans, they cover the whole table."""
+    """Return the shards and WHERE clause that cover all of a query's scans of one table; without scans, all rows."""
     if not scans:
         return TableRoute(
             table, table.name, tuple(range(table.strategy.shard_count)), "any row may be used"
@@ -110,7 +110,10 @@ def _union(sets: Iterable[frozenset[str] | None]) -> frozenset[str] | None:
 
 
 def _names_used_through_stars(analyses: Sequence[Analysis | None]) -> frozenset[str] | None:
-    """Return all names in the texts if their stars only feed queries that select by name, otherwise None."""
+    """Return every name in a query and its views, as a superset of the columns needed, or None if all may be needed.
+
+    A `*` counts as harmless if it only feeds queries that select by name.
+    """
     return _union(
         mentioned_names(one, partial(_passes_on, is_view=at > 0))
         if one and _reads_by_name(one.root)

@@ -128,7 +128,7 @@ def gather(
     pushed: Sequence[Replacement] = (),
     portable: Portable | None = None,
 ) -> Plan:
-    """Return the plan that runs the statement's text over fragments.
+    """Return a plan that runs the query at the gateway, with each table replaced by a scan of its relevant shards.
 
     `pushed` are subqueries that are pushed down whole. `portable` enables filter pushdown to the shards.
     """
@@ -168,7 +168,10 @@ def _where(analysis: Analysis, ref: TableRef, portable: Portable) -> str:
 
 
 def _opening(text: str, ref: TableRef) -> tuple[int, str]:
-    """Return a replacement's start offset and prefix, since SUMMARIZE and TABLE need a name or a whole query."""
+    """Return the offset at which a subquery replaces a table name, and the prefix that it needs: "FROM " or "".
+
+    SUMMARIZE and TABLE need the prefix, since they take only a name or a whole query. TABLE is itself replaced.
+    """
     before = next((lexeme for lexeme in reversed(significant(text)) if lexeme.end <= ref.start), None)
     if before is None or before.upper not in ("SUMMARIZE", "TABLE"):
         return ref.start, ""
@@ -193,5 +196,5 @@ def _with_optimization_fence(fragment: Fragment, alias: str | None) -> tuple[str
 
 
 def over_views(text: str, version: int, reason: str) -> Plan:
-    """Return the plan that runs the text unchanged over the gateway's views."""
+    """Return the plan that runs a query unchanged at the gateway, over views that union each table's shards."""
     return Plan(Tier.GATHER, reason, (), version, merge=(text,))

@@ -33,7 +33,7 @@ class Reader:
 def assign_readers(
     balancer: Balancer, shards: Sequence[int], readers: Sequence[Reader], turn: int = 0
 ) -> dict[int, Reader]:
-    """Assign a reader to each shard.
+    """Map each shard to the node that will scan it, using the given load balancing policy.
 
     `readers` starts with the coordinating node. `turn` increases with each query, for round robin.
     """
@@ -41,22 +41,22 @@ def assign_readers(
 
 
 def round_robin(shards: Sequence[int], readers: Sequence[Reader], turn: int) -> dict[int, Reader]:
-    """Assign shards in rotation, starting at the offset `turn`."""
+    """Map shards to the nodes that will scan them in rotation, starting at the offset `turn`."""
     return {shard: readers[(turn + at) % len(readers)] for at, shard in enumerate(shards)}
 
 
 def weighted(shards: Sequence[int], readers: Sequence[Reader], _turn: int) -> dict[int, Reader]:
-    """Assign shards in proportion to each reader's threads."""
+    """Map shards to the nodes that will scan them, in proportion to each node's threads."""
     return _assign_greedily(shards, readers, lambda reader, assigned: (assigned + 1) / reader.threads)
 
 
 def least_connections(shards: Sequence[int], readers: Sequence[Reader], _turn: int) -> dict[int, Reader]:
-    """Assign each shard to the least busy reader."""
+    """Map each shard to the node with the fewest running statements plus shards assigned so far."""
     return _assign_greedily(shards, readers, lambda reader, assigned: reader.running + assigned)
 
 
 def health_score(shards: Sequence[int], readers: Sequence[Reader], _turn: int) -> dict[int, Reader]:
-    """Assign shards in proportion to each reader's health score."""
+    """Map shards to the nodes that will scan them, in proportion to each node's health score."""
     return _assign_greedily(shards, readers, lambda reader, assigned: (assigned + 1) / reader.health)
 
 

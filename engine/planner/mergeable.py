@@ -195,7 +195,7 @@ def two_phase_aggregate(
 
 
 def restored_state(name: str, kinds: Sequence[str], arguments: Sequence[str] = ()) -> str | None:
-    """Return a template that rebuilds a state from the plain value {0}, or None if its signature is unknown.
+    """Return an SQL template that rebuilds an aggregate state from its plain value {0}; None for an unknown signature.
 
     DuckDB needs the argument types after its implicit casts, and the values of constant arguments.
     """

@@ -174,7 +174,7 @@ class Fragment:
         return any(isinstance(piece, str) and "COLLATE" in piece.upper() for piece in self.pieces)
 
     def place(self, shard: int) -> int:
-        """Translate one of the fragment's shard numbers to a database shard. The reference shard is −1."""
+        """Translate a shard number within the fragment's tables to the database-wide one; −1 is the reference shard."""
         if self.row_type:
             return shard
         for table in (piece.table for piece in self.pieces if isinstance(piece, TableSlot)):
@@ -245,7 +245,7 @@ class Plan:
         return self.moved_bytes + sum(fragment.bytes or 0 for fragment in self.fragments())
 
     def fragments(self) -> tuple[Fragment, ...]:
-        """Return the distinct fragments in merge SQL order, followed by the copies."""
+        """Return the distinct per-shard queries whose rows the gateway merges, followed by those that copy tables."""
         found = {
             piece.fragment.name: piece.fragment for piece in self.merge if isinstance(piece, FragmentSlot)
         }
@@ -274,7 +274,8 @@ class Plan:
         return {fragment.place(shard) for fragment in self.all_fragments() for shard in fragment.shards}
 
     def merge_sql(self, bind: Callable[[Fragment], str]) -> str:
-        """Render the merge SQL, with `bind` supplying the SQL for each fragment."""
+        """Return the SQL that combines the shards' results at the gateway, with `bind` supplying each fragment's SQL.
+        """
         parts: list[str] = []
         for piece in self.merge:
             if isinstance(piece, str):

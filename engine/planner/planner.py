@@ -159,7 +159,10 @@ class _Planner:
         return _routed(query.routes, self._version)
 
     def split(self) -> Plan | None:
-        """Return a plan that pushes the whole query down to local shards, as written or rewritten, or None."""
+        """Return a plan that runs the whole query, possibly rewritten, on each shard and merges the results; or None.
+
+        It never applies to tables that are distributed over replication groups.
+        """
         query, shards = self._query, self._shards
         if query is None or self._is_remote:
             return None
@@ -219,7 +222,7 @@ class _Planner:
         return plan
 
     def finish(self, plan: Plan) -> Planned:
-        """Add the tables' filters to a plan, and return it with the routers and shape that the plan cache needs."""
+        """Add the tables' filters to a plan, and return it with the SQL and shard routing rules for the plan cache."""
         if self._query is not None and not self._is_remote:
             analysis = self._query.analysis
             scans = () if isinstance(analysis.root, exp.Describe) else self._routers[0].values()
@@ -240,7 +243,7 @@ class _Planner:
         return Query(analysis, conditions, routes, copies_rows)
 
     def _joins_streams(self) -> bool:
-        """Return whether an exchange could keep rows of local shards from being copied to the gateway."""
+        """Return whether a shuffle may pay off, because several sharded tables would stream to the gateway."""
         query = self._query
         if query is None or not self._may_push or not query.copies_rows or query.analysis.others:
             return False
@@ -248,7 +251,10 @@ class _Planner:
 
 
 def _rows_read(query: Query) -> dict[TableRef, TableRoute]:
-    """Return the routes of a query. DESCRIBE needs any one shard, which knows the keys and defaults of the columns."""
+    """Return the shards to read for each table of a query, which are none for DESCRIBE.
+
+    Any one shard can answer DESCRIBE, since it knows the keys and defaults of the columns.
+    """
     if not isinstance(query.analysis.root, exp.Describe):
         return query.routes
     return {
@@ -284,7 +290,7 @@ def _routed(routes: dict[TableRef, TableRoute], version: int) -> Plan | None:
 def _by_unique_key(
     by_ref: dict[TableRef, RefRouter], conditions: Conditions, version: int
 ) -> RoutedShape | None:
-    """Return the shape of a single-table statement that selects by a unique key and not the shard key, or None."""
+    """Return a cacheable routing rule for a single-table lookup by a unique key and not the shard key, or None."""
     ref, router = next(iter(by_ref.items()))
     named = named_key(ref.table, conditions.comparisons[ref]) if len(by_ref) == 1 else None
     if named is None or router.comparisons:

@@ -22,7 +22,10 @@ def portable_in(analysis: Analysis, binder: Binder) -> Portable:
 
 
 def _portable(text: str, binder: Binder, is_faithful: bool, condition: exp.Expr) -> exp.Expr | None:
-    """Return a pushable form of a condition, or None. It is the user's text unless sqlglot round-trips."""
+    """Return a condition in a form that is safe to run on a shard, or None if it is volatile or may change meaning.
+
+    The form is the user's own text, unless sqlglot reproduces the statement faithfully.
+    """
     if not is_repeatable(condition, binder):
         return None
     if is_faithful:

@@ -33,7 +33,7 @@ but 8 ms against 80 ms at 64 shards.
 def prune(
     route: TableRoute, comparisons: Sequence[Comparison], parameters: Parameters, statistics: Statistics
 ) -> TableRoute:
-    """Remove from a route the shards on which no row can satisfy all comparisons."""
+    """Return a table's shard selection without the shards whose min/max statistics rule out the comparisons."""
     if route.table.is_reference or len(route.shards) < 2 or route.left_out:
         return route
     kinds = {column.name.lower(): column.type for column in route.table.columns}
@@ -127,7 +127,10 @@ def _has_rows(shard: ShardBounds) -> bool:
 
 
 def _bounded_type(kind: str) -> KeyType | None:
-    """Return a column's key type if DuckDB's bounds for it mean the same in Python, otherwise None."""
+    """Return the `KeyType` for an integer, DECIMAL, DATE or TIMESTAMP type, and None for any other.
+
+    Only for these do DuckDB's min/max statistics mean the same in Python.
+    """
     found = find_key_type(kind)
     if isinstance(found, (IntegerType, DecimalType, DateType)):
         return found
@@ -135,7 +138,7 @@ def _bounded_type(kind: str) -> KeyType | None:
 
 
 def _can_match(shard: ShardBounds, wanted: dict[str, Restriction], kinds: dict[str, str]) -> bool:
-    """Return whether a shard's bounds overlap the restriction on every column."""
+    """Return whether a shard's min/max statistics admit the values that the filters allow, in every column."""
     for name, restriction in wanted.items():
         bounds, key_type = shard.columns.get(name), _bounded_type(kinds[name])
         if bounds is not None and key_type is not None and not _overlap(bounds, restriction, key_type):

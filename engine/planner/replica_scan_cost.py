@@ -33,7 +33,7 @@ def why_small(read: int, threads: int = 1) -> str | None:
 
 
 def transfers_most_rows(plan: Plan) -> bool:
-    """Return whether the shards would send about as much data as they scan."""
+    """Return whether a plan is not pushed down to the shards, so that they would send about as much as they scan."""
     return plan.tier is not Tier.SPLIT
 
 

@@ -31,7 +31,7 @@ class RefRouter:
     filter: TableFilter
 
     def shards(self, parameters: Parameters, literals: Sequence[str] | None = None) -> tuple[int, ...]:
-        """Return the table's shards for these values, in ascending order."""
+        """Return the sorted shards that can satisfy the shard key conditions, for these parameters and literals."""
         if not self.comparisons:
             return tuple(range(self.table.strategy.shard_count))
         predicates: dict[str, list[Predicate]] = {}
@@ -63,7 +63,7 @@ class RefRouter:
 
 
 def routers(analysis: Analysis, conditions: Conditions) -> dict[TableRef, RefRouter]:
-    """Build a router for each table reference of a statement."""
+    """Map each table reference to a `RefRouter`, which selects its shards from the conditions on its shard key."""
     found: dict[TableRef, RefRouter] = {}
     for ref in analysis.refs:
         key = {column.name.lower(): column for column in ref.table.strategy.key}

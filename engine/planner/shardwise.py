@@ -25,7 +25,10 @@ _NAMED = frozenset({"this", "alias"})
 
 
 def shardwise(text: str, parameters: Parameters, catalog: Catalog, binder: Binder) -> dict[int, int] | str:
-    """Map each relevant table shard to its placement, or return why the query cannot run shard by shard."""
+    """Return the shards on which a query can run independently, with no merge, or the reason why it cannot.
+
+    The result maps each shard's number within the table to its database shard or replication group.
+    """
     try:
         block = _block(number_parameters(text), parameters, catalog, binder)
     except RecursionError:

@@ -31,7 +31,10 @@ class Filter:
 
 
 def filters_in(sql: str, catalog: Catalog) -> Iterator[Filter]:
-    """Yield the filters of a query, except those that a unique key serves. It has none if it is not understood."""
+    """Yield, per table scan of a query, the columns that WHERE compares with constants by equality and by range.
+
+    Lookups by a unique key are skipped. A query that is not understood yields nothing.
+    """
     analysis = None
     with suppress(Error, RecursionError):
         analysis = analyse(number_parameters(sql), catalog)

@@ -56,7 +56,7 @@ class PushedBlock:
     after: str
 
     def pieces(self) -> tuple[str | FragmentSlot, ...]:
-        """Return the merge SQL with a slot for the fragment."""
+        """Return the gateway's merge query as (leading SQL, placeholder for the shards' rows, trailing SQL)."""
         return self.before, FragmentSlot(self.fragment, _ALIAS), self.after
 
 
@@ -71,7 +71,10 @@ def split(query: Query, version: int, binder: Binder) -> Plan | str:
 
 
 def push_block(query: Query, select: exp.Expr, text: str, name: str, binder: Binder) -> PushedBlock | str:
-    """Push one SELECT, whose SQL is `text`, down as the fragment `name`, or return the reason why not."""
+    """Split one SELECT into a per-shard query and the SQL that merges its results, or return the reason why not.
+
+    `text` is the SELECT's SQL, and `name` names the per-shard fragment.
+    """
     block = as_block(query, select, binder)
     if isinstance(block, str):
         return block
@@ -113,7 +116,7 @@ class Shape(Enum):
 
 
 def _reason(shape: Shape, apart_by: TableRef | None) -> str:
-    """Return EXPLAIN's explanation of the work that each shard does for a pushed-down block."""
+    """Return EXPLAIN's explanation of the work that each shard does for a pushed-down SELECT."""
     if shape is Shape.GROUPS_APART and apart_by is not None:
         return f"grouped by the shard key of {apart_by.name}: no group spans shards"
     if shape is Shape.PARTIAL_AGGREGATES:
@@ -124,7 +127,7 @@ def _reason(shape: Shape, apart_by: TableRef | None) -> str:
 
 
 def _shape_of(block: Block, grouping: Grouping, *, copies_rows: bool) -> Shape | str:
-    """Return how a block can be pushed down, such as by partial aggregates or top rows, or why it cannot."""
+    """Return how a SELECT can run on the shards, such as by partial aggregates or top rows, or why it cannot."""
     select = block.select
     distinct = select.args.get("distinct")
     if distinct is not None and distinct.args.get("on"):
@@ -153,7 +156,7 @@ Pushed = tuple[tuple[Piece, ...], str, str, tuple[tuple[str, str], ...]]
 def _push_partial_aggregates(
     block: Block, grouping: Grouping, columns: Sequence[Column], binder: Binder
 ) -> Pushed | str:
-    """Push partial aggregation down to the shards, and merge the partial results at the gateway."""
+    """Return the SQL for partial aggregation on each shard and for merging it at the gateway, or why that fails."""
     select = block.select
     steps = _two_steps(block, grouping, binder)
     if steps is None:
@@ -256,7 +259,10 @@ def _merge_of_parts(
     names: dict[exp.Expr, exp.Expr],
     columns: Sequence[Column],
 ) -> tuple[str, str] | str:
-    """Return the merge SQL before and after the fragment, or the reason why there is none."""
+    """Build the query that merges partial aggregates, as its SQL before and after the relation of the shards' rows.
+
+    Return a reason instead if the select list, HAVING or ORDER BY cannot be rewritten.
+    """
     if len(columns) != len(select.expressions):
         return "a star in an aggregated query is merged at the gateway"
     aliases = {column.name.lower() for column in columns}
@@ -286,7 +292,10 @@ def _merge_of_parts(
 
 
 def _push_whole(block: Block, grouping: Grouping, columns: Sequence[Column]) -> Pushed | str:
-    """Push the whole SELECT down with numbered columns, and repeat DISTINCT, ORDER BY and LIMIT at the gateway."""
+    """Return SQL that runs a whole SELECT on each shard, and SQL that repeats its DISTINCT, ORDER BY and LIMIT.
+
+    The second runs at the gateway, on numbered columns. Return a reason instead if the SELECT cannot be split.
+    """
     select = block.select
     if len(columns) != len(select.expressions):
         return "a star with LIMIT or DISTINCT is merged at the gateway"
@@ -398,7 +407,7 @@ def _aliases_in(node: exp.Expr, select: exp.Select) -> bool:
 
 
 def _fragment_limit(limit: exp.Expr | None, offset: exp.Expr | None) -> str | None:
-    """Return the LIMIT for each shard, or None if shards must return all rows."""
+    """Return LIMIT plus OFFSET as the SQL for each shard's row limit, or None if shards must return all rows."""
     if limit is None:
         return None
     count = limit.expression
@@ -437,12 +446,12 @@ def _renamed(node: exp.Expr, names: dict[exp.Expr, exp.Expr]) -> exp.Expr:
 
 
 def _renamed_having(having: exp.Expr, select: exp.Select, names: dict[exp.Expr, exp.Expr]) -> exp.Expr | None:
-    """Rewrite HAVING for the merge SQL, or return None if a name is ambiguous."""
+    """Rewrite HAVING to use the merged partial aggregates and keys, or return None if it uses an output alias."""
     return None if _aliases_in(having, select) else _renamed(having, names)
 
 
 def _renamed_order(order: exp.Expr, select: exp.Select, names: dict[exp.Expr, exp.Expr]) -> exp.Expr | None:
-    """Rewrite ORDER BY for the merge SQL, using ordinals for output columns; return None if a name is ambiguous."""
+    """Rewrite ORDER BY to use output ordinals or the merged partial aggregates; return None if a name is ambiguous."""
     order = order.copy()
     for item in order.expressions:
         if isinstance(item.this, exp.Literal):

@@ -59,5 +59,5 @@ class Statistics(Protocol):
         ...
 
     def bounds(self, table: Table, columns: Sequence[str]) -> Sequence[ShardBounds | None]:
-        """Return the bounds of these columns for each shard in order, with None where they are unavailable."""
+        """Return each shard's minimum, maximum and nullability for these columns, in order; None where unavailable."""
         ...

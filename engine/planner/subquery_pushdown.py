@@ -17,7 +17,7 @@ from .split import PushedBlock, push_block
 
 
 def push_subqueries(query: Query, binder: Binder) -> list[Replacement]:
-    """Return the merge SQL replacements for the subqueries that can be pushed down, outermost first."""
+    """Return text replacements that make aggregating subqueries run on the shards and merge, outermost first."""
     analysis = query.analysis
     found: list[Replacement] = []
     for select in analysis.root.find_all(exp.Select):

@@ -25,7 +25,7 @@ _ARITHMETIC = (exp.Add, exp.Sub, exp.Mul, exp.Neg, exp.Paren, exp.Literal, exp.C
 
 
 def target_ref(analysis: Analysis) -> TableRef | None:
-    """Return a write's target, or None if it is not a catalog table."""
+    """Return the reference to the table that a DML statement writes, or None if it is not a catalog table."""
     return next((ref for ref in analysis.refs if ref.node is analysis.root.this), None)
 
 
@@ -56,7 +56,10 @@ def needed_rows(
 def member_condition(
     analysis: Analysis, catalog: Catalog, binder: Binder, start: int, end: int, column: str
 ) -> str | None:
-    """For `WHERE x IN (subquery)` at this span, return the condition that `column` equals x in a target row."""
+    """For a write's `WHERE x IN (subquery)`, return `column IN (SELECT x FROM target WHERE …)` to filter the subquery.
+
+    Return None unless the text span is such a subquery, and x is a column of the written table.
+    """
     target = target_ref(analysis)
     if target is None or significant(analysis.text[:start])[-2].upper != "IN":
         return None

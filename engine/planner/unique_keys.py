@@ -24,7 +24,10 @@ ColumnComparison = tuple[Comparison, str, str]
 def named_key(
     table: Table, comparisons: Sequence[Comparison]
 ) -> tuple[UniqueKey, tuple[ColumnComparison, ...]] | None:
-    """Return a unique key whose columns are all equated with constants, and those comparisons; or None."""
+    """Return a unique key without the shard key whose columns are all fixed by `=` or IN, and those comparisons.
+
+    Return None if the table has no such key.
+    """
     if not (keys := table.global_keys):
         return None
     equal = {one.column.lower(): one for one in reversed(comparisons) if one.operator is Operator.IN}
@@ -38,7 +41,7 @@ def named_key(
 def named_values(
     comparisons: Sequence[ColumnComparison], parameters: Parameters, literals: Sequence[str] | None = None
 ) -> list[tuple[Any, ...]] | None:
-    """Return the selected key values in the key's types, or None if they are uncertain or too many."""
+    """Return every key tuple that `=` and IN comparisons on a unique key allow, or None if uncertain or too many."""
     columns = []
     for comparison, _, kind in comparisons:
         predicate = comparison.predicate(kind, parameters, literals)

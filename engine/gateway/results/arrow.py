@@ -108,10 +108,10 @@ def open_rows(
     *,
     is_exact: bool = False,
 ) -> ArrowRows:
-    """Run a relation, and stream its rows under the names of `columns`. Raises errors.Error.
+    """Run a DuckDB relation, and return its rows as an Arrow stream with the names of `columns`. Raises errors.Error.
 
     `sql` is its text, for error positions. `failure` returns the root cause of an error on the connection, if there is
-    one. `Always` describes `is_exact`.
+    one. `is_exact` selects DuckDB's lossless Arrow format instead of the portable one.
     """
     reader = duck.open_export(connection, relation, ARROW_BATCH_ROWS, sql, is_exact=is_exact)
     return _rows_of(reader, connection, columns, sql, failure)
@@ -120,13 +120,19 @@ def open_rows(
 def open_plain_rows(
     connection: duck.Connection, sql: str, failure: Callable[[], Exception | None]
 ) -> tuple[tuple[Column, ...], ArrowRows]:
-    """Return the columns and exact Arrow rows of a query whose types need no checks. Raises errors.Error."""
+    """Run a query whose types need no checks, and return its columns and a lossless Arrow stream.
+
+    Raises errors.Error.
+    """
     columns, reader = duck.open_plain_export(connection, sql, ARROW_BATCH_ROWS)
     return columns, _rows_of(reader, connection, columns, sql, failure)
 
 
 def waiting_rows(connection: duck.Connection, columns: Sequence[Column], sql: str) -> ArrowRows:
-    """Read all pending rows of a connection into memory, given `duck.is_exporting`. Raises errors.Error."""
+    """Read the unfetched rows of a connection's query into memory, and return them as an Arrow stream.
+
+    The connection must be prepared for Arrow export (`duck.is_exporting`). Raises errors.Error.
+    """
     reader = duck.export_waiting(connection, ARROW_BATCH_ROWS, sql)
     return _rows_of(reader, connection, columns, sql, lambda: None)
 
@@ -159,7 +165,7 @@ def _rows_of(
 
 
 def spilled_rows(rows: ArrowRows, directory: Path) -> ArrowRows:
-    """Spill the remaining rows to an anonymous file in a directory. Raises errors.Error."""
+    """Spill an Arrow stream to a temporary file, and return a stream that reads it back. Raises errors.Error."""
     try:
         file = tempfile.TemporaryFile(dir=directory)  # noqa: SIM115  (it lives as long as the rows)
         try:

@@ -89,7 +89,7 @@ class ResultCache:
             return self._entries[key][0]
 
     def in_any_form(self, query: str, definitions: object) -> list[Entry]:
-        """Return a query's entries in all row formats, without updating the LRU order."""
+        """Return a query's cached results in all row formats, without updating the LRU order."""
         with self._lock:
             is_current = definitions == self._definitions
             return [entry for key, (entry, _) in self._entries.items() if is_current and key.query == query]

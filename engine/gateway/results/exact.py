@@ -16,7 +16,8 @@ _EXACT = re.compile(
 
 
 def are_exact(columns: Sequence[Column], rows: Sequence[Row] | None) -> bool:
-    """Return whether `arrow.rows_of_values` matches DuckDB's own Arrow for these rows (None: for any rows)."""
+    """Return whether these rows of Python values (None: any rows of these column types) convert to Arrow without loss.
+    """
     for at, column in enumerate(columns):
         if _EXACT.fullmatch(column.type) is None:
             return False

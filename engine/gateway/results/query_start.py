@@ -43,7 +43,7 @@ class Always:
     is_plain: bool = False
 
     def __call__(self, columns: Sequence[Column]) -> bool | Sequence[str]:  # noqa: ARG002  (it is a WantsArrow)
-        """Return the types to cast to, or True if there are none."""
+        """Request Arrow for any result columns: return the types to cast them to, or True for no casts."""
         return self.types or True
 
 
@@ -92,7 +92,7 @@ class QueryStart:
             self._columns = self._named(columns_of(self._connection))
 
     def give_up(self) -> None:
-        """Discard the rows of the last `run`, which frees the connection."""
+        """Close the query's Arrow stream, if it has one, which discards the unread rows and frees the connection."""
         if self._arrow is not None:
             self._arrow.close()
             self._arrow = None
@@ -105,7 +105,7 @@ class QueryStart:
         on_close: Callable[[], None] | None = None,
         interrupt: Callable[[], None] | None = None,
     ) -> Result:
-        """Return the result after `run`. `source` replaces the connection as the source of Python rows."""
+        """Return a `Result` that streams the started query's rows. `source` replaces the connection for Python rows."""
         return Result(
             self._columns,
             "SELECT",
@@ -123,12 +123,18 @@ class QueryStart:
         return tuple(replace(column, name=name) for column, name in zip(columns, self._names, strict=True))
 
     def _is_known_unwanted(self, wants: WantsArrow) -> bool:
-        """Return whether `wants` is known to decline Arrow, without loading Arrow. Raises errors.Error."""
+        """Return whether the reader's callback `wants` declines Arrow for the query's columns. Raises errors.Error.
+
+        The result is False if the columns cannot be determined without loading Arrow.
+        """
         columns = None if self._parameters else duck.columns_without_relation(self._connection, self._sql)
         return columns is not None and not wants(self._named(columns))
 
     def _run_for_arrow(self, wants: WantsArrow) -> bool:
-        """Try to start the query in the requested format, and return whether it was started."""
+        """Start the query with the Arrow output or casts that the reader wants.
+
+        False means that it must run as usual.
+        """
         is_sure = isinstance(wants, Always)
         if not is_sure and may_advance_sequence(self._sql):
             return False  # Describing the columns would waste sequence values.

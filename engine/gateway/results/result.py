@@ -133,7 +133,7 @@ class Result:
 
     @property
     def source(self) -> RowSource | None:
-        """Return the source of the pending rows, if any."""
+        """Return the DuckDB connection or other row source that has the unfetched rows, or None."""
         return self._arrow.connection if self._arrow is not None and self._arrow_waits else self._source
 
     @property
@@ -218,7 +218,10 @@ class Result:
         return self._source is None and length_hint(self._ahead) <= most_rows
 
     def take_all(self, take: Callable[[duck.Connection], Any]) -> Any:
-        """Fetch all rows as a frame or named arrays with `take`. Requires `waits_in_duckdb`. Raises errors.Error."""
+        """Return all rows as the DataFrame or arrays that the callback `take` fetches from the DuckDB connection.
+
+        This requires `waits_in_duckdb`, and ends the stream. Raises errors.Error.
+        """
         self._check_values()
         source, self.again = self._source, None
         if not isinstance(source, duck.Connection):
@@ -236,14 +239,14 @@ class Result:
         return taken
 
     def copy_to(self, copy: ResultCopy) -> None:
-        """Pass the rows to `copy` as they are fetched. No row may have been read yet."""
+        """Pass the rows to the result cache's `copy` as they are fetched. No row may have been read yet."""
         if self._arrow is None:
             self._copy = copy
         else:
             self._arrow.pass_through(copy.passing)
 
     def _bypass_copy(self) -> None:
-        """Detach the copy, because the rows are being fetched in a format that it cannot store."""
+        """Stop copying rows for the result cache, because they are being fetched in a format that it cannot store."""
         copy, self._copy = self._copy, None
         if copy is not None:
             copy.taken()
@@ -446,7 +449,10 @@ class Result:
         return error
 
     def _for_arrow(self, batch_rows: int, *, is_whole: bool = False) -> ArrowRows:
-        """Return the remaining rows as Arrow. `is_whole` means that the caller keeps them all. Raises errors.Error."""
+        """Return the remaining rows as an Arrow stream: exported directly, converted, or from a rerun of the query.
+
+        `is_whole` means that the caller keeps them all. Raises errors.Error.
+        """
         self._check_open()
         if batch_rows < 1:
             raise ProgrammingError("batch size must be at least 1", sqlstate="22023")
@@ -489,7 +495,10 @@ class Result:
         )
 
     def _should_convert_values(self) -> bool:
-        """Return whether to convert Python values instead of rerunning: they are few, or consume a sequence."""
+        """Return whether to build Arrow from Python values instead of rerunning the query. This may prefetch rows.
+
+        The values must convert without loss, and either be few or come from a query that may advance a sequence.
+        """
         if any(self.arrow_types) or not are_exact(self.columns, []):
             return False
         if (
@@ -519,7 +528,7 @@ class Result:
         return self._rerun_result
 
     def _next_batch(self, size: int) -> pa.RecordBatch | None:
-        """Return a batch of 1 to `size` rows, or None at the end."""
+        """Return the next Arrow batch of 1 to `size` rows, or None at the end."""
         rows = self._for_arrow(size)
         if self._rerun_result is not None:
             return self._rerun_result._next_batch(size)

@@ -43,7 +43,10 @@ class ShuffleOutput:
         self._is_closed = False
 
     def fill(self, schema: pa.Schema, batches: Iterable[tuple[int, pa.RecordBatch]]) -> None:
-        """Store (partition, batch) pairs whose batches have passed through `without_views`. Raises errors.Error."""
+        """Buffer (partition, Arrow batch) pairs, in memory at first and then in a spill file. Raises errors.Error.
+
+        The batches must have passed through `without_views`.
+        """
         self._empty = packed(without_views(empty_batch(schema)))
         for part, batch in batches:
             for rows in parts(batch):
@@ -89,14 +92,14 @@ class ShuffleOutput:
 
 
 def read_pieces(offers: Iterable[Iterable[bytes]]) -> pa.RecordBatchReader:
-    """Return a lazy reader over the pieces of one or more shuffle outputs. Raises errors.Error."""
+    """Return one lazy Arrow reader over the serialized batches of one or more shuffle outputs. Raises errors.Error."""
     batches = (batch for pieces in offers for piece in pieces for batch in unpacked(piece))
     first = next(batches)
     return pa.RecordBatchReader.from_batches(first.schema, chain([first], batches))
 
 
 def rows_unavailable_error() -> OperationalError:
-    """Return the error for fetching rows whose session has moved on or ended."""
+    """Return the error (08006) for fetching shuffle rows that the producing node has already discarded."""
     return OperationalError(
         "the rows that another node buffered for this query are no longer available", sqlstate="08006"
     )

@@ -169,7 +169,10 @@ class AccessControl:
         return role
 
     def identity_of(self, user: str) -> str:
-        """Return the identity of the named role, or an empty string if there is none. Clients store it at login."""
+        """Return the id that identifies the named role across renames, or "" if there is none.
+
+        Clients store it at login.
+        """
         role = self.rules.find(user) if user else None
         return "" if role is None else role.identity
 
@@ -228,7 +231,10 @@ class AccessControl:
         )
 
     def may_assume(self, client: Client) -> bool:
-        """Return whether a client may have the role that it has set. Membership does not make it a superuser."""
+        """Return whether a client may use the role from its SET ROLE.
+
+        Membership does not suffice for a superuser role.
+        """
         if (role := self.rules.find(client.role)) is None:
             return False
         return self._is_unrestricted_user(client) or (

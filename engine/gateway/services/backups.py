@@ -90,7 +90,7 @@ class Backups(Protocol):
     """
 
     def configure(self, **fields: str | float) -> None:
-        """Change fields of the catalog's `ArchiveSettings`."""
+        """Change the given settings of the backup archive (`ArchiveSettings`) in the catalog."""
         ...
 
     def status(self) -> ArchiveStatus:
@@ -112,7 +112,10 @@ class Backups(Protocol):
         ...
 
     def verify(self, backup: str | None) -> Verification:
-        """Restore a base backup (None: the newest) and compare it. Raises XX001 for corruption or a mismatch."""
+        """Test-restore a base backup (None: the newest), compare it with the running database, and return a report.
+
+        Raises XX001 for corruption or a mismatch.
+        """
         ...
 
     def restore_table(

@@ -173,9 +173,9 @@ class SharedReads(Protocol):
         ...
 
     def hold(self, node: int, mark: str, timeout_s: float) -> Callable[[], None]:
-        """Wait for a node's snapshots at a marker, and pin them. Raises errors.Error.
+        """Wait until a node has taken its read snapshots at a marker in the Raft log, and pin them.
 
-        The returned function releases them and never raises.
+        Raises errors.Error. The returned function releases them and never raises.
         """
         ...
 
@@ -320,7 +320,7 @@ class Cluster(Protocol):
         ...
 
     def set_recovery(self, node: str, strategy: str) -> None:
-        """Set a node's policy for rejoining after a failure; see `NodeState.recovery`."""
+        """Set a node's policy for rejoining after a failure: `immediate`, `manual`, or one like `delayed 30s`."""
         ...
 
     def checksums(self, timeout_s: float) -> Sequence[ReplicaChecksums]:

@@ -80,7 +80,10 @@ class _GroupQuery:
 def query_groups(
     groups: Groups, names: Iterable[str], sql: str, timeout_s: float
 ) -> Mapping[str, Sequence[Row] | Error]:
-    """Run a statement in each named group, and return its rows or error. Raises QueryCanceledError."""
+    """Run a statement in replication groups concurrently, and map each to its rows or error.
+
+    Raises QueryCanceledError.
+    """
     until_s = time.monotonic() + timeout_s
     questions = {name: _GroupQuery(groups, name, sql, timeout_s) for name in dict.fromkeys(names)}
     try:

@@ -53,15 +53,18 @@ class GroupSession(PrimarySession, Protocol):
     """This is true if the node runs release 4ef8a8df or earlier."""
 
     def offer(self, request: Execute, *, is_partitioned: bool) -> Offer:
-        """Run a query and buffer its rows in the group until the next offer or the end of the transaction.
+        """Run a query, buffer its rows in this replication group, and return a handle for other groups to fetch.
 
-        `is_partitioned` means that the rows are partitioned (`cluster/distributed/queries/shuffle_source.py`). Raises
-        errors.Error.
+        The rows stay until the next offer or the end of the transaction. `is_partitioned` means that they are
+        partitioned (`cluster/distributed/queries/shuffle_source.py`). Raises errors.Error.
         """
         ...
 
     def take(self, request: Execute, offers: Sequence[Offer], part: int) -> None:
-        """Run a statement that reads one partition of each offer as `storage.rows.INPUT_ROWS`. Raises errors.Error."""
+        """Run a statement over one partition of the shuffle outputs (`offers`) that replication groups have buffered.
+
+        It reads them as the table `storage.rows.INPUT_ROWS`. Raises errors.Error.
+        """
         ...
 
     def begin_load(self, request: Execute) -> None:
@@ -80,7 +83,10 @@ class GroupSession(PrimarySession, Protocol):
         ...
 
     def adopt(self, secret: str) -> None:
-        """Continue a released session, with its open transaction, in the place of this one. Raises errors.Error."""
+        """Take over the session, and open transaction, that another connection released under `secret`.
+
+        Raises errors.Error.
+        """
         ...
 
 
@@ -92,7 +98,10 @@ class Groups(Protocol):
         ...
 
     def states(self) -> Sequence[GroupState]:
-        """Return the states that the groups report, in the order of `names`. Silent nodes cause a short delay."""
+        """Return each replication group's members, live nodes and primary, in the order of `names`.
+
+        Unresponsive nodes cause a short delay.
+        """
         ...
 
     def are_untroubled(self) -> bool:
@@ -116,9 +125,10 @@ class Groups(Protocol):
         ...
 
     def open_reader(self, group: str, node: str, client: Client) -> GroupSession:
-        """Open a session for reads on one of `replicas`, like `open_session` but without waiting.
+        """Open a session for reads on a given node of a replication group, without waiting for it to become reachable.
 
-        Its reads satisfy that session's `SET consistency`, or fail after a short wait (57P03).
+        The node must be one of `replicas`, and the caller must check privileges. Reads satisfy that session's `SET
+        consistency`, or fail after a short wait (57P03).
         """
         ...
 

@@ -71,14 +71,20 @@ class MergedLogs:
 
     @classmethod
     def begin(cls, gateway: Archived, directory: Path) -> MergedLogs:
-        """Start the log at an open database's next write. The caller holds the write lock."""
+        """Start and return a new log of WAL records and catalog versions for the archive, in an open database.
+
+        Catalog versions of any earlier log are deleted. The caller holds the write lock.
+        """
         merged = cls(gateway, directory)
         shutil.rmtree(merged._folder, ignore_errors=True)
         return merged
 
     @classmethod
     def resume(cls, gateway: Archived, directory: Path) -> None:
-        """Resume the log at startup, before the shards open, unless the database is a copy. Raises errors.Error."""
+        """Resume collecting WAL records and catalog versions for the archive at startup, before the shards open.
+
+        Nothing happens if the database is a copy, or has no archive spool. Raises errors.Error.
+        """
         spool = Spool(directory, gateway.catalogs.in_force.archive.timeline)
         if not spool.is_copy and spool.newest is not None:
             merged = cls(gateway, directory)
@@ -86,7 +92,7 @@ class MergedLogs:
             merged._load_catalogs()
 
     def end(self) -> None:
-        """Stop retaining records, and delete the saved catalog versions."""
+        """Stop retaining WAL records for the archive, and delete the saved catalog versions."""
         self._gateway.catalogs.saving = nullcontext
         self._gateway.merged_logs = None
         self._log.stop_timestamps()
@@ -103,7 +109,7 @@ class MergedLogs:
         return self._clock.next_us()
 
     def beginning(self) -> int:
-        """Return the position after which a timeline created now begins."""
+        """Return a fresh timestamp as the log position after which a new archive timeline begins."""
         return self._clock.next_us()
 
     def advance_to(self, time_us: int) -> None:
@@ -111,7 +117,7 @@ class MergedLogs:
         self._clock.advance_to(time_us)
 
     def waiting_bytes(self, _after: int) -> int:
-        """Return 0, because no records wait for another node."""
+        """Return 0 as the bytes of WAL that wait for another node to archive them, since there is no other node."""
         return 0
 
     @contextmanager
@@ -123,7 +129,10 @@ class MergedLogs:
             yield self._clock.next_us()
 
     def stretch(self, after: int) -> WalRange:
-        """Return the records after a position, up to now. Raises errors.Error, also during iteration."""
+        """Return the WAL records and catalog versions from after a log position until now, in timestamp order.
+
+        Raises errors.Error, also during iteration.
+        """
         after = max(after, self._released)
         with self._lock:
             if self._failure is not None:
@@ -134,7 +143,10 @@ class MergedLogs:
         return WalRange(after, last, last, heapq.merge(catalogs, self._records(after, last)))
 
     def release(self, position: int) -> None:
-        """Stop retaining the records of the latest `stretch`, which ended at `position` and is stored elsewhere."""
+        """Stop retaining the WAL records and catalog versions up to `position`, which are now stored elsewhere.
+
+        `position` must be the end of the latest `stretch`.
+        """
         self._released = position
         if self._read_to:
             self._log.keep_from(self._read_to + 1)
@@ -152,11 +164,11 @@ class MergedLogs:
         return now_us if oldest is None else min(now_us, max(oldest.term - 1, 0))
 
     def position_of(self, _store: ShardStore) -> int:
-        """Return the position that matches a shard's committed state exactly. The caller holds its mutex."""
+        """Return a fresh timestamp as the log position of a shard's committed state. The caller holds its mutex."""
         return self._clock.next_us()
 
     def position_of_catalog(self, _catalog: Catalog) -> int:
-        """Return the position that matches the last saved catalog. The caller holds the write lock."""
+        """Return a fresh timestamp as the log position of the last saved catalog. The caller holds the write lock."""
         return self._clock.next_us()
 
     def _records(self, after: int, last: int) -> Iterator[Record]:

@@ -30,7 +30,7 @@ class StandbyControl(Protocol):
     """`StandbyControl` controls a database that was opened as a standby."""
 
     def status(self) -> StandbyStatus | None:
-        """Return the status without contacting the store, or None after promotion."""
+        """Return the standby's replay position, lag and error without contacting the archive; None after promotion."""
 
     def promote(self, *, waits: bool = True) -> StandbyStatus:
         """Start accepting writes, and return the final status.

@@ -24,7 +24,10 @@ def has_states(columns: Sequence[Column]) -> bool:
 
 
 def check_has_no_states(connection: duck.Connection, table: Table, stored: str) -> None:
-    """Raise NotSupportedError if DuckDB's DDL cannot recreate a table. `stored` is its name in DuckDB."""
+    """Raise NotSupportedError if a table has aggregate state columns, which DuckDB's DDL cannot recreate.
+
+    `stored` is the table's name in DuckDB.
+    """
     if has_states(_described(connection, stored)):
         raise NotSupportedError(
             f'"{table.name}" contains aggregate states, whose types DuckDB cannot write',
@@ -38,7 +41,7 @@ def _described(connection: duck.Connection, table: str) -> list[Column]:
 
 
 def _is_state(column: Column) -> bool:
-    """Return whether a column's type has a state, ignoring enum values and struct fields of that name."""
+    """Return whether a column's type contains an aggregate state, ignoring enum values and fields of that name."""
     if STATE not in column.type:
         return False
     lexemes = significant(f"{column.type})")
@@ -48,7 +51,7 @@ def _is_state(column: Column) -> bool:
 def as_values(
     connection: duck.Connection, table: str, columns: Sequence[Column], parameters: Parameters = None
 ) -> tuple[Column, ...]:
-    """Return a table's columns with state types replaced by their value types. Raises errors.Error."""
+    """Return a table's columns with aggregate state types replaced by their underlying types. Raises errors.Error."""
     types = [
         one[1] for one in duck.execute(connection, f"SELECT * FROM {table} LIMIT 0", parameters).description
     ]
@@ -60,7 +63,7 @@ def as_values(
 
 
 def cast_list(columns: Sequence[Column]) -> str:
-    """Return a select list that casts each column to its type from `as_values`."""
+    """Return a select list with `CAST(name AS type) AS name` for each of the given columns."""
     names = [quote_identifier(column.name) for column in columns]
     return ", ".join(
         f"CAST({name} AS {one.type}) AS {name}" for name, one in zip(names, columns, strict=True)
@@ -81,7 +84,7 @@ def empty_query_like(connection: duck.Connection, query: str, parameters: Parame
 def typed_nulls(
     connection: duck.Connection, query: str, columns: Sequence[Column], parameters: Parameters = None
 ) -> dict[str, str]:
-    """Map the name of each state column of a query to a NULL expression of its type. Raises errors.Error."""
+    """Map the name of each aggregate state column of a query to a NULL expression of its type. Raises errors.Error."""
     found = {}
     for column in filter(_is_state, columns):
         one = f"SELECT {quote_identifier(column.name)} AS the_state FROM ({query}\n)"
@@ -96,7 +99,11 @@ def typed_nulls_of(connection: duck.Connection, table: str) -> dict[str, str]:
 
 
 def create_statements(create_sql: str, table: str, nulls: Mapping[str, str]) -> list[str]:
-    """Return runnable statements that replace DuckDB's DDL for a table with states, given its `typed_nulls`."""
+    """Return the statements that recreate a table with aggregate state columns, whose types DDL cannot name.
+
+    CREATE TABLE declares the states as INTEGER, and one ALTER per column gives it the type of its expression in
+    `nulls`.
+    """
     for before, one in reversed(list(pairwise(significant(create_sql)))):
         # After these symbols it is an identifier.
         if one.text == STATE and before.text not in ("(", ",", "."):

@@ -119,12 +119,12 @@ def projection_sql(table: Table, columns: str) -> str:
 
 
 def rows_name(table: Table) -> str:
-    """Return the name of a table's row view, which is unique across schemas."""
+    """Return the name of the hidden view that unions a table's shards. The name is unique across schemas."""
     return f"{ROWS_PREFIX}{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
 
 
 def rows_name_sql(schema: str, name: str) -> str:
-    """Return SQL that computes `rows_name` from the SQL expressions `schema` and `name`."""
+    """Return SQL that computes the name of the hidden view over a table's shards from the SQL `schema` and `name`."""
     quoted = [f"""'"' || replace({part}, '"', '""') || '"'""" for part in (schema, name)]
     return f"'{ROWS_PREFIX}' || {quoted[0]} || '.' || {quoted[1]}"
 

@@ -31,18 +31,21 @@ def written_name(connection: duck.Connection, name: str) -> str:
 
 
 def local_constraints(table: Table) -> list[tuple[UniqueKey, LocalDeclaration]]:
-    """Return the primary key and the unique constraints that were declared as local keys."""
+    """Return (key, declaration) for each PRIMARY KEY and UNIQUE constraint that duckraft enforces within each shard."""
     keys = (key for key in table.unique_keys if key.kind is not KeyKind.INDEX)
     return [(key, key.declaration) for key in keys if key.declaration]
 
 
 def key_text(connection: duck.Connection, key: UniqueKey) -> str:
-    """Return a key as DuckDB writes a table constraint."""
+    """Return a unique key's constraint text in DuckDB's format, such as `PRIMARY KEY(a, b)`."""
     return f"{key.kind}({', '.join(written_name(connection, name) for name in key.columns)})"
 
 
 def listed_name(table: Table, key: UniqueKey) -> str:
-    """Return the name of a key in `duckdb_constraints()`, which ignores the given name of a local constraint."""
+    """Return a unique key's name in `duckdb_constraints()`.
+
+    A constraint that is enforced within each shard gets a generated name, such as `t_a_key`. Any other keeps its own.
+    """
     if key.declaration is None or key.kind is KeyKind.INDEX:
         return key.name
     return "_".join(
@@ -63,7 +66,7 @@ def declared_constraints(connection: duck.Connection, table: Table) -> list[tupl
 
 
 def declared_text(connection: duck.Connection, table: Table, text: str) -> str:
-    """Return the CREATE TABLE that DuckDB has written for a shard, with the local keys."""
+    """Return a shard's CREATE TABLE text with the primary and unique keys added that duckraft enforces per shard."""
     keys = local_constraints(table)
     if not keys:
         return text

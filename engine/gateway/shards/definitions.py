@@ -62,7 +62,7 @@ def text_of(connection: duck.Connection, table: Table) -> str | None:
 
 
 def texts_of(connection: duck.Connection, tables: Sequence[Table]) -> dict[tuple[str, str], str | None]:
-    """Map the key of each local table to its CREATE TABLE text or None, reading DuckDB's catalog only once."""
+    """Map each table's (schema, name) to its CREATE TABLE text or None, reading DuckDB's catalog only once."""
     if len(tables) < 2:
         return {table.key: text_of(connection, table) for table in tables}
     query = "SELECT database_name, schema_name, table_name, sql FROM system.main.duckdb_tables()"

@@ -10,7 +10,7 @@ from ...types import quote_identifier
 
 
 def shard_table(table: Table, number: int) -> str:
-    """Return a table's qualified name on one of its shards. In a replication group, this is the user's name."""
+    """Return a table's qualified name on one of its shards, or just `schema.name` for a distributed table."""
     if table.groups:
         return user_table(table)
     return table_on(table.placements[0 if table.is_reference else number], table.schema, table.name)
@@ -42,7 +42,7 @@ def use_shard(connection: duck.Connection, number: int) -> None:
 
 
 def table_key_of(full_name: str) -> tuple[str, str] | None:
-    """Return the catalog's key for the full name of a table on a shard, or None for any other name."""
+    """Return the lowercase (schema, table) in a name `shard_database.schema.table`, or None for any other name."""
     match name_at(significant(full_name), 0):
         case (database, schema, name), _ if shard.number_of(database) is not None:
             return schema.lower(), name.lower()

@@ -37,7 +37,10 @@ def shape_on(connection: duck.Connection, table: Table) -> Shape:
 
 
 def read_columns(connection: duck.Connection, table: str) -> Shape:
-    """Return the shape of a DuckDB table without its keys. Raises NotSupportedError for names that are too similar."""
+    """Describe a DuckDB table's column names, types and generated columns as a `Shape` without keys.
+
+    Raises NotSupportedError if two names differ only in the case of a non-ASCII letter.
+    """
     described = duck.rows(connection, f"DESCRIBE {table}")
     generated = tuple(generated_columns(connection, table, described))
     columns = tuple(Column(str(row[0]), str(row[1])) for row in described)

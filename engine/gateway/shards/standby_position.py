@@ -23,7 +23,7 @@ _TABLE = f"{shard.alias(REFERENCE_SHARD)}.duckraft.followed"
 
 
 def followed(connection: duck.Connection, timeline: str) -> ReplayPosition | None:
-    """Return the last recorded position on a timeline, or None. Raises errors.Error."""
+    """Return a standby's stored replay position on an archive timeline, or None. Raises errors.Error."""
     is_there = (
         "SELECT 1 FROM system.main.duckdb_tables()"
         " WHERE database_name = ? AND schema_name = 'duckraft' AND table_name = 'followed'"
@@ -37,7 +37,7 @@ def followed(connection: duck.Connection, timeline: str) -> ReplayPosition | Non
 
 
 def begin_following(writer: ShardWriter, timeline: str) -> None:
-    """Create a timeline's row at position 0, unless it exists. Raises errors.Error."""
+    """Store 0 as a standby's replay position on an archive timeline, unless it has one. Raises errors.Error."""
     columns = "timeline VARCHAR PRIMARY KEY, position BIGINT, resume BIGINT, time_us BIGINT"
     writer.execute(f"CREATE TABLE IF NOT EXISTS {_TABLE} ({columns})")
     writer.execute(f"INSERT INTO {_TABLE} VALUES (?, 0, 0, 0) ON CONFLICT DO NOTHING", [timeline])

@@ -40,12 +40,15 @@ ROWID = Column("rowid", "BIGINT")
 
 
 def empty_table(table: Table) -> str:
-    """Return the qualified name of a table's stub."""
+    """Return the qualified name of the empty stub table that represents a distributed table in this DuckDB."""
     return f"{_schema(table)}.{quote_identifier(table.name)}"
 
 
 def defining_table(table: Table) -> str:
-    """Return the qualified name of a DuckDB table that has a local or distributed table's definition."""
+    """Return the qualified name of the DuckDB table with a table's definition: its first shard, or an empty stub.
+
+    The stub is used for a distributed table.
+    """
     return empty_table(table) if table.is_distributed else shard_table(table, 0)
 
 
@@ -58,7 +61,7 @@ def numbered_name(table: Table) -> str:
 
 
 def numbered_view(table: Table) -> str:
-    """Return the view that exposes a distributed table with `rowid` as its last column."""
+    """Return the qualified name of the view that exposes a distributed table with `rowid` as its last column."""
     return f"main.{quote_identifier(numbered_name(table))}"
 
 
@@ -81,7 +84,7 @@ def has_states(one: DistributedTable) -> bool:
 
 
 def make(connection: duck.Connection, one: DistributedTable) -> None:
-    """Create or replace a distributed table's stub and views. Raises errors.Error."""
+    """Create or replace the empty stub table and the views that represent a distributed table. Raises errors.Error."""
     table = one.table
     duck.execute(connection, f"ATTACH IF NOT EXISTS ':memory:' AS {DATABASE}")
     duck.execute(connection, f"CREATE SCHEMA IF NOT EXISTS {_schema(table)}")
@@ -98,7 +101,10 @@ def make(connection: duck.Connection, one: DistributedTable) -> None:
 
 
 def _replace(connection: duck.Connection, table: Table, statements: Sequence[str]) -> bool:
-    """Replace the stub atomically by running `statements`, and return whether that succeeded."""
+    """Recreate a distributed table's empty stub with DDL `statements`.
+
+    On an error, roll back, warn and return False.
+    """
     duck.begin(connection)
     try:
         duck.execute(connection, f"DROP TABLE IF EXISTS {empty_table(table)}")
@@ -117,7 +123,7 @@ def _replace(connection: duck.Connection, table: Table, statements: Sequence[str
 
 
 def drop(connection: duck.Connection, table: Table) -> None:
-    """Drop a table's stub, if it exists. Raises errors.Error."""
+    """Drop a distributed table's empty stub table and its `rowid` view, if they exist. Raises errors.Error."""
     attached = duck.rows(
         connection, "SELECT 1 FROM system.main.duckdb_databases() WHERE database_name = ?", [DATABASE]
     )
@@ -127,7 +133,7 @@ def drop(connection: duck.Connection, table: Table) -> None:
 
 
 def _schema(table: Table) -> str:
-    """Return the qualified name of the schema that holds a table's stub."""
+    """Return the qualified name of the in-memory schema that holds a distributed table's empty stub."""
     return f"{DATABASE}.{quote_identifier(table.schema)}"
 
 
@@ -140,7 +146,7 @@ def _bare(table: Table) -> str:
 
 
 def _refusal(one: DistributedTable, table: Table, nulls: Mapping[str, str]) -> str:
-    """Return a query over the stub that binds normally but raises an error when executed."""
+    """Return a query with a distributed table's columns that binds normally but raises an error when executed."""
     select = "*, rowid" if table.columns[-1] is ROWID else "*"
     collated = {name: f" COLLATE {kind}" for sql in one.made_by[:1] for name, kind in collations_in(sql)}
     why = quote_string(f'this statement cannot read distributed table "{table.name}"')

@@ -295,6 +295,9 @@ _DATA_RULES = frozenset({"shard_skew"})
 
 
 def standby_rules(rules: AlertRules) -> AlertRules:
-    """Return the rules about a standby itself. Its source evaluates the rest, so they would notify twice."""
+    """Return the alert rules that a standby evaluates: the built-in ones, except those about the data.
+
+    Its source evaluates the rest, so they would notify twice.
+    """
     kept = tuple(rule for rule in rules.defined if rule.key in BUILT_IN.keys() - _DATA_RULES)
     return replace(rules, defined=kept, dropped=rules.dropped | _DATA_RULES)

@@ -97,7 +97,10 @@ class AlertWatch:
                 self._thread = start_thread(self._run, name="duckraft-alerts", daemon=True)
 
     def adopt(self, snapshot: Snapshot) -> None:
-        """Adopt the results of the node that evaluates the rules."""
+        """Copy the alert states of the node that evaluates the rules, and resolve alerts that only this node fired.
+
+        Nothing happens if this node evaluates the rules itself.
+        """
         if not self.is_on_duty():
             for over in self.board.adopt(snapshot, time.time()):
                 self.notifications.tell(over)
@@ -134,7 +137,7 @@ class AlertWatch:
         conditions.close()
 
     def _tick(self, conditions: Conditions) -> None:
-        """Evaluate the alert rules that are due, update the board, and send the resulting notifications."""
+        """Evaluate the alert rules that are due, update their states, and send the resulting notifications."""
         rules = self.rules()
         if is_on_duty := self.is_on_duty():
             for over in self.board.keep(rules.keys(), time.time()):
@@ -179,7 +182,7 @@ class AlertWatch:
         return key in PER_NODE_RULES or self.is_on_duty()
 
     def _share(self) -> None:
-        """Send the alert board to the other nodes, if this node evaluates the rules."""
+        """Send the alert states and recent events to the other nodes, if this node evaluates the rules."""
         if self.is_on_duty():
             self.share()
 
@@ -195,7 +198,7 @@ class AlertWatch:
         self.board.record(recorded)
 
     def _notify(self, event: AlertEvent) -> None:
-        """Share the board with the other nodes, and then send an event to the log, callbacks and webhook."""
+        """Share the alert states with the other nodes, and then send an event to the log, callbacks and webhook."""
         self._share()
         self.notifications.tell(event)
 

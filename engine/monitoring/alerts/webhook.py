@@ -152,7 +152,7 @@ def _request(url: str, body: bytes) -> Request:
 
 
 def test(url: str, event: AlertEvent, origin: Origin = Origin()) -> str:  # noqa: PT028
-    """Fire and resolve a test alert under a distinct name. Return the reason for a failure, if any."""
+    """Post a test alert to a webhook as fired and then as resolved. Return the reason for a failure, or ""."""
     fired = replace(event, name=f"{event.name} (test)")
     over = replace(fired, event=AlertEventKind.RESOLVED)
     return post(url, [fired], TEST_TIMEOUT_S, origin) or post(url, [over], TEST_TIMEOUT_S, origin)

@@ -201,7 +201,7 @@ def _type_of(planning: PlanningContext, value: Expr) -> str:
 
 
 def _merge(planning: PlanningContext, node: Aggregate, column: Column, call: Call, phases: Phases) -> bool:
-    """Add a call's two phases to `phases`, or return False if it cannot be split."""
+    """Add an aggregate call's partial and merging calls to a two-phase plan; return False if it cannot be split."""
     name, new = call.name, planning.columns.new
     if call.suffix or name in HOLISTIC or has_count(name, len(call.arguments)):
         return False

@@ -153,7 +153,8 @@ class Estimator:
         return self.rows(node.inputs[0])
 
     def _selectivity(self, node: Filter) -> float:
-        """Estimate the fraction of rows that a filter keeps: measured over a table, else guessed; 1 for a bound."""
+        """Estimate the fraction of rows that a filter keeps: measured over a table, else guessed; 1 for upper bounds.
+        """
         if self._is_bound:
             return 1.0
         if (found := _on_table(node)) is not None:
@@ -200,7 +201,10 @@ class Estimator:
         return self.rows(node) if found is None else min(found, self.rows(node))
 
     def _of_inputs(self, node: Node, wanted: frozenset[Expr]) -> float | None:
-        """Estimate distinct combinations assuming independent inputs, or return None for values computed here."""
+        """Estimate an operator's distinct value combinations by multiplying those of its inputs, capped by join keys.
+
+        Return None if a non-Boolean expression does not come from a single input.
+        """
         own = [one for one in wanted if not any(one.columns <= below.columns for below in node.inputs)]
         if any(one.type != "BOOLEAN" for one in own):
             return None

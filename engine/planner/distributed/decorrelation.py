@@ -43,7 +43,7 @@ from .reader import DOMAIN
 
 
 def decorrelate(query: Query) -> Query:
-    """Eliminate the replaceable domains of a query, and inline each CTE that is read only once."""
+    """Rewrite a query's correlated subqueries as plain joins where possible, and inline each CTE that is read once."""
     if any(name.startswith(DOMAIN) for name in query.ctes):
         guarded: set[str] = set()
         root = _decorrelated(query.root, guarded, may_fail=False)
@@ -85,10 +85,10 @@ def _is_domain(node: Node) -> bool:
 
 
 def _decorrelated(node: Node, guarded: set[str], *, may_fail: bool) -> Node:
-    """Rewrite the correlated subqueries in a subtree as plain joins, by eliminating their domains where possible.
+    """Rewrite the correlated subqueries in a subtree as plain joins where possible, and return the new subtree.
 
-    `may_fail` means that an operator above can fail on rows that only a domain excludes. `guarded` collects the CTEs
-    read below such an operator.
+    This eliminates their domains, the distinct values of their outer columns. `may_fail` means that an operator above
+    can fail on rows that only a domain excludes. `guarded` collects the CTEs read below such an operator.
     """
     if may_fail and isinstance(node, Reference):
         guarded.add(node.name)
@@ -110,7 +110,10 @@ def _decorrelated(node: Node, guarded: set[str], *, may_fail: bool) -> Node:
 def _equal_values(
     domain: Node, others: frozenset[Column], conditions: Sequence[Expr], ops: Sequence[str]
 ) -> dict[Column, Expr] | None:
-    """Map each domain column to an equated expression over `others`, or return None if any column lacks one."""
+    """Map each outer column of a correlated subquery to an expression over `others` that the conditions equate it with.
+
+    `domain` is the relation of these columns. Return None if any column lacks such an expression.
+    """
     keys = (join_key(one, domain.columns, others) for one in conditions if not one.traits)
     values = {key.left: key.right for key in keys if key and key.op in ops and isinstance(key.left, Column)}
     return values if values.keys() == domain.columns else None
@@ -134,7 +137,10 @@ def _product(relations: Sequence[Node]) -> Node:
 
 
 def _with_equal_values(node: Node) -> Node:
-    """Remove from inner joins any domain whose columns are all equated with those of other relations."""
+    """Decorrelate inner joins by dropping the relation of a subquery's distinct outer values, and return the new tree.
+
+    Each of its columns must be equated with an expression over the other relations, which then replaces it.
+    """
     graph = flatten(node, _is_domain)
     for domain in filter(_is_domain, graph.relations):
         others = [one for one in graph.relations if one is not domain]
@@ -147,7 +153,10 @@ def _with_equal_values(node: Node) -> Node:
 
 
 def _with_outer_columns(join: Join) -> Join:
-    """Rewrite a semi or anti join to compare the outer columns directly, instead of a domain on its right."""
+    """Decorrelate a semi or anti join, so that its conditions compare the outer (left) columns directly.
+
+    This removes the relation of distinct outer values from its right input. The join is unchanged if that fails.
+    """
     graph = flatten(join.right, _is_domain)
     own = [substitute(one, graph.aliases) for one in join.conditions]
     for domain in filter(_is_domain, graph.relations):
@@ -161,7 +170,7 @@ def _with_outer_columns(join: Join) -> Join:
 
 
 def _hoisted(join: Join) -> Node | None:
-    """Apply the right input's per-row operators to the left input instead of its domain, or return None."""
+    """Replace a correlated subquery's join by applying its per-row operators to the outer rows, or return None."""
     chain: list[Node] = []
     node, conditions = join.right, list(join.conditions)
     while not _is_domain(node):

@@ -39,7 +39,7 @@ _WHOLE = 0.9
 
 
 def steps(nodes: Sequence[Node]) -> str:
-    """List the distinct kinds of work that these operators do."""
+    """Return EXPLAIN's summary of the kinds of work that these operators do, such as `filter, join, sort`."""
     return ", ".join(dict.fromkeys(filter(None, map(_step, nodes))))
 
 

@@ -109,7 +109,7 @@ class Distribution:
         return Placed(node, placement)
 
     def _source(self, node: Source) -> Placed:
-        """Place a non-table source: at the coordinator, with its recursive CTE, or replicated everywhere."""
+        """Decide where a source such as VALUES runs: at the coordinator, with its recursive CTE, or everywhere."""
         if node.site is Site.COORDINATOR:
             return Placed(node, Placement(Kind.SINGLE, (COORDINATOR,)))
         if node.site is Site.RECURSION:
@@ -117,7 +117,10 @@ class Distribution:
         return Placed(node, Placement(Kind.REPLICATED, self.planning.everywhere))
 
     def _reference(self, node: Reference) -> Placed:
-        """Place a read of a shared CTE. The first read places the CTE itself, with the columns of all its readers."""
+        """Return a read of a shared CTE with the locations of its rows.
+
+        The first read plans the CTE itself, with the columns of all its readers.
+        """
         if node.name not in self.planning.shared:
             read = (one for one in self._query.walk() if isinstance(one, Reference) and one.name == node.name)
             wanted = frozenset(column for one in read for column in one.outputs.values())
@@ -125,9 +128,7 @@ class Distribution:
         return self.planning.read(node)
 
     def _unary(self, node: Unary, wanted: frozenset[Column], *, is_final: bool) -> Placed:
-        """Place a single-input operator with its input, moving rows first if a window, DISTINCT, sort or sample needs
-        it.
-        """
+        """Plan a single-input operator where its input is, moving rows first for a window, DISTINCT, sort or sample."""
         planning, needed = self.planning, node.needs(wanted) & node.child.columns
         if isinstance(node, Filter) and isinstance(node.child, Window) and not node.traits:
             return self._window(node.child, needed, node.conditions, is_final=is_final).under(node)

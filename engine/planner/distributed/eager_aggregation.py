@@ -54,7 +54,10 @@ class EagerAggregation:
     def applied(
         self, planning: PlanningContext, member: Placed, joined_by: frozenset[Column]
     ) -> Placed | None:
-        """Apply the first phase to one join input, or return None if that is invalid or keeps too many rows."""
+        """Return one join input with partial aggregation on top, or None if that is invalid or keeps too many rows.
+
+        It succeeds only once, and sets `is_applied`.
+        """
         if self.is_applied or not self.arguments <= member.node.columns:
             return None
         grouped_by = columns_of(substitute(key, self.keys) for key in self.aggregate.keys)
@@ -70,7 +73,10 @@ class EagerAggregation:
 
 
 def eager_of(planning: PlanningContext, node: Aggregate) -> EagerAggregation | None:
-    """Return an eager aggregation candidate, or None unless it is over inner joins and merges by value."""
+    """Return a candidate for aggregating partially below the inner joins under a GROUP BY, or None if that is invalid.
+
+    Every call must merge from plain values, not from aggregate states.
+    """
     below, values = node.child, dict[Column, Expr]()
     while isinstance(below, Extend) and not below.traits:
         values = {column: substitute(value, below.values) for column, value in values.items()} | dict(

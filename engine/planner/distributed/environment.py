@@ -37,11 +37,12 @@ class Environment(Protocol):
         ...
 
     def table(self, name: Sequence[str], *, has_rowid: bool) -> BoundTable | None:
-        """Resolve a qualified name in a bound plan, or return None for a coordinator-only relation."""
+        """Return the catalog table for a qualified name in DuckDB's bound plan; None for a coordinator-only relation.
+        """
         ...
 
     def name_at_coordinator(self, table: Table) -> str:
-        """Return the SQL name of a local table."""
+        """Return the SQL name under which the coordinator reads a table that is not distributed."""
         ...
 
     def functions(self) -> Mapping[str, Function]:

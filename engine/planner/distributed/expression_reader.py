@@ -115,7 +115,7 @@ class ExpressionReader:
         return items
 
     def _next_item(self, at: int, items: list[Item]) -> int:
-        """Append the item that starts at `at`, and return the next index."""
+        """Parse the column, call, literal, bracket or other token at `at` into `items`, and return the next index."""
         tokens = self._tokens
         token, following = tokens[at], tokens[at + 1]
         if following == "." and token in self.scope:
@@ -277,7 +277,10 @@ class ExpressionReader:
 
 
 def _can_fail(name: str, arguments: Sequence[Expr]) -> bool:
-    """Return whether a function can reject its arguments. `can_overflow` covers overflows."""
+    """Return whether a call may raise on some rows: a division by a column, a parse of text or JSON, or `error()`.
+
+    `can_overflow` covers overflows.
+    """
     if name in _DIVISIONS:
         return bool(arguments[-1].columns)
     if _JSON_READERS.fullmatch(name):

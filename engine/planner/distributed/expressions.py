@@ -103,7 +103,7 @@ class Columns:
         self._count = 0
 
     def new(self, name: str, sql_type: str, collation: str = "", sample: str = "") -> Column:
-        """Create a column. `name` is any text that helps a reader of EXPLAIN."""
+        """Create a uniquely numbered plan column of a type. `name` is any text that helps a reader of EXPLAIN."""
         self._count += 1
         stem = re.sub(r"[^a-z0-9]+", "_", name.lower()).strip("_").lstrip("0123456789_")[:24] or "c"
         return Column(self._count, stem, sql_type, collation, sample)
@@ -117,7 +117,11 @@ class Columns:
 def term(
     op: str, *pieces: str | Expr, sql_type: str = "", collation: str = "", traits: Trait = Trait.NONE
 ) -> Term:
-    """Build a term from pieces. `traits` are added to those of its subexpressions."""
+    """Build an expression node from SQL strings and subexpressions, collecting the columns that they read.
+
+    It gets the flags in `traits`, such as volatile, and those of its subexpressions. TRY clears FALLIBLE unless it
+    contains `error()`.
+    """
     columns: frozenset[Column] = frozenset()
     size = 1
     for piece in pieces:
@@ -131,7 +135,7 @@ def term(
 
 
 def _calls_error(piece: str | Expr) -> bool:
-    """Return whether a piece calls `error`, which DuckDB treats as volatile and rejects inside TRY."""
+    """Return whether an expression calls `error`, which DuckDB treats as volatile and rejects inside TRY."""
     return isinstance(piece, Term) and (piece.op == "error" or any(map(_calls_error, piece.pieces)))
 
 
@@ -174,7 +178,12 @@ def cast(expression: Expr, sql_type: str) -> Expr:
 
 
 def _cast_can_fail(expression: Expr, sql_type: str) -> bool:
-    """Return whether a cast may parse text or narrow a number."""
+    """Return whether a cast is treated as fallible: from text, from float to integer or DECIMAL, or integer narrowing.
+
+    Text is VARCHAR or JSON, cast to anything but VARCHAR. An unknown source type counts as text, except for operators
+    such as `+` and `=`. Narrowing includes a change of signedness that loses values. All other casts count as safe,
+    even those from DECIMAL or from an integer to DECIMAL, which can overflow.
+    """
     source = expression.type
     if source in ("VARCHAR", "JSON", ""):
         return sql_type != "VARCHAR" and (bool(source) or op_of(expression) not in _STRICT)
@@ -238,7 +247,7 @@ def sql_of(expression: Expr, name_of: Callable[[Column], str]) -> str:
 
 
 def typed_null(column: Column) -> str:
-    """Return a placeholder SQL expression with a column's type."""
+    """Return SQL for a NULL of a column's type or, for an aggregate state, a sample expression of that type."""
     return column.sample or f"CAST(NULL AS {column.type})"
 
 

@@ -47,7 +47,7 @@ Consumer = Exchange | str | None
 
 
 def cut(query: Query, environment: Environment, catalog_version: int, estimator: Estimator | None) -> Plan:
-    """Cut a placed query at its exchanges into the SQL fragments, moves and merge SQL of a `Plan`.
+    """Cut a distributed operator tree at its exchanges into a `Plan` of SQL fragments and the SQL that merges them.
 
     `estimator` adds sizes and hints for EXPLAIN.
     """
@@ -116,7 +116,7 @@ class _Cutter:
         )
 
     def _inlined(self, fragment: Consumer) -> list[str]:
-        """Return the CTEs that are defined inside a fragment's SQL."""
+        """Return the names of the CTEs that a fragment defines in its own SQL, instead of reading them materialized."""
         return [
             name
             for name, readers in self._readers.items()
@@ -196,7 +196,7 @@ class _Cutter:
         return MoveSlot(self._moves.setdefault((text, source.shards, places, destination), move))
 
     def _keep(self, name: str) -> Move:
-        """Create the move that materializes a CTE for several fragments."""
+        """Create, remember and return the plan step that materializes a CTE in place for several fragments to read."""
         source, _ = self._fragment(name, self._query.ctes[name], in_order(self._read[name]))
         reason = "several fragments read it"
         self._kept[name] = Move(
@@ -227,7 +227,10 @@ class _Cutter:
 
 
 def _is_exact(node: Node) -> bool:
-    """Return whether an operator's result is independent of input order, unlike a sum of floats."""
+    """Return whether an operator gives the same rows on every run, in any input order, unlike a sum of floats.
+
+    Only a deterministic scan, filter, projection, join, exchange or DISTINCT qualifies.
+    """
     is_distinct = isinstance(node, Aggregate) and not node.calls
     return node.is_deterministic and (
         is_distinct or isinstance(node, Scan | Filter | Extend | Join | Exchange)
@@ -235,7 +238,7 @@ def _is_exact(node: Node) -> bool:
 
 
 def _moved(source: Fragment) -> str:
-    """Return the name of the move that carries a fragment's rows, such as `move_2` for `fragment_2`."""
+    """Return the name of the exchange that carries a fragment's rows, such as `move_2` for `fragment_2`."""
     return source.name.replace("fragment", "move")
 
 

@@ -25,7 +25,10 @@ def is_inner_join(node: Node) -> bool:
 
 
 def flatten(node: Node, is_exposed: Callable[[Node], bool] = lambda _: False) -> JoinGraph:
-    """Flatten the joins at the top of a plan. Filters on `is_exposed` relations also become conditions."""
+    """Flatten the inner joins at the top of a plan into a `JoinGraph` of relations, conditions and aliases.
+
+    Filters on `is_exposed` relations also become conditions.
+    """
     graph = JoinGraph()
 
     def visit(node: Node, *, is_guarded: bool) -> None:

@@ -99,9 +99,9 @@ def place_join(planning: PlanningContext, join: Join, wanted: frozenset[Column])
 
 
 def _fenced(planning: PlanningContext, placed: Placed) -> Placed:
-    """Keep a semi or anti join with a large table above the joins that leave it few rows.
+    """Put an optimization fence on a semi or anti join whose joined left input is far smaller than its large right one.
 
-    DuckDB would assume that it is selective and run it first, with a hash table of the whole table.
+    Without it, DuckDB would assume that the join is selective and run it first, with a hash table of the whole table.
     """
     join, estimator = placed.node, planning.estimator
     if not isinstance(join, Join) or join.kind not in (JoinKind.SEMI, JoinKind.ANTI):
@@ -421,7 +421,10 @@ def _distinct(planning: PlanningContext, placed: Placed, needed: frozenset[Colum
 
 
 def _matching_partitioning(placement: Placement, keys: Sequence[JoinKey]) -> tuple[Scheme, list[Expr]] | None:
-    """Return the left input's partitioning scheme and the matching right keys, or None unless all are joined."""
+    """Return one join input's partitioning scheme, and the other input's keys by which to shuffle it to match.
+
+    Return None unless every partitioning key is a join key.
+    """
     if (scheme := placement.scheme) is None:
         return None
     found = [

@@ -64,7 +64,7 @@ class Node:
 
     @cached_property
     def traits(self) -> Trait:
-        """Return the combined traits of the operator's own expressions."""
+        """Return the union of the flags, such as volatile or fallible, of the operator's own expressions."""
         return reduce(Trait.__or__, (one.traits for one in self.expressions if one.traits), Trait.NONE)
 
     @property
@@ -240,7 +240,7 @@ class Call:
 
     @property
     def expression(self) -> Term:
-        """Return the call as a term."""
+        """Return the aggregate call as an SQL expression node, with its DISTINCT, ORDER BY and FILTER."""
         order = [" ORDER BY ", *separated(", ", self.order)] if self.order else []
         condition: list[str | Expr] = (
             [] if self.condition is None else [" FILTER (WHERE ", self.condition, ")"]
@@ -502,7 +502,7 @@ def filtered(node: Node, conditions: Iterable[Expr]) -> Node:
 
 
 def join_key(condition: Expr, left: frozenset[Column], right: frozenset[Column]) -> JoinKey | None:
-    """Return a condition as an equality between two column sets, or None if it is not one."""
+    """Return an equality as a `JoinKey` with one side over the `left` columns and one over the `right`, or None."""
     op = op_of(condition)
     if op not in (EQUAL, NOT_DISTINCT) or condition.traits & Trait.VOLATILE:
         return None

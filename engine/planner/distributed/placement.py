@@ -68,7 +68,10 @@ class Scheme:
         return self.table is other.table or colocated(self.table, other.table)
 
     def normal(self, key: Expr) -> Expr:
-        """Normalize a key for comparison. A table places integers by value, whereas a hash also depends on type."""
+        """Normalize a partitioning key for comparison, stripping integer casts if the scheme is a table's sharding.
+
+        A table places integers by value, whereas a hash also depends on type.
+        """
         return key if self.table is None else uncast(key)
 
     def destination(self, keys: Sequence[Expr]) -> Expr:
@@ -121,14 +124,17 @@ class Placement:
         )
 
     def with_equal(self, pairs: Iterable[tuple[Expr, Expr]]) -> Placement:
-        """Return the placement with the second expression of each pair recorded as equal to the first."""
+        """Return the placement with more equivalent partitioning keys: `b` for each pair (a, b) whose `a` is one."""
         if self.scheme is None:
             return self
         normal = [(self.scheme.normal(a), self.scheme.normal(b)) for a, b in pairs if is_key(a) and is_key(b)]
         return replace(self, keys=tuple(same | {b for a, b in normal if a in same} for same in self.keys))
 
     def renamed(self, names: Mapping[Column, Column]) -> Placement:
-        """Return the placement after keeping and renaming only the columns in `names`."""
+        """Return the placement with its partitioning keys renamed by `names`.
+
+        If one is missing, all keys are dropped.
+        """
         keys = tuple(
             frozenset(substitute(key, names) for key in same if key.columns <= names.keys())
             for same in self.keys
@@ -136,7 +142,7 @@ class Placement:
         return replace(self, keys=keys) if all(keys) else replace(self, scheme=None, keys=())
 
     def once(self) -> Placement:
-        """Turn a replicated placement into a single one, for an operator whose copies might differ."""
+        """Change a replicated placement to run at just one location, for an operator whose copies might differ."""
         return replace(self, kind=Kind.SINGLE) if self.kind is Kind.REPLICATED else self
 
 
@@ -155,7 +161,11 @@ class Placed:
 
     @property
     def can_move(self) -> bool:
-        """Return whether this can feed an exchange. The coordinator receives rows only after sending all its own."""
+        """Return whether these rows may be shuffled, broadcast or gathered to other locations.
+
+        They may not if they are fixed in place, or if the coordinator computes them from received rows: it receives
+        rows only after sending all its own.
+        """
         placement = self.placement
         return not placement.is_fixed and not (placement.places == (COORDINATOR,) and self.exchanges)
 
@@ -194,12 +204,12 @@ class PlanningContext:
 
     @property
     def groups(self) -> tuple[int, ...]:
-        """Return all locations except the coordinator."""
+        """Return the numbers of all replication groups, which are the locations other than the coordinator."""
         return tuple(range(self.environment.group_count))
 
     @property
     def everywhere(self) -> tuple[int, ...]:
-        """Return all locations, including the coordinator."""
+        """Return the location numbers of all replication groups and of the coordinator."""
         return (*self.groups, COORDINATOR)
 
     def is_large(self, node: Node, wanted: Iterable[Column], *, is_final: bool) -> bool:
@@ -219,14 +229,14 @@ class PlanningContext:
         )
 
     def gather(self, placed: Placed, wanted: frozenset[Column], reason: str) -> Placed:
-        """Gather all rows at one location."""
+        """Return a plan subtree with an exchange on top that gathers all its rows at one location."""
         node = exchange(placed, MoveKind.GATHER, wanted, reason)
         return Placed(node, Placement(Kind.SINGLE, self.everywhere))
 
     def broadcast(
         self, placed: Placed, wanted: frozenset[Column], reason: str, kind: MoveKind = MoveKind.BROADCAST
     ) -> Placed:
-        """Send all rows to every location that reads them."""
+        """Return a plan subtree with an exchange on top that copies all its rows to every location that reads them."""
         return Placed(exchange(placed, kind, wanted, reason), Placement(Kind.REPLICATED, self.everywhere))
 
     def shuffle(
@@ -264,7 +274,7 @@ class PlanningContext:
         return Placed(self.gather(placed, wanted, reason).node, Placement(Kind.SINGLE, self.groups))
 
     def at_coordinator(self, placed: Placed, wanted: frozenset[Column], reason: str) -> Placed:
-        """Bring all rows to the coordinator."""
+        """Return a plan subtree whose rows end up at the coordinator, adding a gather exchange if necessary."""
         if COORDINATOR not in placed.placement.places:
             placed = self.gather(placed, wanted, reason)
         return Placed(placed.node, replace(placed.placement, kind=Kind.SINGLE, places=(COORDINATOR,)))
@@ -282,7 +292,7 @@ class PlanningContext:
         self.shared[name] = Placed(placed.node, placement)
 
     def repeatable(self, placed: Placed, wanted: frozenset[Column]) -> Placed:
-        """Prepare rows for several consumers: unchanged if recomputing them moves nothing, otherwise as a CTE."""
+        """Return a subtree for several readers: unchanged if it can simply be recomputed, else as a shared CTE."""
         if all(map(_is_repeatable, placed.node.walk())):
             return placed
         name = f"cte_{self.columns.new('', '').number}"

@@ -155,7 +155,7 @@ class _Pushdown:
 
 
 def _is_guarded(join: Join, condition: Expr) -> bool:
-    """Return whether a condition reads a single relation whose rows the join may remove."""
+    """Return whether a condition reads only one relation below a join that may remove that relation's rows."""
     if join.kind not in (JoinKind.INNER, JoinKind.SEMI, JoinKind.ANTI, JoinKind.ASOF_INNER):
         return False
     node: Node | None = join

@@ -66,7 +66,7 @@ Relation = tuple[Node, tuple[Column, ...]]
 
 
 def read_query(text: str, environment: Environment, columns: Columns) -> Query:
-    """Parse an exported query into operators. Raises UnsupportedError."""
+    """Parse the SQL that `EXPLAIN (SQL)` gives for a bound plan into a tree of operators. Raises UnsupportedError."""
     if "\0" in text:
         raise UnsupportedError("a string has a NUL character")
     return _Reader(Tokens(text), environment, columns).read()

@@ -99,7 +99,7 @@ class Writer:
         return self._labels[column]
 
     def query(self, node: Node, columns: Sequence[Column], names: Iterable[str] | None = None) -> str:
-        """Return a query for these columns of an operator, named by `names` or otherwise by their labels."""
+        """Write an operator tree as an SQL query for the given columns, under `names` or else generated names."""
         select = self._select(node, frozenset(columns))
         return select.text(columns, map(self.label, columns) if names is None else names)
 
@@ -127,7 +127,8 @@ class Writer:
         )
 
     def _input(self, node: Node, wanted: frozenset[Column], latest: _Stage) -> _Select:
-        """Return an input's SELECT, wrapped in a subquery if it is past the stage `latest`."""
+        """Build the SELECT for an operator's input, wrapped in a subquery if it has clauses evaluated after `latest`.
+        """
         select = self._select(node, wanted & node.columns)
         return select if select.stage <= latest else self._nested(select, wanted)
 
@@ -152,7 +153,10 @@ class Writer:
         raise AssertionError(node)
 
     def _moved(self, node: Exchange | Reference, sources: Mapping[Column, Column]) -> _Select:
-        """Read an exchange or CTE, restoring collations lost in transfer. `sources` maps columns to the input's."""
+        """Start a SELECT from an exchange's or CTE's rows, restoring the collations lost in transfer.
+
+        `sources` maps each column to the input's.
+        """
         text, columns = self._name_of(node)
         select = self._positional(text, columns)
         select.values = {
@@ -251,7 +255,7 @@ def _only_renames(node: Compute) -> bool:
 
 
 def _latest_input(node: Unary) -> _Stage:
-    """Return the latest stage at which an operator can still share its input's SELECT."""
+    """Return the last clause, such as WHERE or GROUP BY, that a SELECT may have if an operator is to be added to it."""
     if isinstance(node, Clause) or (isinstance(node, Compute) and _only_renames(node)):
         return _Stage.COMPLETE
     if isinstance(node, Limit):

@@ -54,7 +54,7 @@ def share_joins(analysis: Analysis, binder: Binder) -> bool:
 
 
 def _equal_blocks(analysis: Analysis) -> dict[_Key, list[_Block]]:
-    """Return the blocks of a statement, grouped by their join."""
+    """Group a statement's SELECTs whose inner joins could be shared by their tables and join conditions."""
     selects = list(analysis.root.find_all(exp.Select))
     tables = [frozenset(ref.table.key for ref in analysis.refs_of(select)) for select in selects]
     found: dict[_Key, list[_Block]] = {}
@@ -143,12 +143,13 @@ def _canonical(block: _Block, condition: exp.Expr) -> str:
 
 
 def _text_of(block: _Block) -> str:
-    """Return `SELECT 1` over a block's tables and conditions, with which the join's rows are estimated."""
+    """Return `SELECT 1` over a join's tables and conditions, with which the join's rows are estimated."""
     return select_of(block.refs, [exp.Literal.number(1)], block.conditions).sql(dialect=DIALECT)
 
 
 def _share(blocks: list[_Block], alias: str) -> exp.CTE:
-    """Return a CTE for the common join, and rewrite the blocks to read it."""
+    """Return a materialized CTE for a join that several SELECTs have in common, and rewrite them in place to read it.
+    """
     first = blocks[0]
     names: dict[tuple[str, str, str], str] = {}
     listed: list[exp.Expr] = []

@@ -36,7 +36,7 @@ _COMPUTED = re.compile(r"FLOAT|DOUBLE|DECIMAL\(\d+,\d+\)")
 
 
 def aggregate_before_joins(analysis: Analysis, binder: Binder) -> bool:
-    """Apply eager aggregation in place where it pays off, and return whether anything changed."""
+    """Rewrite SELECTs in place to aggregate before joining where that pays off, and return whether any changed."""
     if sum(not ref.table.is_reference for ref in analysis.refs) < 2:
         return False
     conditions = collect(analysis, binder.is_collated)
@@ -181,7 +181,10 @@ def _is_grouped(analysis: Analysis, select: exp.Select, condition: exp.Expr, gro
 def _gives_groups(
     analysis: Analysis, select: exp.Select, outside: list[TableRef], across: list[exp.Expr], grouped: _Grouped
 ) -> bool:
-    """Return whether the outside tables have a non-join grouping column, so that each row is likely one group."""
+    """Return whether GROUP BY has a column, other than a join key, of a table that is not pre-aggregated.
+
+    Each row of such a table is then likely one group.
+    """
     keys = {
         (owner(analysis, select, column), column.name.lower())
         for condition in across

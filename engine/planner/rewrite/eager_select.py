@@ -50,9 +50,10 @@ def select_of(
 def merged_select(
     analysis: Analysis, select: exp.Select, sides: Sides, names: Sequence[str]
 ) -> exp.Select | None:
-    """Rewrite a SELECT over the pre-aggregated inside, or return None if it needs a column that is lost.
+    """Return a SELECT rewritten to aggregate some tables in a subquery, join the others, and merge the aggregates.
 
-    `names` are its result column names.
+    `names` are its result column names. Return None if it needs a column that the subquery lacks, or if its ORDER BY is
+    ambiguous.
     """
     merger = _Merger(analysis, select, sides.inside, fresh_name(analysis.root, "early"))
     for condition in sides.across:
@@ -85,7 +86,8 @@ def merged_select(
 
 
 def _sorted_by(order: exp.Expr, merger: _Merger, names: set[str]) -> list[exp.Expr]:
-    """Rewrite the ORDER BY items over the pre-aggregated inside, or return none if any is ambiguous."""
+    """Rewrite ORDER BY items to read from the subquery that aggregates before the join; return [] if any is ambiguous.
+    """
     items: list[exp.Expr] = []
     for item in order.expressions:
         by_name = [
@@ -120,7 +122,7 @@ class _Merger:
     is_lost: bool = False
 
     def add_keys(self, condition: exp.Expr) -> None:
-        """Add a join condition's inside columns to the grouping keys."""
+        """Make a join condition's columns of the pre-aggregated tables grouping keys of their subquery."""
         for column in condition.find_all(exp.Column):
             ref = owner(self.analysis, self.select, column)
             if ref is not None and ref in self.inside:
@@ -128,13 +130,14 @@ class _Merger:
                 self.keys.setdefault((ref, column.name.lower()), (column, name))
 
     def merged(self, expression: exp.Expr) -> exp.Expr:
-        """Rewrite an expression over the derived table and the outside tables."""
+        """Return a copy of an expression that reads its aggregates and keys from the pre-aggregating subquery."""
         return expression.copy().transform(self._merged_node)
 
     def _merged_node(self, node: exp.Expr) -> exp.Expr:
-        """Replace an aggregate with the merge of its partial result, and an inside column with the derived table's key.
+        """Replace an aggregate with the merge of its partial result, and a pre-aggregated table's column with its key.
 
-        This records the partial aggregate, and sets `is_lost` for an inside column that is no key.
+        Both come from the subquery that aggregates before the join. This records the partial aggregate, and sets
+        `is_lost` for a column that is no grouping key of the subquery.
         """
         if isinstance(node, exp.AggFunc):
             name = f"{self.alias}_part_{len(self.parts) + 1}"
@@ -155,7 +158,7 @@ class _Merger:
         return node
 
     def derived(self, conditions: Sequence[exp.Expr]) -> exp.Subquery:
-        """Build the derived table, which groups the inside tables by their keys."""
+        """Build the subquery that computes the partial aggregates before the join, grouped by the join keys."""
         columns = [*self.keys.values(), *self.parts.values()]
         inner = select_of(
             self.inside, [exp.alias_(column.copy(), name) for column, name in columns], conditions

@@ -28,7 +28,10 @@ class Join:
 
 
 def join_of(analysis: Analysis, select: exp.Select) -> Join | None:
-    """Return a SELECT's join if it is all inner, or a two-table LEFT JOIN without WHERE; otherwise None."""
+    """Return a SELECT's joined tables and conditions, or None if its join is unsupported or a column is unresolved.
+
+    The joins must all be inner, or be one LEFT JOIN of two tables without WHERE.
+    """
     tables = tables_of(analysis, select)
     if tables is None or len(tables) < 2:
         return None

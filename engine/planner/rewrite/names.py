@@ -24,7 +24,7 @@ _DECIMAL = re.compile(r"DECIMAL\(\d+,\d+\)")
 
 
 def set_args(node: exp.Expr) -> set[str]:
-    """Return the names of the node's non-empty arguments."""
+    """Return the names of the clauses and arguments that are set on a sqlglot node, such as `where`."""
     return {name for name, value in node.args.items() if value}
 
 

@@ -43,7 +43,10 @@ class _Reduction:
 
 
 def reduce_largest(analysis: Analysis, binder: Binder) -> bool:
-    """Add semi-join reductions in place where they pay off. Return whether any was added."""
+    """Filter a join's largest table with `key IN (SELECT …)` on a small filtered one, in place, where that pays off.
+
+    Return whether any such semi-join reduction was added.
+    """
     changed = False
     for select in list(analysis.root.find_all(exp.Select)):
         join = join_of(analysis, select)
