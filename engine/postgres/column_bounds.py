@@ -44,9 +44,10 @@ class Bound:
     is_array: bool = False
 
     def fits(self, value: Any) -> bool:
-        """Return whether a value can be stored unchanged. If not, as with excess blanks, it needs `guarded`.
+        """Return whether a value fits the column's length or precision unchanged. If not, SQL must check and trim it.
 
-        Raises DataError for a value that would lose anything else. Invalid numbers are left for DuckDB to reject.
+        Raises DataError for a value that would lose more than excess blanks. Invalid numbers are left for DuckDB to
+        reject.
         """
         if self.is_array:
             if isinstance(value, str):
@@ -70,10 +71,10 @@ class Bound:
         return True
 
     def guarded(self, expression: str) -> str:
-        """Wrap an expression so that it fails, with an error that `translate_guard_error` recognizes, if its value does
-        not fit.
+        """Return an SQL expression wrapped in a guard that fails if its value exceeds the column's length or scale.
 
-        The guard truncates excess blanks. The elements of numeric arrays are not checked.
+        `translate_guard_error` recognizes the failure. The guard truncates excess blanks. The elements of numeric
+        arrays are not checked.
         """
         if self.is_array:
             element = replace(self, is_array=False).guarded("__element")
@@ -99,7 +100,8 @@ class Bound:
         return f"left({expression}, {self.length})"
 
     def refusal(self, value: str) -> DataError:
-        """Return the error for a value that does not fit."""
+        """Return the DataError for a string that is too long for the column (22001) or a number out of range (22003).
+        """
         if self.length:
             return DataError(
                 f"value too long for type {_NAMES[self.kind]}({self.length})",
@@ -116,13 +118,19 @@ class Bound:
         )
 
     def _failing(self, text: str, kind: str) -> str:
-        """Return a cast that always fails. The WAL treats a cast as harmless, but not a call of `error`."""
+        """Return SQL for a cast that always fails, with the column and the rejected value in its error message.
+
+        The WAL treats a cast as harmless, but not a call of `error`.
+        """
         type_name = f"{self.kind}({self.length})" if self.length else "numeric"
         return f"CAST({quote_string(f'column {self.column} does not fit {type_name}: ')} || {text} AS {kind})"
 
 
 def bound_of(column: Column, *, rounds: bool = False) -> Bound | None:
-    """Return a column's limit, or None if DuckDB's own checks suffice. `rounds` allows a NUMERIC to round."""
+    """Return a column's string length or NUMERIC digit limit, or None if DuckDB's own checks suffice.
+
+    `rounds` allows a NUMERIC to round.
+    """
     declared = column.declared.removesuffix("[]")
     is_array = declared != column.declared
     if declared == "numeric":
@@ -132,7 +140,10 @@ def bound_of(column: Column, *, rounds: bool = False) -> Bound | None:
 
 
 def translate_guard_error(error: Error) -> Error:
-    """Convert the failure of a guard into an error that names the column. Return other errors unchanged."""
+    """Turn DuckDB's cast error from an injected length or scale check into a DataError that names the column.
+
+    Return other errors unchanged.
+    """
     found = _REFUSED.match(error.message)
     if found is None:
         return error

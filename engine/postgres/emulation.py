@@ -20,7 +20,7 @@ _ABOUT = re.compile(r"\b(?:set_config|current_setting|(pg_(?:cancel|terminate)_b
 def find_emulated(
     client: ConfiguredClient, verb: str, sql: str, find_nested: Callable[[str], Statement | None]
 ) -> Statement | None:
-    """Return the emulation of a statement, or None if it needs none.
+    """Return a runnable emulation of a PostgreSQL statement that DuckDB lacks, such as DO, or None for other SQL.
 
     `find_nested` does the same for the steps of a DO block. Raises errors.Error for a malformed or unsupported
     statement.

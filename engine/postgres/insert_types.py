@@ -83,8 +83,9 @@ class Destination(InsertTarget):
 
 
 def destination_of(session: ClientSession, rows: Rows, in_duckdb: Callable[[str], str]) -> Destination | None:
-    """Return the destination of the rows, or None if it is uncertain or a cast may change a value.
+    """Return the table and columns of an INSERT … VALUES, with the values that each column accepts in a bulk load.
 
+    Return None if the table is uncertain or distributed, a type is unsupported, or a cast may change a value.
     `in_duckdb` translates a client's statement into DuckDB's SQL. Raises errors.Error.
     """
     parts = parse_insert(in_duckdb(f"{rows.head}({', '.join(['NULL'] * len(rows.values))})"))

@@ -74,7 +74,7 @@ class LongInsert(Statement):
 def find_long_insert(
     state: PostgresClient, sql: str, declared: Sequence[int], in_duckdb: Callable[[str], str]
 ) -> LongInsert | None:
-    """Return `sql` as a `LongInsert`, or None if it does not qualify.
+    """Return a statement that loads a long INSERT … VALUES as Arrow rows, or None if it must run as ordinary SQL.
 
     `declared` holds the parameter OIDs that the client gave. Raises errors.Error.
     """
@@ -120,7 +120,10 @@ def _value(text: str, parameters: Sequence[Any]) -> Any:
 
 
 def _are_certain(takes: AcceptedValues, texts: Sequence[str], values: Sequence[Any]) -> bool:
-    """Return whether a column converts each value's text as it would the value. `texts` is the SQL of each."""
+    """Return whether all values for a column can be passed as strings without changing what is stored.
+
+    `texts` holds the SQL of each value.
+    """
     fits = re.compile(takes.texts).fullmatch
     return all(
         (type(value) in takes.kinds if text[0] == "$" else (text[-1] == "'") == takes.is_quoted)

@@ -136,12 +136,12 @@ class Prepared:
         return True
 
     def forget_columns(self) -> None:
-        """Discard the description, so that the statement is described again."""
+        """Discard the cached result columns and inferred parameter types, so that the statement is described again."""
         self.described = None
 
     @property
     def has_one_text(self) -> bool:
-        """Return whether the engine always gets `text`, whatever the parameter values."""
+        """Return whether the translated SQL can be run as it is for any parameter values, without emulation."""
         return not (self.own or self.is_catalog or depends_on_values(self.sql) or NUMERIC in self.text)
 
     @property
@@ -201,9 +201,10 @@ class Preparer(Generic[_P]):
         return prepared
 
     def _catch_up(self, sql: str) -> None:
-        """Wait for the primary's DDL before a write that this node translates and the primary runs unchecked.
+        """On a replica, wait for the primary's committed DDL before translating a write, which it will run unchecked.
 
-        Replication groups reject an outdated write themselves, so it need not depend on the metadata group.
+        Writes to distributed tables do not wait for the metadata group, since their replication groups reject outdated
+        ones.
         """
         session = self._state.session
         gateway = session.context.gateway
@@ -308,7 +309,10 @@ class Preparer(Generic[_P]):
         )
 
     def run(self, prepared: _P, values: list[Any] | None) -> Result:
-        """Run a statement other than transaction control. Raises errors.Error."""
+        """Run a prepared statement and return its result, translating it again whenever DDL has outdated it.
+
+        It must not be transaction control. Raises errors.Error.
+        """
         while True:
             with suppress(OutdatedTranslationError):
                 return self._attempt(self._for_this_run(prepared, values), values)

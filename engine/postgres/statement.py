@@ -29,7 +29,10 @@ class Statement:
         return ()
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Execute the statement. Raises errors.Error."""
+        """Execute the emulated statement and return its result.
+
+        Raises errors.Error, as this base version always does.
+        """
         refuse_parameters(parameters)
         raise ProgrammingError("this statement cannot be run here", sqlstate="0A000")
 

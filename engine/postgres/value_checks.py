@@ -69,9 +69,10 @@ class ValueChecks:
     parameters: list[tuple[int, Bound]] = field(default_factory=list)
 
     def fits(self, values: Sequence[Any]) -> bool:
-        """Return whether all parameter values fit their columns unchanged. If not, the statement needs `guards_all`.
+        """Return whether all parameter values fit their columns' length and digit limits unchanged.
 
-        Raises DataError for a value that would lose more than excess blanks.
+        If not, the statement must be prepared again with `guards_all`. Raises DataError for a value that would lose
+        more than excess blanks.
         """
         for number, bound in self.parameters:
             if number < len(values) and values[number] is not None and not bound.fits(values[number]):
@@ -79,7 +80,10 @@ class ValueChecks:
         return True
 
     def told(self, error: Error) -> Error:
-        """Return an error for the client: a failed guard names its column, and guarded SQL reports no position."""
+        """Return an error for the client, rewording a failed length or scale check so that it names the column.
+
+        The error's position is dropped if checks were inserted into the SQL.
+        """
         if self.is_guarded:
             error.position = None
         return translate_guard_error(error)
@@ -154,7 +158,10 @@ def _nested_writes(sql: str, kind: StatementKind) -> list[tuple[int, int]]:
 def _of_write(
     session: ClientSession, sql: str, kind: StatementKind, *, rounds: bool, guards_all: bool
 ) -> ValueChecks | None:
-    """Return the value checks of one INSERT, UPDATE or MERGE, ignoring nested writes, or None if it needs none."""
+    """Return the VARCHAR and NUMERIC limit checks of one INSERT, UPDATE or MERGE, or None if it needs none.
+
+    Writes that are nested in it are ignored.
+    """
     target = _target(session, sql)
     if target is None:
         return None
@@ -222,7 +229,7 @@ def _is_plain(sql: str, bounds: dict[str, Bound]) -> bool:
 
 
 def with_digits(text: str, values: Sequence[Any] | None) -> str:
-    """Adjust the NUMERIC casts of parameters so that these values keep all their digits.
+    """Return the SQL with its NUMERIC casts of parameters adjusted so that these values keep all their digits.
 
     Raises DataError for a value that exceeds the maximum precision.
     """
@@ -254,7 +261,7 @@ class _CheckBuilder:
         """These folded names are safe in a sum: numeric columns with few decimals, and their table."""
 
     def result(self, kind: StatementKind) -> ValueChecks:
-        """Check the literals that the statement writes, and return its guarded SQL and parameter checks."""
+        """Check a write's literals against column limits. Return its SQL with run-time checks, and parameter limits."""
         if kind is StatementKind.INSERT:
             parts = parse_insert(self._sql)
             if parts is not None:
@@ -270,7 +277,7 @@ class _CheckBuilder:
         )
 
     def _insert(self, parts: InsertParts) -> None:
-        """Collect the checks for an INSERT's VALUES or SELECT, and for its ON CONFLICT DO UPDATE assignments."""
+        """Collect the length and scale checks for an INSERT's VALUES or SELECT, and its ON CONFLICT DO UPDATE."""
         body = Reader(parts.body)
         start = 2 if parts.by_name or body.word(0) == "BY" else 0
         if parts.columns is not None:
@@ -291,7 +298,7 @@ class _CheckBuilder:
                 self._assign(*assigned, self._sql.rindex(parts.tail))
 
     def _select(self, parts: InsertParts, start: int) -> None:
-        """Guard the columns of an INSERT … SELECT whose types can exceed the target's limits."""
+        """Wrap the query of an INSERT … SELECT in run-time checks for values that may exceed a length or scale."""
         try:
             described = self._session.describe(parts.query, [None] * parameter_count(parts.query))
         except Error:
@@ -317,7 +324,7 @@ class _CheckBuilder:
             self._edits.append(Edit(end, end, f"\n) AS source({inner})", closes=True))
 
     def _assign(self, names: Sequence[str], values: Sequence[Piece | None], offset: int = 0) -> None:
-        """Check or guard each value that is assigned to a column, and expand exponent notation for DECIMAL columns."""
+        """Check assigned values against column limits, now or at run time, and expand exponents for DECIMAL columns."""
         for name, value in zip(names, values, strict=False):
             if value is None or value.offset is None:
                 continue
@@ -337,13 +344,16 @@ class _CheckBuilder:
                     self._edits.append(Edit(start + lexeme.start, start + lexeme.end, digits))
 
     def _check_value(self, bound: Bound, text: str, start: int) -> None:
-        """Check one value against a limit, or wrap it in a guard."""
+        """Check one value against its column's length or scale, or else wrap it in SQL that checks it at run time."""
         lexemes = significant(text)
         if not self._is_checked(bound, text, lexemes, start):
             self._edits.append(Edit(start, start + len(text), bound.guarded(text)))
 
     def _is_checked(self, bound: Bound, text: str, lexemes: list[Lexeme], start: int) -> bool:
-        """Check a value or record its parameters, if possible. Return False if it needs a guard."""
+        """Check a literal against its column's limit, or record a parameter to be checked when it is bound.
+
+        Return False if DuckDB has to check the value at run time instead.
+        """
         if self._guards_all and any(lexeme.kind is Kind.PARAMETER for lexeme in lexemes):
             return False
         if bound.is_array and lexemes[0].kind is not Kind.PARAMETER:
@@ -367,7 +377,7 @@ class _CheckBuilder:
         return True
 
     def _elements_fit(self, bound: Bound, lexemes: list[Lexeme]) -> bool:
-        """Check the elements of an array of literals against a limit. Return False if the array needs a guard."""
+        """Check an array of literals against its column's limit. Return False if it needs a run-time check in SQL."""
         end = next((at for at, lexeme in enumerate(lexemes) if lexeme.text == "::"), len(lexemes))
         values = [lexeme for lexeme in lexemes[:end] if lexeme.text.upper() not in _OF_ARRAYS]
         if all(lexeme.kind in (Kind.NUMBER, Kind.STRING) for lexeme in values):
@@ -392,7 +402,8 @@ class _CheckBuilder:
         return True
 
     def _use_target_scope(self) -> None:
-        """Treat names as columns of the target table from now on."""
+        """Record the target table's integer and low-scale columns, whose sums need no run-time check for lost decimals.
+        """
         numbers = (folded(one.name) for one in self._target.columns if _fits(Bound(one.name), one.type))
         self._known = frozenset((*numbers, folded(self._target.name), "excluded", "coalesce"))
 
@@ -430,7 +441,10 @@ def _symbols(lexemes: Sequence[Lexeme]) -> set[str]:
 
 
 def _fits(bound: Bound, duckdb_type: str) -> bool:
-    """Return whether every value of a type fits into a column."""
+    """Return whether a type needs no check against a column's limit: it is an integer or has few enough decimals.
+
+    The answer is always False for a limit on string length.
+    """
     if bound.length:
         return False
     found = _DECIMAL.fullmatch(duckdb_type)

@@ -28,7 +28,7 @@ class AckPolicy:
         return all(mode is ReplicationMode.ASYNC for mode, _ in self._read(modes))
 
     def is_met_by(self, replicas: int, modes: Collection[str]) -> bool:
-        """Return whether this number of replicas always satisfies the modes."""
+        """Return whether acknowledgments from this many replicas always satisfy all these replication modes."""
         return all(
             mode is not ReplicationMode.SYNC and asked <= replicas for mode, asked in self._read(modes)
         )

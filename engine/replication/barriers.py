@@ -93,7 +93,10 @@ class Barriers:
         )
 
     def _may_still_reply(self, timeout_s: float, waited_s: float) -> bool:
-        """Return whether to wait for a late reply. A busy primary would never answer fresh requests in time."""
+        """Return whether to wait past the timeout for a ReadIndex reply: for 2 s in all, if a leader is known.
+
+        A busy primary would never answer fresh requests in time.
+        """
         is_led = self._driver.status().leader is not None
         return timeout_s > 0 and waited_s < _BUSY_S and is_led and not interruption.is_cancel_requested()
 
@@ -142,7 +145,7 @@ class Barriers:
             request.over.set()
 
     def answered(self, reads: Iterable[ReadState]) -> None:
-        """Complete the requests that the leader has answered, and renew the lease."""
+        """Wake the readers whose ReadIndex requests were answered, and renew the lease if this node is the leader."""
         for read in reads:
             request = self._asked.pop(read.context, None)
             if request is None:
@@ -155,7 +158,7 @@ class Barriers:
             request.over.set()
 
     def ticked(self, status: Status) -> None:
-        """Expire lost requests, and allow leases again once this node has lost the leadership."""
+        """On a Raft tick, fail old ReadIndex requests, and allow leases again once this node is no longer leader."""
         if not status.leads:
             self._lease_term = 0
         long_ago_s = since_boot_s() - 2 * _BUSY_S
@@ -163,7 +166,7 @@ class Barriers:
             self._asked.pop(context).over.set()
 
     def ended(self) -> None:
-        """Fail all pending requests, because the driver has stopped."""
+        """Wake all readers that wait for a ReadIndex reply without giving them one, because Raft has stopped."""
         with self._guard:
             left = [*self._asked.values(), *([self._next] if self._next else [])]
             self._asked.clear()

@@ -119,7 +119,7 @@ def fetch(path: Path, cluster: str, number: int, pieces: Iterable[bytes]) -> Non
 
 
 def remove_old_files(path: Path) -> bool:
-    """Remove the files that `set_aside` retained, and return whether any were removed."""
+    """Delete a node's previous data directory `<name>.old`, kept during a base backup. Return whether it did."""
     old = _old(path)
     if not old.exists():
         return False

@@ -19,7 +19,10 @@ from ..gateway.gateway import Gateway
 
 
 def apply_catalog(gateway: Gateway, after: Catalog, save: Callable[[], None], *, is_shown: bool) -> None:
-    """Save and activate a catalog. `is_shown` says whether the replica serves sessions yet. Raises errors.Error."""
+    """Save a catalog from the Raft log, and update this replica's shard files, views, types and macros to match.
+
+    `is_shown` says whether the replica serves sessions yet. Raises errors.Error.
+    """
     with gateway.write_lock:
         before = gateway.catalog
         gateway.shard_files.follow(after)
@@ -55,7 +58,7 @@ def _checkpoint_before_drop(gateway: Gateway, before: Catalog, after: Catalog) -
 
 
 def hide_callable(gateway: Gateway) -> None:
-    """Drop the gateway's sequences and macros, so that an interrupted `create_gateway_objects` can start over."""
+    """Drop the catalog's sequences and macros from DuckDB, so that an interrupted startup can create them again."""
     catalog = gateway.catalog
     left = tuple(each for each in catalog.definitions if not each.kind.startswith("MACRO"))
     drop_removed_objects(gateway, catalog, replace(catalog, definitions=left, sequences=()))

@@ -36,7 +36,7 @@ def too_few_acknowledged() -> OperationalError:
 
 
 def not_yet_visible() -> OperationalError:
-    """Return the error for a commit that the replay will apply after a pending MARK."""
+    """Return the error (40003) for a commit that is durable, but invisible until a query has taken its snapshot."""
     return OperationalError(
         "the change is committed, but is not yet visible: it is waiting for a multi-node query to "
         "take its snapshot",

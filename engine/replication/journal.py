@@ -169,7 +169,7 @@ class Journal:
         return placed[0].index
 
     def _throttle_load(self, term: int) -> None:
-        """Wait until a load may continue or must stop. Other appends are not blocked."""
+        """Pause a bulk write while too much of the Raft log is uncommitted or replicas lag. Others may append."""
         while (
             (self.driver.uncommitted_bytes() > _IN_FLIGHT_BYTES or not self.may_load())
             and self.is_open(term)
@@ -196,15 +196,15 @@ class Journal:
             ticket.told.subscribe(wake)
 
     def may_apply(self, index: int) -> bool:
-        """Return whether a record is committed and no earlier MARK is pending, so that `wait` succeeds at once."""
+        """Return whether Raft has committed a record, and no earlier snapshot marker in the log delays applying it."""
         with self._guard:
             return bool(self._tickets[index].committed) and self._has_no_prior_mark(index)
 
     def wait(self, index: int) -> None:
-        """Wait until a record is committed and all earlier MARKs have taken their snapshots, which must exclude it.
+        """Wait until Raft commits a record (if asynchronous: until local fsync), and earlier snapshots are taken.
 
-        Raises NotPrimaryError if it will never commit. Raises OperationalError (40003) if the outcome or a MARK takes
-        too long; the replay then applies the record if it commits.
+        Raises NotPrimaryError if it will never commit. Raises OperationalError (40003) if the outcome or a MARK's
+        snapshot, which must exclude the record, takes too long; the replay then applies the record if it commits.
         """
         with self._guard:
             ticket = self._tickets[index]
@@ -232,7 +232,7 @@ class Journal:
             raise not_yet_visible()
 
     def _may_be_shown(self, ticket: Ticket, change: Change) -> bool:
-        """Wait for the MARKs before a committed record. On timeout, leave it to the replay and return False."""
+        """Wait for snapshots that must precede a commit. On timeout, queue it for replay and return False."""
 
         def is_decided() -> bool:
             return ticket.is_overtaken or self._is_closed or self._has_no_prior_mark(change.index)
@@ -244,7 +244,7 @@ class Journal:
         return True
 
     def is_acknowledged(self, index: int, modes: Collection[str]) -> bool:
-        """Return whether the quorum that has committed a record is all that these modes ask for."""
+        """Return whether a record is committed, and a quorum satisfies these replication modes without more acks."""
         status = self.driver.status()
         replicas = len(status.membership.voters) // 2
         is_alone = status.leads and not status.matches
@@ -264,7 +264,7 @@ class Journal:
             time.sleep(_POLL_S)
 
     def _has_no_prior_mark(self, index: int) -> bool:
-        """Return whether all MARK records up to `index` have taken their snapshots."""
+        """Return whether every snapshot that the Raft log requests up to `index` has been taken on this node."""
         return all(mark > index for mark in self._marks)
 
     def wait_for_async_commits(self, index: int) -> None:
@@ -287,7 +287,7 @@ class Journal:
             self._leave(Change(index, self._applying[index], data, tuple(parts)))
 
     def _leave(self, change: Change) -> None:
-        """Queue a committed record for the replay instead of its session, and abandon all later ones to it too."""
+        """Have the replay thread apply a committed record and all later ones instead of their sessions."""
         del self._applying[change.index]
         self._todo.insert(bisect([one.index for one in self._todo], change.index), change)
         self._give_up(change.index)
@@ -296,7 +296,7 @@ class Journal:
         self._work.notify_all()
 
     def _give_up(self, first: int) -> None:
-        """Stop appends, and leave a record to the replay in case it commits, with all later ones to keep the order."""
+        """Block appends, and wake the sessions awaiting records from `first` on. Replay applies any that commit."""
         self._open_term, self._given_up_to = 0, max([first, *self._tickets])
         for index, ticket in self._tickets.items():
             if index >= first and not ticket.is_early:
@@ -315,7 +315,7 @@ class Journal:
             self.driver.wake()  # Replicas may now make it visible.
 
     def read(self, index: int) -> Record:
-        """Return the OPERATIONS record of an open transaction at `index`."""
+        """Read back from the Raft log the record of writes that a still open transaction logged at `index`."""
         last = self.driver.entry(index)
         if last is None:
             raise InternalError(
@@ -404,7 +404,7 @@ class Journal:
         return min([first, *self._applying]) - 1
 
     def is_open(self, term: int) -> bool:
-        """Return whether sessions may append in `term`."""
+        """Return whether this node accepts writes to the Raft log as the primary of `term`."""
         return self._open_term == term
 
     def has_leader_lease(self) -> bool:
@@ -483,7 +483,7 @@ class Journal:
         self.barriers.give_up_lease()
 
     def deliver(self, ready: Ready) -> None:
-        """Pass committed entries to their sessions or to the replay."""
+        """Pass committed Raft entries to their sessions or the replay, and answer reads. Raise if the log diverged."""
         with self._guard:
             if ready.entries:
                 self._durable = ready.entries[-1].index
@@ -549,7 +549,7 @@ class Journal:
             ticket.tell(committed=True)
 
     def _begin_term(self, term: int) -> None:
-        """Discard what earlier primaries began but did not commit."""
+        """On a new Raft term, discard earlier primaries' uncommitted records, and fail the commits that await them."""
         self._earlier.clear()
         self._parts.clear()
         self._marks = {mark for mark in self._marks if mark < self._delivered}
@@ -561,11 +561,11 @@ class Journal:
                 ticket.tell(committed=False)
 
     def shown(self) -> int | None:
-        """Return the applied index, as a limit: replicas must not show more than the primary's lease reads do."""
+        """Return this node's applied Raft index, which caps what replicas may expose, so none overtakes lease reads."""
         return self.position
 
     def snapshot(self) -> tuple[int, bytes] | None:
-        """Return the requested compaction index, if any. The snapshot is empty, since the files hold the data."""
+        """Take the pending log compaction request as (index, b""), or None. The shard files serve as the snapshot."""
         index, self._compaction = self._compaction, None
         if index is None or index <= self._compacted:
             return None

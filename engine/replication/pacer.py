@@ -31,7 +31,7 @@ class ReplayPacer:
         self._is_wanted = threading.Event()
 
     def hurry(self) -> None:
-        """End the current pause and prevent new ones for a while, because committed records are needed."""
+        """Wake the log replay thread from its batching pause, and keep it from pausing for the next second."""
         self._wanted_until_s = self._clock() + _WANTED_S
         self._is_wanted.set()
 

@@ -66,7 +66,7 @@ class Record:
 
 
 def encode(record: Record, time_us: int = 0) -> Iterator[bytes]:
-    """Yield the log entries for a record. All but the last are PARTs."""
+    """Serialize a record as one or more Raft log entries, splitting a body of over 512 KiB into PART entries."""
     name = record.transaction.encode("ascii")
     pieces = [record.data]
     for shard, operations in (record.operations or {}).items():
@@ -148,5 +148,8 @@ class Change:
     earlier: tuple[tuple[bytes, tuple[bytes, ...]], ...] = ()
 
     def records(self) -> list[Record]:
-        """Decode the earlier records and this one, in order. Raises LogDamagedError."""
+        """Return the decoded Raft log records of a committed change: any writes logged earlier, and then its own.
+
+        Raises LogDamagedError.
+        """
         return [decode(data, parts) for data, parts in (*self.earlier, (self.data, self.parts))]

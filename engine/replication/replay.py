@@ -220,7 +220,10 @@ class Replay:
             self._gateway.expression_indexes.forget()
 
     def _try(self, changes: Sequence[Change]) -> Sequence[ExpressionIndex]:
-        """Apply commits, or else return the expression indexes that reject their rows and must be dropped."""
+        """Replay commits in one transaction per shard, make them visible together, and return an empty sequence.
+
+        If expression indexes reject their rows, roll back and return those indexes, which must be dropped.
+        """
         by_shard = self._by_shard(changes)
         if not by_shard:
             return ()

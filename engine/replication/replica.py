@@ -72,7 +72,7 @@ class Replica:
         on_role: Callable[[bool], None],
         on_failure: Callable[[Error], None],
     ) -> None:
-        """Use `open`."""
+        """Set up the replay and recovery for an opened database, without starting threads. Callers use `open`."""
         self.gateway = gateway
         gateway.transactions.prepared.may_log_once = lambda: (
             False
@@ -161,7 +161,10 @@ class Replica:
         self.journal.wake_replay()
 
     def _recover(self, directory: DataDirectory) -> None:
-        """Restore what this node showed before DuckDB failed. The supervisor's thread calls it."""
+        """After a restart of DuckDB, replay the shards from the Raft log, and recreate views and other objects.
+
+        The supervisor's thread calls it.
+        """
         gateway = self.gateway
         recover_shards(gateway, directory, self.journal)
         if not self.ready.is_set():
@@ -225,7 +228,10 @@ class Replica:
                 raise
 
     def _show_if_caught_up(self, status: Status) -> None:
-        """Open the replica for reads once all shards are level, since their checkpoints have different positions."""
+        """Open the replica for reads once replay has reached its newest file's position and no DDL is pending.
+
+        The shards' checkpoints have different positions. A Raft leader finishes pending DDL itself.
+        """
         stores = list(self.gateway.transactions.stores.values())
         newest = max([self._store.position, *(one.applied for one in stores)])
         if self.journal.position < newest:
@@ -244,7 +250,10 @@ class Replica:
         self.ready.set()
 
     def _follow(self, catalog: Catalog, index: int) -> None:
-        """Apply another node's catalog. On a ready replica, one with pending DDL is only stored for now."""
+        """Store and activate a catalog from the Raft log, unless this node already has it.
+
+        If its DDL is unfinished and the replica is serving reads, it is only stored for now.
+        """
         if index <= self._store.position:
             return
         if catalog.pending is not None and self.ready.is_set():
@@ -257,7 +266,7 @@ class Replica:
         self._pending_catalog = None
 
     def _mark(self, record: Record, index: int) -> None:
-        """Take a snapshot at a MARK, for another node's query or to compare replicas."""
+        """Take the snapshot that a Raft log marker requests, for another node's query or to checksum this replica."""
         if record.data:
             self.marked.reached(record.transaction, record.data)
         else:
@@ -300,7 +309,7 @@ class Replica:
         return True
 
     def _check_is_deposed(self, error: Error) -> None:
-        """Raise an error from the takeover, unless it is due to lost leadership."""
+        """Re-raise an error that occurred during promotion to primary. If it is due to lost leadership, only log it."""
         # The status may lag slightly behind the log.
         if error.outcome_known and not error.retryable and self.journal.driver.status().leads:
             raise error

@@ -89,7 +89,10 @@ class ShardPart:
         self._directory = directory
 
     def opened_at(self, applied: int) -> None:
-        """Start from the file's position `applied`. Later commits may still need log entries before it."""
+        """Initialize a shard's Raft log positions at startup, given the last index that its file contains.
+
+        Later commits may still need log entries before that index.
+        """
         self.last_sequence = applied
         self.covered = self._journal.needed_from() - 1
 
@@ -105,12 +108,15 @@ class ShardPart:
         return index
 
     def read(self, sequence: int) -> Entry:
-        """Return the OPERATIONS entry of an open transaction."""
+        """Read back from the Raft log the writes to this shard that an open transaction logged at `sequence`."""
         record = self._journal.read(sequence)
         return Entry(sequence, 0, EntryKind.OPERATIONS, "", (record.operations or {})[self._number])
 
     def prepare_checkpoint(self) -> None:
-        """Wait for asynchronous commits and check disk space, as `CommitLog.prepare_checkpoint` requires."""
+        """Before a checkpoint, wait until asynchronous commits reach a quorum, and check the free disk space.
+
+        Also record the log position that the checkpoint will cover. Raises OperationalError.
+        """
         self._journal.wait_for_async_commits(self.last_sequence)
         check_checkpoint_space(self._directory, self.size_bytes + _REWRITTEN_BYTES)
         self._checkpointing = self._journal.needed_from() - 1, self.size_bytes

@@ -27,6 +27,6 @@ class Ticket:
     told: Signal = field(default_factory=Signal)
 
     def tell(self, *, committed: bool) -> None:
-        """Record the outcome and wake the session."""
+        """Record whether Raft committed the record, and wake the session that waits for it."""
         self.committed = committed
         self.told.set()

@@ -54,7 +54,10 @@ def shard_numbers(
 
 
 def halves(column: pa.Array, kind: str) -> tuple[Any, Any]:
-    """Return the lower 64 bits of each value, and the upper ones of a UUID or else 0. NULL counts as NULL_STAND_IN."""
+    """Split an Arrow integer or UUID column into NumPy arrays of its low and high 64 bits, for hashing.
+
+    The high part of integers is 0. NULL counts as NULL_STAND_IN.
+    """
     import numpy as np
 
     (validity, data), start, end = column.buffers(), column.offset, column.offset + len(column)

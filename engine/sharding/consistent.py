@@ -44,7 +44,7 @@ class ConsistentHashStrategy(HashStrategy):
 
 @lru_cache(maxsize=64)
 def slot_table(shard_count: int) -> tuple[int, ...]:
-    """Return the shard of each slot."""
+    """Return the shard that owns each of the 4096 consistent-hash slots, for this number of shards."""
     slots_of = [list(range(SLOTS))]
     for new in range(1, shard_count):
         # With n shards, shard i has ceil((SLOTS - i) / n) slots. That never rises with n, so old shards only lose

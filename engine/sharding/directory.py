@@ -61,7 +61,10 @@ class DirectoryStrategy:
         return hash((self.key, self.shard_count, self.default_shard, len(self.shards)))
 
     def _map(self) -> dict[Any, int]:
-        """Validate the entries, and return the shard of each canonical form."""
+        """Return a dict from each listed key value, normalized, to its shard.
+
+        Raises for a duplicate or unknown shard.
+        """
         shards: dict[Any, int] = {}
         for value, shard in self.entries:
             if value is not None:
@@ -166,7 +169,7 @@ class DirectoryStrategy:
         return ", ".join(parts) or "nothing"
 
     def to_json(self) -> dict[str, Any]:
-        """Return the JSON form that `sharding.from_json` reads."""
+        """Serialize the key, shard count, value-to-shard entries and default shard as a dict for the catalog."""
         return {
             "kind": self.kind,
             "key": key_to_json(self.key),

@@ -90,11 +90,11 @@ class HashStrategy:
         return f"SHARD BY {self.kind.upper()} ({columns}) SHARDS {self.shard_count}"
 
     def describe_shard(self, shard: int) -> str:
-        """Return a human-readable description of a shard's keys."""
+        """Describe a shard's share of the hash range, such as "hash part 2 of 4"."""
         return f"hash part {shard + 1} of {self.shard_count}"
 
     def to_json(self) -> dict[str, Any]:
-        """Return the JSON form that `sharding.from_json` reads."""
+        """Serialize the strategy's kind, key columns and shard count as a dict for the catalog."""
         return {"kind": self.kind, "key": key_to_json(self.key), "shards": self.shard_count}
 
 

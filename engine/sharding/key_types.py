@@ -48,19 +48,22 @@ class KeyType:
         self.name = name
 
     def canonical(self, value: Value) -> Any:
-        """Return the canonical form of a value. Raises DataError (42804) for a value of another type."""
+        """Normalize a key value to an int, Decimal or bytes that compares as the value does in DuckDB.
+
+        Raises DataError (42804) for a value of another type.
+        """
         raise NotImplementedError
 
     def value_of(self, canonical: Any) -> Value:
-        """Return a value with this canonical form. Raises DataError if Python cannot represent it."""
+        """Convert a normalized key back to a Python value of this type. Raises DataError if Python cannot hold it."""
         return canonical
 
     def is_shared(self, canonical: Any) -> bool:  # noqa: ARG002
-        """Return whether several values share this canonical form, because Python cannot distinguish them."""
+        """Return whether distinct SQL values normalize to this same key, because Python cannot distinguish them."""
         return False
 
     def hash(self, canonical: Any) -> int:
-        """Return the stable hash of a canonical form."""
+        """Return the stable 32-bit hash of a normalized key value, by which its shard is chosen."""
         raise NotImplementedError
 
     def hash_sql(self, column: str) -> str:
@@ -68,11 +71,11 @@ class KeyType:
         raise NotImplementedError
 
     def comparable_sql(self, column: str) -> str:
-        """Convert an expression of this type so that it can be compared with `literal`."""
+        """Return SQL for a key column in the form in which it is compared with range bounds or directory values."""
         return column
 
     def literal(self, value: Value) -> str:
-        """Return a value as SQL that can be compared with `comparable_sql`."""
+        """Return a range bound or directory value as an SQL constant that can be compared with the key column."""
         return f"CAST({sql_literal(value)} AS {self.name})"
 
     def coerce(self, value: Value) -> Value:

@@ -127,7 +127,7 @@ class RangeStrategy:
         return f"{lower}, {upper}"
 
     def to_json(self) -> dict[str, Any]:
-        """Return the JSON form that `sharding.from_json` reads."""
+        """Serialize the key columns, range bounds and MAXVALUE flag as a dict for the catalog."""
         return {
             "kind": self.kind,
             "key": key_to_json(self.key),
@@ -159,7 +159,7 @@ class RangeStrategy:
         return f"CASE WHEN {_less_sql(columns, self.literals[middle])} THEN {below} ELSE {above} END"
 
     def _overlap(self, prefix: Point, rest: Restriction) -> tuple[int, int]:
-        """Return the first and last shard with keys that begin with `prefix` and continue as `rest` allows."""
+        """Return the first and last shard for keys with the leading values `prefix` and the next column in a range."""
         if len(prefix) == len(self.key):
             only = bisect_right(self.points, prefix)
             return only, only

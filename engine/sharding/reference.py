@@ -20,12 +20,12 @@ class ReferenceStrategy:
 
     @property
     def key(self) -> tuple[KeyColumn, ...]:
-        """Return an empty key."""
+        """Return no columns, since a reference table has no shard key."""
         return ()
 
     @property
     def shard_count(self) -> int:
-        """Return 1."""
+        """Return 1, since a reference table is stored as a single copy."""
         return 1
 
     def shard_of(self, values: Sequence[Value]) -> int:  # noqa: ARG002
@@ -45,9 +45,9 @@ class ReferenceStrategy:
         return "REFERENCE"
 
     def describe_shard(self, shard: int) -> str:  # noqa: ARG002
-        """Return a human-readable description of the shard's rows."""
+        """Return "all rows", which describes what a reference table's only shard holds."""
         return "all rows"
 
     def to_json(self) -> dict[str, Any]:
-        """Return the JSON form that `sharding.from_json` reads."""
+        """Serialize the strategy for the catalog, as `{"kind": "reference"}`."""
         return {"kind": self.kind}

@@ -38,7 +38,7 @@ class Restriction:
     nullable: bool = True
 
     def admits(self, canonical: Any) -> bool:
-        """Return whether a canonical form is within the bounds."""
+        """Return whether a normalized key value is within the bounds, or for None whether NULL is allowed."""
         if canonical is None:
             return self.nullable
         above = (
@@ -54,7 +54,7 @@ _UNRESTRICTED = Restriction()
 
 
 def restrict(key_type: KeyType, predicates: Sequence[Predicate]) -> Restriction:
-    """Return the restriction that all these predicates together impose on a column."""
+    """Intersect the predicates on one shard key column into the set or range of values that they allow."""
     found = _UNRESTRICTED
     for predicate in predicates:
         if isinstance(predicate, OneOf):
@@ -67,7 +67,7 @@ def restrict(key_type: KeyType, predicates: Sequence[Predicate]) -> Restriction:
 def restrict_key(
     key: Sequence[KeyColumn], types: Sequence[KeyType], predicates: Predicates
 ) -> list[Restriction] | None:
-    """Return the restrictions of all key columns in order, or None if no row can satisfy the predicates."""
+    """Return the allowed set or range of values for each shard key column, or None if no row can match."""
     found = [
         restrict(key_type, predicates.get(column.name, ()))
         for column, key_type in zip(key, types, strict=True)
@@ -121,7 +121,7 @@ def _with_bounds(found: Restriction, key_type: KeyType, predicate: Interval) -> 
 
 
 def _bound(key_type: KeyType, value: Any, inclusive: bool) -> tuple[Any, bool]:
-    """Return the canonical form of a bound, or None for no bound, and whether it is inclusive."""
+    """Return a range predicate's bound as (normalized value, is inclusive). None means absent or uncertain."""
     coerced = None if value is None else key_type.coerce(value)
     if coerced is None or coerced is UNDECIDED:
         return None, True

@@ -31,7 +31,7 @@ class SpreadStrategy:
 
     @property
     def key(self) -> tuple[KeyColumn, ...]:
-        """Return an empty key."""
+        """Return no columns, since a round-robin table has no shard key."""
         return ()
 
     def shard_of(self, values: Sequence[Value]) -> int:  # noqa: ARG002
@@ -51,11 +51,11 @@ class SpreadStrategy:
         return f"SHARD BY EVENLY SHARDS {self.shard_count}"
 
     def describe_shard(self, shard: int) -> str:  # noqa: ARG002
-        """Return a human-readable description of a shard's rows."""
+        """Describe a round-robin shard's rows, such as "an even share of 4"."""
         return f"an even share of {self.shard_count}"
 
     def to_json(self) -> dict[str, Any]:
-        """Return the JSON form that `sharding.from_json` reads."""
+        """Serialize the round-robin strategy's kind and shard count as a dict for the catalog."""
         return {"kind": self.kind, "shards": self.shard_count}
 
 

@@ -35,11 +35,14 @@ class _Calendar(KeyType):
     last = 0
 
     def within(self, canonical: int) -> int:
-        """Clamp a canonical form to the supported range."""
+        """Clamp a count of days or microseconds since 1970 to the years 2 to 9998."""
         return min(max(canonical, self.first), self.last)
 
     def beyond(self, text: str) -> int:
-        """Return the clamped form of a string, which the client returns for years outside Python's range."""
+        """Map the text of a BC, far-future or infinite date to the lowest or highest supported key value.
+
+        DuckDB's client returns such text for years outside Python's range. Raises DataError for any other text.
+        """
         if "(BC)" in text or text == "-infinity":
             return self.first
         if re.match(r"[0-9]{5,}-", text) or text == "infinity":

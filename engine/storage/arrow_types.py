@@ -43,7 +43,7 @@ compute: Any = pyarrow.compute  # Its functions are generated on import, so type
 
 
 def has_types(schema: pa.Schema, columns: Sequence[Column]) -> bool:
-    """Return whether rows are known to have exactly the types of these columns."""
+    """Return whether an Arrow schema has exactly the types of these DuckDB columns, so that no cast is needed."""
     return bool(schema.types == [_TYPES.get(column.type) for column in columns])
 
 
@@ -76,7 +76,10 @@ def _parsed(texts: pa.Array, kind: str) -> pa.Array:
 
 
 def _are_certain(texts: pa.Array, kind: str) -> bool:
-    """Return whether all texts match their type's pattern. If they differ only in digits, the first one decides."""
+    """Return whether all strings are in a format that Arrow and DuckDB parse to the same value of type `kind`.
+
+    If dates or timestamps differ only in digits, the first one decides.
+    """
     if kind in ("DATE", "TIMESTAMP") and len(texts) and not texts.null_count:
         data, lengths = _joined(texts)
         width, shapes = int(lengths[0]), data.translate(_ONLY_ONES)

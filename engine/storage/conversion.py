@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 @contextmanager
 def converter() -> Iterator[duck.Connection]:
-    """Yield a connection to the conversion instance, for use by one thread. Raises errors.Error."""
+    """Yield a connection to an empty DuckDB instance for data frame conversions, in one thread. Raises errors.Error."""
     with closing(_instance(os.getpid()).cursor()) as connection:
         yield connection
 

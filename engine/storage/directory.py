@@ -216,7 +216,10 @@ def replace_file(path: Path, content: bytes) -> None:
 
 
 def check_checkpoint_space(path: Path, needed_bytes: int) -> None:
-    """Raise OperationalError (53100) if a disk has less space: DuckDB invalidates a file whose checkpoint fails."""
+    """Raise OperationalError (53100) if the disk has fewer free bytes than a checkpoint needs.
+
+    DuckDB invalidates a file whose checkpoint fails.
+    """
     try:
         found = os.statvfs(path)
     except OSError as error:

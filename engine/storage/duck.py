@@ -469,7 +469,7 @@ def open_export(
 def open_plain_export(
     connection: Connection, sql: str, batch_rows: int
 ) -> tuple[tuple[Column, ...], pa.RecordBatchReader]:
-    """Return the columns and the exact Arrow stream of a query without aggregate states or intervals."""
+    """Run a query without aggregate states or intervals, and return its columns and a lossless Arrow stream."""
     interruption.check()
     _export(connection, _EXACT)
     # The public API streams only relations, which are bound once when created and again when run.
@@ -483,7 +483,10 @@ _EXTENSIONS = frozenset({"hugeint", "uhugeint", "boolean", "uuid", "bit", "time 
 
 
 def _for_exact_arrow(relation: Relation) -> Relation:
-    """Cast aggregate states of `_EXTENSIONS` types to plain values, and reject intervals that overflow Arrow."""
+    """Return a relation that is safe to export as lossless Arrow.
+
+    Aggregate states that would crash DuckDB are cast to plain values, and an interval that overflows causes an error.
+    """
     kinds = relation.types
     if not any(_has_such_state(kind) or long_intervals.has_intervals(kind) for kind in kinds):
         return relation

@@ -22,7 +22,7 @@ class Listener(Protocol):
     """A listener is the owner of a DuckDB instance."""
 
     def check_instance(self, error: Error) -> None:
-        """React to an error that may have invalidated the instance. This must not raise or wait."""
+        """Check whether an error has invalidated this listener's DuckDB instance. This must not raise or wait."""
 
 
 class ErrorMonitor:
@@ -38,7 +38,7 @@ class ErrorMonitor:
         self._listeners: set[weakref.ref[Listener]] = set()
 
     def listen(self, listener: Listener) -> None:
-        """Notify a listener of fatal errors for as long as it lives."""
+        """Register a listener, by weak reference, to be notified of DuckDB errors that may be fatal."""
         self._listeners.add(weakref.ref(listener, self._listeners.discard))
 
     def forget_listeners(self) -> None:

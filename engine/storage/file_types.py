@@ -24,7 +24,10 @@ _END = r"(?=[\[(,)]|$)"
 
 
 def export_expression(column: Column, file_format: str) -> str:
-    """Return the select list item that exports a column. `file_format` is the uppercase `FORMAT` name."""
+    """Return the select-list SQL that exports a column, casting to text the types that Parquet would alter.
+
+    `file_format` is the uppercase `FORMAT` name.
+    """
     name, kind = quote_identifier(column.name), column.type
     as_text = _AS_TEXT.get(file_format)
     if as_text is None:
@@ -39,7 +42,7 @@ def export_expression(column: Column, file_format: str) -> str:
 
 
 def is_lossy(kind: str, file_format: str) -> bool:
-    """Return whether a value of this type may not survive `export_expression` and COPY … FROM."""
+    """Return whether values of this type may change when exported in a file format and read back by COPY … FROM."""
     lost = _LOST.get(file_format)
     if lost is None:
         return False
@@ -58,7 +61,7 @@ def with_texts(kind: str, name: str) -> str:
 
 
 def _bare(kind: str) -> str:
-    """Return a type with its quoted parts emptied."""
+    """Return a type's SQL with quoted field names and enum labels emptied, so that they cannot match a type name."""
     return re.sub(_QUOTED, '""', kind)
 
 

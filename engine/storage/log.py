@@ -66,7 +66,7 @@ class SegmentedLog:
         segment_bytes: int,
         repaired_bytes: int,
     ) -> None:
-        """Use `open`."""
+        """Open the last of the already verified segments for appending. Callers use `open`, which runs recovery."""
         self.repaired_bytes = repaired_bytes
         self._directory = directory
         self._identity = identity
@@ -234,7 +234,10 @@ class SegmentedLog:
         return next(self._read(segments, sequence, sequence))
 
     def start_timestamps(self, clock: LogClock) -> None:
-        """Store increasing timestamps in the `term` of new entries, and retain all entries until `keep_from`."""
+        """Start timestamping new entries for the archive, and block truncation until `keep_from` permits it.
+
+        The timestamps increase, and are stored in each entry's `term`.
+        """
         if (last := self.last_sequence) >= self.first_sequence:
             clock.advance_to(self.read(last).term)
         with self._lock:
@@ -325,8 +328,7 @@ class SegmentedLog:
             )
 
     def _releasable(self, before: int) -> int:
-        """Return the sequence before which entries may be deleted: `before`, capped at `kept_from` while
-        timestamping."""
+        """Return the sequence before which the log may be truncated: `before`, or less if the archive needs more."""
         return before if self._clock is None else min(before, self.kept_from)
 
     def _present_mark(self) -> Mark:

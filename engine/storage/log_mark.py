@@ -38,12 +38,12 @@ class MarkFile:
     """This is a mark's file, open for reading and writing."""
 
     def __init__(self, path: Path, identity: Identity) -> None:
-        """Open the file, and make it if it is missing. Raises OSError."""
+        """Open or create the file that records a WAL's first and last durable sequence numbers. Raises OSError."""
         self._seed = crc32(f"{identity.database_id} {identity.shard}".encode())
         self._descriptor = os.open(path, os.O_RDWR | os.O_CREAT, 0o666)
 
     def read(self) -> Mark | None:
-        """Return the mark, or None if it is missing, is damaged or belongs to another log."""
+        """Read the WAL's first and last durable sequence numbers. None means missing, damaged or of another log."""
         data = os.pread(self._descriptor, _FIELDS.size + _CHECKSUM.size, 0)
         if len(data) < _FIELDS.size + _CHECKSUM.size:
             return None
@@ -53,12 +53,12 @@ class MarkFile:
         return Mark(first, durable)
 
     def note(self, mark: Mark) -> None:
-        """Write the mark without an fsync. If the write fails, the old mark remains."""
+        """Write the WAL's first and last durable sequence numbers without an fsync, ignoring a failed write."""
         with suppress(OSError):
             self._write(mark)
 
     def save(self, mark: Mark, sync: Callable[[int], None]) -> None:
-        """Write and fsync the mark. Raises OSError."""
+        """Write and fsync the WAL's first and last durable sequence numbers. Raises OSError."""
         self._write(mark)
         sync(self._descriptor)
 
@@ -67,7 +67,7 @@ class MarkFile:
         os.close(self._descriptor)
 
     def _write(self, mark: Mark) -> None:
-        """Overwrite the file with the mark and its checksum, without an fsync. Raises OSError."""
+        """Overwrite the file with the WAL's sequence range and a checksum, without an fsync. Raises OSError."""
         data = _FIELDS.pack(_MAGIC, mark.first, mark.durable)
         os.pwrite(self._descriptor, data + _CHECKSUM.pack(self._checksum(data)), 0)
 

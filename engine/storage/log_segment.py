@@ -121,7 +121,7 @@ class Segment:
     index: list[tuple[int, int]] = field(default_factory=list)
 
     def add(self, total_bytes: int) -> None:
-        """Record a new entry of `total_bytes` at `end`."""
+        """Account for an appended entry: advance the segment's last sequence, end offset and sparse index."""
         self.last_sequence += 1
         if not self.index or self.end - self.index[-1][1] >= _INDEX_BYTES:
             self.index.append((self.last_sequence, self.end))
@@ -191,7 +191,10 @@ def open_segment(path: Path, identity: Identity) -> Segment:
 
 
 def _seed(header: bytes) -> int:
-    """Return the header's stored checksum. A CRC that included it would be the same for every header."""
+    """Return the CRC stored in a segment's header, which seeds the checksums of its entries.
+
+    A CRC that included it would be the same for every header.
+    """
     (seed,) = _CHECKSUM.unpack_from(header, SEGMENT_HEADER_BYTES - _CHECKSUM.size)
     return int(seed)
 

@@ -104,7 +104,7 @@ class MemoryBudget:
         self._canceled_at_s = self._warned_at_s = -math.inf
 
     def attach(self, instance: duck.Connection | None, setting: str | None = None) -> None:
-        """Manage an instance that was opened with the limit `setting`. None detaches the budget."""
+        """Start managing the memory limit of a DuckDB instance that was opened with `setting`, or stop for None."""
         with self._lock:
             if self._connection is not None:
                 self._connection.close()
@@ -134,7 +134,10 @@ class MemoryBudget:
 
     @contextmanager
     def reserve(self, *, is_long: bool = False, failures: int = 0) -> Iterator[None]:
-        """Keep memory free for the block. Each of `failures` doubles the reserve. This never raises."""
+        """Keep memory free inside the block, raising DuckDB's limit or canceling large queries if necessary.
+
+        Each of `failures` doubles the reserve. This never raises.
+        """
         token, now_s = object(), time.monotonic()
         try:
             with self._lock:
@@ -154,13 +157,19 @@ class MemoryBudget:
                         self.adjust(_POLL_S)
 
     def reserve_for_delete(self) -> AbstractContextManager[None]:
-        """Keep memory free if indexes are large: DuckDB also indexes the keys that a transaction deletes."""
+        """Return a context manager that reserves memory for a DELETE if indexes take over a quarter of the limit.
+
+        DuckDB also indexes the keys that a transaction deletes.
+        """
         limit = self._limit and self._limit[0]
         is_large = limit and self._samples[-1].index_bytes > limit // _DELETE_INDEX_SHARE
         return self.reserve(is_long=True) if is_large else nullcontext()
 
     def run_with_reserve(self, work: Callable[[], _T]) -> _T:
-        """Run repeatable work in a reserve that grows whenever it runs out of memory. Raises errors.Error."""
+        """Return `work()`, run with extra memory reserved. If it runs out, double the reserve and retry.
+
+        It gets six attempts, so it must be repeatable. Raises errors.Error.
+        """
         failures = 0
         while True:
             try:
@@ -201,7 +210,10 @@ class MemoryBudget:
         return bool(limit and self._samples[-1].index_bytes > limit)
 
     def check_load(self, table: str, rows: Callable[[], int]) -> None:
-        """Raise OperationalError (53200) if a table's index must not grow. `rows` counts the indexed rows."""
+        """Raise OperationalError (53200) if indexes already exceed `memory_limit` and this table's index is large.
+
+        `rows` counts the table's indexed rows.
+        """
         limit = self.limit_bytes
         if not self._is_watched:  # Otherwise the measurement is fresh.
             with self._lock, suppress(Error):
@@ -218,7 +230,10 @@ class MemoryBudget:
             )
 
     def expire(self) -> None:
-        """Start the watchdog's thread, because a reservation is lasting or the limit could not be lowered."""
+        """Start the background thread that keeps adjusting DuckDB's memory limit, unless it is already running.
+
+        This is called when a reservation lasts long, or the limit could not be lowered.
+        """
         # The shared watchdog must not wait for the lock, and a second thread would do no harm.
         if not self._is_watched:
             self._is_watched = True

@@ -93,22 +93,28 @@ class StoredParts(NamedTuple):
 
     @classmethod
     def of(cls, directive: Operation) -> StoredParts:
-        """Return the stored parts that a directive refers to."""
+        """Parse a STORE PREPARED or RUN PREPARED operation into the location of a prepared transaction's writes."""
         return cls(*cast("Sequence[Any]", directive.parameters))
 
     def directive(self, name: str) -> Operation:
-        """Return the `STORE_PREPARED` or `RUN_PREPARED` directive for these parts."""
+        """Return the WAL operation that tells replay to store, or to run, this prepared transaction's writes.
+
+        `name` is `STORE_PREPARED` or `RUN_PREPARED`.
+        """
         return Operation(name, list(self))
 
     def inserts(self, bodies: Iterable[bytes]) -> Iterator[Operation]:
-        """Yield the statements that store encoded operations as these parts."""
+        """Yield the INSERTs that save a prepared transaction's encoded writes as table rows, each with padding."""
         for part, body in enumerate(bodies, 1):
             row = [self.transaction, part, self.shard, body]
             yield Operation(f"INSERT INTO {self.table} VALUES (?, ?, ?, ?)", row)
             yield padding(self.table, self.transaction)
 
     def read(self, connection: duck.Connection) -> Iterator[tuple[int, bytes]]:
-        """Yield the shard and encoded operations of each part, in order. Raises errors.Error."""
+        """Yield (shard, encoded writes) for each stored row of a prepared transaction, in order.
+
+        Raises errors.Error.
+        """
         query = f"SELECT shard, body FROM {self.table} WHERE transaction = ? AND part = ?"
         for part in range(1, self.parts + 1):
             found = duck.rows(connection, query, [self.transaction, part])

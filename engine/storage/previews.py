@@ -75,7 +75,7 @@ class Preview:
         return "".join(f"<tr>{''.join(map(_cell, self._columns, row))}</tr>" for row in rows)
 
     def _values(self) -> list[str]:
-        """Return casts to the original types, since UUIDs and the types of `transport_type` arrive as text."""
+        """Return an SQL cast to its original type for each preview column, since some types arrive as text."""
         return [f'CAST("{number}" AS {column.type})' for number, column in enumerate(self._columns)]
 
     def _typed(self) -> duck.Relation:

@@ -37,7 +37,10 @@ class Texts:
     """This policy requests Python values, but dates, timestamps and intervals as DuckDB's text."""
 
     def __call__(self, columns: Sequence[Column]) -> bool | Sequence[str]:
-        """Return the type to cast each column to, with `""` for none, or False if no column needs a cast."""
+        """Return each column's type with dates, timestamps and intervals as VARCHAR, or "" if it has none of them.
+
+        Return False if no column needs such a cast.
+        """
         changed = [_TEMPORAL_TYPE.sub(lambda part: part[1] or "VARCHAR", column.type) for column in columns]
         types = ["" if kind == column.type else kind for kind, column in zip(changed, columns, strict=True)]
         return types if any(types) else False
@@ -47,7 +50,7 @@ texts = Texts()
 
 
 def as_arrow(_: Sequence[Column]) -> bool:
-    """Request Arrow for all types, because the rows will go back into DuckDB."""
+    """Return True for any columns, so that RETURNING rows are fetched as Arrow to go back into DuckDB losslessly."""
     return True
 
 
@@ -73,9 +76,10 @@ def run_returning(
     wants: WantsExact | None,
     parsed: duck.Statement | None = None,
 ) -> tuple[tuple[Column, ...], list[Row]]:
-    """Run DML with RETURNING, and return its columns and rows. Exact rows are triples of `ReturnedArrow`.
+    """Run DML with RETURNING, and return its columns and rows. Raises errors.Error.
 
-    `wants` is None for Python values, and `parsed` is as in `duck.execute`. Raises errors.Error.
+    The rows are Python values unless the callback `wants` asks for Arrow; each is then a (`ReturnedArrow`, index,
+    marker) triple. `parsed` saves parsing `sql`.
     """
     if wants is None:
         duck.execute(connection, sql, parameters, parsed)

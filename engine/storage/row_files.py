@@ -28,7 +28,10 @@ class RowFiles:
     directory: Path
 
     def add(self, schema: pa.Schema, batches: Iterable[pa.RecordBatch]) -> tuple[str, int]:
-        """Write a new file, and return its name and row count. Raises errors.Error, and whatever `batches` raises."""
+        """Spool Arrow batches to a new file, and return its random name and its row count.
+
+        Raises errors.Error, and whatever `batches` raises.
+        """
         name, count = secrets.token_hex(16), 0
         path = self.directory / name
         try:
@@ -99,7 +102,7 @@ class _Writer:
 
 
 def closed() -> OperationalError:
-    """Return the error for partitions or a sink that do not exist."""
+    """Return the error (55000) for spooled result partitions or a load sink that were closed or never existed."""
     return OperationalError(
         "the requested partitions or sink do not exist for this user on this node",
         sqlstate="55000",

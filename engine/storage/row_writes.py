@@ -75,7 +75,7 @@ class RowWrites:
             self._deleted.append(key)
 
     def extend(self, later: RowWrites) -> None:
-        """Add the writes that follow these."""
+        """Merge a later set of deletes, inserts and updates into this one, keeping their net effect per key."""
         for key in later._deleted:
             self.delete(key)
         self._inserted.update(later._inserted)
@@ -83,7 +83,10 @@ class RowWrites:
             self.update(key, values)
 
     def logged(self, table: str) -> Iterator[tuple[str, list[Any], int]]:
-        """Yield the WAL statements with their parameters and `Operation.head`. `table` includes the schema."""
+        """Yield the net deletes, updates and inserts for the WAL, as (SQL, parameters, length of the INSERT prefix).
+
+        `table` includes the schema.
+        """
         table = f"{table} /*row {len(self.key)}*/"
         for key in self._deleted:
             yield _by_key(table, self.key, ()), _bindable(key), 0
@@ -94,7 +97,7 @@ class RowWrites:
             yield head + ", ".join([row] * len(rows)), _bindable(chain.from_iterable(rows)), len(head)
 
     def batches(self, table: str) -> Iterator[tuple[str, list[Any]]]:
-        """Yield as few equivalent statements as possible, with their parameters."""
+        """Yield (SQL, parameters) for the fewest batched DELETEs, UPDATEs and INSERTs that apply these writes."""
         changes: dict[tuple[Field, ...], list[Sequence[Any]]] = {}
         for key, values in self.changes().items():
             changes.setdefault(tuple(values), []).append((*values.values(), *key))
@@ -111,7 +114,7 @@ class RowWrites:
             yield batch_insert(table, fields, rows)
 
     def changes(self) -> dict[Key, Values]:
-        """Return the new values of the updated rows by their keys. A deleted row has none."""
+        """Map the key of each updated row to its new column values, and that of each deleted row to an empty dict."""
         return {**{key: {} for key in self._deleted}, **self._updated}
 
     def _inserts(self) -> Iterator[tuple[tuple[Field, ...], list[Sequence[Any]]]]:
@@ -126,7 +129,7 @@ def batch_insert(table: str, fields: Sequence[Field], rows: Sequence[Sequence[An
 
 
 def rows_query(fields: Sequence[Field], rows: Sequence[Sequence[Any]]) -> tuple[str, list[Any]]:
-    """Return a query for some rows, at least one, and its parameters."""
+    """Return a SELECT that produces the given rows, at least one, and its parameters: one list per column."""
     return _unnested(fields), _columns(rows)
 
 
@@ -136,7 +139,7 @@ def is_logged(sql: str) -> bool:
 
 
 def unmarked(sql: str) -> str:
-    """Blank out the marker comment in a user's statement that imitates it, preserving the length."""
+    """Return a user's SQL with any imitation of the WAL's `/*row n*/` comment blanked, so replay cannot merge it."""
     head = _HEAD.match(sql)
     return sql if head is None else sql[: head.end(2)].ljust(head.end()) + sql[head.end() :]
 

@@ -85,13 +85,13 @@ def rows_of(
 
 
 def arrow_batches(connection: duck.Connection, query: str, types: Sequence[str]) -> Iterator[pa.RecordBatch]:
-    """Return the rows of a query whose columns have these types, in batches of a size that suits them."""
+    """Run a query and stream its rows as Arrow batches, which are larger if it has few, fixed-width columns."""
     is_narrow = 0 < len(types) <= _NARROW_COLUMNS and all(map(_FIXED_WIDTH.fullmatch, types))
     return duck.arrow_stream(connection, query, None, _ROW_GROUP_ROWS if is_narrow else _BATCH_ROWS)
 
 
 def chunked(batches: Iterable[pa.RecordBatch], *, whole: bool = False) -> Iterator[list[pa.RecordBatch]]:
-    """Group batches of one schema into as few chunks as their size allows, or with `whole` into one."""
+    """Yield lists of Arrow batches of about 8 MiB each, slicing large ones, or with `whole` a single list."""
     gathered: list[pa.RecordBatch] = []
     size = 0
     for batch in batches:
@@ -278,7 +278,7 @@ class _Rereadable:
 
 @contextmanager
 def bound(connection: duck.Connection, rows: Rows) -> Iterator[None]:
-    """Expose the rows as `ROWS_NAME` on a connection inside the block. Raises LogDamagedError."""
+    """Make serialized rows readable as the table `__duckraft_source` inside the block. Raises LogDamagedError."""
     if rows.format == "arrow":
         import pyarrow as pa
 

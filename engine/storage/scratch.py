@@ -68,7 +68,7 @@ class Scratch:
 
 
 def _sweep(parent: Path) -> None:
-    """Remove the directories that this user's dead processes have left."""
+    """Delete the spill directories in `parent` that belong to this user and that no live process has locked."""
     for path in parent.glob(f"{_PREFIX}*"):
         with suppress(OSError):
             descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)

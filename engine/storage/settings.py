@@ -49,7 +49,10 @@ def apply_baseline(connection: duck.Connection) -> None:
 
 
 def deviating(connection: duck.Connection) -> Settings:
-    """Return a connection's settings that differ from `BASELINE`. This takes 0.4 ms. Raises errors.Error."""
+    """Return (name, value) for a connection's settings that differ from the defaults that WAL replay assumes.
+
+    This takes 0.4 ms. Raises errors.Error.
+    """
     listed = ", ".join(
         f"CAST(system.main.current_setting({quote_string(name)}) AS VARCHAR)" for name in BASELINE
     )
@@ -62,7 +65,7 @@ def deviating(connection: duck.Connection) -> Settings:
 
 
 def digest(connection: duck.Connection) -> str:
-    """Return a hash that two connections share only if a query means the same on both. Raises errors.Error."""
+    """Return a SHA-256 of a connection's settings, to test that a query means the same on two. Raises errors.Error."""
     import hashlib  # Imported lazily: it loads OpenSSL.
 
     listed = duck.rows(connection, "SELECT name, value FROM system.main.duckdb_settings() ORDER BY name ASC")
@@ -76,15 +79,16 @@ def without_time(settings: Settings) -> Settings:
 
 
 def for_tables(settings: Settings) -> Settings:
-    """Return the settings allowed in CREATE TABLE, whose constraints every connection must be able to rebind."""
+    """Return the settings without `old_implicit_casting`, since every connection must rebind a table's constraints."""
     return tuple((name, value) for name, value in settings if name != "old_implicit_casting")
 
 
 @contextmanager
 def overridden(connection: duck.Connection, settings: Settings, before: Settings = ()) -> Iterator[None]:
-    """Apply `settings` on top of `BASELINE` inside the block. `before` holds the connection's own deviations.
+    """Give a connection a logged statement's DuckDB settings inside the block, and then restore its own.
 
-    If the block raises, the caller must restore them, because DuckDB cannot change settings in a failed transaction.
+    `settings` and its own, `before`, are differences from `BASELINE`. If the block raises, the caller must restore
+    them, because DuckDB cannot change settings in a failed transaction.
     """
     if settings in (before, without_time(before)):
         yield
@@ -95,7 +99,7 @@ def overridden(connection: duck.Connection, settings: Settings, before: Settings
 
 
 def set_deviating(connection: duck.Connection, settings: Settings, before: Settings) -> None:
-    """Change a connection that deviates from `BASELINE` by `before` so that it deviates by `settings`."""
+    """Switch a connection from the setting overrides `before` to `settings`, resetting dropped ones to the baseline."""
     wanted, found = dict(settings), dict(before)
     _set(
         connection,
@@ -108,7 +112,7 @@ def set_deviating(connection: duck.Connection, settings: Settings, before: Setti
 
 
 def restore_deviations(connection: duck.Connection, before: Settings) -> None:
-    """Restore a connection's deviations after rolling back a transaction that failed inside `overridden`."""
+    """Reapply a connection's own non-default settings, after a statement that overrode them was rolled back."""
     _set(connection, before)
 
 

@@ -99,7 +99,7 @@ def record_applied(connection: duck.Connection, number: int, sequence: int) -> N
 
 
 def forget_applied(connection: duck.Connection, number: int, last: int) -> None:
-    """Delete the recorded sequences before `last`. Raises errors.Error."""
+    """Delete the WAL positions before `last` from a shard's bookkeeping table `applied`. Raises errors.Error."""
     duck.execute(connection, f"DELETE FROM {alias(number)}.duckraft.applied WHERE sequence < {last}")
 
 

@@ -77,7 +77,11 @@ _RULES = (
 
 
 def _rules(statistics: Statistics | None, *, moves: bool) -> tuple[_Rule, ...]:
-    """Return the rewrite rules to try, in order, with extra ones if moving rows has a cost or statistics exist."""
+    """Return the query rewrite rules to try, in order.
+
+    Subquery pull-up is added if shuffling rows has a cost (`moves`), or else star-join pre-aggregation if there are
+    statistics.
+    """
     if moves:
         return (*_MOVING_RULES, *_RULES)
     if statistics is None:
@@ -94,9 +98,10 @@ def rewrite(
     moves: bool = False,
     statistics: Statistics | None = None,
 ) -> Rewritten | None:
-    """Apply every matching rule to a copy of the statement. Return None if no rule matches.
+    """Return an equivalent query optimized for sharded tables, with the rewrites used, or None if no rule applies.
 
-    `moves` says whether moving rows has a cost. Without the shards' `statistics`, rules that need them are skipped.
+    The original is unchanged. `moves` says whether shuffling rows has a cost. Without the shards' `statistics`, rules
+    that need them are skipped.
     """
     if (
         not isinstance(analysis.root, exp.Query)

@@ -156,7 +156,7 @@ def _captures(analysis: Analysis, select: exp.Select, ref: TableRef) -> bool:
 def _join(
     analysis: Analysis, select: exp.Select, conditions: list[exp.Expr], candidates: list[_Candidate]
 ) -> None:
-    """Append the candidates' tables as joins, and remove their conditions from the WHERE clause."""
+    """Replace EXISTS and NOT EXISTS conditions in a SELECT's WHERE clause by semi and anti joins, in place."""
     joins: list[exp.Join] = select.args.get("joins") or []
     for join in joins:
         if _is_comma(join):

@@ -60,7 +60,7 @@ class Star:
 
 
 def star_of(analysis: Analysis, select: exp.Select, statistics: Statistics) -> Star | None:
-    """Return the star join of a SELECT, or None if its join is not a star."""
+    """Return the fact table, dimensions and filters of a SELECT's star join, or None if its join is not a star."""
     join = join_of(analysis, select)
     if join is None or join.optional is not None:
         return None
@@ -108,7 +108,7 @@ class Size:
 
 
 def size_of(star: Star, by: Keys, binder: Binder, statistics: Statistics) -> Size | None:
-    """Estimate the size of a star join that is grouped by the columns `by`. Return None if it is unknown."""
+    """Estimate how many rows and groups a star join has when grouped by the columns `by`. Return None if unknown."""
     rows, own = all_rows(star.facts, statistics), by.get(star.facts, ())
     left = binder.estimated_rows(_text(star.facts, [_ONE], star.filters)) if star.filters else rows
     deciding = [*own, *(dimension.foreign_key for dimension in star.dimensions if dimension.ref in by)]

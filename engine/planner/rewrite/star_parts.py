@@ -123,7 +123,7 @@ def _steps(star: Star, uses: Uses, binder: Binder) -> list[TwoPhaseAggregate] | 
 
 
 def _name_results(select: exp.Select, columns: Sequence[Column]) -> None:
-    """Add explicit aliases for the names that DuckDB derives from the text, which is about to change."""
+    """Alias each select-list item with its current column name, so that rewriting it does not rename the column."""
     for item, column in zip(list(select.expressions), columns, strict=True):
         if not isinstance(item, exp.Alias):
             named = exp.Alias(alias=exp.to_identifier(column.name, quoted=True))
@@ -153,7 +153,8 @@ class _Parts:
             aggregate.node.replace(self._merged(aggregate, step))
 
     def derived(self, star: Star, late: Sequence[Dimension]) -> exp.Subquery:
-        """Return the derived table's query, which joins the star without the `late` dimensions."""
+        """Return the subquery that pre-aggregates the fact table by its keys, joined to all but the `late` dimensions.
+        """
         early = [dimension for dimension in star.dimensions if dimension not in late]
         conditions = [*star.filters, *(one for dimension in early for one in dimension.conditions())]
         listed = enumerate([*self._keys.values(), *self._parts])
@@ -180,7 +181,7 @@ class _Parts:
 
 
 def _join(select: exp.Select, star: Star, late: Sequence[Dimension], parts: _Parts) -> None:
-    """Rewrite a SELECT to join the derived table with the `late` dimensions."""
+    """Replace a SELECT's FROM and WHERE by a join of the pre-aggregated facts with the remaining dimensions."""
     conditions = [
         exp.EQ(this=parts.key(star.facts, one.foreign_key), expression=one.key.copy()) for one in late
     ]

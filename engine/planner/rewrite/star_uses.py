@@ -65,7 +65,10 @@ class Uses:
 
 
 def uses_of(analysis: Analysis, select: exp.Select, star: Star, binder: Binder) -> Uses | None:
-    """Return what a SELECT uses of its star, or None if it needs individual rows or anything is uncertain."""
+    """Return the columns and aggregates that a SELECT reads from its star join.
+
+    Return None if it cannot be pre-aggregated, because it needs individual rows or a name or aggregate is uncertain.
+    """
     names = [name for item in select.expressions if (name := _result_name(item))]
     if set_args(select) - SELECT_PARTS - {"qualify"} or len(set(names)) < len(names):
         return None
@@ -95,7 +98,7 @@ def uses_of(analysis: Analysis, select: exp.Select, star: Star, binder: Binder) 
 
 
 def _leaves(node: exp.Expr, binder: Binder) -> Iterator[exp.Expr]:
-    """Yield the columns, aggregates and opaque nodes of an expression."""
+    """Yield an expression's columns, aggregates, subqueries, lambdas and stars, without descending into them."""
     if isinstance(node, (exp.Column, *_UNCERTAIN)) or (
         is_aggregate(node, binder) and not isinstance(node, exp.Grouping) and not _is_of_window(node)
     ):
@@ -183,7 +186,10 @@ def _aggregate(analysis: Analysis, select: exp.Select, star: Star, node: exp.Exp
 
 
 def _is_harmless(analysis: Analysis, select: exp.Select, argument: exp.Expr) -> bool:
-    """Return whether an argument is safe to compute for unmatched rows too. Integers overflow too easily."""
+    """Return whether an aggregate's argument is safe to compute even for rows that the join would drop.
+
+    Columns, literals, COALESCE and fractional arithmetic are. Integer arithmetic overflows too easily.
+    """
     if isinstance(argument, exp.Star):
         return not set_args(argument)
     if not all(isinstance(node, _HARMLESS) for node in argument.walk()):

@@ -22,7 +22,7 @@ _SIMPLE = (exp.Column, exp.Literal, exp.Paren)
 
 
 def aggregate_without_subquery(analysis: Analysis, binder: Binder) -> bool:
-    """Pull up the subquery in place, and return whether anything changed."""
+    """Flatten the FROM subquery of an aggregating SELECT into it, in place. Return whether anything changed."""
     select = analysis.root
     if not isinstance(select, exp.Select) or set_args(select) - SELECT_PARTS or select.args.get("joins"):
         return False

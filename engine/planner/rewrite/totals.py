@@ -118,7 +118,7 @@ def _takes_filter(call: exp.Expr) -> bool:
 
 
 def _fused(together: list[_Totals], name: str, binder: Binder) -> exp.Select | None:
-    """Return the fused SELECT, and rewrite the subqueries to read it as `name`.
+    """Return one SELECT with the aggregates of several subqueries, and rewrite those to read it as the CTE `name`.
 
     If a subquery does not bind, return None and change nothing.
     """

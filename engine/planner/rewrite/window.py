@@ -223,7 +223,10 @@ def _is_among(condition: exp.Expr, others: list[exp.Expr]) -> bool:
 def _rewrite_with_window(
     analysis: Analysis, select: exp.Select, candidate: _Candidate, binder: Binder
 ) -> exp.Select | None:
-    """Rewrite the SELECT over a derived table that computes the window. Return None if any name is uncertain."""
+    """Return a new SELECT in which a window function in a derived table replaces the correlated aggregate.
+
+    Return None if a name cannot be resolved with certainty, or an average might change.
+    """
     item = candidate.subquery.expressions[0].unalias()
     for mean in item.find_all(exp.Avg):
         described = binder.describe(select_of(list(candidate.moved), [mean.this], []).sql(dialect=DIALECT))
@@ -292,7 +295,10 @@ class _Derived:
     columns: dict[tuple[TableRef, str], tuple[exp.Column, str]] | None
 
     def outside(self, expression: exp.Expr, aliases: set[str] | frozenset[str] = frozenset()) -> exp.Expr:
-        """Rewrite an expression to read the derived table. Names in `aliases` keep referring to result columns."""
+        """Return a copy of an expression that reads the derived table, and add the columns that it needs to that table.
+
+        Names in `aliases` keep referring to result columns.
+        """
         if expression.find(*OPAQUE, exp.Star) is not None and not _counts_only(expression):
             self.columns = None
 
@@ -313,7 +319,7 @@ class _Derived:
 
 
 def _counts_only(expression: exp.Expr) -> bool:
-    """Return whether an expression has no opaque nodes, and no star outside `count(*)`."""
+    """Return whether an expression has no subquery, lambda, comprehension or window, and no star but `count(*)`."""
     stars = list(expression.find_all(exp.Star))
     opaque = expression.find(*OPAQUE) is not None
     return not opaque and all(isinstance(star.parent, exp.Count) for star in stars)

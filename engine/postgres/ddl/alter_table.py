@@ -112,7 +112,7 @@ class AlterTable(Statement):
 
     @contextmanager
     def _seeing_all_rows(self) -> Iterator[None]:
-        """Lift FORCE ROW LEVEL SECURITY. After an error, the rollback restores it."""
+        """Lift the table's FORCE ROW LEVEL SECURITY inside the block. After an error, the rollback restores it."""
         context = self._state.session.context
         table, access = table_named(context, self._name), context.gateway.catalog.access
         is_forced = table is not None and access.is_subject(
@@ -169,7 +169,7 @@ def find_alter_table(state: PostgresClient, sql: str) -> Statement | None:
 
 
 def _needs_emulation(state: PostgresClient, name: tuple[str, ...], action: _Action) -> bool:
-    """Return whether an action needs more than the engine does for it."""
+    """Return whether an ALTER TABLE action involves a SERIAL or identity column, or sets a length or scale limit."""
     if action.drops:
         return own_sequence(state, name, action.column) is not None
     return (action.numbering or action.longest or action.of_identity) is not None
@@ -185,7 +185,10 @@ def _adds_existing_column(state: PostgresClient, name: tuple[str, ...], alterati
 
 
 def _action(text: str, start: int) -> _Action:
-    """Parse the action that begins at the lexeme `start`. Raises errors.Error."""
+    """Parse one ALTER TABLE action into SQL for the engine, plus any identity change or new column limit.
+
+    The action begins at the lexeme `start`. Raises errors.Error.
+    """
     reader = Reader(text)
     edits: list[Edit] = []
     column = next((column for column, _ in written_types(text)), "")

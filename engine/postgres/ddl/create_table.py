@@ -90,7 +90,7 @@ class CreateTable(Statement):
 
 
 def find_create_table(state: PostgresClient, sql: str) -> Statement | None:
-    """Return the emulation of a CREATE TABLE, or None if `sql` needs none."""
+    """Return an emulated CREATE TABLE if it has SERIAL, IDENTITY, STORED, UNLOGGED or PostgreSQL types, or None."""
     words = Words(sql, "")
     words.take("CREATE")
     words.take("OR", "REPLACE")

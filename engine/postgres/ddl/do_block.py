@@ -129,7 +129,7 @@ class DoBlock(Statement):
             self._state.session.execute(f"RELEASE {_SAVEPOINT}")
 
     def _take(self, steps: tuple[_Step, ...]) -> None:
-        """Execute steps in order, evaluating each IF and discarding the results of statements."""
+        """Execute a DO block's statements in order, following its IF branches and discarding all results."""
         for step in steps:
             if isinstance(step, str):
                 own = self._find(step)
@@ -141,7 +141,7 @@ class DoBlock(Statement):
 
 
 def _texts(steps: tuple[_Step, ...]) -> Iterator[str]:
-    """Yield the statements of all branches."""
+    """Yield the SQL text of every statement in a DO block, including those in all IF branches."""
     for step in steps:
         yield from (step,) if isinstance(step, str) else _texts(step.steps + step.otherwise)
 
@@ -178,7 +178,7 @@ def _take_language(words: Words) -> None:
 
 
 def _steps(words: Words, body: str) -> Iterator[_Step]:
-    """Parse steps up to the keyword that ends them."""
+    """Yield a DO block's SQL statements and parsed IFs, up to the next END, ELSE, ELSIF, EXCEPTION or WHEN."""
     while words.next is not None and words.next.upper not in ("EXCEPTION", "END", "WHEN", "ELSE", "ELSIF"):
         if words.take("NULL"):
             words.expect(";")
@@ -211,7 +211,7 @@ def _checked(step: str) -> str:
 
 
 def _handler(words: Words, body: str) -> tuple[frozenset[str], tuple[_Step, ...]]:
-    """Parse one WHEN clause into its SQLSTATEs and steps."""
+    """Parse a DO block's EXCEPTION WHEN clause into the SQLSTATEs that it catches and the statements that it runs."""
     words.expect("WHEN")
     states: frozenset[str] = frozenset()
     while True:

@@ -54,7 +54,7 @@ class IdentityAction:
 
 
 def identity_action(reader: Reader, start: int) -> IdentityAction | None:
-    """Parse the identity action at `start`, after the column name. Return None for any other action."""
+    """Parse DROP IDENTITY, SET GENERATED or sequence options after ALTER COLUMN name. Return None for other actions."""
     words = [lexeme.upper or lexeme.text for lexeme in reader.lexemes[start : reader.end]]
     if words in (["DROP", "IDENTITY"], ["DROP", "IDENTITY", "IF", "EXISTS"]):
         return IdentityAction(drops=True, if_exists=len(words) > 2)

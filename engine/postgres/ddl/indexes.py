@@ -214,7 +214,10 @@ class RenameIndex(Statement):
         return next(iter(self._state.run(query).fetchall()), None)
 
     def _handle_missing(self) -> None:
-        """Raise ProgrammingError for a missing index, unless there is nothing to do."""
+        """Raise ProgrammingError for a missing index, or with IF EXISTS send a notice.
+
+        A primary key's index that already has the new name is accepted silently.
+        """
         # A primary key without a name of its own follows its table's name. Rails renames it after the table.
         renamed = (
             self._described((*self._name[:-1], self._new_name)) if self._name[-1].endswith("_pkey") else None

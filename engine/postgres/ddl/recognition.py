@@ -23,7 +23,10 @@ _Finder = Callable[[PostgresClient, str], Statement | None]
 
 
 def find_ddl(state: PostgresClient, verb: str, sql: str) -> Statement | None:
-    """Return the emulation of a statement with this first word, or None if it needs none. Raises errors.Error."""
+    """Return a runnable emulation of PostgreSQL DDL that DuckDB lacks, or None if `sql` needs none.
+
+    `verb` is the statement's first word. Raises errors.Error.
+    """
     return next(filter(None, (finder(state, sql) for finder in _FINDERS.get(verb, ()))), None)
 
 

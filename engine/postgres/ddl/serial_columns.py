@@ -118,5 +118,5 @@ def drop_sequence(state: PostgresClient, sequence: Sequence) -> None:
 
 
 def name_of(known: Sequence | Table) -> str:
-    """Return the quoted, schema-qualified name."""
+    """Return the quoted, schema-qualified name of a table or sequence."""
     return f"{quote_identifier(known.schema)}.{quote_identifier(known.name)}"

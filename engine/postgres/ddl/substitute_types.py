@@ -39,7 +39,7 @@ class Substitute(Statement):
         self._warning = warning
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Run the substitute, and send the warning if there is one."""
+        """Run the DDL that replaces the client's statement, send any warning, and return the original command tag."""
         refuse_parameters(parameters)
         self._state.run(self._sql).close()
         if self._warning is not None:

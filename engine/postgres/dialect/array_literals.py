@@ -17,7 +17,7 @@ def list_literal(items: Iterable[str | None]) -> str:
 
 
 def array_items(text: str) -> list[str | None] | None:
-    """Parse the text of a one-dimensional array. Return None for any other text."""
+    """Return the elements of PostgreSQL array text such as `{a,"b c",NULL}`, or None unless it is a flat array."""
     text = text.strip()
     if not (text.startswith("{") and text.endswith("}")):
         return None

@@ -77,7 +77,7 @@ def column_names(sql: str, names: Sequence[str]) -> Sequence[str]:
 
 
 def implicit_aliases(lexemes: list[Lexeme]) -> Iterator[tuple[int, str]]:
-    """Yield the offset and text of each alias to append to a select list item."""
+    """Yield (offset, " AS name") to give each unaliased call or cast in a select list its PostgreSQL column name."""
     for index, lexeme in enumerate(lexemes):
         if lexeme.upper in LISTS:
             for first, last in select_items(lexemes, index + 1):

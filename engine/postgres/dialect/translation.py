@@ -53,7 +53,10 @@ class Translation:
 
 
 def rewritten(sql: str, text: str) -> Translation:
-    """Return a translation for an already rewritten `text`, mapping positions by the common prefix and suffix."""
+    """Return the rewritten SQL `text` with a map from its error positions back to the original `sql`.
+
+    The map is derived from their common prefix and suffix.
+    """
     shorter = min(len(sql), len(text))
     start = next((at for at in range(shorter) if sql[at] != text[at]), shorter)
     end = next((at for at in range(shorter - start) if sql[-1 - at] != text[-1 - at]), shorter - start)
@@ -70,7 +73,7 @@ def in_duckdb(sql: str, dialect: Dialect) -> Translation | None:
 
 @lru_cache(maxsize=_REMEMBERED_TEXTS)
 def _translate_cached(sql: str) -> Translation | None:
-    """Return a cached translation, since clients repeat the same statements."""
+    """Translate a statement from PostgreSQL's dialect to DuckDB's through an LRU cache. None means unchanged."""
     return _translate(sql)
 
 

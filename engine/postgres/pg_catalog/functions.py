@@ -140,7 +140,10 @@ _EXPLODED = {
 
 
 def _or_error(found: str, kind: str) -> str:
-    """Return SQL for the OID `found` that raises PostgreSQL's error if there is none. NULL gives NULL."""
+    """Return SQL for a `regclass`-style lookup: the OID `found`, or a "does not exist" error if there is none.
+
+    A numeric name is taken as the OID itself, and NULL gives NULL.
+    """
     return (
         f"CASE WHEN the_name IS NULL THEN NULL WHEN regexp_full_match(CAST(the_name AS VARCHAR), '[0-9]+')"
         f" THEN TRY_CAST(the_name AS UINTEGER) ELSE coalesce({found},"
@@ -149,7 +152,7 @@ def _or_error(found: str, kind: str) -> str:
 
 
 def _formatted(count: int) -> tuple[str, str]:
-    """Return the overload of PostgreSQL's `format()` for `count` values."""
+    """Return the parameter list and SQL body of a macro that emulates PostgreSQL's `format()` for `count` values."""
     text = "regexp_split_to_array(the_text, '%[sIL]')[1]"
     for number in range(1, count + 1):
         value = f"coalesce(CAST(value_{number} AS VARCHAR), '')"

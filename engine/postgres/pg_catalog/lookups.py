@@ -23,7 +23,7 @@ def quoted(expression: str) -> str:
 
 
 def _listed(names: str) -> str:
-    """Return SQL that formats names as a column list."""
+    """Return SQL that joins a list of names with commas, quoting each where necessary."""
     numbered = f"SELECT unnest({names}) AS name, unnest(range(len({names}))) AS place"
     return f"(SELECT string_agg({quoted('u.name')}, ', ' ORDER BY u.place) FROM ({numbered}) AS u)"
 

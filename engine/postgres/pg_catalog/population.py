@@ -110,7 +110,7 @@ def _refresh(gateway: Gateway, sql: str, session: str) -> None:
 
 
 def _install(connection: duck.Connection, database: str) -> None:
-    """Create all relations for the database named `database`, and fill the static ones."""
+    """Create the schemas and tables that emulate `pg_catalog` and `information_schema`, and fill the static ones."""
     for schema in (SCHEMA, INFORMATION):
         duck.execute(connection, f"CREATE SCHEMA IF NOT EXISTS {schema}")
     duck.execute(connection, f"CREATE OR REPLACE MACRO {contents.DATABASE} AS {quote_string(database)}")
@@ -122,7 +122,10 @@ def _install(connection: duck.Connection, database: str) -> None:
 
 
 def _fill_definitions(connection: duck.Connection, gateway: Gateway, *, measures: bool) -> None:
-    """Fill the relations that depend on the schema. They count as the version at which the refresh began."""
+    """Refill the emulated `pg_catalog` tables that describe tables, types, indexes, constraints and roles.
+
+    They count as the catalog version at which the refresh began.
+    """
     _put(connection, "source_declared", _declared(gateway))
     _put(connection, "source_materialized", _materialized(gateway))
     _put(connection, "source_named", _named(gateway))
@@ -142,7 +145,7 @@ def _fill_definitions(connection: duck.Connection, gateway: Gateway, *, measures
 
 
 def _fill_sizes(connection: duck.Connection, gateway: Gateway, *, measures: bool) -> None:
-    """Refresh the sizes and sequence values, which change without DDL."""
+    """Refresh the row counts, table sizes and sequence values in the emulated `pg_catalog`. They change without DDL."""
     sources = _sources(connection)
     _fill(connection, {name: sources[name] for name in ("source_tables", "source_sequences")})
     _put(connection, "source_bytes", _bytes(connection, gateway, measures=measures))
@@ -151,7 +154,10 @@ def _fill_sizes(connection: duck.Connection, gateway: Gateway, *, measures: bool
 
 
 def _sources(connection: duck.Connection) -> contents.Contents:
-    """Find the shard that describes each table, once for all of DuckDB's lists, and return their queries."""
+    """Return the queries that copy DuckDB's lists of tables, columns, indexes and so on for `pg_catalog`.
+
+    The shard that describes each table is looked up first, once for all lists, and stored in `source_homes`.
+    """
     _fill(connection, {"source_homes": f"FROM {HOMES}"})
     shards = duck.rows(connection, f"SELECT DISTINCT home FROM {SCHEMA}.source_homes")
     return contents.sources(name for (name,) in shards)
@@ -171,7 +177,7 @@ def _declared(gateway: Gateway) -> static.Columns:
 
 
 def _materialized(gateway: Gateway) -> static.Columns:
-    """Return the tables and views that implement materialized views."""
+    """Return a helper table with each materialized view's schema, name, query and whether it is populated."""
     return static.columns(
         "view_schema:VARCHAR view_name:VARCHAR query:VARCHAR is_populated:BOOLEAN",
         [
@@ -261,7 +267,7 @@ def _bytes(connection: duck.Connection, gateway: Gateway, *, measures: bool) -> 
 
 
 def _fill(connection: duck.Connection, queries: contents.Contents) -> None:
-    """Recreate the tables with the rows of their queries."""
+    """Recreate emulated catalog tables or their helper tables, filling each from the SQL given for its name."""
     known = relations()
     for name, query in queries.items():
         relation = known.get(name)

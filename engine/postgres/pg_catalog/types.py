@@ -223,10 +223,10 @@ def by_oid(oid: int) -> PgType | None:
 
 
 def in_catalog(duckdb_type: str) -> str:
-    """Return the type name to pass to `pg_type` for a result or parameter of a catalog query.
+    """Return OID, INT2VECTOR or the like for the unsigned DuckDB type that stands for it in `pg_catalog`.
 
-    In the catalog, UINTEGER represents an OID, and lists of other unsigned types represent vectors. In user tables they
-    are plain numbers.
+    Other type names are returned unchanged. Use this only for catalog queries: in user tables these types are plain
+    numbers.
     """
     return _IN_CATALOG.get(duckdb_type, duckdb_type)
 

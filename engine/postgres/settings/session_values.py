@@ -194,7 +194,7 @@ class SessionSettings:
                 self._put(name, value)
 
     def saved(self) -> Saved:
-        """Return the open transaction's settings so far, for `restore`."""
+        """Return a snapshot of the settings that the open transaction has changed, for ROLLBACK TO SAVEPOINT."""
         return Saved({name: self._own(name) for name in self._before}, dict(self._after))
 
     def restore(self, saved: Saved) -> None:
@@ -211,7 +211,7 @@ class SessionSettings:
         return [(name, self.get(name) or "") for name in names]
 
     def take_reported(self) -> list[tuple[str, str]]:
-        """Return the reported settings that have changed since the last call."""
+        """Return (name, value) for the changed settings of which the client must be notified, and clear that queue."""
         if self._was_standby and not self._is_standby:
             self._was_standby, self._reported[_IN_STANDBY] = False, None
         if not self._reported:
@@ -245,8 +245,7 @@ class SessionSettings:
             )
 
     def _own(self, folded: str) -> str:
-        """Return the value that the session itself has set, or "". A locked value may hide it until the role
-        changes."""
+        """Return the value that the session itself gave a setting, or "", ignoring any value locked for its role."""
         values = self._session().context.security.values
         return (values.get(folded) if "." in folded else self.get(folded)) or ""
 

@@ -37,7 +37,7 @@ class SetConfig(Statement):
         self.query = query
 
     def describe(self) -> tuple[Column, ...]:
-        """Return one column per call."""
+        """Return the result columns: one VARCHAR for each `set_config` or `current_setting` call."""
         return tuple(Column(call.name, "VARCHAR") for call in self._calls)
 
     def run(self, parameters: Parameters = None) -> Result:
@@ -69,7 +69,7 @@ class SetConfig(Statement):
 
 
 def find_set_config(state: ConfiguredClient, sql: str) -> Statement | None:
-    """Return the emulation of a SELECT of setting functions, or None for any other statement."""
+    """Parse a SELECT of only `set_config` and `current_setting` calls into a runnable statement, or return None."""
     reader = Reader(sql)
     end = reader.find(1, "FROM", "WHERE") or reader.end
     found = [_call(reader, *span) for span in reader.listed(1, end)]

@@ -233,7 +233,7 @@ def _set_transaction(state: ConfiguredClient, name: str, values: list[str] | Non
 
 
 def _values(words: Words) -> list[str] | None:
-    """Read the remaining values, folding bare words as PostgreSQL does. Return None for DEFAULT."""
+    """Parse the comma-separated values of a SET into strings, lowercasing bare words. Return None for DEFAULT."""
     if words.take("DEFAULT"):
         words.finish()
         return None

@@ -36,7 +36,7 @@ class Move:
 
     @property
     def statement(self) -> str:
-        """Return the statement that starts or resumes the move."""
+        """Return the ALTER REPLICATION GROUP … ON NODES statement that starts or resumes moving the replicas."""
         return f"ALTER REPLICATION GROUP {named(self.group)} ON NODES ({', '.join(map(named, self.after))})"
 
 

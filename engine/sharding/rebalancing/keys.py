@@ -55,7 +55,10 @@ def hot_key(keys: Sequence[Key], load: float) -> Key | None:
 
 
 def _above_each(keys: Sequence[Key]) -> Iterator[tuple[str, float, float]]:
-    """Yield each key but its range's lowest, with the earlier and later load from it to the range's end."""
+    """Yield each candidate split key, with the load at or above it in each half of the measurement period.
+
+    Loads are summed within the key's own range, whose lowest key is skipped.
+    """
     for _, of_part in groupby(keys, lambda key: key.part):
         earlier = later = 0.0
         for key in reversed(list(of_part)[1:]):

@@ -64,7 +64,7 @@ def about(table: Table, shard: Shard) -> str:
 
 
 def _advice(state: State, kind: Kind, table: Table, shard: Shard, why: str) -> Advice:
-    """Return the advice for a busy or large shard. It is automatic if a statement helps and the table has no task."""
+    """Return advice for a busy or large shard. It is automatic if SQL can fix it and the table is not resharding."""
     step = (
         _for_local_table(kind, table, shard)
         if shard.group == HOME
@@ -77,7 +77,7 @@ def _advice(state: State, kind: Kind, table: Table, shard: Shard, why: str) -> A
 
 
 def _for_local_table(kind: Kind, table: Table, shard: Shard) -> _Step:
-    """Return the remedy for a shard of a table that is not distributed."""
+    """Return advice for a busy or large shard of a non-distributed table: split it, reshard, or a manual remedy."""
     count, is_busy = len(table.shards), kind is Kind.BUSY
     amounts = [one.load if is_busy else one.bytes for one in table.shards]
     stands_out = amounts[shard.number] > _SKEW_FACTOR * sum(amounts) / count
@@ -103,7 +103,7 @@ def _for_local_table(kind: Kind, table: Table, shard: Shard) -> _Step:
 
 
 def _for_keys(table: Table, shard: Shard) -> _Step | None:
-    """Return a remedy if the access pattern makes splitting useless, or else None."""
+    """Return manual advice if a shard has one hot key or a moving hot range, so that a split cannot help, or None."""
     if (key := hot_key(shard.keys, shard.load)) is not None:
         return _Step(
             f"reduce traffic to the hot key {key.values}: it has {key.load / shard.load:.0%} of the load and "
@@ -159,7 +159,10 @@ def _target_groups(state: State, table: Table, shard: Shard) -> list[Group]:
 
 
 def _pieces(kind: Kind, table: Table, shard: Shard, wanted: float) -> Iterator[_Piece]:
-    """Yield the parts of a shard that could move. `wanted` is the ideal load to move."""
+    """Yield the ways to offload a shard to another group, by SPLIT or MOVE, with the bytes and load that each moves.
+
+    `wanted` is the ideal load to move.
+    """
     of = f"SHARD {shard.number} OF {table.name}"
     half = shard.bytes // 2
     if table.kind == "range" and kind is Kind.BUSY:
@@ -180,7 +183,11 @@ def _pieces(kind: Kind, table: Table, shard: Shard, wanted: float) -> Iterator[_
 
 
 def _can_take(state: State, kind: Kind, table: Table, taker: Group, piece: _Piece) -> bool:
-    """Return whether a group has disk space for a piece, and its shard would stay within the other limit."""
+    """Return whether a replication group can receive part of a shard without running out of disk space.
+
+    A move for load must also keep the group's existing shard within the size limit, and a move for size within the load
+    limit.
+    """
     has = next((shard for shard in table.shards if shard.group == taker.name), Shard(0))
     if kind is Kind.BUSY:
         is_within = has.bytes + piece.bytes <= state.limits.shard_bytes or not has.bytes

@@ -20,7 +20,10 @@ _WORTH_A_CUT_BYTES = 1_000_000
 
 
 def spare_groups(state: State) -> dict[str, Group | None]:
-    """Map each spare group's name to the twin that takes its rows, or to None if its nodes are leaving."""
+    """Return the replication groups that should be emptied and dropped, as a dict by name.
+
+    Each maps to a group on the same nodes that takes its rows, or to None if all its nodes are leaving.
+    """
     may_end = {
         group.name
         for group in state.groups
@@ -41,7 +44,7 @@ def spare_groups(state: State) -> dict[str, Group | None]:
 
 
 def for_spare_groups(state: State) -> Iterator[Advice]:
-    """Advise emptying spare groups table by table, and then dropping them."""
+    """Advise emptying and then dropping each replication group that duplicates another or whose nodes all leave."""
     spare = spare_groups(state)
     for group in (group for group in state.groups if group.name in spare):
         twin, about = spare[group.name], f"group {group.name}"

@@ -220,7 +220,10 @@ class Changes:
         )
 
     def _take(self, record: Record) -> Change | None:
-        """Consume a record, and return the change that it completes, if any."""
+        """Consume an archived WAL record, buffering its writes.
+
+        Return the commit or catalog change it ends, or None.
+        """
         position, time_us, kind, transaction, parts = record
         if position <= self.position:
             return None

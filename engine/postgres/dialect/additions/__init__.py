@@ -100,10 +100,10 @@ def translated(
     types: Mapping[str, str] = _NOTHING,
     values: Mapping[str, object] = _NOTHING,
 ) -> str:
-    """Rewrite the PostgreSQL features in `sql` that DuckDB lacks, and refresh the catalog tables that it reads.
+    """Return `sql` with PostgreSQL-only features rewritten for DuckDB, and refresh the catalog tables that it reads.
 
-    The same object is returned if nothing changes. `types` holds the known DuckDB types of parameters, by number or
-    name. `values` holds their values; a caller that passes them must translate again for each run if
+    If nothing changes, the result is the string `sql` itself. `types` holds the known DuckDB types of parameters, by
+    number or name. `values` holds their values; a caller that passes them must translate again for each run if
     `depends_on_values` is true. Raises errors.Error.
     """
     verb = first_word(sql)
@@ -136,7 +136,10 @@ def depends_on_values(sql: str) -> bool:
 
 
 def _by_tables(context: Context, sql: str) -> str:
-    """Rewrite the PostgreSQL constructs whose meaning depends on table definitions."""
+    """Return the SQL with the PostgreSQL constructs rewritten that depend on table definitions.
+
+    These are identity values, TRUNCATE … CASCADE, GROUP BY a primary key, and `pg_get_serial_sequence`.
+    """
     folded = sql.lower()
     has_groups = "group" in folded and _GROUPS.search(sql) is not None
     has_serials = "pg_get_serial_sequence" in folded

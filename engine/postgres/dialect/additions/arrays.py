@@ -26,7 +26,7 @@ _AMONG = {
 
 
 def arrays(lexemes: list[Lexeme]) -> Iterator[Edit]:
-    """Yield the edits for array literals and `unnest` in any statement."""
+    """Yield the edits that turn literals such as '{1,2}' into DuckDB lists, and split a multi-argument `unnest`."""
     for index, lexeme in enumerate(lexemes):
         if lexeme.kind is Kind.STRING:
             found = as_list(lexeme) if _is_array(lexemes, index) else None
@@ -39,7 +39,7 @@ def arrays(lexemes: list[Lexeme]) -> Iterator[Edit]:
 
 
 def as_list(lexeme: Lexeme) -> str | None:
-    """Return the list for a literal such as '{a,"b c",NULL}', or None unless it is a one-dimensional array."""
+    """Return DuckDB list SQL for a literal such as '{a,"b c",NULL}', or None unless it is a one-dimensional array."""
     items = items_of(lexeme)
     return None if items is None else list_literal(items)
 

@@ -95,9 +95,9 @@ class RewriteContext:
 
 
 def rewritten(sql: str, meaning: RewriteContext) -> str:
-    """Replace PostgreSQL's catalog relations, functions, types and literals in `sql` by their emulations.
+    """Return `sql` with PostgreSQL's catalog relations, functions, types and literals replaced by their emulations.
 
-    Return the same object if nothing changes. Raises errors.NotSupportedError.
+    If nothing changes, the result is the string `sql` itself. Raises errors.NotSupportedError.
     """
     lexemes = significant(sql)
     edits = _without_database(lexemes, meaning)
@@ -249,7 +249,7 @@ def _user(lexemes: list[Lexeme], index: int, meaning: RewriteContext) -> str:
 
 
 def _writes(lexemes: list[Lexeme]) -> bool:
-    """Return whether a statement may run on shards, which lack the catalog macros."""
+    """Return whether a statement has a DML, CREATE or ALTER keyword, so it may run on shards without catalog macros."""
     return any(
         lexeme.upper in ("INSERT", "UPDATE", "DELETE", "MERGE", "CREATE", "ALTER") for lexeme in lexemes
     )
@@ -264,7 +264,10 @@ def _constant(function: str, meaning: RewriteContext) -> str:
 
 
 def _inlined(lexemes: list[Lexeme], first: int, last: int, meaning: RewriteContext) -> Iterator[Edit]:
-    """In a write, inline the call of a macro that reads no table. Its name spans `first` to `last`."""
+    """Yield the edits that replace a call of a catalog macro by its body in DML or DDL, since shards lack the macro.
+
+    Only macros that read no table are inlined. The name spans `first` to `last`.
+    """
     name, closing = folded_at(lexemes, last), matching_parenthesis(lexemes, last + 1)
     if (
         closing is None

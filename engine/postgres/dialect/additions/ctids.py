@@ -46,7 +46,7 @@ class _Rows:
 
     @property
     def key(self) -> str:
-        """Return the primary key if it is a single integer column, or else an empty string."""
+        """Return the name of the primary key's column if the key is a single integer, or else an empty string."""
         kinds = {column.name: column.type for column in self.table.columns}
         names = self.table.primary_key
         return names[0] if len(names) == 1 and kinds.get(names[0]) in _WHOLE else ""
@@ -57,13 +57,15 @@ class _Rows:
         return any(column.name == self.key and column.type in _SHORT for column in self.table.columns)
 
     def identity(self, called: str) -> str:
-        """Return SQL for a string that identifies a row."""
+        """Return SQL that serializes a row's primary key, or all its columns if there is none, as one JSON string."""
         names = self.table.primary_key or [column.name for column in self.table.columns]
         listed = ", ".join(f"CAST({called}.{quote_identifier(name)} AS VARCHAR)" for name in names)
         return f"CAST(to_json([{listed}]) AS VARCHAR)"
 
     def number(self, called: str) -> str:
-        """Return SQL for the row number from which the ctid is derived."""
+        """Return SQL for a row's emulated ctid as one integer: its shifted integer key, or a hash of its key or
+        columns.
+        """
         hashed = (
             f"{_HASHED} + CAST('0x' || substr(md5({self.identity(called)}), 1, 15) AS BIGINT) % {_HASHED}"
         )
@@ -75,7 +77,7 @@ class _Rows:
         return f"(CASE WHEN {key} >= -{_KEYS} AND {key} < {_KEYS} THEN {key} + {_KEYS} ELSE {hashed} END)"
 
     def has_numbers(self, numbers: list[int]) -> str:
-        """Return a condition that selects the rows with these numbers."""
+        """Return an SQL condition that selects the rows with these emulated ctids, which are given as integers."""
         listed = ", ".join(map(str, numbers))
         if self.key and max(numbers) < _HASHED:
             keys = ", ".join(str(number - _KEYS) for number in numbers)
@@ -91,7 +93,7 @@ class _Rows:
         return f"{self.number(self.called)} = {number}{guard}"
 
     def _guard(self, numbers: str) -> str:
-        """Return a condition that raises an error if one of the numbers matches different rows."""
+        """Return an SQL `AND …` condition that fails if different rows hash to one of the given ctids."""
         alike = (
             f"SELECT count(DISTINCT {self.identity('one')}) AS alike FROM {self.name} AS one"
             f" WHERE {self.number('one')} IN ({numbers}) GROUP BY {self.number('one')}"
@@ -102,7 +104,10 @@ class _Rows:
 
 
 def with_ctids(context: Context, sql: str) -> str:
-    """Rewrite uses of `ctid`, or return the same object if none is a system column. Raises NotSupportedError."""
+    """Return the SQL with the system column `ctid` replaced by expressions over the table's key or columns.
+
+    SQL that does not use it is returned unchanged. Raises NotSupportedError.
+    """
     lexemes = significant(sql)
     places = [index for index in range(len(lexemes)) if folded_at(lexemes, index) == "ctid"]
     rows = _rows(context, sql, lexemes) if places else None

@@ -40,7 +40,7 @@ class _Source:
 
 
 def with_dependent_columns(sql: str, lookup: Lookup) -> str:
-    """Add functionally dependent columns to each GROUP BY. Return the same object if there are none."""
+    """Return the SQL with each GROUP BY on a primary key extended by the other used columns of that table."""
     reader = Reader(sql)
     edits = [
         edit
@@ -80,7 +80,10 @@ def _added(reader: Reader, group: int, lookup: Lookup) -> Iterator[Edit]:
 
 
 def _with_joins(reader: Reader, own: list[int], start: int, end: int) -> list[int]:
-    """Extend `own` with the indexes inside parenthesized joins, which pg_dump writes, from `start` to `end`."""
+    """Return the lexeme positions `own`, plus those inside parenthesized joins from `start` to `end`.
+
+    pg_dump writes such joins.
+    """
     found = list(own)
     for at in found:
         closing = reader.closing(at) if start < at < end and reader.symbol(at) == "(" else None
@@ -107,7 +110,7 @@ def _begins_source(reader: Reader, at: int) -> bool:
 
 
 def _level(reader: Reader, indexes: range, ends: frozenset[str]) -> list[int]:
-    """Return the indexes up to the enclosing parenthesis, or up to one of `ends` at the same depth."""
+    """Return the lexeme positions up to the enclosing parenthesis, or a keyword in `ends` at the same depth."""
     depth, found = reader.depths[indexes[0]], list[int]()
     for at in indexes:
         is_end = reader.depths[at] == depth and reader.word(at) in ends and reader.symbol(at - 1) != "."

@@ -28,7 +28,10 @@ _SETS_DEFAULT = r'(?:^|,)\s*"?{}"?\s*=\s*default\b'
 
 
 def without_overriding(context: Context, sql: str) -> str:
-    """Apply and remove the OVERRIDING clause. Raises ProgrammingError (428C9) for a forbidden identity value."""
+    """Check a write's values for identity columns, and return its SQL without the OVERRIDING clause.
+
+    OVERRIDING USER VALUE replaces those values by DEFAULT. Raises ProgrammingError (428C9) for a forbidden one.
+    """
     sql, overriding = _blanked(sql)
     parts = parse_insert(sql)
     change = parse_dml(sql) if parts is None else None
@@ -74,7 +77,10 @@ def _identities(context: Context, table: Table) -> dict[str, str]:
 
 
 def _inserted(parts: InsertParts, table: Table) -> Iterator[tuple[str, Piece]]:
-    """Yield each non-DEFAULT value with its column. Values from a query have no offset."""
+    """Yield (column name, SQL text) for each non-DEFAULT value of an INSERT.
+
+    A query's values are empty placeholders.
+    """
     body = Reader(parts.body)
     start = body.find(0, "VALUES") if parts.is_values else None
     names = parts.columns or [column.name for column in table.columns]

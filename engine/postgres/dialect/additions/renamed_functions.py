@@ -145,7 +145,10 @@ def _has_value(lexemes: list[Lexeme], alias: str) -> bool:
 
 
 def _with_template(name: str, template: list[Lexeme], time_zone: Callable[[], str]) -> tuple[str, _Form]:
-    """Return DuckDB's format for a template, and the form of the call. Raises errors.NotSupportedError."""
+    """Return the `strftime` format for a PostgreSQL date template as SQL, and the DuckDB call that applies it.
+
+    Raises errors.NotSupportedError.
+    """
     form = _Form("strftime") if name == "to_char" else _Form("CAST(strptime", f") AS {_READ_AS[name]}")
     first = template[0]
     is_alone = text_at(template, 1) in ("", "::")

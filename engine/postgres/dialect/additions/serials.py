@@ -21,9 +21,9 @@ from .tables import table_named
 
 
 def with_sequences(context: Context, sql: str) -> str:
-    """Replace `pg_get_serial_sequence(…)` inside `setval` and the like by the sequence's name.
+    """Return the SQL with `pg_get_serial_sequence(…)` inside `setval` and the like replaced by the sequence's name.
 
-    Return the same object if there is no such call. Raises ProgrammingError.
+    SQL without such a call is returned unchanged. Raises ProgrammingError.
     """
     edits = list(_edits(context, significant(sql)))
     return edited(sql, edits) if edits else sql

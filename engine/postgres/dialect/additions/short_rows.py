@@ -37,7 +37,7 @@ _UNLISTED = re.compile(
 
 
 def with_column_lists(context: Context, sql: str, translate: Callable[[str], str]) -> str:
-    """Add a column list to each INSERT with fewer values than columns. Return the same object if there is none.
+    """Return the SQL with a column list added to each INSERT that has fewer values than its table has columns.
 
     `translate` translates a query whose columns must be counted.
     """

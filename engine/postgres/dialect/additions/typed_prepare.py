@@ -11,7 +11,7 @@ from ....parser.lexer import Kind, matching_parenthesis, significant
 
 
 def with_casts(sql: str) -> str:
-    """Replace a PREPARE's list of types by a cast on each parameter. Return the same object if it has no list."""
+    """Return a PREPARE's SQL with its list of parameter types replaced by casts, or unchanged if it has no list."""
     lexemes = significant(sql)
     closing = matching_parenthesis(lexemes, 2) if text_at(lexemes, 2) == "(" else None
     if closing is None or text_at(lexemes, closing + 1).upper() != "AS":

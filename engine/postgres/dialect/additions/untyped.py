@@ -38,9 +38,10 @@ _wide: WeakKeyDictionary[Gateway, tuple[int, frozenset[str]]] = WeakKeyDictionar
 
 
 def with_types(context: Context, sql: str, rewritten: Callable[[str], str]) -> str:
-    """Convert untyped literals to DuckDB's syntax for their types, or return the same object if there are none.
+    """Return the SQL with uncast strings for `bytea`, array, JSON and timestamp values rewritten for DuckDB.
 
-    `rewritten` translates a client's statement for DuckDB. Raises errors.DataError for an invalid literal.
+    Each string's type is inferred from its context. `rewritten` translates a client's statement for DuckDB. Raises
+    errors.DataError for an invalid literal.
     """
     if not _may_matter(context, sql) and time_offsets.ZONED.search(sql) is None:
         return sql
@@ -115,7 +116,7 @@ def _is_binary_or_nested(kind: str) -> bool:
 
 
 def _is_document(kind: str) -> bool:
-    """Return whether clients see a type as JSON. DuckDB converts to it only from values that are typed as JSON."""
+    """Return whether a type is a STRUCT or MAP, which clients see as JSON. DuckDB needs its input typed as JSON."""
     return kind.startswith(("STRUCT(", "MAP("))
 
 
@@ -241,7 +242,7 @@ def _of_arguments(context: Context, lexemes: list[Lexeme], first: int) -> dict[i
 
 
 def _edit_for_type(kind: str | None, lexeme: Lexeme) -> Edit | None:
-    """Return the edit that converts a literal for the type `kind`, or None if it needs none."""
+    """Return the edit that rewrites a `bytea`, timestamp, JSON or array literal for DuckDB, or None if not needed."""
     if kind in ("BLOB", "BLOB[]"):
         return bytea.literal(lexeme)
     if kind is not None and kind.startswith("TIMESTAMP"):

@@ -28,7 +28,7 @@ Replacement = Callable[[Statement, int, list[tuple[int, int]]], str | None]
 
 
 def _replacing_rule(replacement: Replacement) -> Rule:
-    """Return a rule that replaces a whole call by another expression."""
+    """Return a dialect rule that replaces a function call by the SQL that `replacement` builds from its arguments."""
 
     def rule(statement: Statement, index: int) -> Iterable[Edit]:
         lexemes = statement.lexemes
@@ -86,7 +86,10 @@ def _substring(statement: Statement, _: int, spans: list[tuple[int, int]]) -> st
 
 
 def _by_words(statement: Statement, first: int, last: int) -> dict[str, tuple[int, int]]:
-    """Return the spans after FROM, FOR, SIMILAR and ESCAPE by keyword. The first span has an empty key."""
+    """Split a call's arguments at FROM, FOR, SIMILAR and ESCAPE, and return each part's lexeme span by keyword.
+
+    The first part has the key "".
+    """
     found: dict[str, tuple[int, int]] = {}
     word, begin = "", first
     for index in outermost(statement.lexemes, first, last):

@@ -14,13 +14,13 @@ from .statement import Statement
 
 
 def divide(statement: Statement, index: int) -> Iterator[Edit]:
-    """Translate `/`, so that integers give an integer and division by zero is an error."""
+    """Yield the edit that turns `/` into DuckDB's `//`, so that integers give an integer and a zero divisor fails."""
     place = statement.lexemes[index].start
     yield Edit(place, place + 1, "//")
 
 
 def descending(statement: Statement, index: int) -> Iterator[Edit]:
-    """Make NULLS FIRST the default for DESC."""
+    """Yield the edit that appends NULLS FIRST to a DESC without a NULLS clause, which is PostgreSQL's default."""
     lexemes = statement.lexemes
     is_name = lexemes[index - 1].upper == "AS" or text_at(lexemes, index - 1) == "."
     if (

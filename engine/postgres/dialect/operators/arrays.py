@@ -26,7 +26,7 @@ def _array_type(call: Call) -> str:
 
 
 def compare(call: Call) -> str:
-    """Keep DuckDB's operator, but cast its untyped operands to arrays."""
+    """Return SQL for an array comparison or `&&`, with untyped operands such as '{1,2}' cast to the array's type."""
     return call.with_operands([as_array(one, _array_type(call)) for one in call.operands])
 
 
@@ -50,7 +50,7 @@ def concatenate(call: Call) -> str:
 
 
 def contains(call: Call) -> str:
-    """Translate `@>` and `<@`, for which a NULL element is never contained."""
+    """Return SQL for the array containment tests `@>` and `<@`, in which a NULL element is never contained."""
     operands = [as_array(one, _array_type(call)) for one in call.operands]
     whole, part = ("{0}", "{1}") if call.operator == "@>" else ("{1}", "{0}")
     answer = f"list_has_all({whole}, {part}) AND list_position({part}, NULL) IS NULL"

@@ -30,7 +30,10 @@ class Family(StrEnum):
 
 
 def family_of(kind: str, declared: str = "") -> Family:
-    """Return the family of a DuckDB type. `declared` is the PostgreSQL type, if that is more specific."""
+    """Return a DuckDB type's category for operator translation, such as JSON, ARRAY, DATETIME or OTHER.
+
+    `declared` is the PostgreSQL type, if that is more specific.
+    """
     if kind.endswith("]"):
         return Family.ARRAY
     if kind.startswith("ENUM("):
@@ -81,7 +84,7 @@ class Operand:
 
     @property
     def family(self) -> Family:
-        """Return the family of the operand's type."""
+        """Return the category of the operand's type, such as JSON, ARRAY, DATETIME or OTHER."""
         return family_of(self.type or "", self.declared)
 
     @property

@@ -121,7 +121,10 @@ def truncate(call: Call) -> str | None:
 
 
 def _zone(call: Call, zone: Operand) -> Operand:
-    """Return DuckDB's name for a time zone. PostgreSQL counts the hours of `UTC+3` westward, as POSIX does."""
+    """Return an SQL operand that converts a PostgreSQL time zone abbreviation or offset to DuckDB's name for it.
+
+    PostgreSQL counts the hours of `UTC+3` westward, as POSIX does.
+    """
     if zone.type == "INTERVAL" or "/" in (zone.literal or "") or (zone.literal or "").upper() == "UTC":
         return zone
     known = " ".join(f"WHEN '{name}' THEN 'GMT{hours}'" for name, hours in _ABBREVIATIONS.items())

@@ -45,7 +45,10 @@ def _is_document(operand: Operand) -> bool:
 
 
 def unformatted(operand: Operand) -> Operand:
-    """Return an extracted value in DuckDB's cheaper formatting. Return other operands unchanged."""
+    """Return a `->` or `->>` operand without the costly SQL that prints JSON as PostgreSQL does.
+
+    Other operands are returned unchanged.
+    """
     if operand.extraction is None:
         return operand
     value = _document(operand)
@@ -118,7 +121,7 @@ def _extracted(call: Call, document: Operand, step: Extraction, *, as_text: bool
 
 
 def _by_key(key: Operand) -> Extraction:
-    """Return an extraction of a JSON object's member, escaping the key so that it is not read as a path."""
+    """Return an SQL builder that reads a JSON object's member, escaping the key so that it is not taken for a path."""
     if key.literal is None:
         escaped = r"""regexp_replace({0}, '["\\]'::VARCHAR, '\\\0'::VARCHAR, 'g')"""
         path = f"""if({{0}} = '', '/', '$."' || {escaped} || '"')"""
@@ -131,7 +134,10 @@ def _by_key(key: Operand) -> Extraction:
 
 
 def _by_index(index: Operand, *, has_scalars: bool) -> Extraction:
-    """Return an extraction by index. With `has_scalars`, a scalar acts as a one-element array, as in `jsonb`."""
+    """Return an SQL builder that reads a JSON array's element by index.
+
+    With `has_scalars`, a scalar acts as a one-element array, as in `jsonb`.
+    """
     constant = () if index.literal is None else (index.literal,)
 
     def write(document: str, number: str) -> str:
@@ -146,7 +152,7 @@ def _by_index(index: Operand, *, has_scalars: bool) -> Extraction:
 
 
 def _by_steps(steps: Sequence[str | None] | None) -> Extraction | None:
-    """Return an extraction by JSON pointer, or None if no pointer can express the path."""
+    """Return an SQL builder that reads a constant path by JSON pointer, or None if no pointer can express the path."""
     known = [step for step in steps or () if step is not None and _POINTER_STEP.fullmatch(step)]
     if not steps or len(known) < len(steps):
         return None
@@ -155,7 +161,7 @@ def _by_steps(steps: Sequence[str | None] | None) -> Extraction | None:
 
 
 def _by_path(path: Operand) -> Extraction:
-    """Return an extraction that follows an array of JSON keys and indexes, as `#>` does."""
+    """Return an SQL builder that follows an array of keys and indexes into a JSON document, as `#>` does."""
 
     def write(document: str, steps: str) -> str:
         return bind(f"json_array({document})", "__root", f"(__root -> {_pointer(steps, is_strict=False)})")
@@ -173,7 +179,10 @@ def _escaped(key: str) -> str:
 
 
 def _pointer(steps: str, *, is_strict: bool) -> str:
-    """Return SQL for the JSON pointer of a path into `__root`'s only element. `is_strict` rejects bad steps."""
+    """Return SQL that converts an array of keys and indexes to a JSON pointer, resolving negative indexes.
+
+    The document is the only element of the SQL variable `__root`. With `is_strict`, a bad step is an error.
+    """
     index = "__step::INT32 + if(__step::INT32 < 0, json_array_length(__root, __above), 0)"
     step = (
         f"CASE WHEN json_type(__root, __above) IS DISTINCT FROM 'ARRAY' THEN {_escaped('__step')}"
@@ -188,7 +197,7 @@ def _pointer(steps: str, *, is_strict: bool) -> str:
 
 
 def _tested(call: Call, operands: Sequence[Operand], write: Callable[..., str]) -> Operand:
-    """Return a Boolean operand that is NULL if any input is NULL."""
+    """Return the SQL predicate that `write` builds from the operands, made NULL if any of them is NULL."""
     return Operand(call.let(operands, _strict(write)), "BOOLEAN")
 
 
@@ -265,7 +274,10 @@ def sort_key(call: Call) -> str:
 def _changed(
     call: Call, documents: Sequence[Operand], others: Sequence[Operand], write: Callable[..., str]
 ) -> Operand:
-    """Return the `jsonb` that `write` builds from protected documents and `others`. A NULL input gives NULL."""
+    """Return the SQL operand for a `jsonb` modification that `write` builds, keeping all digits of its numbers.
+
+    `write` gets the documents, with numbers encoded as strings, and then `others`. A NULL input gives NULL.
+    """
     operands = [
         *(one.written(one.protected or protected(one.cast("JSON").sql)) for one in documents),
         *others,
@@ -322,7 +334,10 @@ def delete(call: Call) -> Operand | None:
 
 
 def _at_path(document: str, steps: str, verb: str, change: str) -> str:
-    """Return SQL that applies `change`, which computes a new `__root` from `__target`, the pointer for `steps`."""
+    """Return SQL that modifies a JSON document at a path, as `jsonb_set` and `#-` do. It fails for a scalar.
+
+    `change` is SQL that computes a new `__root` from `__target`, the JSON pointer for `steps`.
+    """
     changed = bind(_pointer(steps, is_strict=True), "__target", f"json_extract({change}, '/0')")
     return (
         f"CASE WHEN json_type({document}) NOT IN {_CONTAINERS} THEN error('cannot {verb} path in scalar')"

@@ -25,20 +25,24 @@ _WITHOUT_EXPONENT = bind(
 
 
 def protected(document: str) -> str:
-    """Return SQL that turns a document's numbers into marked strings."""
+    """Return SQL that encodes a JSON document's numbers as marked strings, so that DuckDB cannot round them."""
     marked = substituted(document, rf"({STRING})|(-?\d[\d.eE+-]*)", r'\1"\\u0000\2"')
     return f"CAST(replace({marked}, {string(_MARK + chr(34))}, '') AS JSON)"
 
 
 def as_json(document: str) -> str:
-    """Return SQL that prints a protected document without blanks, and with its keys in their original order."""
+    """Return SQL that prints a JSON document compactly, restoring the numbers that were encoded as marked strings.
+
+    The keys keep their original order.
+    """
     return substituted(document, r'"\\u0000([^"]*)"', r"\1")
 
 
 def as_jsonb(document: str) -> str:
-    """Return SQL that prints a protected document: shorter keys first, blanks after `:` and `,`, no exponents.
+    """Return SQL that prints JSON as PostgreSQL's `jsonb`: shorter keys first, blanks after `:` and `,`, no exponents.
 
-    Each key gets its length as a marked prefix, by which `json_normalize` then sorts it.
+    The document's numbers must be encoded as strings by `protected`. Each key gets its length as a marked prefix, by
+    which `json_normalize` then sorts it.
     """
     token = (
         rf"""CASE WHEN suffix(__t, '":') THEN printf({string(_MARK + "K%07d%s")}, strlen(__t[:-2] ->> '$'), __t[2:])"""

@@ -26,7 +26,7 @@ _EXACT_BELOW = 2**53
 
 
 def normalized(value: str) -> str:
-    """Return SQL for a canonical text, which is the same for equal values."""
+    """Return SQL for the canonical text of a JSON value, which is the same for values that are equal as `jsonb`."""
     return substituted(f"json_normalize({value})", rf"({STRING})|[.]0\b", r"\1")
 
 
@@ -36,14 +36,17 @@ def sort_key(value: str) -> str:
 
 
 def compared(left: str, operator: str, right: str) -> str:
-    """Return SQL for an ordering comparison, which fails for different arrays or objects of equal size."""
+    """Return SQL for `<`, `<=`, `>` or `>=` in `jsonb` order.
+
+    It fails for different arrays or objects of equal size.
+    """
     differ = f"{normalized(left)} <> {normalized(right)}"
     is_open = f"{_rank(left)} > 3 AND {_size_key(left)} = {_size_key(right)} AND {differ}"
     return f"if({is_open}, {_NO_ORDER}, {sort_key(left)} {operator} {sort_key(right)})"
 
 
 def _size_key(value: str) -> str:
-    """Return a key of a value's type, then its numeric value or size. An empty array sorts first."""
+    """Return SQL for a JSON sort key: the value's type, then its number or size. An empty array sorts first."""
     text = f"CAST({value} AS VARCHAR)"
     size = f"json_array_length({value}) + len(json_keys({value}))"
     rank = f"if({_is(value, 'ARRAY')} AND {size} = 0, -1, {_rank(value)})"

@@ -39,7 +39,10 @@ def to_char(call: Call) -> str | None:
 
 
 def _digits(digits: str, whole: str, fraction: str, *, is_compact: bool) -> str:
-    """Return SQL for the digits with separators. `digits` computes the integer part without leading zeros."""
+    """Return SQL that prints a number's digits with a `to_char` template's zero padding, commas and decimals.
+
+    `digits` computes the integer part without leading zeros.
+    """
     groups = whole.split(",")
     places = "".join(groups)
     least = max(len(places.lstrip("9")), int(not fraction))

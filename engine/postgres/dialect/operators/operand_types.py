@@ -63,7 +63,10 @@ def probe(operands: Iterable[tuple[int, str]]) -> str:
 
 
 def ask(context: Context, sql: str, translate: Callable[[str], str]) -> tuple[dict[int, str], str]:
-    """Return the operand types of the first probe that the binder reaches, if any, and its error message."""
+    """Bind SQL that has deliberately failing calls, and read the types of their operands from DuckDB's error.
+
+    Return the types by operand number, for the first such call that the binder reaches, and the error message.
+    """
     try:
         errors = [
             message
@@ -81,7 +84,10 @@ def ask(context: Context, sql: str, translate: Callable[[str], str]) -> tuple[di
 
 
 def _as_query(sql: str) -> str:
-    """Return the query or DML inside a statement. For table or index DDL, return a query of its probes."""
+    """Return the query or DML inside a statement such as EXPLAIN or COPY, to be bound for finding operand types.
+
+    For table or index DDL, return a SELECT of its type-probing calls over the table's columns.
+    """
     reader, kind = Reader(sql), classify(sql).kind
     if kind in (StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE):
         return _as_query(
@@ -107,7 +113,7 @@ def _as_query(sql: str) -> str:
 
 
 def _probes(reader: Reader) -> str:
-    """Return a SELECT, without FROM, of all the type probes in a DDL statement."""
+    """Return a SELECT, without FROM, of the calls inserted into a DDL statement to make DuckDB report operand types."""
     starts = [
         at
         for at in range(reader.end - 4)
@@ -118,7 +124,7 @@ def _probes(reader: Reader) -> str:
 
 
 def _columns(sql: str) -> str:
-    """Return a query with the columns that a DDL statement declares."""
+    """Return a SELECT of typed NULLs, one for each column that a CREATE or ALTER TABLE declares."""
     columns = [
         f"CAST(NULL AS {kind}) AS {quote_identifier(name)}"
         for name, kind in column_types(as_duckdb(sql)[0])
@@ -139,7 +145,10 @@ class Shape:
     is_plain: bool = False
 
     def keep(self, *, is_plain: bool) -> None:
-        """Cache the shape, once all its types have been found."""
+        """Cache these operand types for all statements that differ only in their literals.
+
+        `is_plain` records that none of their operators needs translation.
+        """
         self.is_plain = is_plain
         self.remember(self)
 
@@ -209,7 +218,8 @@ class Names:
 
     @cached_property
     def families(self) -> set[Family]:
-        """Return a superset of the type families in the statement."""
+        """Return the type categories, such as JSON or ARRAY, that may occur in the statement, by its tables and text.
+        """
         if self._has_others:
             return set(Family)
         folded = self._sql.lower()
@@ -218,9 +228,10 @@ class Names:
         return hinted | {family_of(one) for kind in kinds for one in (kind, kind.removesuffix("[]"))}
 
     def column(self, qualifier: str, name: str) -> Operand:
-        """Return what is certain about the table column that a name refers to, as an operand without SQL.
+        """Return a column's type, declared type and key membership, as far as the catalog alone makes them certain.
 
-        The type is set only if no rule concerns it, which avoids most probes.
+        The result is an operand without SQL. Its type is set only if no operator rule concerns it, which saves most
+        calls of DuckDB's binder.
         """
         qualifier, name = qualifier.lower(), name.lower()
         columns, queries = self._aliases

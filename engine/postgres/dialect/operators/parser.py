@@ -339,7 +339,7 @@ class Expressions:
         return self._parts(arguments, [start, *commas, end]), inner[len(arguments) :]
 
     def _separators(self, opening: int, words: tuple[str, ...]) -> list[int]:
-        """Return the indexes of these words directly inside a group."""
+        """Return the positions of these tokens inside a pair of brackets or a CASE, ignoring nested ones."""
         found: list[int] = []
         index = opening + 1
         while index < self._groups[opening][0]:
@@ -348,7 +348,7 @@ class Expressions:
         return found
 
     def _parts(self, inner: list[Node], bounds: list[int]) -> list[Node]:
-        """Return one node for each nonempty span between two bounds."""
+        """Group parsed expressions into one node per item between consecutive separators, such as commas."""
         parts: list[Node] = []
         waiting = inner[::-1]
         for before, last in pairwise(bounds):

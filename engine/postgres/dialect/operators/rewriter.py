@@ -85,7 +85,10 @@ def with_operators(
 def _find_types(
     statement: _Statement, shape: Shape, ask: Callable[[str], tuple[dict[int, str], str]]
 ) -> bool:
-    """Store the pending operands' types in the shape, and return whether all were found. Raises errors.Error."""
+    """Ask DuckDB's binder for a statement's unknown operand types, and return whether all were found.
+
+    The types are stored in `shape`. Raises errors.Error.
+    """
     if statement.names.is_only_about_catalog:
         return False
     budget = _MOST_BOUND
@@ -163,11 +166,14 @@ class _Statement:
         return list(dict.fromkeys(self.probed))
 
     def probing(self, only: str | None) -> str:
-        """Return the text to bind. It probes the operand with the key `only`, or all pending ones for None."""
+        """Return the SQL with calls inserted that make DuckDB's binder fail and report the unknown operand types.
+
+        `only` is the key of the single operand to ask about, or None for all.
+        """
         return self._rewritten(only, with_nulls=True)
 
     def text(self) -> str:
-        """Return the translation, treating operands without a type as UNKNOWN."""
+        """Return the statement's SQL with its operators translated, treating operands without a type as UNKNOWN."""
         return self._rewritten("", with_nulls=False) if self.probed or self._with_nulls else self._written
 
     def _rewritten(self, only: str | None, *, with_nulls: bool) -> str:
@@ -222,7 +228,8 @@ class _Statement:
         return operator.endswith("()") and self._has_macro(operator.removesuffix("()"))
 
     def _as_grouped(self, node: Node, value: Operand) -> Operand:
-        """Give a JSON value that may be a grouping key one translation, which DuckDB can match everywhere."""
+        """Make all occurrences of a JSON extraction such as `d->>'k'` translate alike, so that GROUP BY matches them.
+        """
         spellings = self._spellings.get(self._unqualified(node), [])
         if len(set(spellings)) > 1:
             return unformatted(value)  # DuckDB compares calls with lambdas without resolving their names.
@@ -239,7 +246,7 @@ class _Statement:
         return tuple(expressions.lexemes[at].identifier.lower() for at in kept)
 
     def _as_written(self, node: Node, operands: tuple[Operand, ...]) -> Operand:
-        """Return the expression without applying a rule, typed as far as its text allows."""
+        """Return an expression as an operand with only its children translated, and its type if that is evident."""
         if node.operator == "VALUE":
             return self._value(node)
         text = self._with_operands(node, ())
@@ -293,7 +300,10 @@ class _Statement:
         )
 
     def _by_rules(self, node: Node, operands: tuple[Operand, ...]) -> Operand | str | None:
-        """Return the first matching rule's translation, a probe if operand types are missing, or None for no change."""
+        """Translate an operator or function call by the first matching rule, or return None to leave it unchanged.
+
+        If operand types are still unknown, return a call that makes DuckDB's binder report them.
+        """
         expressions = self._expressions
         call = Call(
             node.operator,
@@ -335,7 +345,8 @@ class _Statement:
         return not rule.families or is_seen or (is_open and not self.names.families.isdisjoint(rule.families))
 
     def _typed(self, node: Node) -> Operand:
-        """Return a node's operand with its probed type. The type stays None if this pass must probe it."""
+        """Return a translated expression with the type that DuckDB's binder reported, left None if still to be asked.
+        """
         operand = self._done[node]
         if operand.type is not None:
             return operand

@@ -29,7 +29,10 @@ class Rule:
 
 
 def _compare_rows(call: Call) -> str:
-    """Compare rows pairwise: the first pair that differs or has a NULL decides. DuckDB treats NULL as greatest."""
+    """Return SQL for a row comparison such as `(a, b) < (c, d)`, expanded into comparisons of the fields.
+
+    As in PostgreSQL, a NULL in the deciding pair gives NULL, whereas DuckDB treats NULL as greatest.
+    """
     count = len(call.operands) // 2
     operands = list(call.operands)
     for index in range(count):
@@ -55,7 +58,7 @@ def _cast_extracted(call: Call) -> Operand | str | None:
 
 
 def _unformatted(call: Call) -> str:
-    """Return the call with its extracted JSON operand left in DuckDB's cheaper formatting."""
+    """Return a call's SQL without the costly PostgreSQL-style printing of its `->` or `->>` operand."""
     return call.with_operands([json_operators.unformatted(call.operands[0])])
 
 
@@ -106,7 +109,10 @@ def _is_declared(name: str) -> Callable[[Call], bool]:
 
 
 def _orders_literal(call: Call) -> bool:
-    """Return whether ANY orders against an array literal. Equality later becomes IN, which can be routed."""
+    """Return whether an ANY or ALL applies `<`, `<=`, `>` or `>=` to an untyped array literal.
+
+    Equality later becomes IN, which can be routed.
+    """
     is_literal = (
         len(call.operands) == 2 and call.operands[1].type == UNTYPED and not call.operands[1].has_parameter
     )

@@ -31,7 +31,7 @@ _WORD = re.compile(r"[^-\d\[{].*", re.DOTALL)
 
 
 def as_text(call: Call, operand: Operand) -> Operand:
-    """Convert an operand to text as PostgreSQL does."""
+    """Return an SQL operand that prints a value as PostgreSQL does, or the operand itself if DuckDB's text matches."""
     text = f"CAST({operand.sql} AS VARCHAR)"
     match operand.family:
         case Family.JSON:
@@ -59,7 +59,7 @@ def _float_text(text: str) -> str:
 
 
 def _interval_text(text: str) -> str:
-    """Format an interval as PostgreSQL does: `mons`, a plural for -1, and `+` after a negative part."""
+    """Return SQL that respells an interval's text as PostgreSQL does: `mons`, `-1 days`, `+` after a negative part."""
     text = substituted(f"replace({text}, 'month', 'mon')", "(-1 [a-z]+)", r"\1s")
     return substituted(text, "(-[0-9]+ [a-z]+ )([0-9])", r"\1+\2")
 
@@ -102,7 +102,10 @@ def concatenate(call: Call) -> Operand | str:
 
 
 def compare_padded(call: Call) -> str:
-    """Compare `char(n)` values, ignoring trailing blanks."""
+    """Return SQL that compares `char(n)` values without their trailing blanks.
+
+    An equality on a key column is left alone unless a literal is shorter than n, so that it can still be routed.
+    """
     column = next(one for one in call.operands if one.family is Family.CHAR)
     is_full = all(
         one.literal is None or len(one.literal.rstrip(" ")) >= _length(column) for one in call.operands
@@ -122,7 +125,7 @@ def _length(operand: Operand) -> int:
 
 
 def compare_extracted(call: Call) -> str:
-    """Skip the formatting of extracted JSON text if that cannot affect its equality with the literals."""
+    """Return SQL for an equality of `->>` text with literals, without PostgreSQL-style JSON printing where safe."""
     others = [one for one in call.operands if one.extraction is None]
     if others and all(_WORD.fullmatch(one.literal or "") for one in others):
         return call.with_operands([json_operators.unformatted(one) for one in call.operands])
