@@ -104,9 +104,10 @@ class Exchange:
         return (SCRAM,) if self._certificate_hash is None else (SCRAM_PLUS, SCRAM)
 
     def first(self, mechanism: str, data: bytes) -> bytes:
-        """Return the response to the client's first message. Raises OperationalError or NotSupportedError.
+        """Validate the client's first SCRAM message, and return the nonce, salt and iteration count to send.
 
-        The user name in the message is ignored in favor of the one that the exchange was created for.
+        The user name in the message is ignored in favor of the one that the exchange was created for. Raises
+        OperationalError or NotSupportedError.
         """
         found = _CLIENT_FIRST.fullmatch(data)
         if mechanism not in self.mechanisms:

@@ -260,7 +260,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
             self._end(OperationalError("too many pending logins", sqlstate="53300", retryable=True))
 
     def expire(self) -> None:
-        """End an idle connection, unless other clients may use its partitions or sinks. Runs in the event loop."""
+        """Time out an idle connection in the event loop, unless other clients may use its parallel reads or loads."""
         if self._session is not None and self._session.context.partitions:
             return
         self._end(OperationalError("terminating connection due to idle timeout", sqlstate="57P05"))
@@ -345,7 +345,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
 
     @property
     def is_private(self) -> bool:
-        """Return whether the connection is safe from eavesdropping."""
+        """Return whether the connection is safe from eavesdropping: it uses TLS or a Unix socket."""
         return self.is_encrypted or self.is_local
 
     @property
@@ -393,7 +393,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
         self._pause_or_resume()
 
     def put_first(self, messages: Sequence[M]) -> None:
-        """Put messages that a task of `answer_at_once` left unhandled at the front of the inbox."""
+        """Put messages that the fast path has left unhandled at the front of the connection's queue."""
         with self._changed:
             self._inbox.extendleft(reversed(messages))
 
@@ -410,7 +410,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
         self.server.workers.start(partial(self._work, rest))
 
     def _lend_socket(self) -> None:
-        """Give the socket to the worker that is about to start, if possible. Runs in the event loop."""
+        """Let the next worker thread use an unencrypted socket directly, if allowed. Runs in the event loop."""
         transport = self.transport
         if not self.reads_directly or self.is_encrypted or transport is None or transport.is_closing():
             return
@@ -427,7 +427,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
         self._pause_or_resume()
 
     def _pause_or_resume(self) -> None:
-        """Pause or resume the transport's reading to match the current state. Runs in the event loop."""
+        """Pause reading while the queue is full or a worker has the socket, else resume. Runs in the event loop."""
         transport = self.transport
         if transport is None or transport.is_closing():
             return
@@ -514,7 +514,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
         self.close()
 
     def _take(self) -> M | Fatal | None:
-        """Return the next message, or None if this worker is done."""
+        """Pop the next queued message. Without one, flush the output, release the worker and return None."""
         while True:
             with self._changed:
                 if self.lost:

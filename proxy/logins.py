@@ -53,7 +53,7 @@ class Logins:
             self._limit.failed(user, client_origin(address))
 
     def succeeded(self, user: str, address: str) -> None:
-        """Record a successful login."""
+        """Clear the rate limit's count of failed logins for this user and address."""
         self._limit.succeeded(user, client_origin(address))
 
 

@@ -26,7 +26,7 @@ class PendingConnections(Generic[T]):
         return len(self._places)
 
     def join(self, one: T, address: str) -> None:
-        """Add a connection. `address` is `HOST:PORT`, or empty for a Unix socket."""
+        """Register a connection that has not logged in. `address` is `HOST:PORT`, or "" for a Unix socket."""
         self._places[one] = client_origin(address)
         self._by_origin.setdefault(self._places[one], {})[one] = None
 
@@ -39,7 +39,10 @@ class PendingConnections(Generic[T]):
                 del self._by_origin[place]
 
     def next_to_evict(self, may_go: Callable[[T], bool] = lambda _: True) -> T | None:
-        """Return the connection to evict, or None if `may_go` allows none."""
+        """Return the oldest unauthenticated connection of the address with the most, or else of any address.
+
+        Only those that `may_go` accepts count. Return None if there are none.
+        """
         largest = max(self._by_origin.values(), key=len, default={})
         found = next(filter(may_go, largest), None)
         return next(filter(may_go, self._places), None) if found is None else found

@@ -59,7 +59,7 @@ class RateLimit:
             )
 
     def failed(self, user: str, address: str) -> None:
-        """Record a failed login."""
+        """Count a failed login for the user at this address and for the whole address, to delay retries."""
         with self._lock:
             for key in (_key(user, address), (address, "")):
                 failures = self._recent(key) or _Failures()
@@ -81,7 +81,7 @@ class RateLimit:
         return found
 
     def _wait_s(self, key: _Key, free: int) -> float:
-        """Return the remaining delay for a key that is allowed `free` failures."""
+        """Return the seconds left of the login backoff that starts at `free` failures; 0 or less for none."""
         found = self._recent(key)
         if found is None or found.count < free:
             return 0.0

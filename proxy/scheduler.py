@@ -54,11 +54,15 @@ class Scheduler:
     def start(
         self, task: Task[None], on_end: Callable[[], None], to_thread: Callable[[Callable[[], None]], None]
     ) -> None:
-        """Run a task up to its first wait. The arguments are as in `Scheduled`."""
+        """Start a coroutine on the event loop, and run it up to its first wait.
+
+        `on_end` is called if it ends in the loop. If it has to block, `to_thread` receives a function that completes
+        it.
+        """
         self._step(Scheduled(task, on_end, to_thread, contextvars.Context()))
 
     def close(self) -> None:
-        """Move all tasks to threads."""
+        """Move all suspended tasks from the event loop to worker threads, and stop polling their sockets."""
         for one in list(self._suspended):
             self._move(one)
         self._loop.remove_reader(self._sockets.fileno())
@@ -139,6 +143,6 @@ def _complete_here(task: Task[None]) -> None:
 
 
 def _raising(error: Exception) -> Task[None]:
-    """Raise an error again in a thread, where the task's owner handles all errors."""
+    """Return a task that only raises `error`, so that it surfaces in the thread that handles errors."""
     yield from ()
     raise error

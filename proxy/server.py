@@ -187,7 +187,7 @@ class Server:
         return await self.loop.create_unix_server(make, path, backlog=_BACKLOG)
 
     def settings_of(self, user: str) -> dict[str, str]:
-        """Return the initial settings for a user's sessions."""
+        """Return a user's initial session settings: the server's defaults, overridden by the role's."""
         role = self.database.catalog.access.find(user)
         return {**self.settings, **({} if role is None else role.settings)}
 
@@ -320,7 +320,10 @@ class Server:
         self.database.gateway.databases = None
 
     def _stop_listening(self, *, of_whole_sessions: bool) -> None:
-        """Close the listeners whose `is_whole_session` has this value, and delete their Unix socket files."""
+        """Close the listeners of the protocols with one socket per session, or else those of the others.
+
+        Their Unix socket files are deleted.
+        """
         for listener, path, is_whole_session in self._listeners:
             if is_whole_session is of_whole_sessions:
                 listener.close()

@@ -22,7 +22,7 @@ def keep_alive(client: socket.socket) -> None:
 
 
 def await_handshake(transport: asyncio.Transport | None) -> None:
-    """Pause reading until `encrypted` takes over.
+    """Pause reading a client's socket until the TLS handshake takes it over.
 
     Call this before telling the client to start TLS. Its handshake could otherwise be parsed as a protocol message.
     """

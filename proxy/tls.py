@@ -68,7 +68,7 @@ def client_context(
 
 
 def certificates_in(files: Mapping[str, Path | None]) -> tuple[Certificate, ...]:
-    """Return the certificates in some PEM files, which are keyed by purpose.
+    """Return the purpose, subject and validity period of the certificates in PEM files, keyed by purpose.
 
     For each subject, only the certificate that expires last counts, since a CA's old one may remain in the file.
     """

@@ -92,7 +92,7 @@ def _made_provider(exporter: str, node: str) -> TracerProvider:
 
 
 def _exporter(name: str) -> SpanExporter:
-    """Create the named exporter. Raises ValueError if it is not supported."""
+    """Create the `console` or `otlp` span exporter. Raises ValueError for other names or protocols."""
     if name == "console":
         from opentelemetry.sdk.trace.export import ConsoleSpanExporter
 

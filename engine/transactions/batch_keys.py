@@ -39,7 +39,7 @@ class BatchKeys:
         return max(map(len, (self.shard_keys, *(self.unique or {}).values())))
 
     def has(self, key: Sequence[Any]) -> bool:
-        """Return whether a row may have this shard key, which is in its canonical form."""
+        """Return whether a row of the batch may have this canonical shard key value, judging by its hash."""
         if not self.types:
             return False
         wanted = 0

@@ -16,12 +16,15 @@ if TYPE_CHECKING:
 
 
 def batch_of(owner: str, rows: Resource) -> Resource:
-    """Return the resource for a transaction's batches. `rows` is the resource for a table's rows on a shard."""
+    """Return the lock resource that stands for all keys which a transaction has locked in bulk in `rows`.
+
+    `rows` is the resource for a table's rows on a shard.
+    """
     return ("batch", *rows[1:], owner)
 
 
 def turn_of(owner: str) -> Resource:
-    """Return the resource that a transaction holds while it waits for a key in a batch."""
+    """Return the lock resource on which new bulk writes queue while this transaction waits for one key."""
     return ("turn", owner)
 
 
@@ -50,7 +53,10 @@ class BatchLocks:
         return None
 
     def blocker_of_batch(self, owner: str, wanted: Mapping[Resource, BatchKeys]) -> Resource | None:
-        """Return what a transaction must wait for before it locks these keys: another batch, or a single key."""
+        """Return the lock to wait for before locking these keys in bulk, or None if nothing conflicts.
+
+        It stands for another transaction's batch, or for a single key that one holds or awaits.
+        """
         for rows, own in wanted.items():
             for blocker, keys in self._of_others(owner, rows):
                 if keys is None or keys.overlaps(own):
@@ -80,7 +86,7 @@ class BatchLocks:
         return sum(len(keys or ()) for owners in self.held.values() for keys in owners.get(owner, ()))
 
     def release(self, owner: str) -> None:
-        """Forget a transaction's keys."""
+        """Drop all the keys that a transaction has locked in bulk, on every table and shard."""
         for rows, owners in list(self.held.items()):
             if owners.pop(owner, None) is not None and not owners:
                 del self.held[rows]

@@ -71,7 +71,7 @@ class ShardMutex:
             self.last_commit.wait()
 
     def excludes(self, writer: ShardWriter) -> bool:
-        """Return whether the writer's commit has to wait before it is logged."""
+        """Return whether the mutex blocks a writer's commit. Its holder may let memtable-only commits pass."""
         return self.is_held and not (self.admits_write_sets and writer.rows)
 
     def __exit__(self, *_: object) -> None:
@@ -100,7 +100,7 @@ class _Commit:
 
     @property
     def is_in_memory(self) -> bool:
-        """Return whether the commit consists only of write sets."""
+        """Return whether all the commit's writes go to memtables, so that it needs no DuckDB commit."""
         return all(writer.rows for writer in self.writers)
 
 
@@ -251,7 +251,7 @@ class CommitPipeline:
     def _apply(
         self, writers: Sequence[ShardWriter], sequence: int, gate: AbstractContextManager[int]
     ) -> None:
-        """Make a durable commit visible on all its shards, inside the commit gate."""
+        """Apply a durable commit to each shard's memtable or DuckDB, while no reader can take a snapshot."""
         in_duckdb = [writer for writer in writers if not writer.rows]
         with self._memory.reserve() if in_duckdb else nullcontext():
             for writer in in_duckdb:
@@ -264,7 +264,10 @@ class CommitPipeline:
                     crashpoints.reach("decision-applied")
 
     def _abandon(self, wal: Wal | None, writers: Sequence[ShardWriter], error: Error) -> None:
-        """Give up on a commit that may have been logged, and let recovery resolve it."""
+        """Force a recovery from the WAL after an interrupted commit that may have been logged.
+
+        This restarts the DuckDB instance. In a cluster, it also marks the commit's shards as failed.
+        """
         if wal is not None and wal.is_replicated:
             for writer in writers:  # The Raft log waits for this commit, so the node has to start again.
                 writer.store.fail(error)

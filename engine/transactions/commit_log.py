@@ -66,7 +66,7 @@ class Wal(Protocol):
         """
 
     def is_durable(self, sequence: int) -> bool:
-        """Return whether `wait` would succeed at once."""
+        """Return whether the commit with this sequence number is already durable, without blocking."""
 
     def wait(self, sequence: int) -> None:
         """Return when a commit is durable.

@@ -102,7 +102,7 @@ class CommitPauses:
             return held in self._held
 
     def let_go(self, held: CommitPause) -> bool:
-        """Release a pause. Return False if it had expired and a commit has begun since."""
+        """End a reader's pause of commits. Return False if it was broken, as by a commit after its expiry."""
         with self._changed:
             return self._release(held)
 

@@ -29,7 +29,10 @@ _agrees: dict[tuple[str, ...], bool] = {}
 
 
 def is_computable(key: MappedKey, connect: Connect) -> bool:
-    """Return whether this module gives DuckDB's hashes for a key. Raises errors.Error."""
+    """Return whether Python can reproduce DuckDB's hash of a key, testing its types once on a sample.
+
+    Raises errors.Error.
+    """
     if not (key.is_plain and {*key.types} - {"VARCHAR"} <= TYPES):
         return False
     if key.types not in _agrees:

@@ -103,7 +103,10 @@ class ExpressionIndexes:
         self._known: tuple[int, Mapping[Hashable, Sequence[ExpressionIndex]]] = (-1, {})
 
     def written(self, transaction: Transaction) -> Sequence[ExpressionIndex]:
-        """Return the indexes on the tables that a transaction may have written. Raises errors.Error."""
+        """Return the indexes whose expressions may fail, on the tables that a transaction may have written.
+
+        Raises errors.Error.
+        """
         if not transaction.locked:
             return ()  # The transaction runs DDL, during which DuckDB may be unable to list indexes.
         known = self._current()
@@ -113,7 +116,7 @@ class ExpressionIndexes:
         return [index for whole in locked for index in known.get(whole, ())]
 
     def on(self, number: int) -> Sequence[ExpressionIndex]:
-        """Return the indexes on a shard. Raises errors.Error."""
+        """Return a shard's non-unique indexes whose expressions may fail for a row. Raises errors.Error."""
         return [index for found in self._current().values() for index in found if index.number == number]
 
     def forget(self) -> None:

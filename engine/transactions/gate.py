@@ -59,7 +59,7 @@ class CommitGate:
         return self._open is not _Side.COMMITS or not self._inside
 
     def try_commit(self, apply: Callable[[int], None]) -> bool:
-        """Call `apply` inside the gate with a new commit number. Return False instead if that needs a wait."""
+        """Call `apply` with a new commit number while snapshots are blocked; return False instead of waiting."""
         with self._changed:
             if not self._may_enter(_Side.COMMITS, _Side.SNAPSHOTS):
                 return False
@@ -72,7 +72,7 @@ class CommitGate:
 
     @contextmanager
     def committing(self) -> Iterator[int]:
-        """Hold the gate while a commit makes its writes visible. Yield the commit's number, which always increases."""
+        """Block new snapshots while a commit makes its writes visible, and yield its increasing commit number."""
         number = self._enter(_Side.COMMITS)
         try:
             yield number
@@ -81,9 +81,10 @@ class CommitGate:
 
     @contextmanager
     def snapshot(self, numbers: Collection[int] | None = None) -> Iterator[int]:
-        """Hold the gate for a snapshot of these shards (None for all), and yield the number of its last commit.
+        """Flush these shards (None for all), and block commits while the caller takes a snapshot of them.
 
-        Raises errors.Error if a shard's committed writes cannot be flushed.
+        Yield the number of the last visible commit. Raises errors.Error if a shard's committed writes cannot be
+        flushed.
         """
         while True:
             self._flush(numbers)
@@ -98,7 +99,7 @@ class CommitGate:
             self._leave()
 
     def _enter(self, side: _Side) -> int:
-        """Wait for this side's turn, enter the gate, and return the latest commit number."""
+        """Wait until a commit or snapshot may run without the other kind, and return the latest commit number."""
         other = _Side.SNAPSHOTS if side is _Side.COMMITS else _Side.COMMITS
         with self._changed:
             if not self._may_enter(side, other):
@@ -119,7 +120,7 @@ class CommitGate:
         return self._commits
 
     def _may_enter(self, side: _Side, other: _Side) -> bool:
-        """Return whether a thread of this kind may enter.
+        """Return whether a commit or snapshot may start now, given that the two kinds exclude each other.
 
         An empty gate prefers the kind that it was opened for. A newcomer does not join an occupied gate while the other
         kind is waiting.
@@ -129,7 +130,7 @@ class CommitGate:
         return not self._inside and not self._waiting[other]
 
     def _leave(self) -> None:
-        """Leave the gate. The last thread out hands it to the other side, if that is waiting."""
+        """Count a commit or snapshot as finished. The last of its kind lets waiters of the other kind run."""
         with self._changed:
             self._inside -= 1
             if self._inside:

@@ -55,7 +55,7 @@ class HashRuns:
         return HashRuns(segments)
 
     def only(self, numbers: Container[int]) -> HashRuns:
-        """Return a copy that has only the segments with these numbers."""
+        """Return a copy of the hash-to-rowid index restricted to these segments, which are ranges of rowids."""
         return HashRuns({number: runs for number, runs in self.segments.items() if number in numbers})
 
     def rowids(self, hashes: Words, limit: int) -> list[int] | None:
@@ -86,7 +86,7 @@ class HashRuns:
         return found
 
     def count_missing(self, hashes: Words, rowids: Words) -> int:
-        """Return how many of these rows have no entry."""
+        """Return how many of these (hash, rowid) pairs the index lacks."""
         words, numbers, missing = hashes & ~_OFFSET | rowids & _OFFSET, rowids >> np.uint64(SEGMENT_BITS), 0
         for number in np.unique(numbers).tolist():
             wanted = np.sort(words[numbers == number])

@@ -48,12 +48,12 @@ class ValueLock:
 
     @property
     def whole(self) -> Resource:
-        """Return the resource that stands for all values."""
+        """Return the parent lock resource, which covers all values of a unique key or a table's referenced keys."""
         return ("unique", *self.table, self.name) if self.purpose is Purpose.UNIQUE else ("keys", *self.table)
 
     @property
     def parts(self) -> Sequence[Value | None]:
-        """Return the values to lock under `whole`, in an order that all transactions share."""
+        """Return the key values to lock, sorted so that all transactions use one order, or [None] for all."""
         if self.values is None:
             return [None]
         return [one if self.purpose is Purpose.UNIQUE else (self.name, *one) for one in sorted(self.values)]
@@ -62,7 +62,10 @@ class ValueLock:
 def acquire(
     shared: Transactions, transaction: Transaction, lock: ValueLock, timeout_s: float | None, wait: WaitPolicy
 ) -> bool:
-    """Acquire the locks, and return False if one of them is skipped. Raises errors.Error."""
+    """Lock values of a unique or foreign key for a transaction. Return False if a busy one is skipped.
+
+    Raises errors.Error, such as SerializationError if a conflicting write came after the transaction's snapshot.
+    """
     locks, whole, referring = shared.locks, lock.whole, (_REFERRED, *lock.table)
     take = partial(locks.acquire, transaction.id, timeout_s=timeout_s, wait=wait)
     is_shared = lock.purpose is Purpose.REFERRED
@@ -96,7 +99,10 @@ def await_shared(locks: Locks, owner: str, lock: ValueLock, timeout_s: float | N
 
 
 def referred(resource: Resource, mode: Mode) -> Locked | None:
-    """Return the `Transaction.locked` entry for a lock on referenced values, or None for any other lock."""
+    """Return (resource, key value) for a shared lock that a foreign key check took, or None for other locks.
+
+    The pair is an entry for `Transaction.locked`.
+    """
     whole, value = (resource[0], resource[1]) if isinstance(resource[0], tuple) else (resource, None)
     if whole[0] != "keys" or mode not in (Mode.SHARED, Mode.SHARED_INTENTION_EXCLUSIVE):
         return None

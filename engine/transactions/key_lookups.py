@@ -31,10 +31,10 @@ def find_candidates(
     deviating: Callable[[], Settings],
     tick: int | None,
 ) -> list[Candidates]:
-    """Return each shard's candidate rows for the equalities, or [] if a scan is needed. Raises errors.Error.
+    """Look up `column = value` conditions in each shard's hash index, and return the rowids that may match.
 
-    `deviating` returns the reader's non-default settings. `tick` is as in `TableMaps.as_of`, or None if the reader
-    takes its snapshot afterwards.
+    Return [] if a scan is needed. `deviating` returns the reader's non-default settings. `tick` is as in
+    `TableMaps.as_of`, or None if the reader takes its snapshot afterwards. Raises errors.Error.
     """
     maps = [found for one in shards if (found := one.of(table)) is not None]
     try:
@@ -56,7 +56,10 @@ def find_candidates(
 
 
 def key_for(maps: TableMaps, equal: Equalities) -> MappedKey | None:
-    """Return a key that the equalities restrict to a few values, or None. Raises errors.Error."""
+    """Return an indexed key that `column = value` conditions limit to a few values, or None.
+
+    Raises errors.Error.
+    """
     for key in maps.keys:
         if key.is_plain and 0 < prod(len(equal.get(name, ())) for name in key.columns) <= LISTED_ROWIDS:
             return None if "VARCHAR" in key.types and maps.is_collated else key
@@ -81,7 +84,10 @@ def wanted_hashes(
 
 
 def _is_exact(value: str, kind: str) -> str:
-    """Return SQL for whether a column of this type equals a value only if it is that value, cast to the type."""
+    """Return SQL that tests whether a value's type allows a hash lookup in a column of type `kind`.
+
+    It does if `=` can match only that very value, cast to the column's type.
+    """
     kinds = {kind} if kind == "JSON" else {kind, "VARCHAR"}
     if kind in INTEGER_TYPES and kind != "UHUGEINT":
         kinds |= {"SMALLINT", "INTEGER", "BIGINT", "HUGEINT"}

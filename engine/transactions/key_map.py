@@ -63,7 +63,10 @@ class Candidates:
     covered: int
 
     def condition(self, rowid: str = "rowid") -> str:
-        """Return an SQL condition for the candidates, which has a subquery if they exceed `LISTED_ROWIDS`."""
+        """Return an SQL condition for the rowids that an index lookup found and those not yet indexed.
+
+        It has a subquery if more than `LISTED_ROWIDS` were found.
+        """
         listed, uncovered = ", ".join(map(str, self.rowids)), f"{rowid} >= {self.covered}"
         if len(self.rowids) > LISTED_ROWIDS:
             tail = f"SELECT rowid FROM {self.table} WHERE rowid >= {self.covered}"
@@ -73,7 +76,7 @@ class Candidates:
 
     @property
     def query(self) -> str:
-        """Return a query that selects the candidate rows."""
+        """Return a SELECT for the rows that an index lookup found and the rows not yet indexed."""
         if len(self.rowids) > _BRANCHES:
             return f"SELECT * FROM {self.table} WHERE {self.condition()}"
         conditions = [*(f"= {rowid}" for rowid in self.rowids), f">= {self.covered}"]
@@ -116,7 +119,7 @@ class TableMaps:
         self._asks = 0
 
     def is_large(self) -> bool:
-        """Return whether a lookup is likely to be faster with a map than without."""
+        """Return whether the table has enough rows on this shard for a hash index lookup to beat a scan."""
         owner, (commits, loads) = self._owner, self._counted_at
         self._asks += 1
         is_due = loads != owner.loads or (
@@ -152,7 +155,7 @@ class TableMaps:
         return {word for key in self.keys for word in key.words}
 
     def uses(self, columns: Collection[str]) -> bool:
-        """Return whether a key names one of these columns. Their names are folded."""
+        """Return whether any indexed key of the table refers to one of these lowercase column names."""
         return not self._words.isdisjoint(columns)
 
     @cached_property
@@ -166,7 +169,10 @@ class TableMaps:
         return True
 
     def current(self, key: MappedKey) -> KeyMap:
-        """Return the map of a key with all rows that DuckDB has committed so far. The memtable is not included."""
+        """Build or extend a key's hash-to-rowid index to cover all rows committed in DuckDB, and return it.
+
+        The memtable is not included.
+        """
         from .hash_runs import HashRuns
 
         with self._locks[key]:
@@ -187,14 +193,17 @@ class TableMaps:
         return known
 
     def as_of(self, key: MappedKey, began_at: int) -> KeyMap:
-        """Return the map of a key for a snapshot that was taken at some time after a tick."""
+        """Return a key's hash-to-rowid index, limited to what is valid for a snapshot taken after `began_at`.
+
+        `began_at` is a reading of the logical clock `tick`.
+        """
         known = self.current(key)
         with self._locks[key]:
             covered = next((covered for at, covered in reversed(self._history[key]) if at < began_at), 0)
         return KeyMap(self.name, known.runs, min(covered, known.covered))
 
     def count_missing(self, key: MappedKey) -> int:
-        """Scan the table, and return how many covered rows the map of a key lacks; 0 if it was not built."""
+        """Verify a key's hash index by a table scan, and return how many rows it wrongly lacks; 0 if unbuilt."""
         epoch, missing = self._owner.epoch, 0
         if (built := self._maps.get(key)) is None:
             return 0
@@ -205,7 +214,10 @@ class TableMaps:
         return missing if self._owner.is_unchanged(epoch) else 0
 
     def trim(self) -> bool:
-        """Uncover a deleted tail, and drop the segments without a live row. Return whether a tail was uncovered."""
+        """Drop fully deleted rowid ranges from the table's hash indexes after a checkpoint.
+
+        Return whether one was at the table's end, where DuckDB reuses rowids.
+        """
         from .hash_runs import SEGMENT_BITS as BITS
 
         has_uncovered = False
@@ -231,11 +243,11 @@ class TableMaps:
 
     @property
     def is_in_use(self) -> bool:
-        """Return whether a map is built or being built."""
+        """Return whether any of the table's hash-to-rowid indexes is built or being built."""
         return any(lock.locked() for lock in self._locks.values()) or bool(self._maps)
 
     def clear(self) -> None:
-        """Drop the maps, which the next lookups build again."""
+        """Drop the table's hash-to-rowid indexes, which the next lookups build again."""
         for key, lock in self._locks.items():
             with lock:
                 self._maps.pop(key, None)
@@ -275,7 +287,10 @@ class KeyMaps:
         self._tables: dict[TableKey, tuple[Table, tuple[Definition, ...], TableMaps | None]] = {}
 
     def of(self, name: TableKey) -> TableMaps | None:
-        """Return the maps of a table of the catalog in force, or None if it can have none on this shard."""
+        """Return a table's lazily built hash-to-rowid indexes, or None if it can have none on this shard.
+
+        They are replaced if DDL has changed the table's keys.
+        """
         with self._lock:
             catalog = self.catalog()
             table = None if catalog is None else catalog.tables.get(name)
@@ -295,12 +310,15 @@ class KeyMaps:
             return maps
 
     def is_unchanged(self, epoch: int) -> bool:
-        """Return whether the candidates that were found since this epoch was read still mean the same rows."""
+        """Return whether rowids looked up since `epoch` was read are still valid despite DDL and checkpoints."""
         return epoch == self.epoch and epoch % 2 == 0
 
     @contextmanager
     def committing(self, redefined: Collection[str] = (), *, is_load: bool = False) -> Iterator[None]:
-        """Wrap every DuckDB commit on the shard. `redefined` has the lowercase, bare names of its DDL's tables."""
+        """Wrap a DuckDB commit, marking the shard's hash indexes as outdated and dropping those that DDL affects.
+
+        Every commit on the shard needs this. `redefined` has the lowercase, bare names of its DDL's tables.
+        """
         with self._lock:
             self.epoch += bool(redefined)
             self.changed_at = math.inf
@@ -316,7 +334,10 @@ class KeyMaps:
                 self.changed_at = tick()
 
     def after_checkpoint(self) -> None:
-        """Adapt the maps to a checkpoint, before the shard takes its next write. This never raises."""
+        """Drop the rowids that a checkpoint has freed from the shard's hash indexes. This never raises.
+
+        Call it before the shard takes its next write.
+        """
         with self._lock:
             used = [maps for *_, maps in self._tables.values() if maps is not None and maps.is_in_use]
         for maps in used:

@@ -102,11 +102,11 @@ class KeyedWrites:
         self._added: dict[tuple[str, MappedKey], tuple[HashRuns, int]] = {}
 
     def maps_of(self, table: TableKey) -> TableMaps | None:
-        """Return the maps of a table, if it has any that describe it as this transaction sees it."""
+        """Return a table's hash-to-rowid indexes, or None if it has none or this transaction ran DDL on it."""
         return None if table[1] in self._redefined else self._maps.of(table)
 
     def note(self, operation: Operation) -> None:
-        """Record how an executed operation will affect the maps at commit."""
+        """Record whether an operation was a bulk load or DDL, so that the commit can update the hash indexes."""
         rows, sql = operation.rows, operation.sql
         self._is_load |= sql == operations.RUN_PREPARED or (
             rows is not None and len(rows.data) >= _LOAD_BYTES
@@ -115,29 +115,30 @@ class KeyedWrites:
             self._redefined.update(name.lower() for name in (name_of_target(sql) or ())[-1:])
 
     def committing(self) -> AbstractContextManager[None]:
-        """Return the context manager that must wrap the COMMIT."""
+        """Return the context manager around COMMIT that reports this transaction to the shard's hash indexes."""
         return self._maps.committing(self._redefined, is_load=self._is_load or self.added_rows > _LOAD_ROWS)
 
     def begin(self) -> None:
-        """Begin the transaction, also again after a rollback."""
+        """Begin the DuckDB transaction, noting the shard's commit count and forgetting earlier added keys."""
         self.began_at = self._maps.commits
         self._added.clear()
         duck.begin(self.connection)
 
     def rolled_back(self) -> None:
-        """Restore the connection's settings after a statement that has failed."""
+        """Make DuckDB update rows in place again, after a failed statement that ran as delete and insert."""
         self._stop_moving()
 
     def apply(self, operation: Operation, deviating: Settings = ()) -> None:
-        """Execute a WAL operation in the transaction, using the key maps and recording its effect on them."""
+        """Execute a WAL operation in the transaction, using hash indexes to find rows and noting DDL or loads."""
         operations.apply(self.connection, operation, deviating, self.running)
         self.note(operation)
 
     @contextmanager
     def running(self, sql: str, parameters: Parameters) -> Iterator[str]:
-        """Wrap a statement and the fetching of its result, and yield its SQL, narrowed by a key map if possible.
+        """Yield a write's SQL for the caller to run, with a rowid filter from a hash index added if possible.
 
-        During the block, an update of a mapped column or sort key runs as a delete and an insert.
+        During the block, which must include fetching the result, an update of an indexed column or sort key runs as a
+        delete and an insert.
         """
         effect = effect_of(sql)
         table = self._table(effect.target)
@@ -173,7 +174,10 @@ class KeyedWrites:
         return any(effect.sets is None or one.name.lower() in effect.sets for one in known.sort_key)
 
     def new_hashes(self, table: str, key: MappedKey) -> Iterator[tuple[Words, HashRuns]]:
-        """Yield the sorted hashes of the rows added since the last call, in chunks, each with those added before it."""
+        """Yield the key hashes of the rows that this transaction has added since the last call.
+
+        Each item pairs a sorted chunk of hashes with an index of all those added before it.
+        """
         from .hash_runs import HashRuns
 
         runs, start = self._added.get((table, key)) or (HashRuns(), duck.FIRST_NEW_ROW)
@@ -198,7 +202,7 @@ class KeyedWrites:
         return (schema, table) if len(name) != 2 or (schema, table) in catalog.tables else ("main", table)
 
     def _narrowed(self, maps: TableMaps, sql: str, parts: DmlParts, parameters: Parameters) -> str:
-        """Return the statement with one more condition on the rowid, if it names few rows by a key."""
+        """Return DML text with a rowid filter from a hash index added, or unchanged unless it names few keys."""
         where, numbered = parts.condition, effect_of(number_parameters(sql)).parts
         if where is None or where.offset is None or numbered is None or numbered.condition is None:
             return sql

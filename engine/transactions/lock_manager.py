@@ -134,9 +134,10 @@ class Locks:
         return not taken
 
     def acquire_key(self, owner: str, rows: Resource, key: Hashable, timeout_s: float | None) -> Task[bool]:
-        """Lock a key exclusively, as a task. Raises as `acquire`.
+        """Lock one row key exclusively, as a coroutine that can wait on an event loop. Raises as `acquire`.
 
-        It returns False if the owner lacks the intention lock on these rows, or would have to wait for a batch.
+        Return False if the owner was killed, lacks the intention lock on these rows, or would have to wait for a bulk
+        write.
         """
         with self._mutex:
             if (
@@ -230,7 +231,7 @@ class Locks:
             self._revocable.setdefault(transaction, _Revocable(revoke)).acquisitions[resource] += 1
 
     def release_revocable(self, transaction: str) -> None:
-        """Release a transaction's shared revocable locks."""
+        """Release the shared locks of a transaction that a waiter could otherwise take by rolling it back."""
         with self._mutex:
             marked = self._revocable.pop(transaction, None)
             for resource in () if marked is None else marked.acquisitions.elements():
@@ -355,7 +356,10 @@ class Locks:
                     self._refuse(deadlock.youngest(cycle), _deadlock_error(found))
 
     def _pass_yielding(self, request: Request) -> None:
-        """Grant a request that waits only behind ones that yield, if these are waiting for long transactions."""
+        """Grant a lock out of turn if only stalled low-priority (`yields`) requests are blocking it.
+
+        A request is stalled once one of its own blockers is `YIELD_S` old.
+        """
         now = time.time()
 
         def is_stalled(other: HeldLock | Request) -> bool:
@@ -404,7 +408,7 @@ class Locks:
 
 
 def resource_text(resource: Resource) -> str:
-    """Describe a resource for messages."""
+    """Describe a lock resource for messages, such as "rows of main.t on shard 2"."""
     match resource:
         case ("rows", schema, table, number):
             return f"rows of {schema}.{table} on shard {number}"

@@ -27,12 +27,12 @@ Resource = tuple[Hashable, ...]
 
 
 def rows_on(table: tuple[str, str], shard: int) -> Resource:
-    """Return the resource for a table's rows on a shard. `table` is its lowercase schema and name."""
+    """Return the lock resource for a table's rows on a shard. `table` is its lowercase schema and name."""
     return ("rows", *table, shard)
 
 
 def relation(key: tuple[str, str]) -> Resource:
-    """Return the resource for the definition of a table, view or sequence, by lowercase schema and name."""
+    """Return the lock resource for a table's, view's or sequence's definition, by lowercase schema and name."""
     return ("relation", *key)
 
 
@@ -128,11 +128,11 @@ class _Entry:
     held: int = 0
 
     def held_by(self, session: str) -> int:
-        """Return the part of `held` that belongs to a session."""
+        """Return how many locks a session holds on this resource in each mode, packed into one integer."""
         return sum(_ONE[holding.mode] for holding in self.holders.values() if holding.session == session)
 
     def enqueue(self, request: Request) -> None:
-        """Insert a request at its place in the queue."""
+        """Queue a lock request: last, or ahead of the first request that its own session already blocks."""
         place = _place(self, request.session)
         self.queue = (*self.queue[:place], request, *self.queue[place:])
 

@@ -60,7 +60,7 @@ class MappedKey:
 
 
 def mapped_key(table: Table, key: UniqueKey | Sequence[str]) -> MappedKey:
-    """Return the mapped key for a unique key, or for some columns."""
+    """Build a hash index's definition (columns, types, SQL, predicate) from a unique key or column names."""
     columns = tuple(map(str.lower, key.columns if isinstance(key, UniqueKey) else key))
     known = {column.name.lower(): column for column in table.columns}
     expressions, condition = (key.parts, key.condition) if isinstance(key, UniqueKey) else (key, "")
@@ -77,7 +77,10 @@ def hides_rowid(table: Table) -> bool:
 
 
 def mapped_keys(table: Table) -> tuple[MappedKey, ...]:
-    """Return a table's mapped keys, the unique ones first. It has none if one of its columns hides DuckDB's rowid."""
+    """Return the keys by which a table's rows can be hash-indexed: unique keys, then column-only indexes.
+
+    There are none if one of its columns hides DuckDB's rowid.
+    """
     if hides_rowid(table):
         return ()
     indexed = [index.columns for index in table.indexes if all(index.columns)]
@@ -88,9 +91,9 @@ def mapped_keys(table: Table) -> tuple[MappedKey, ...]:
 def hashed_rows(
     connection: duck.Connection, table: str, key: MappedKey, start: int
 ) -> Iterator[tuple[Words, Words, int]]:
-    """Yield the rows from rowid `start` on, in bounded chunks of any order. Raises errors.Error.
+    """Scan a table from rowid `start`, and yield (key hashes, rowids, highest rowid + 1) in bounded chunks.
 
-    A chunk has the hashes and rowids of the rows with a value, and one more than the highest rowid of any of its rows.
+    The chunks come in any order. Rows without a key value count only for the highest rowid. Raises errors.Error.
     """
     query = f"SELECT {key.row_hash}, rowid FROM {table} WHERE rowid >= {start}"
     batches: list[pa.RecordBatch] = []
@@ -104,7 +107,7 @@ def hashed_rows(
 
 
 def words_of(column: pa.Array) -> Words:
-    """Return a column of 64-bit integers without NULL. Unlike `to_numpy`, this does not import pandas."""
+    """View a non-NULL 64-bit Arrow column as a NumPy uint64 array. Unlike `to_numpy`, this avoids pandas."""
     import numpy as np
 
     return np.frombuffer(column.buffers()[1], np.uint64, len(column), 8 * column.offset)

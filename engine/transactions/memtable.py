@@ -82,7 +82,7 @@ class Memtable:
             return self._active.is_empty and self._frozen is None
 
     def is_flush_blocked(self) -> bool:
-        """Return whether a flush would wait for a pin, and if so record that a flush was needed."""
+        """Return whether a checkpoint or compaction blocks the flush of buffered writes, and record that if so."""
         is_held_up = not self._unpinned.is_set() and not self.is_empty
         self.was_wanted |= is_held_up
         return is_held_up
@@ -118,7 +118,7 @@ class Memtable:
             return self.cache.get(layout, key) if row is UNKNOWN else row
 
     def may_conflict(self, table: TableKey, keys: BatchKeys) -> bool:
-        """Return whether a row that DuckDB does not have yet may have one of a batch's values."""
+        """Return whether an unflushed row may have the same key value as a row of a batch to be written."""
         with self._lock:
             is_frozen = self._frozen is not None and self._frozen[0].may_conflict(table, keys)
             return is_frozen or self._active.may_conflict(table, keys)
@@ -149,9 +149,10 @@ class Memtable:
                 self.flush(waits=False)
 
     def flush(self, *, waits: bool = True) -> None:
-        """Bring all writes into DuckDB, after any `frozen` block.
+        """Commit all buffered writes to DuckDB, first waiting for any snapshot that is being taken.
 
-        Raises OperationalError if DuckDB does not take them, and MemtablePinnedError in place of a wait for a pin.
+        Raises OperationalError if DuckDB rejects them. During a checkpoint or compaction step, this waits, or raises
+        MemtablePinnedError if `waits` is false.
         """
         with self._lock:
             wanted = None if self._active.is_empty else self._active
@@ -170,9 +171,10 @@ class Memtable:
 
     @contextmanager
     def frozen(self, filters: Filters = None) -> Iterator[WriteSet | None]:
-        """Set the writes aside for `write_frozen`, if a query needs them. No others reach DuckDB until the block ends.
+        """Set aside the buffered writes for a flush if a query needs them, and block other flushes meanwhile.
 
-        If they are pinned, this yields a copy instead. The caller keeps commits away until the block has begun.
+        Yield None, or a copy of the needed writes if a checkpoint or compaction prevents the flush. The caller keeps
+        commits away until the block has begun, and flushes with `write_frozen`.
         """
         with self._flushing:
             self.write_frozen()
@@ -191,7 +193,7 @@ class Memtable:
                 self._write(*self._frozen)
 
     def wait_for_pin(self) -> None:
-        """Wait until the pin ends, if one is keeping writes from being flushed."""
+        """Wait for the end of any checkpoint or compaction step that keeps buffered writes from being flushed."""
         if self.is_flush_blocked():
             self._unpinned.wait()
 

@@ -50,7 +50,7 @@ class PinnedParts:
         return bool(self._pinned)
 
     def add(self, parts: StoredParts, bodies: Bodies) -> None:
-        """Register a transaction's operations once its PREPARE TRANSACTION has been applied."""
+        """Remember how to read a newly prepared transaction's operations, which so far are only in the WAL."""
         self._pinned[parts.transaction] = _Pinned(parts, bodies)
 
     def remove(self, transaction: str) -> None:
@@ -59,7 +59,10 @@ class PinnedParts:
 
     @contextmanager
     def ending(self, transaction: str) -> Iterator[Bodies | None]:
-        """Wrap the commit that ends a transaction. Yield its operations, or None if they are stored as rows."""
+        """Keep a prepared transaction's operations in the WAL while the block commits it or rolls it back.
+
+        Yield a function that reads them, or None if they are already stored as rows of the shard.
+        """
         with self._mutex:
             pinned = self._pinned.get(transaction)
             if pinned is not None:
@@ -72,13 +75,16 @@ class PinnedParts:
 
     @property
     def blocks_checkpoint(self) -> bool:
-        """Return whether a transaction is ending: it may read the WAL, and would not delete rows inserted now."""
+        """Return whether a prepared transaction whose operations are only in the WAL is being ended.
+
+        It may read the WAL, and would not delete the rows that a checkpoint inserted now.
+        """
         return any(one.is_ending for one in self._pinned.values())
 
     def store(self) -> None:
-        """Copy the operations of all pinned prepared transactions from the WAL into the shard.
+        """Insert the prepared transactions' operations that are only in the WAL into the shard, as rows.
 
-        Raises errors.Error, leaving the remainder pinned.
+        Raises errors.Error, leaving the remainder for a later call.
         """
         for transaction, pinned in list(self._pinned.items()):
             self._memory.run_with_reserve(partial(self._insert, pinned))

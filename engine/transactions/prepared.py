@@ -101,17 +101,17 @@ class Head:
 
     @property
     def home(self) -> int:
-        """Return the shard that stores the head."""
+        """Return the shard with the prepared transaction's metadata: the lowest written, or the reference shard."""
         return min(self.shards, default=REFERENCE_SHARD)
 
     @property
     def stored_on(self) -> tuple[int, ...]:
-        """Return the shards that store the transaction's rows."""
+        """Return the shards whose table `duckraft.prepared` has this transaction's metadata or operations."""
         return self.shards if self.references else (self.home,)
 
     @property
     def changes(self) -> list[tuple[Hashable, Hashable | None]]:
-        """Return the transaction's exclusive locks and referenced key values, in the form of `Transaction.locked`."""
+        """Return (resource, key or None) for each non-advisory exclusive lock and each foreign key reference."""
         return [found for resource, mode in self.locks if (found := referred(resource, mode))] + [
             (resource[0], resource[1])
             if isinstance(resource[0], tuple)
@@ -185,7 +185,7 @@ class PreparedTransactions:
             return found
 
     def detach(self, prepared: Prepared, owner: Owner) -> Head:
-        """Detach a transaction and its locks from its session after its last statement, and return its head.
+        """Detach a transaction and its locks from its session for PREPARE, and return the metadata to store.
 
         Raises NotSupportedError if the session itself holds one of these locks.
         """
@@ -205,7 +205,7 @@ class PreparedTransactions:
         )
 
     def has_tables(self, numbers: Collection[int]) -> bool:
-        """Return whether these shards have the table of prepared transactions."""
+        """Return whether all these shards are known to have the table `duckraft.prepared`."""
         return self._tables.issuperset(numbers)
 
     @contextmanager
@@ -303,7 +303,7 @@ class PreparedTransactions:
                 raise _unresolved_error(prepared.name)
 
     def end(self, prepared: Prepared) -> None:
-        """Forget a transaction whose rows have been deleted, and release its locks."""
+        """Forget a prepared transaction that was committed or rolled back, and release its locks."""
         with self._guard:
             if self._known.get(prepared.name) is prepared:
                 del self._known[prepared.name]
@@ -312,7 +312,7 @@ class PreparedTransactions:
     # Taking over
 
     def stored(self, instance: duck.Connection) -> Sequence[Head]:
-        """Return the heads stored on the shards, oldest first. Raises errors.Error."""
+        """Flush the memtables, and read all prepared transactions' metadata, oldest first. Raises errors.Error."""
         self._flush()
         return _stored(instance)[1]
 
@@ -375,7 +375,7 @@ class PreparedTransactions:
 
 
 def _missing_table_locks(head: Head) -> set[tuple[Resource, Mode]]:
-    """Return the table locks for a transaction of an earlier release, which has only the catalog lock."""
+    """Return the table locks to add for a transaction that an earlier release prepared without them."""
     if any(resource[0] == "relation" for resource, _ in head.locks):
         return set()
     tables = (one for one, _ in head.locks if one[0] in ("rows", "keys", "unique"))
@@ -388,7 +388,7 @@ def _session(name: str) -> str:
 
 
 def _mark_prepared(prepared: Prepared, head: Head) -> None:
-    """Attach the head to a prepared transaction, and set its state to PREPARED."""
+    """Set a transaction's in-memory state to PREPARED, and attach its stored metadata."""
     prepared.head = head
     transaction = prepared.transaction
     transaction.statement = f"PREPARE TRANSACTION {quote_string(public_name(head.name))}"
@@ -407,9 +407,10 @@ def create_table(target: ShardWriter) -> None:
 def write_by_reference(
     head: Head, writers: Sequence[ShardWriter], targets: Mapping[int, ShardWriter]
 ) -> Head:
-    """Log references to a transaction's operations, and return its updated head. Raises errors.Error.
+    """Log a prepared transaction's operations as pointers to their WAL records, and return its new metadata.
 
     `writers` are the transaction's own. `targets` write the rows, by shard, and commit under the same name in the WAL.
+    Raises errors.Error.
     """
     references = []
     for writer in writers:
@@ -422,9 +423,9 @@ def write_by_reference(
 
 
 def write_by_value(head: Head, writers: Sequence[ShardWriter], home: ShardWriter) -> Head:
-    """Store and log a large transaction's operations, and return its updated head. Raises errors.Error.
+    """Insert a large transaction's operations into `duckraft.prepared`, and return its updated metadata.
 
-    `writers` are the transaction's own, and `home` writes to its home shard.
+    `writers` are the transaction's own, and `home` writes to the shard that stores them. Raises errors.Error.
     """
     parts, table = 0, _table(head.home)
     for writer in writers:
@@ -440,13 +441,13 @@ def write_by_value(head: Head, writers: Sequence[ShardWriter], home: ShardWriter
 
 
 def with_operations(head: Head, writers: Sequence[ShardWriter]) -> Head:
-    """Return the head of a small transaction with the operations of its `writers` included."""
+    """Return a copy of a small prepared transaction's metadata that embeds its encoded operations."""
     known = tuple((writer.number, body) for writer in writers for body in writer.bodies())
     return replace(head, parts=len(known), known=known)
 
 
 def head_rows(head: Head) -> WriteSet:
-    """Return the write set that stores a head and its included operations on the home shard."""
+    """Return the inserts into `duckraft.prepared` for a transaction's metadata and embedded operations."""
     writes = WriteSet()
     for part, (number, body) in enumerate([(head.home, _encode(head)), *head.known]):
         writes.put(_LAYOUT, (head.transaction, part), None, (head.transaction, part, number, body), None)
@@ -454,7 +455,10 @@ def head_rows(head: Head) -> WriteSet:
 
 
 def ending_rows(head: Head, write_sets: Mapping[int, WriteSet]) -> dict[int, WriteSet]:
-    """Return write sets by shard that delete `head_rows` and apply `write_sets`, which stay intact for a retry."""
+    """Return, by shard, the writes that delete a prepared transaction's record and apply `write_sets`.
+
+    `write_sets` stay intact for a retry.
+    """
     found = {number: WriteSet() for number in (head.home, *write_sets)}
     for number, writes in write_sets.items():
         found[number].extend(writes)
@@ -515,7 +519,7 @@ def _table(number: int) -> str:
 
 
 def _stored(instance: duck.Connection) -> tuple[set[int], list[Head]]:
-    """Return the shards that have the table `duckraft.prepared`, and the heads in it, oldest first."""
+    """Return the shards that have `duckraft.prepared`, and its transactions' metadata, oldest first."""
     with closing(instance.cursor()) as connection:
         databases = duck.rows(
             connection,
@@ -532,7 +536,7 @@ def _stored(instance: duck.Connection) -> tuple[set[int], list[Head]]:
 
 
 def _encode(head: Head) -> bytes:
-    """Serialize a head as one value, which starts with its format version."""
+    """Serialize a prepared transaction's metadata and locks to bytes, starting with the format version."""
     owner = head.owner.user, head.owner.identity
     locks = tuple((resource, int(mode)) for resource, mode in head.locks)
     parts: list[bytes] = []
@@ -549,7 +553,7 @@ def _encode(head: Head) -> bytes:
 
 
 def _decode(body: bytes) -> Head:
-    """Deserialize a head. Raises LogDamagedError."""
+    """Deserialize a prepared transaction's metadata and locks. Raises LogDamagedError."""
     (version, *fields), _ = read_value(body, 0)
     if version not in (_BY_VALUE, _BY_REFERENCE):
         raise LogDamagedError(

@@ -23,7 +23,7 @@ class Quiescer:
 
     @contextmanager
     def quiesced(self, longest_s: float) -> Iterator[None]:
-        """Quiesce the database while the block runs, for at most `longest_s`."""
+        """Delay new read-write transactions during the block, for at most `longest_s`, so open ones can finish."""
         ended = threading.Event()
         self._ends_at[ended] = time.monotonic() + longest_s
         try:

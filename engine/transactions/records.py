@@ -15,7 +15,7 @@ _PART = struct.Struct("<iQ")
 
 
 def encode(operations: Mapping[int, bytes]) -> list[bytes]:
-    """Return the body as a list of byte strings, without copying the operations."""
+    """Encode operations by shard as a WAL record's body: a list of byte strings, which avoids copying them."""
     pieces: list[bytes] = []
     for number, encoded in operations.items():
         pieces += (_PART.pack(number, len(encoded)), encoded)
@@ -23,7 +23,7 @@ def encode(operations: Mapping[int, bytes]) -> list[bytes]:
 
 
 def decode(body: bytes) -> dict[int, bytes]:
-    """Return a body's encoded operations by shard. Raises LogDamagedError."""
+    """Split a WAL record's body into its encoded operations by shard. Raises LogDamagedError."""
     operations, at = {}, 0
     while at + _PART.size <= len(body):
         number, length = _PART.unpack_from(body, at)

@@ -130,7 +130,7 @@ class _Replay:
             self.flush()
 
     def flush(self) -> None:
-        """Apply the commits taken so far. Raises errors.Error."""
+        """Replay the buffered batch of WAL commits on the shard, and empty it. Raises errors.Error."""
         batch, self._batch, self._batch_bytes = self._batch, [], 0
         if batch:
             self._apply(batch)

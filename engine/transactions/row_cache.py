@@ -159,7 +159,10 @@ class RowCache:
             return row
 
     def load(self, layout: RowLayout, key: Key, *, expects_neighbors: bool = False) -> Row | None:
-        """Read a row from DuckDB, cache it and return it. Raises errors.Error."""
+        """Read a row from DuckDB by primary key, cache it, possibly with its neighbors, and return it.
+
+        The result is None if it is absent, or INEXACT if only DuckDB has its exact values. Raises errors.Error.
+        """
         name = layout.name, page_of(key)
         with self._lock:
             table = self._count_miss(layout)
@@ -200,7 +203,7 @@ class RowCache:
         return ((greatest or b"").decode(),) if count < _SMALL_ROWS else None
 
     def note_miss(self, layout: RowLayout) -> bool:
-        """Return whether a table's rows are likely to stay cached. If not, count the miss as `load` would."""
+        """Return True if a table has had enough misses to be worth caching; else count one and return False."""
         with self._lock:
             table = self._table(layout)
             is_settled = table.misses >= _SETTLED_MISSES
@@ -216,7 +219,7 @@ class RowCache:
         return table
 
     def verify(self, layout: RowLayout, key: Key) -> None:
-        """Compare what is cached for a key with DuckDB's row. Raises errors.Error."""
+        """Assert that the cached row for a key, if any, equals DuckDB's row. Raises errors.Error."""
         generation, cached = self._generation, self.get(layout, key)
         stored = cached if cached is UNKNOWN else self._read_row(layout, key)
         if not self._changing and generation == self._generation:
@@ -286,7 +289,7 @@ class RowCache:
         return name in self._pages and len(self._pages[name].rows) * row_s >= page_s
 
     def _pages_to_read(self, table: _Table, page: Key) -> range:
-        """Return the page numbers to read for a miss: the page alone, or its whole run."""
+        """Return the cache pages to read for a miss: its aligned group of 16 if uncached and small, or just it."""
         *prefix, number = page
         first = number >> _RUN_BITS << _RUN_BITS
         run = range(first, first + (1 << _RUN_BITS))
@@ -304,7 +307,7 @@ class RowCache:
         return None if not rows else INEXACT if rows[0][-1] else rows[0][:-1]
 
     def _read_mapped(self, layout: RowLayout, key: Key) -> list[Row] | None:
-        """Read a key's row through the key map, or return None if the table is to be scanned."""
+        """Fetch a row through the primary key's hash index: [row], [] if absent, or None if a scan is needed."""
         maps = self._key_maps
         epoch, changed_at = maps.epoch, maps.changed_at
         if (found := self._candidates(layout, key)) is None:
@@ -328,7 +331,7 @@ class RowCache:
         return rows if maps.is_unchanged(epoch) else None
 
     def _candidates(self, layout: RowLayout, key: Key) -> Candidates | None:
-        """Return the rowids that may hold a primary key according to the key map, or None to scan instead."""
+        """Return the rowids that may hold a primary key according to its hash index, or None to scan instead."""
         maps, names = self._key_maps.of(layout.table), tuple(name for name, _ in layout.key)
         mapped = (
             None
@@ -349,7 +352,10 @@ class RowCache:
         return maps.current(mapped).candidates(hashes)
 
     def _keeps_missing(self, layout: RowLayout, key: Key) -> bool:
-        """Return whether even a small table gains from a map, which finds a free key without a query."""
+        """Return whether a table with a non-integer key misses the cache often enough to warrant a hash index.
+
+        Even in a small table, the index shows without a query that a key is absent.
+        """
         table = self._tables.get(layout.name)
         return type(key[-1]) is not int and table is not None and table.misses > _MAPPED_MISSES
 
@@ -410,18 +416,18 @@ class RowCache:
 
 
 def page_of(key: Key) -> Key:
-    """Return the page that contains a key."""
+    """Return the ID of a key's cache page: its range of 1,024 integers, or for other types the key itself."""
     last = key[-1]
     return (*key[:-1], last >> PAGE_BITS) if type(last) is int else key
 
 
 def _row_sql(layout: RowLayout) -> str:
-    """Return the select list for a row's values, followed by its inexact flag."""
+    """Return the select list for caching a row: its columns, and a flag that the copy would be inexact."""
     return f"{_bounded(layout, LONGEST_BYTES)}, {layout.is_inexact}"
 
 
 def _run_sql(layout: RowLayout) -> str:
-    """Return the select list for a run of pages, which omits and flags strings too long for `_RUN_BYTES`."""
+    """Return the select list for reading many cache pages at once, which omits and flags overlong strings."""
     texts = [column for column in layout.fields[len(layout.key) :] if _length_sql(*column)]
     longest_bytes = (_RUN_BYTES >> PAGE_BITS + _RUN_BITS) // max(len(texts), 1)
     is_long = " OR ".join(is_long_sql(*column, longest_bytes) for column in texts) or "false"

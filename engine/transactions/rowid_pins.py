@@ -29,7 +29,10 @@ class RowidPins:
         self._changed = threading.Condition(threading.Lock())
 
     def pin(self, transaction: Transaction, numbers: Collection[int]) -> None:
-        """Pin shards, first waiting for any compaction step on them. Raises errors.Error if canceled."""
+        """Keep compaction off these shards until the transaction ends, first waiting for any running step.
+
+        Raises errors.Error if canceled.
+        """
         with self._changed:
             while self.refused in numbers and self.refused not in transaction.pinned_shards:
                 interruption.check()
@@ -37,7 +40,7 @@ class RowidPins:
             transaction.pinned_shards = transaction.pinned_shards.union(numbers)
 
     def admit_scan(self, numbers: Collection[int]) -> None:
-        """Wait until a query may take a snapshot of these shards. Raises errors.Error if canceled."""
+        """Wait while compaction blocks queries on one of these shards. Raises errors.Error if canceled."""
         if self._pauses_scans:
             with self._changed:
                 while self._pauses_scans and self.refused in numbers:
@@ -45,16 +48,19 @@ class RowidPins:
                     self._changed.wait(_POLL_S)
 
     def pause_scans(self) -> None:
-        """Block new queries of the shard too, until `refusing` ends. This is needed only to free space."""
+        """Block new queries of the shard being compacted until the step ends, so that its space can be freed."""
         self._pauses_scans = True
 
     def is_pinned(self, number: int) -> bool:
-        """Return whether any transaction has pinned a shard."""
+        """Return whether an open transaction may write a shard in DuckDB, so that compaction must wait."""
         return any(number in one.pinned_shards for one in list(self._active.values()))
 
     @contextmanager
     def refusing(self, number: int) -> Iterator[None]:
-        """Block new pins of a shard. An earlier pin may be waiting for them, so the block needs a timeout."""
+        """Make transactions wait before they start to write a shard in DuckDB, while the block compacts it.
+
+        An earlier writer may be waiting for one of them, so the block needs a timeout.
+        """
         with self._changed:
             invariant(self.refused is None, "one shard is compacted at a time")
             self.refused = number

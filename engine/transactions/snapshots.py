@@ -37,7 +37,10 @@ class Snapshots:
                 self._parts.clear()
 
     def changed(self, commit: int, locked: Iterable[Locked]) -> None:
-        """Record what a commit has written. The commit must still hold its locks."""
+        """Record the keys that a commit wrote, so that older open snapshots can detect write conflicts.
+
+        The commit must still hold its locks.
+        """
         if not self._held:
             return
         with self._lock:

@@ -41,13 +41,13 @@ class StagedWrites:
                 self._large.add((transaction, number))
 
     def take(self, transaction: str, number: int) -> duck.Connection | None:
-        """Pass ownership of a connection to the caller; None if the writes are not staged."""
+        """Remove and return the connection with a prepared transaction's uncommitted writes to a shard, or None."""
         with self._lock:
             self._large.discard((transaction, number))
             return self._connections.pop((transaction, number), None)
 
     def discard(self, transaction: str | None = None) -> None:
-        """Roll back the staged writes of one transaction, or of all."""
+        """Roll back and close the DuckDB connections kept open for one prepared transaction, or for all."""
         with self._lock:
             for key in [key for key in self._connections if transaction in (None, key[0])]:
                 self._large.discard(key)

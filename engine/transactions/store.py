@@ -105,7 +105,10 @@ class ShardStore:
         self.use(instance)
 
     def use(self, instance: duck.Connection) -> None:
-        """Switch to an instance that has just attached the shard's file. All later commits must then be replayed."""
+        """Bind the shard to a DuckDB instance, with a new connection pool, and an empty memtable and caches.
+
+        The instance has just attached the shard's file, so all later commits must then be replayed.
+        """
         self._instance = instance
         self._pool = ConnectionPool(instance, self.number)
         self.key_maps = KeyMaps(self.number, self._pool.connect, self._catalog, self._scratch)
@@ -115,7 +118,7 @@ class ShardStore:
         self.pinned = PinnedParts(instance, self.mutex, self.memory)
 
     def read_applied(self) -> None:
-        """Read the last applied sequence number from the shard's file. Raises errors.Error."""
+        """Set `applied` to the last WAL sequence number stored in the shard's file. Raises errors.Error."""
         self.applied = shard.last_applied(self._instance, self.number)
 
     def reset_log_position(self) -> None:
@@ -128,7 +131,7 @@ class ShardStore:
         self.on_changed()
 
     def look(self, connection: duck.Connection) -> None:
-        """Begin the snapshot of an open DuckDB transaction on this shard, and on the reference shard."""
+        """Run an empty query, so that a DuckDB transaction takes its snapshot of this and the reference shard."""
         tables = ", ".join(
             f"{shard.alias(number)}.duckraft.identity" for number in sorted({self.number, REFERENCE_SHARD})
         )

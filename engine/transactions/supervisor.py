@@ -55,16 +55,16 @@ class Supervisor:
 
     @property
     def is_down(self) -> bool:
-        """Return whether the caller must not use the instance. The restart itself may use the new one."""
+        """Return whether DuckDB has failed and is not yet restarted. The restart itself may use the new instance."""
         return self.cause is not None and (_restarting.get() is not self or self._setback is not None)
 
     def check(self, generation: int | None = None) -> None:
-        """Raise errors.Error if the instance is down, or has gone down since this generation."""
+        """Raise errors.Error if DuckDB is down, or has failed since the caller read the counter `generation`."""
         if self.is_down or generation not in (None, self.generation):
             raise self.error()
 
     def error(self) -> Error:
-        """Return the error for work that the instance's failure has ended."""
+        """Return the error for work that DuckDB's failure ended: a retryable abort, unless it stays down."""
         if (failure := self.failure) is None:
             return self.abort_error()
         return OperationalError(failure.message, sqlstate=failure.sqlstate, hint=failure.hint)
@@ -81,7 +81,7 @@ class Supervisor:
         )
 
     def report(self, cause: Error) -> None:
-        """Take the instance down, and begin to restart it. This never waits."""
+        """Mark DuckDB as failed and restart it in the background, or give up if impossible. This never waits."""
         with self._changed:
             if _restarting.get() is self:
                 self._setback = self._setback or cause
@@ -98,7 +98,10 @@ class Supervisor:
                     self._give_up(error)
 
     def wait(self) -> int:
-        """Return the generation once the instance is up. Raises errors.Error if it stays down, or for a cancel."""
+        """Wait for any restart of DuckDB to finish, and return `generation`, the count of its failures.
+
+        Raises errors.Error if it stays down, or if the statement is canceled.
+        """
         with self._changed:
             while self.cause is not None and _restarting.get() is not self:
                 if self.failure is not None or self._closing.is_set():
@@ -108,7 +111,7 @@ class Supervisor:
             return self.generation
 
     def close(self) -> None:
-        """Wait for the attempt that is running, and make no other."""
+        """Stop trying to restart DuckDB, and wait for any attempt in progress."""
         with self._changed:
             self._closing.set()
         if self._thread is not None:
@@ -171,7 +174,10 @@ def outcome_unknown() -> Error:
 
 
 def _root_sqlstate(error: Error) -> str:
-    """Classify a failure by its cause. DuckDB reports a failed commit or checkpoint under a class of its own."""
+    """Return the SQLSTATE of a failure's root cause, such as 53200 for lack of memory, or else XX000.
+
+    DuckDB reports a failed commit or checkpoint under a class of its own.
+    """
     if mentions_memory(error):
         return "53200"
     return "XX000" if error.sqlstate[:2] not in ("53", "58", "XX") else error.sqlstate

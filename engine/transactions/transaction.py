@@ -99,7 +99,10 @@ class Transaction:
 
     @property
     def may_still_log(self) -> bool:
-        """Return whether a commit may be logged despite a late or unnoticed abort. Any thread may call this."""
+        """Return whether a writing transaction is committing, or was aborted and has not noticed yet.
+
+        Its commit may then still reach the WAL. Any thread may call this.
+        """
         state = self.state
         is_unstopped = state is State.COMMITTING or (state is State.ACTIVE and self.failure is not None)
         return is_unstopped and bool(self.writers or self.write_sets or self.locked or self.defines)

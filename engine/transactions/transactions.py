@@ -194,7 +194,10 @@ class Transactions:
                 memtable.flush(waits=filters is None)
 
     def flush_unpinned(self) -> None:
-        """Flush what needs no wait for a checkpoint, which is enough for sizes and estimates. This never raises."""
+        """Flush every memtable to DuckDB unless a checkpoint or compaction blocks it. This never raises.
+
+        That is enough for sizes and estimates.
+        """
         for store in list(self.stores.values()):
             with suppress(Error, MemtablePinnedError):
                 self.supervisor.check()
@@ -212,11 +215,11 @@ class Transactions:
     def frozen(
         self, numbers: Collection[int], filters: Filters = None, *, waits: bool = True
     ) -> Iterator[tuple[int, dict[int, WriteSet]]]:
-        """Hold these shards consistent while the block begins DuckDB transactions, but let point writes commit.
+        """Flush these shards' memtables, and keep DuckDB unchanged while the block takes a snapshot of them.
 
-        These stay in the memtables, so only commits in DuckDB, which flush first, wait for the flush. Yield the last
-        visible commit's number and, if `waits` is false, the writes of pinned memtables by shard, which DuckDB's
-        snapshot lacks.
+        Point writes can still commit to the memtables, so only commits in DuckDB wait for the flush. Yield the last
+        visible commit's number and, if `waits` is false, the writes by shard that a checkpoint or compaction keeps out
+        of the snapshot.
         """
         shards = sorted({*numbers, REFERENCE_SHARD}) if numbers else ()
         memtables = {number: self.stores[number].memtable for number in shards}
@@ -332,7 +335,10 @@ class Transactions:
             raise standby_write_error()
 
     def admit_writer(self, transaction: Transaction, number: int) -> None:
-        """Let a transaction begin to write a shard in DuckDB, which may wait for compaction. Raises errors.Error."""
+        """Reject writes on a standby, and keep compaction off a shard that a transaction is about to write.
+
+        This waits for any running compaction step. Raises errors.Error.
+        """
         self.check_accepts_writes(transaction)
         self.pins.pin(transaction, (number,))
 
@@ -512,7 +518,11 @@ class Transactions:
         self.locks.release_all(transaction.id)
 
     def _end(self, transaction: Transaction) -> None:
-        """Report a finished transaction's writes to snapshots and watches, unregister it and release its locks."""
+        """Unregister a finished transaction, release its locks and snapshot, and count its outcome.
+
+        Its written keys are first recorded for conflict detection and resharding, and any `on_committed` runs if it
+        committed.
+        """
         changed = {
             writer.number: writer.committed for writer in transaction.writers.values() if writer.committed
         }
@@ -538,7 +548,7 @@ class Transactions:
 
 
 def is_table_lock(resource: Resource) -> bool:
-    """Return whether a lock serves only to exclude DDL."""
+    """Return whether a lock is on the catalog or a relation's definition, and so only excludes DDL."""
     return resource == CATALOG or resource[0] == "relation"
 
 
@@ -571,7 +581,7 @@ def rows_of(table: Table, shard: int) -> Resource:
 def tables_of(
     resources: Iterable[Hashable], shards: Collection[int] | None = None
 ) -> frozenset[tuple[str, str]]:
-    """Return the keys of the tables whose rows are among these resources, optionally only on `shards`."""
+    """Return (schema, name) of the tables whose rows these lock resources cover, optionally on `shards`."""
     found = set()
     for resource in resources:
         match resource:

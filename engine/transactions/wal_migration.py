@@ -40,7 +40,7 @@ def has_wal(directory: DataDirectory) -> bool:
 def create_wal(
     directory: DataDirectory, database_id: str, applied: Mapping[int, int], *, has_archive: bool = False
 ) -> None:
-    """Copy unapplied commits of per-shard logs into a new WAL, and write the guard (steps 1 and 2).
+    """Build `wal.new` from the unapplied commits of old per-shard logs, and lock earlier versions out.
 
     `applied` has the position of each shard file that has a log of its own. Raises errors.Error.
     """
@@ -71,7 +71,7 @@ def create_wal(
 
 
 def install_wal(directory: DataDirectory) -> None:
-    """Replace the per-shard logs with the new WAL (step 3), unless that is done. Raises errors.Error."""
+    """Delete the old per-shard logs and rename `wal.new` into place, unless done. Raises errors.Error."""
     new, guard = _unfinished(directory), _guard(directory)
     folders = [directory.log_path(number) for number in sorted(directory.shards_with_logs())]
     try:
@@ -124,7 +124,10 @@ def _open_logs(
 
 
 def _copy_commits(logs: Mapping[int, SegmentedLog], number: int, applied: int, wal: SegmentedLog) -> None:
-    """Copy what a shard's file lacks. The copies have no timestamps, so the archive ignores them."""
+    """Copy a shard's unapplied commits from its old log into the shared WAL.
+
+    The copies have no timestamps, so the archive ignores them.
+    """
     for earlier, last in _commits(logs, number, applied):
         for sequence in earlier:
             body = records.encode({number: logs[number].read(sequence).body})
@@ -155,7 +158,7 @@ def _commits(
 
 
 def _copy_for_archive(logs: Mapping[int, SegmentedLog], wal: SegmentedLog) -> None:
-    """Copy all timestamped entries in time order. Recovery ignores these copies."""
+    """Merge the old per-shard logs' timestamped entries into the WAL by time, for archiving but not replay."""
     for time_us, number, entry in heapq.merge(*(_dated(number, log) for number, log in logs.items())):
         kind = EntryKind.OPERATIONS if entry.kind is EntryKind.PREPARE else entry.kind
         body = [] if kind is EntryKind.ABORT else records.encode({number: _operations(entry)})

@@ -33,7 +33,7 @@ class Watch:
         self.is_whole = True
 
     def note(self, locked: Iterable[Locked]) -> None:
-        """Record the exclusive locks of a transaction that has ended."""
+        """Record the shard keys that a finished transaction locked for writing, in the tables being resharded."""
         for whole, key in locked:
             number = self._numbers.get(cast("tuple[str, str, str]", whole)[:3])
             if number is None:
@@ -46,7 +46,7 @@ class Watch:
                     keys.add(key)
 
     def take(self) -> Mapping[int, set[Hashable] | None]:
-        """Return the keys recorded since the last call, by table number. None means that any key may be written."""
+        """Return and clear the shard keys written since the last call, by table number. None means any key."""
         with self._lock:
             written, self._written = self._written, {}
         return written
@@ -60,22 +60,25 @@ class Watches:
         self._lock = threading.Lock()
 
     def covers(self, table: tuple[str, str]) -> bool:
-        """Return whether a table's writes are being watched."""
+        """Return whether resharding is recording which shard keys of a table are written."""
         return any(table in watch.tables for watch in self.all)
 
     def unchanged(self) -> AbstractContextManager[object]:
-        """Keep watches from beginning or ending during a short block."""
+        """Return the lock that keeps resharding from starting or stopping its tracking of writes."""
         return self._lock
 
     def begin(self, tables: Mapping[tuple[str, str], int]) -> Watch:
-        """Start and return a watch on these tables."""
+        """Start recording which shard keys of these tables are written, and return the recorder."""
         watch = Watch(tables)
         with self._lock:
             self.all = (*self.all, watch)
         return watch
 
     def end(self, watch: Watch | None = None) -> None:
-        """End a watch, or for None all watches, as when rows may change outside this process's transactions."""
+        """Stop one recorder of written shard keys, or all for None, and mark it as incomplete.
+
+        All must stop when rows may change outside this process's transactions.
+        """
         with self._lock:
             for ended in self.all if watch is None else (watch,):
                 ended.is_whole = False

@@ -130,7 +130,7 @@ class WriteSet:
 
     @property
     def table_keys(self) -> set[TableKey]:
-        """Return the keys of the written tables."""
+        """Return the (schema, name) pairs of the written tables."""
         return {*self.batches, *(table.layout.table for table in self.tables.values())}
 
     def affects(self, filters: Filters) -> bool:
@@ -179,7 +179,7 @@ class WriteSet:
         self.size_bytes += 2 * ENTRY_BYTES + max(size_of(row or key), size_of(old or ()))
 
     def append(self, table: TableKey, batches: Batches) -> None:
-        """Insert rows whose keys are known to be free."""
+        """Buffer Arrow batches of new rows for a table, and count their size. Their keys must be unused."""
         self._append(table, batches)
         self.size_bytes += sum(_BATCH_BYTES + rows.get_total_buffer_size() for _, rows in batches.inserts)
 
@@ -188,7 +188,7 @@ class WriteSet:
         self.batches[table] = self.batches[table].then(batches) if table in self.batches else batches
 
     def may_conflict(self, table: TableKey, keys: BatchKeys) -> bool:
-        """Return whether these writes may add one of a batch's values to a table."""
+        """Return whether the buffered inserts into a table may collide with the keys of a new batch."""
         if table in self.batches and self.batches[table].keys.overlaps(keys):
             return True
         return any(one.layout.table == table and one.writes.has_inserts for one in self.tables.values())
@@ -200,7 +200,7 @@ class WriteSet:
         )
 
     def extend(self, later: WriteSet) -> None:
-        """Add the writes that follow these, without their directives."""
+        """Merge a later write set into this one, leaving out its change capture records."""
         for more in later.tables.values():
             table = self._table(more.layout)
             table.writes.extend(more.writes)
@@ -221,7 +221,7 @@ class WriteSet:
         yield from self.captured
 
     def batched(self, number: int) -> Iterator[Operation]:
-        """Yield the few operations that make these writes in DuckDB, on the shard of this number."""
+        """Yield the bulk SQL statements that apply the buffered writes to shard `number` in DuckDB."""
         for batches in self.batches.values():
             yield from batches.operations()
         for table in self.tables.values():

@@ -78,12 +78,15 @@ class ShardWriter:
 
     @cached_property
     def keyed(self) -> KeyedWrites:
-        """Return the `KeyedWrites` through which every statement that changes existing rows must run."""
+        """Return the wrapper of the DuckDB transaction that keeps the shard's hash indexes valid.
+
+        Every statement that changes existing rows must run through it.
+        """
         return KeyedWrites(self.store.key_maps, self.connection)
 
     @property
     def recording(self) -> bool:
-        """Return whether operations need to be recorded."""
+        """Return whether executed writes must be remembered, for the WAL or to redo them on a new snapshot."""
         return self._rebuilds or self.store.log is not None
 
     @property
@@ -101,13 +104,13 @@ class ShardWriter:
         self.keyed.begin()
 
     def execute(self, sql: str, parameters: Parameters = None) -> duck.Connection:
-        """Run a statement that is deterministic, and record it. Raises errors.Error."""
+        """Run a deterministic statement, record it for the WAL, and return its cursor. Raises errors.Error."""
         connection = duck.execute(self.connection, sql, parameters)
         self.record(Operation(sql, parameters))
         return connection
 
     def record(self, operation: Operation) -> None:
-        """Record an operation that has run on the connection. Raises errors.Error if it cannot be logged."""
+        """Buffer an executed write for the WAL, logging at once if many rows are pending. Raises errors.Error."""
         self.changed = True
         self.keyed.note(operation)
         if not self.recording:
@@ -119,7 +122,7 @@ class ShardWriter:
             self.log_pending()
 
     def record_rows(self, writes: WriteSet) -> None:
-        """Record the operations of a write set."""
+        """Queue buffered row writes for the commit's WAL record, without running them in DuckDB."""
         self.changed = True
         if self.recording:
             self._pending += writes.operations()
@@ -147,7 +150,7 @@ class ShardWriter:
         return encode(self._pending) if self._pending else b""
 
     def bodies(self) -> Iterator[bytes]:
-        """Yield all operations in order, encoded in pieces of any size."""
+        """Yield the transaction's encoded operations: each WAL record written so far, then the unlogged rest."""
         for sequence in self._logged:
             if self.store.log is not None:
                 yield self.store.log.read(sequence).body
@@ -160,7 +163,7 @@ class ShardWriter:
             self.keyed.apply(operation, own)
 
     def mark(self) -> int:
-        """Return a position for `forget_since`. From now on, operations stay in memory until the commit."""
+        """Return the number of operations so far as a savepoint, and keep later ones in memory until commit."""
         self._keeps = True
         return self._logged_count + len(self._pending)
 

@@ -66,7 +66,10 @@ class LineRows:
         return rows
 
     def arrow(self, schema: str) -> ArrowRows:
-        """Return the Arrow rows that follow a header with this schema."""
+        """Switch to decoding the server's replies as Arrow, and return a lazy stream of their batches.
+
+        `schema` is the encoded schema from the result's header.
+        """
         # Imported lazily: these modules load Arrow.
         from duckraft.engine.gateway.results.arrow import ArrowRows
 
@@ -80,9 +83,10 @@ class LineRows:
         return ArrowRows(read_schema(schema), batches(), self.abandon, waits=True)
 
     def held_arrow(self) -> ArrowRows | None:
-        """Return all rows as Arrow, or None if the caller should build that from `fetchmany`. Raises errors.Error.
+        """Ask the server to send an unread result again as Arrow, and return its batches. Raises errors.Error.
 
-        This requires a header with `again`, and must be called before the session's next request.
+        Return None if the caller should convert the rows of `fetchmany` instead. This requires a header with `again`,
+        and must be called before the session's next request.
         """
         from duckraft.engine.gateway.results.arrow import rows_of_values  # Imported lazily: it loads Arrow.
 
@@ -133,7 +137,10 @@ class LineRows:
         session._running = session._rows = None
 
     def _load(self, *, skips_rows: bool = False) -> None:
-        """Read the next reply, and buffer its rows or note the result's end. Request held rows first."""
+        """Read the next reply, and buffer its rows or note the result's end.
+
+        If the server has paused the result, request the rest first.
+        """
         session = self._session
         if self._is_held:
             self._fetch({})

@@ -111,7 +111,10 @@ class RemoteSession:
     def _round_trip(
         self, request: dict[str, Any], sql: str, rows: pa.RecordBatchReader | None
     ) -> Task[Result]:
-        """Send a request and return its result, which is complete unless the task has moved to a thread."""
+        """Send a statement and any input rows to the server, and return its result, as a coroutine.
+
+        It asks for a thread unless the whole reply arrives at once. Raises errors.Error.
+        """
         if self._closed:
             raise InterfaceError("the session is closed")
         if self._rows is not None or self._unread is not None:
@@ -230,7 +233,10 @@ class RemoteSession:
                 self._cancelled = identifier
 
     def _give_up_rows(self, *, waits: bool) -> None:
-        """Stop the current result without aborting its transaction. `waits` allows blocking on a full socket."""
+        """Ask the server to stop sending the current result, without aborting the transaction.
+
+        `waits` allows blocking on a full socket.
+        """
         identifier = self._running
         if (
             identifier is not None
@@ -298,7 +304,7 @@ class RemoteSession:
         self.close()
 
     def _result(self, reply: dict[str, Any]) -> Result:
-        """Build the result that begins with this reply."""
+        """Build a `Result` from a statement's first reply: a tag and row count, or a stream of rows."""
         if "columns" not in reply:
             rows = self._ended(reply)
             return Result((), str(reply["end"]["tag"]), rowcount=-1 if rows is None else rows)
@@ -330,7 +336,7 @@ class RemoteSession:
         self._running, self._rows = identifier, rows
 
     def _ended(self, reply: dict[str, Any]) -> int | None:
-        """Process an `end` reply, and return its row count, if any."""
+        """Record the transaction state and notices of a statement's final reply; return its row count or None."""
         end = reply.get("end")
         if not isinstance(end, dict):
             raise self._broken("unexpected response")

@@ -207,7 +207,7 @@ class Wire:
             self._wait(event)
 
     def _read_available(self) -> int | None:
-        """Read the available data, or return the poll event to wait for. Raises OperationalError."""
+        """Buffer what the socket has and return None, or the poll event to wait for. Raises OperationalError."""
         space = self._splitter.space
         with self._use:
             try:

@@ -70,7 +70,10 @@ class Visitors:
         self._known: BoundedCache[bytes, tuple[float, Visitor]] = BoundedCache(_REMEMBERED)
 
     def admit(self, request: Request) -> Visitor:
-        """Authenticate and authorize a request for a protected resource. This may block. Raises RefusedError."""
+        """Return an HTTP request's visitor after checking its Basic login and MONITOR privilege. This may block.
+
+        If the database has no users, only the host name is checked. Raises RefusedError.
+        """
         address = "" if request.client is None else f"{request.client.host}:{request.client.port}"
         if not self._access.has_users:
             self._check_host(request.url.hostname or "")
@@ -91,7 +94,7 @@ class Visitors:
         return visitor
 
     def is_still_authorized(self, visitor: Visitor) -> bool:
-        """Return whether an admitted visitor is still authorized."""
+        """Return whether a visitor still has its password and MONITOR, or if anonymous, no user exists yet."""
         if not visitor.user:
             return not self._access.has_users
         return self._is_same(visitor) and self._access.rules.may(visitor.user, Privilege.MONITOR)
@@ -115,7 +118,7 @@ class Visitors:
         return self._access.authenticate_lookup(visitor.user) == visitor.verifier
 
     def _check_host(self, name: str) -> None:
-        """Reject a host name that a third party may have pointed at this address."""
+        """Prevent DNS rebinding: raise RefusedError unless the host is this server's, localhost or an IP address."""
         if name.lower() not in (self._host, "localhost") and not _is_ip_address(name):
             raise RefusedError(
                 421,

@@ -21,7 +21,7 @@ IDLE_TIMEOUT_S = 20.0
 
 
 def connection_class(listening: Listening) -> type[asyncio.Protocol]:
-    """Return a connection class that enforces the limits and updates the listener's counters."""
+    """Return a uvicorn protocol class that limits and counts HTTP connections, and closes idle ones."""
 
     open_connections: PendingConnections[HttpConnection] = PendingConnections()
 

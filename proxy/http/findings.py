@@ -46,7 +46,7 @@ class Finding:
 
 
 def find(snapshot: Snapshot) -> list[Finding]:
-    """Return the current problems, most severe first."""
+    """Return the server, cluster, lag, lock and alert problems in the dashboard's data, most severe first."""
     return sorted(
         (
             *_server(snapshot),

@@ -49,11 +49,14 @@ class History:
         self._points: deque[Point] = deque(maxlen=POINTS)
 
     def points(self) -> tuple[Point, ...]:
-        """Return the recorded points, oldest first."""
+        """Return the recent throughput and latency samples for the dashboard's charts, oldest first."""
         return tuple(self._points)
 
     def note(self, now: float) -> None:
-        """Add a point for the interval that ends at Unix time `now`. The first call only sets the baseline."""
+        """Sample statement throughput and latency since the last call. The first call only sets the baseline.
+
+        `now` is a Unix time.
+        """
         total = StatementStats(_ALL)
         for stats in self._gateway.monitor.kinds().values():
             total.merge(stats)
@@ -85,7 +88,7 @@ def is_alert_session(application: str | None, address: str | None) -> bool:
 
 
 def since(total: StatementStats, before: StatementStats) -> StatementStats:
-    """Return the difference between two cumulative statistics."""
+    """Return the calls, errors and latency histogram added between two cumulative statement statistics."""
     step = StatementStats(_ALL)
     step.calls = total.calls - before.calls
     step.errors = total.errors - before.errors

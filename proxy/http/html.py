@@ -40,7 +40,7 @@ def element(tag: str, *children: Child, **attributes: str | float | bool | None)
 
 
 def join(children: Iterable[Child]) -> Html:
-    """Concatenate children, escaping plain strings."""
+    """Concatenate HTML fragments, escaping plain strings and omitting None."""
     return Html("".join(map(_escaped, children)))
 
 

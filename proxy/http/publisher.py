@@ -25,7 +25,7 @@ class Publisher:
         self._looking: asyncio.Task[None] | None = None
 
     async def parts(self, *, may_operate: bool) -> Mapping[str, Html]:
-        """Return the dashboard's parts by element ID, at most `INTERVAL_S` old."""
+        """Return the dashboard's HTML fragments by element ID, rendering them if older than `INTERVAL_S`."""
         async with self._making:
             if time.monotonic() - self._made_s >= INTERVAL_S:
                 self._start_refresh()
@@ -40,7 +40,7 @@ class Publisher:
         return {False: parts, True: parts_of_operators(snapshot, parts)}
 
     def _start_refresh(self) -> None:
-        """Start refreshing the expensive data in the background if that is due, for a later update."""
+        """Start a background refresh of the dashboard's row counts, top statements and group status, if due."""
         is_looking = self._looking is not None and not self._looking.done()
         if not is_looking and self._observer.is_refresh_due:
             self._looking = asyncio.create_task(asyncio.to_thread(self._observer.refresh_details))

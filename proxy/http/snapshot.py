@@ -89,7 +89,7 @@ class Observer:
         self._due_s = float("-inf")
 
     def take(self) -> Snapshot:
-        """Return a snapshot of the current state."""
+        """Collect the dashboard's data: the state of nodes, replicas, sessions, alerts, tables and statistics."""
         gateway = self._database.gateway
         monitoring = self._database.monitoring
         return Snapshot(
@@ -118,7 +118,7 @@ class Observer:
 
     @property
     def is_refresh_due(self) -> bool:
-        """Return whether the data from `refresh_details` is due for a refresh."""
+        """Return whether the dashboard's row counts, top statements and group status are due for a refresh."""
         return time.monotonic() >= self._due_s
 
     def refresh_details(self) -> None:
@@ -164,7 +164,7 @@ def _subscriptions(gateway: Gateway) -> Sequence[SubscriptionStatus]:
 
 
 def _records(gateway: Gateway, name: str) -> list[Record]:
-    """Return the rows of a system table as records."""
+    """Return the rows of a system table as dicts keyed by column name."""
     table = LISTS[name]
     names = [column.name for column in table.columns]
     return [dict(zip(names, row, strict=True)) for row in table.contents(gateway)]

@@ -28,7 +28,7 @@ def encode_schema(schema: pa.Schema) -> str:
 
 
 def read_schema(encoded: str) -> pa.Schema:
-    """Decode the output of `encode_schema`."""
+    """Decode an Arrow schema from the base64 text in a result header."""
     return pa.ipc.read_schema(pa.py_buffer(b64decode(encoded)))
 
 
@@ -39,7 +39,7 @@ def batch_reply(batch: pa.RecordBatch, *, frames: bool) -> tuple[bytes, *tuple[P
 
 
 def read_batches(reply: bytes | Frame) -> list[pa.RecordBatch]:
-    """Decode a `batch_reply`, without copying a frame. Raises ValueError if it is not an Arrow stream."""
+    """Decode Arrow batches from a base64 line, or from a binary frame without a copy. Raises ValueError."""
     try:
         return list(unpacked(reply if isinstance(reply, Frame) else b64decode(json.loads(reply)[0][0])))
     except (pa.ArrowException, OSError, LookupError, TypeError) as error:

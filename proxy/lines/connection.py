@@ -1,8 +1,4 @@
-"""This module serves a line protocol client: TLS, login, and then its statements one at a time.
-
-Requests are answered in order, except for pings and cancels, which bypass the queue. Output from outside the worker is
-sent between lines and frames, never inside one. See also `requests.py`, `states.py` and `replies.py`.
-"""
+"""This module serves a line protocol client: TLS, login, and then its statements one at a time."""
 
 from __future__ import annotations
 
@@ -75,7 +71,7 @@ Message = requests.Request | Job
 
 
 class LinesConnection(Connection[Message]):
-    """A `LinesConnection` serves one line protocol client."""
+    """This class answers requests in order, except pings and cancels, and never writes inside a line or frame."""
 
     protocol = "lines"
     answers_after_eof = True
@@ -277,6 +273,7 @@ class LinesConnection(Connection[Message]):
         return {name: value for name, value in settings.items() if name != "client_encoding"}
 
     def _out_of_order(self, request: requests.Request) -> None:
+        """Reject a request that the connection's state forbids, disconnecting for TLS or a missing login."""
         if isinstance(request, requests.StartTls):
             self._leave(OperationalError("TLS is not available on this connection", sqlstate="0A000"))
         if self._state in (State.GUARDED, State.CHALLENGED):
@@ -325,6 +322,7 @@ class LinesConnection(Connection[Message]):
         self.server.log_ins.authentication.check(login.user, login.password)
 
     def _check_response(self, scram: str) -> None:
+        """Verify the client's final SCRAM message, and complete the login or end the connection."""
         exchange = self._exchange
         if exchange is None:
             raise InternalError("received a response without a challenge")
@@ -447,6 +445,7 @@ class LinesConnection(Connection[Message]):
             self._answer(job, result, more=more)
 
     def _answer(self, job: Job, result: Result, *, more: bool, zone: str = "") -> None:
+        """Send a result's rows, if any, and the `end` reply with its tag and row count, and close it."""
         try:
             rows = self._send_rows(job, result, zone) if result.columns else _known(result.rowcount)
         finally:
@@ -455,7 +454,7 @@ class LinesConnection(Connection[Message]):
         self.send(replies.end(job.request.id, result.tag, rows, self._transaction, more, notices))
 
     def _hold(self, job: Job, held: HeldQuery) -> None:
-        """Send a result as values, possibly holding back the later rows, and keep the query for a fetch."""
+        """Send a result's first rows as JSON, and keep the query so the client can fetch the rest, or Arrow."""
         result, notices = held.result, self.session.take_notices()
         try:
             self.send(
@@ -475,7 +474,7 @@ class LinesConnection(Connection[Message]):
         )
 
     def _fetch(self, job: Job) -> None:
-        """Send the held query's remaining rows, or rerun it as Arrow if requested, and then discard it."""
+        """Send the rest of the query that awaits a fetch, or rerun it as Arrow if requested, and discard it."""
         held = self._held
         if held is None or held.id != job.request.id:
             raise QueryCanceledError(
@@ -516,7 +515,7 @@ class LinesConnection(Connection[Message]):
         return self._send_values(job, result)
 
     def _send_values(self, job: Job, result: Result, *, only_ahead: bool = False) -> int:
-        """Send the remaining rows, or with `only_ahead` just those that precede a fetch. Return their number."""
+        """Send a result's remaining rows as JSON, or with `only_ahead` a bounded part. Return their number."""
         encoder = row_encoder(result.columns)
         count = size = 0
         while rows := result.fetchmany(BATCH_ROWS):
@@ -546,6 +545,7 @@ class LinesConnection(Connection[Message]):
         return count
 
     def _fail(self, request: requests.Statements, error: Exception, base: int = 0) -> None:
+        """Count a request's error and send it to the client, with its position shifted by `base`."""
         if isinstance(error, Error):
             if error.position is not None:
                 error.position += base  # Make the position relative to the whole request.
@@ -563,7 +563,7 @@ class LinesConnection(Connection[Message]):
 
 
 def result_format_of(request: requests.Statements) -> WantsArrow | None:
-    """Return the result format that a request asks of its session."""
+    """Return a request's `arrow` option for `Session.execute`: a kind of Arrow, exact text, or None."""
     if request.casts:
         return lossless
     if request.arrow:

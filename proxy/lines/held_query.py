@@ -33,7 +33,7 @@ class HeldQuery:
         self._again = result.again
 
     def may_wait(self) -> bool:
-        """Return whether to hold the remaining rows: a rerun may make them unnecessary, and no timeout applies."""
+        """Return whether unsent rows may await the client's fetch: the query is repeatable and has no timeout."""
         return self._session.context.timeout_s is None and self._may_repeat()
 
     def as_arrow(self) -> Result | None:

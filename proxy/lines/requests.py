@@ -270,7 +270,7 @@ def _statements(fields: dict[str, Any]) -> Statements:
 
 
 def _fetch(fields: dict[str, Any]) -> Fetch:
-    """Parse a `fetch` request for held rows, which cannot ask for lossless Arrow. Raises errors.Error."""
+    """Parse a `fetch` request for the rest of a paused result. Raises errors.Error, as for lossless Arrow."""
     options = _statements({**fields, "sql": ""})
     if options.arrow == LOSSLESS:
         raise _protocol_error(f'buffered rows can be fetched only as values or as "{PLAIN}" Arrow')

@@ -94,7 +94,7 @@ class RowEncoder:
         self._floating = [index for index, one in enumerate(types) if one.name in _FLOATING]
 
     def lines(self, rows: Sequence[Row], rows_per_line: int = 1) -> bytes:
-        """Encode rows as lines, each with one row or an array of up to `rows_per_line` rows."""
+        """Encode rows as JSON lines, each with one row or an array of up to `rows_per_line` rows."""
         converts = [
             *self._convert,
             *((index, values.integer) for index in self._wide if not _are_safe(rows, index)),
@@ -136,7 +136,7 @@ class RowDecoder:
         return Decoder(GenericAlias(list, GenericAlias(tuple, row))).decode
 
     def rows(self, lines: Iterable[list[Any]]) -> list[Row]:
-        """Convert parsed JSON arrays to rows."""
+        """Convert parsed JSON arrays to tuples of Python values, according to the column types."""
         return _converted(lines, self._convert) if self._convert else list(map(tuple, lines))
 
 

@@ -44,7 +44,7 @@ that still has to log in.
 
 
 def next_state(state: State, request: requests.Request) -> State | None:
-    """Return the state after a request, or None if the request is not allowed."""
+    """Return a connection's login state after a request, or None if its current state forbids the request."""
     if isinstance(request, requests.Ping | requests.Cancel | requests.Malformed):
         return state
     return TRANSITIONS.get((state, type(request)))

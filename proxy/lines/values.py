@@ -89,7 +89,7 @@ def interval(value: timedelta | str) -> str:
 
 
 def read_interval(text: str) -> timedelta:
-    """Parse the output of `interval`. Raises ValueError."""
+    """Parse an ISO 8601 duration such as `P3DT4H5M6.789S` into a timedelta. Raises ValueError."""
     found = _INTERVAL.fullmatch(text)
     if found is None:
         raise ValueError("expected an interval such as P3DT4H5M6.789S")

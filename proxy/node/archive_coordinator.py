@@ -84,7 +84,10 @@ class ArchiveCoordinator:
         self._repeating.close()
 
     def look(self) -> None:
-        """On the primary, advance the groups' archives and archive the outline, or turn archiving off in them."""
+        """On the primary, advance the groups' WAL archives, and archive the cluster's settings and group list.
+
+        If no archive is configured, turn archiving off in the groups instead.
+        """
         if not cluster_of(self._gateway).is_primary:
             self._heard, self._turned_off, self._recorded = {}, set(), None
         elif not self._gateway.catalog.archive.location:
@@ -99,7 +102,7 @@ class ArchiveCoordinator:
                 self._note_outline()
 
     def back_up(self, *, is_whole: bool) -> None:
-        """Archive the outline, and take a base backup of every group. See `Companion.back_up`."""
+        """Archive the cluster's settings and group list, back up every group, and wait for their WAL."""
         self._note_outline()
         if self._groups.known():
             settings = self._gateway.catalog.archive
@@ -169,7 +172,10 @@ class ArchiveCoordinator:
                 self._wanted_us = max(self._wanted_us, status.until_us)
 
     def _request_all(self, request: ArchiveRequest, is_done: Callable[[Status], bool]) -> None:
-        """Send a request to every group and check the result. Raises errors.Error, which names the failing group."""
+        """Send an archive request to every group, retrying transient errors, and require `is_done` of each reply.
+
+        Raises errors.Error, which names the failing group.
+        """
         for guest in self._groups.guests():
             try:
                 status = retried(partial(self._request, guest, request), _is_transient, _PATIENCE_S, _AGAIN_S)
@@ -202,7 +208,10 @@ class ArchiveCoordinator:
                     self._turned_off.add(guest.group.id)
 
     def _note_outline(self) -> None:
-        """Archive the outline if it changed. Raises errors.Error; a change keeps its timestamp until it is stored."""
+        """Archive the cluster's settings and group list if they have changed.
+
+        Raises errors.Error. A change keeps its timestamp until it is stored.
+        """
         # Imported lazily: few clusters have an archive.
         from duckraft.engine.backup.outlines import add_outline
 
@@ -222,7 +231,10 @@ class ArchiveCoordinator:
             self._failure = ""
 
     def _expire(self, timeline: Timeline) -> None:
-        """Delete expired outlines, at most once per `_EXPIRY_S`. Raises errors.Error."""
+        """Delete expired versions of the cluster's settings and group list from the archive, at most hourly.
+
+        Raises errors.Error.
+        """
         from duckraft.engine.backup.outlines import expire_outlines
 
         if time.monotonic() > self._expires_at_s:

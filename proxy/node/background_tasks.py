@@ -87,7 +87,10 @@ class BackgroundTasks:
         """`wake_tasks` calls these callbacks."""
 
     def start(self) -> None:
-        """Start the tasks with the last known members and settings, since the store may be unavailable."""
+        """Start the node's periodic status reports and health probes, and follow the coordination store.
+
+        They begin with the last known members and settings, since the store may be unavailable.
+        """
         self._apply_settings()
         self._replica.journal.ack_policy.is_there = lambda number: (
             self.detector.is_there(number) and not self.detector.is_full(number)
@@ -130,7 +133,10 @@ class BackgroundTasks:
         return {names.get(number, str(number)): known for number, known in formats.items()}
 
     def _tick(self) -> None:
-        """Exchange status reports, and update everything that depends on them."""
+        """Exchange status reports with the other nodes, and update liveness, events, staleness and leadership.
+
+        This also abandons the requests to silent nodes, and tells Raft when the link to its leader is lost.
+        """
         self.detector.look(INTERVAL_S if self._looking is None else self._looking.interval_s)
         members = self.state.members
         own = self.reports.exchange({member.number for member in members} - {self._links.me.number})
@@ -153,7 +159,10 @@ class BackgroundTasks:
         self._advise_logs()
 
     def _advise_logs(self) -> None:
-        """Let the Raft logs rely on the failure detector, and report less often while they do."""
+        """Tell the Raft groups whether they may stop heartbeats when idle, and how much to extend timeouts.
+
+        While the database's group is idle, also report less often, and return free memory to the system.
+        """
         data, store = self._replica.journal.driver, self._coordination.server()
         slack_s = self.detector.slack_s()
         for log in (data,) if store is None else (data, store):

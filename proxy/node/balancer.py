@@ -153,7 +153,10 @@ class Balancer:
         self._move(move)
 
     def _move(self, move: Move) -> None:
-        """Run a replica move. On errors.Error it stays recorded, unless it can never succeed."""
+        """Run the statement that moves a group's replicas, and clear the move from the coordination store.
+
+        On errors.Error it stays recorded, unless it can never succeed.
+        """
         with suppress(ProgrammingError):  # The group was dropped meanwhile.
             self._run(move.statement, move)
         end_move(self._cluster.store)

@@ -59,7 +59,10 @@ def has_files(directory: Path) -> bool:
 
 
 def make_files(directory: Path, me: NodeIdentity, options: MemberOptions) -> Outline:
-    """Create the first node's database files, and return the cluster's initial outline. Raises errors.Error."""
+    """Create the first node's database files, empty or copied, and return the initial settings and groups.
+
+    Raises errors.Error.
+    """
     source = options.source
     if source is None:
         if not has_files(directory):
@@ -88,7 +91,7 @@ def make_files(directory: Path, me: NodeIdentity, options: MemberOptions) -> Out
 
 
 def apply_outline(outline: Outline, store: Store, me: NodeIdentity) -> None:
-    """Write an outline's groups and settings to a new cluster's coordination store, retrying until it works."""
+    """Write a new cluster's initial groups and settings to its coordination store, retrying until it works."""
     groups = [
         Group(one.name, _new_id(one, me), (me.name,), is_formed=one.is_formed) for one in outline.groups
     ]

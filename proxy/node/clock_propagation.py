@@ -34,7 +34,7 @@ class ClockPropagator:
         self._peer_time_us = 0
 
     def before(self, lines: bytes) -> bytes:
-        """Return outgoing data, prefixed with a time line if the clock has advanced."""
+        """Return outgoing bytes, prefixed with a `{"time":…}` message if the commit clock has advanced."""
         time_us = self._clock.last_us
         if time_us <= self._peer_time_us:
             return lines
@@ -42,7 +42,7 @@ class ClockPropagator:
         return b"%b%d%b\n%b" % (_BEGIN, time_us, _END, lines)
 
     def takes(self, line: bytes) -> bool:
-        """Advance the clock if a received line is a time line, and return whether it was one."""
+        """Advance the commit clock if a received line is a `{"time":…}` message, and return whether it was."""
         if not line.startswith(_BEGIN):
             return False
         time_us = int(line[len(_BEGIN) : -len(_END)])
@@ -59,11 +59,11 @@ class ClockWire(Wire):
         self._carrier = ClockPropagator(clock)
 
     def send(self, data: bytes, *more: Piece) -> None:
-        """Send data, preceded by the time if the clock has advanced."""
+        """Send data to another node, preceded by this node's commit clock if that has advanced."""
         super().send(self._carrier.before(data), *more)
 
     def receive(self) -> bytes | Frame:
-        """Return the next line or frame, consuming any time lines before it."""
+        """Return the next line or frame from another node, first applying any clock updates that precede it."""
         while isinstance(found := super().receive(), bytes) and self._carrier.takes(found):
             pass
         return found

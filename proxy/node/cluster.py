@@ -246,7 +246,7 @@ class NodeCluster:
         return self._peer_queries.sessions_of(identity, timeout_s)
 
     def measured_elsewhere(self, timeout_s: float) -> Mapping[str, bytes]:
-        """Return the measurements of each other node that answers in time."""
+        """Return the encoded load measurements of each other node that answers in time, by node name."""
         return self._peer_queries.measured(timeout_s)
 
     def configuration(self) -> dict[str, str]:
@@ -375,7 +375,7 @@ class NodeCluster:
         return sorted(found, key=lambda one: one.node)
 
     def own_checksums(self) -> ReplicaChecksums:
-        """Return the checksums of this node, which must be the primary."""
+        """Checksum this node's data at a newly appended log position, and return the result. Primary only."""
         run, runs = secrets.token_hex(8), self._replica.checksums
         self._replica.journal.append(Record(Kind.MARK, run))
         while not runs.has_ended(run, 0.05) and self.is_primary:

@@ -36,9 +36,9 @@ class ClusterState:
         self.settings = ClusterSettings.of(self.texts)
 
     def start(self, on_settings: Callable[[], object]) -> None:
-        """Start following the store.
+        """Start the threads that mirror the cluster's members and settings from the coordination store.
 
-        The callback runs on the follower thread after each settings update, and is retried if it raises errors.Error.
+        The callback runs on such a thread after each settings update, and is retried if it raises errors.Error.
         """
 
         def take(configuration: Configuration) -> None:
@@ -51,7 +51,7 @@ class ClusterState:
         ]
 
     def close(self) -> None:
-        """Stop following the store. This is idempotent."""
+        """Stop mirroring the members and settings from the coordination store. This is idempotent."""
         for one in self._following:
             one.close()
 

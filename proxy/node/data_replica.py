@@ -132,7 +132,7 @@ class Data:
                     return
 
     def _is_awaited(self) -> bool:
-        """Return whether a joining node has a copy of the files, and needs the log from that point on."""
+        """Return whether a recently heard Raft learner is catching up, so that the log must be retained for it."""
         learners = self.journal.driver.status().membership.learners - {self._links.me.number}
         heard = [self._links.last_heard_s(number) for number in learners]
         return any(at is not None and time.monotonic() - at < _COMING_S for at in heard)
@@ -153,9 +153,9 @@ class Data:
             self._on_failure(why)
 
     def _give_up_vote(self, others: Sequence[int]) -> None:
-        """Become a learner while the log is still here.
+        """Have the primary demote this node to a non-voting learner before it discards its Raft log.
 
-        If most nodes threw their logs away first, no quorum would be left that could let them in again.
+        If most nodes discarded their logs first, no quorum would be left that could let them in again.
         """
         driver, logged = self.journal.driver, set[str]()
         driver.hesitate(True)

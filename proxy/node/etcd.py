@@ -146,7 +146,7 @@ class EtcdCoordination(Coordination):
         return ""
 
     def _knows(self, replicas: Collection[int]) -> bool:
-        """Return whether the local copy lists all these nodes.
+        """Return whether this node's cached copy of the etcd keys lists all these nodes as members.
 
         If it lacks a node that joined while this one was cut off from etcd, restoring it would remove that node and
         allow its number to be reused.
@@ -167,6 +167,7 @@ class EtcdCoordination(Coordination):
         """Do nothing, since no node leads etcd."""
 
     def close(self) -> None:
+        """Close the etcd-backed coordination store."""
         self.store.close()
 
 

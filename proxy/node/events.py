@@ -43,7 +43,7 @@ class Events:
         return list(self._events)
 
     def note(self, kind: str, node: str, message: str) -> None:
-        """Record an event."""
+        """Add a cluster event to the recent events, count it in the metrics, and log its message."""
         self._events.append(ClusterEvent(time.time(), kind, node, message))
         self._counts[kind] += 1
         log.info("%s", message, extra={"kind": kind, "about": node})
@@ -60,11 +60,11 @@ class Events:
         awaited: Collection[str] | None = None,
         vacant_s: float = 0.0,
     ) -> None:
-        """Record an event for each change since the last call. Only one thread may call this.
+        """Record an event for each change in the nodes' reachability or health, or of the primary.
 
         `reachable` names the reachable nodes, and `heard` has the latest reports. `awaited` names the nodes that should
         be reachable, which excludes drained and removed ones; None means all. `vacant_s` is how long there has been no
-        primary.
+        primary. Only one thread may call this.
         """
         for name in sorted(reachable - self._reachable):
             self.note_node("present", name, "is reachable")

@@ -55,17 +55,20 @@ class Exchange:
                 self._idle.popitem()[1].close()
 
     def offer(self, name: str, rows: ShuffleOutput) -> None:
-        """Make rows available under a name until `withdraw`."""
+        """Publish a query's shuffle output under a name, so that other nodes can fetch its partitions."""
         self._offered[name] = rows
 
     def withdraw(self, name: str) -> None:
-        """Discard the rows offered under a name, if any."""
+        """Unpublish and discard the shuffle output with this name, if any."""
         rows = self._offered.pop(name, None)
         if rows is not None:
             rows.close()
 
     def fetch(self, offers: Sequence[Offer], part: int) -> pa.RecordBatchReader:
-        """Stream one partition of each offer. Raises errors.Error, of SQLSTATE class 08 if a node is lost."""
+        """Return an Arrow reader over partition `part` of the shuffle outputs that these nodes have published.
+
+        Raises errors.Error, of SQLSTATE class 08 if a node is lost.
+        """
         from duckraft.engine.gateway.results.shuffle_output import (
             read_pieces,
         )  # Imported lazily: it loads Arrow.
@@ -73,7 +76,7 @@ class Exchange:
         return read_pieces(self._pieces(offer, part) for offer in offers)
 
     def _pieces(self, offer: Offer, part: int) -> Iterator[bytes]:
-        """Yield the encoded pieces of one partition of an offer, from this node or over the network."""
+        """Yield the encoded chunks of one partition of a shuffle output, from this node or over the network."""
         if (own := self._offered.get(offer.name)) is not None:
             yield from own.pieces(part)
             return
@@ -85,7 +88,7 @@ class Exchange:
             yield from answer
 
     def _ask(self, place: str, request: bytes) -> tuple[bytes, Answer]:
-        """Send a request, and return the first piece and the rest of the answer.
+        """Request a shuffle partition from a node, and return the first chunk and an iterator over the rest.
 
         An idle connection is reused if possible, because a handshake costs more than sending a few rows.
         """
@@ -112,7 +115,7 @@ class Exchange:
             return self._outside
 
     def _answer(self, _: Peer, request: bytes) -> Iterable[bytes]:
-        """Stream one partition of offered rows to another node. Raises if the offer does not exist."""
+        """Stream one partition of a published shuffle output to another node. Raises if it does not exist."""
         from duckraft.engine.gateway.results.shuffle_output import rows_unavailable_error
 
         name, part = json.loads(request)

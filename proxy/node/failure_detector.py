@@ -45,7 +45,10 @@ class FailureDetector:
         """This is the longest recent delay of `look`, and decays exponentially."""
 
     def look(self, interval_s: float = math.inf) -> None:
-        """Detect whether this node was paused or delayed. This call was due `interval_s` after the previous one."""
+        """Record how late this periodic call is, and whether the process was stalled since the previous one.
+
+        The call was due `interval_s` after that one.
+        """
         now_s = time.monotonic()
         elapsed_s = now_s - self._ticked_s
         self.delay_s = max(self.delay_s * 0.5 ** (elapsed_s / _DELAY_HALF_LIFE_S), elapsed_s - interval_s)
@@ -55,7 +58,10 @@ class FailureDetector:
         self._ticked_s = now_s
 
     def expect(self, numbers: Iterable[int]) -> None:
-        """Expect reports from these voters. Those of the first call get no grace period, as they may be long gone."""
+        """Start the grace period in which each new voter must send its first status report.
+
+        Those of the first call get none, as they may be long gone.
+        """
         from_s = time.monotonic() if self._expected_from_s else -math.inf
         for number in numbers:
             self._expected_from_s.setdefault(number, from_s)
@@ -89,7 +95,7 @@ class FailureDetector:
         return min(_SLACK_PER_DELAY * max(0.0, delay_s - _USUAL_DELAY_S), _SLACK_MAX_S)
 
     def vouches_for(self, numbers: Iterable[int]) -> bool:
-        """Return whether these nodes are all connected, reporting and writable, and support Quiesce."""
+        """Return whether Raft may stop idle heartbeats to these nodes: all are live, writable and support that."""
         heard = self._reports.heard()
         return all(
             number in heard

@@ -35,7 +35,10 @@ class Freshness:
         return 0.0 if is_newest else time.monotonic() - self._fresh_s
 
     def look(self, applied: int) -> None:
-        """Advance the bound if `applied`, a recently applied log position, covers all commits known to this node."""
+        """Record that this replica was up to date at its last contact with the leader, which bounds staleness.
+
+        Nothing changes unless `applied`, a recently applied log position, covers all commits known to this node.
+        """
         journal, now_s = self._replica.journal, time.monotonic()
         status = journal.driver.status()
         if applied < status.committed or status.leader is None or not self._detector.is_awake():

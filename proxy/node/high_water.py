@@ -48,13 +48,13 @@ class HighWaterMarks:
         links.serve(_SERVICE, self._answer)
 
     def ask(self, addresses: Collection[str]) -> None:
-        """Collect the marks that the reachable members remember."""
+        """Ask the members in parallel for the highest Raft (term, index) that they remember for each node."""
         if addresses:
             with ThreadPoolExecutor(len(addresses), "duckraft-marks") as pool:
                 list(pool.map(self._ask, addresses))
 
     def _ask(self, address: str) -> None:
-        """Fetch and merge the high-water marks that one member remembers. A failure is only logged."""
+        """Fetch and merge the nodes' highest Raft positions that one member remembers. A failure is only logged."""
         try:
             payload = json.loads(b"".join(self._links.ask(address, _SERVICE, b"", _ANSWER_S)))
             for number, marks in payload.items():
@@ -63,7 +63,7 @@ class HighWaterMarks:
             log.info("could not get this node's last known log position from %s: %s", address, error)
 
     def hear(self, number: int, marks: Marks) -> None:
-        """Record a node's marks, as reported by that node or by its peers."""
+        """Raise the highest (term, log index) remembered for a node in each Raft group to the reported values."""
         with self._lock:
             known = self._heard.setdefault(number, {})
             for group, mark in marks.items():
@@ -88,11 +88,11 @@ class HighWaterMarks:
             )
 
     def follow(self, group: str, status: Callable[[], Status]) -> None:
-        """Start reporting this node's marks for a Raft group."""
+        """Register a Raft group's status function, so that this node reports its term and log index there."""
         self._groups[group] = status
 
     def own(self) -> Marks:
-        """Return this node's marks: its term, and the index that is both committed and durable here."""
+        """Return, for each working Raft group, this node's term and its last committed and durable log index."""
         found = {group: status() for group, status in self._groups.items()}
         return {
             group: (one.term, min(one.committed, one.durable_index))
@@ -101,9 +101,10 @@ class HighWaterMarks:
         }
 
     def _answer(self, peer: Peer, _: bytes) -> Iterable[bytes]:
-        """Reply with the marks of the other nodes, including what the asker acknowledged to this node as leader.
+        """Reply with the highest Raft (term, index) that this node remembers for each other node.
 
-        Only the asker gets that position. It may be uncommitted, and then a copy of another node's files would lack it.
+        Only the asker's includes what it acknowledged to this node as leader. That may be uncommitted, and then a copy
+        of another node's files would lack it.
         """
         asker = peer.node.number
         with self._lock:
@@ -121,5 +122,5 @@ class HighWaterMarks:
 
 
 def marks_of(payload: Mapping[str, Iterable[int]]) -> Marks:
-    """Convert marks from their JSON form. Raises ValueError, TypeError or AttributeError if they are invalid."""
+    """Convert JSON to a (term, log index) per Raft group. Raises ValueError, TypeError or AttributeError."""
     return {str(group): (int(term), int(index)) for group, (term, index) in payload.items()}

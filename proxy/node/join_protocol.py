@@ -36,7 +36,7 @@ class Group(Protocol):
     """A `Group` is a Raft group to which all members belong."""
 
     def change_membership(self, change: Change, timeout_s: float) -> None:
-        """Wait until a membership change is committed. Raises StoreUnavailableError."""
+        """Add, promote or remove a Raft member, and wait for the commit. Raises StoreUnavailableError."""
         ...
 
 
@@ -99,10 +99,10 @@ def _check_same_store(its: str, ours: str) -> None:
 
 
 def join(links: Links, asked: Sequence[str], address: str, zone: str, etcd: str = "") -> Joined:
-    """Try the members at the `asked` addresses in turn until one admits this node.
+    """Ask members in turn until one admits this node; return the cluster ID, node number and addresses.
 
-    `address` is this node's advertised address. `etcd` is the ID of the cluster whose etcd keys it uses, or "". Raises
-    errors.Error for a permanent rejection.
+    `asked` has their addresses, and `address` is this node's advertised one. `etcd` is the ID of the cluster whose etcd
+    keys it uses, or "". Raises errors.Error for a permanent rejection.
     """
     request = json.dumps({"address": address, "zone": zone, "etcd": etcd}).encode()
     logged: dict[str, str] = {}

@@ -127,7 +127,10 @@ class Leadership:
         return target
 
     def _is_able(self, number: int) -> bool:
-        """Return whether a node could take over. Commits are rejected during a transfer, even one that fails."""
+        """Return whether a node is connected and responding, so that it could take over leadership.
+
+        Commits are rejected during a transfer, even one that fails.
+        """
         return self._detector.answers(number) and not self._links.is_lost(number)
 
     def _is_serving(self, number: int) -> bool:
@@ -167,7 +170,10 @@ class Leadership:
         self._may_serve_from_s = time.monotonic() + delay_s
 
     def look(self, own: Report) -> None:
-        """Step down if another node should be the primary. `own` is this node's current report."""
+        """Hand leadership over if this node is drained, unhealthy, recovering, or newly elected but lagging.
+
+        `own` is this node's current report.
+        """
         self._replica.is_unfit = self._is_unfit(own)
         status = self._replica.journal.driver.status()
         if status.leads and not own.is_primary:
@@ -222,7 +228,7 @@ class Leadership:
         }
 
     def _is_unfit(self, own: Report) -> bool:
-        """Return whether this node should leave leadership to another node if possible."""
+        """Return whether this node should avoid leadership: it is drained, unhealthy or in its recovery delay."""
         is_drained = any(
             one.number == self._me and one.state is MemberState.DRAINING for one in self._state.members
         )

@@ -72,7 +72,7 @@ def request_of(sql: str, parameters: Parameters, *, is_from_coordinator: bool) -
 
 
 def read_line(line: bytes) -> requests.Request | None:
-    """Parse a line of the line protocol, including the two fields that a legacy node may put first."""
+    """Parse a line into a request, including the `exchange` or `casts` field of an earlier release's node."""
     request = requests.read_line(line)
     if not isinstance(request, requests.Statements):
         return request
@@ -82,7 +82,7 @@ def read_line(line: bytes) -> requests.Request | None:
 
 
 def add_reason(error: Error) -> None:
-    """Derive the reason code and catalog version of a legacy node's error from its text."""
+    """Set the reason code and catalog version on an error from an earlier release's node, from its text."""
     error.reason_code = next(
         (reason for text, reason in _REASONS.items() if error.message.startswith(text)), None
     )

@@ -133,7 +133,10 @@ class LivenessAnnouncer:
                         self._learn(following.value)
 
     def _learn(self, members: Iterable[Presence]) -> None:
-        """Apply the store's member list to the links. Raises errors.Error if this node must register again."""
+        """Update and save the peers' addresses from the coordination store's member list.
+
+        Raises errors.Error if this node must register again.
+        """
         known, registered = (
             self._directory.addresses,
             {one.member.number: one.member.address for one in members},

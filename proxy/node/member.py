@@ -60,7 +60,10 @@ class ClusterMember:
         prepare: Callable[[Links], None] = lambda _: None,
         failed: Callable[[Error], None],
     ) -> None:
-        """Block until the node is a cluster member, without a timeout. Raises errors.Error."""
+        """Open the node's directory, and bootstrap, join or rejoin a cluster, without a timeout.
+
+        Raises errors.Error.
+        """
         self._options = options
         self._running = running
         self._on_failure = failed
@@ -134,7 +137,7 @@ class ClusterMember:
         log.info("%s created a new cluster", self.links.shown(me.name))
 
     def _join(self) -> None:
-        """Become a member of the cluster that the options name."""
+        """Join an existing cluster as a new node: register, copy the database, and become a voter."""
         self._forget_attempts()
         self.address = self._listen()
         etcd = "" if self._etcd is None else cluster_to_join(self._etcd)
@@ -145,7 +148,7 @@ class ClusterMember:
         log.info("%s joined the cluster", self.links.shown(self._options.name))
 
     def _rejoin(self) -> None:
-        """Rejoin the node's cluster after a restart."""
+        """Resume replication after a restart, checking that this node is neither a duplicate nor outdated."""
         self._check_is_no_copy()
         # The marks are needed before this node votes or acknowledges anything.
         places = self.directory.addresses
@@ -172,7 +175,10 @@ class ClusterMember:
                 ) from None
 
     def _follow(self) -> None:
-        """Start replicating from the local files, first copying them from the primary if there are none."""
+        """Open the coordination store, start replicating the database, and wait until this node is a voter.
+
+        If the node has no database files, they are first copied from the primary.
+        """
         self._coordinate()
         self._announce_liveness()  # This must precede any request, since the peers may not know this node's address.
         if not self._files.exists():

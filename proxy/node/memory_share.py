@@ -27,7 +27,10 @@ class MemoryShare:
         self.adjust()
 
     def adjust(self) -> None:
-        """Set DuckDB's limit to the current share. If statements are using more, leave that to a later call."""
+        """Set DuckDB's memory limit to the node's limit divided by its current number of processes.
+
+        If statements are using more, leave that to a later call.
+        """
         divisor, gateway = self._processes(), self._gateway
         if divisor == self._divisor or self._whole_bytes is None:
             return

@@ -23,7 +23,7 @@ class Overview:
         self._duties = duties
 
     def nodes(self) -> Sequence[NodeState]:
-        """Return the state of each member, sorted by name."""
+        """Return each member's address, liveness, role, version and health for SHOW NODES, sorted by name."""
         heard, state = self._duties.reports.heard(), self._duties.state
         coordinator, primary = self._duties.coordinator(), self._duties.primary_monitor.primary()
 
@@ -50,7 +50,7 @@ class Overview:
         return sorted(map(of, state.members), key=lambda node: node.name)
 
     def replicas(self) -> Sequence[ReplicaState]:
-        """Return the state of each member's replica, sorted by name."""
+        """Return each replica's role, log position and lag for SHOW REPLICAS, sorted by node name."""
         reports, detector = self._duties.reports, self._duties.detector
         heard, membership = reports.heard(), self._replica.journal.driver.status().membership
         primary, latest = self._duties.primary_monitor.primary(), primary_among(heard)

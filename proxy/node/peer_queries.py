@@ -52,7 +52,7 @@ class PeerQueries:
         return sum(int(one) for one in responses if not isinstance(one, Error))
 
     def measured(self, timeout_s: float) -> Mapping[str, bytes]:
-        """Return the measurements of each other node that answers in time."""
+        """Return the encoded load measurements of each other node that answers in time, by node name."""
         responses = self._ask_all(_MEASURED, "", timeout_s)
         return {name: one for name, one in responses.items() if not isinstance(one, Error)}
 

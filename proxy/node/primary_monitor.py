@@ -46,7 +46,7 @@ class PrimaryMonitor:
         return number if not voters or 2 * len(following) > len(voters) else None
 
     def look(self) -> None:
-        """Start or reset the timer for the absence of a primary."""
+        """Start timing the absence of a primary if there is none, or clear that timer if there is one."""
         if self.primary() is not None:
             self._since_s = None
         elif self._since_s is None:

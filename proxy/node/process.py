@@ -198,7 +198,7 @@ def _run(options: NodeOptions, announce: Announce) -> bool:
 
 
 def _is_restarted(member: ClusterMember) -> bool:
-    """Return whether the node was stopped cleanly while other nodes kept running, and can serve its clients."""
+    """Return whether this node is back from a clean shutdown, and soon finds another node leading Raft."""
     driver, me = member.data.journal.driver, member.links.me.number
     was_stopped = member.has_come_back and not member.directory.has_failed
     return was_stopped and until(lambda: driver.status().leader not in (None, me), _LEADER_S)
@@ -237,7 +237,7 @@ def _attach_cluster(
 def _groups(
     member: ClusterMember, options: NodeOptions, duties: BackgroundTasks, spreading: RestorePlacement
 ) -> NodeGroups:
-    """Start managing this node's part of the replication groups."""
+    """Return a new manager that runs this node's replication group processes and opens sessions in groups."""
     replica = member.data.replica
     return NodeGroups(
         member.links.me,
@@ -278,7 +278,7 @@ class ShutdownControl:
             self._server.loop.call_soon_threadsafe(self._server.ask_to_stop)
 
     def begin(self, server: Server) -> None:
-        """Register the server once it exists. Runs in its event loop."""
+        """Remember the server to stop later, or stop it now if the node has failed. Runs in its event loop."""
         self._server = server
         if self.reason is not None:
             server.ask_to_stop()

@@ -20,7 +20,7 @@ class RaftChannel:
         self._channel = channel
 
     def send(self, to: int, message: bytes, *, in_order: bool) -> None:
-        """Send a message on a best-effort basis."""
+        """Send a Raft message to another node, without any guarantee of delivery."""
         self._links.send(to, self._channel, message, in_order=in_order)
 
     def deliver_to(self, receive: Callable[[bytes], None]) -> None:

@@ -86,7 +86,10 @@ class NodeReads:
         return sorted(found, key=lambda one: one.number != self._links.me.number), settings.read_balancer
 
     def mark(self, request: bytes, look: Callable[[], None], timeout_s: float) -> str:
-        """Append a mark to the Raft log, and return its name once this node has reached it and run the callback."""
+        """Append a marker record at which replicas take snapshots to the Raft log, and return its name.
+
+        This waits until this node has reached the record and run the callback `look` there.
+        """
         name = secrets.token_hex(8)
 
         def put() -> None:
@@ -102,7 +105,7 @@ class NodeReads:
         return name
 
     def hold(self, node: int, mark: str, timeout_s: float) -> Callable[[], None]:
-        """Make a node hold its snapshots at a mark, and return the function that releases them."""
+        """Make a node keep its snapshots taken at a Raft log marker, and return a function that releases them."""
         answer = self._links.ask(node, _HOLD, json.dumps([mark, timeout_s]).encode(), timeout_s + _ASK_S)
         next(answer)
 
@@ -135,7 +138,7 @@ class NodeReads:
         return [b""]
 
     def _answer_hold(self, _: Peer, request: bytes) -> Iterator[bytes]:
-        """Hold this replica's snapshots at a mark for another node, sending keepalives until their release."""
+        """Keep the snapshots taken at a Raft log marker for another node, sending keepalives until released."""
         mark, timeout_s = json.loads(request)
         with self._replica.marked.held(mark, timeout_s) as given_up:
             yield b""

@@ -114,7 +114,7 @@ class Reports:
         links.on_message(CHANNEL, self._receive)
 
     def exchange(self, others: set[int]) -> Report:
-        """Send this node's report to the nodes in `others`, and return it."""
+        """Build this node's status report, send it to `others`, forget all unlisted peers, and return it."""
         own = self._own()
         self._note(self._links.me.number, own)
         message = json.dumps({name: getattr(own, name) for name in _FIELDS} | {_CLOCK: time.time()}).encode()
@@ -157,7 +157,7 @@ class Reports:
         return 0.0 if lacked_s is None else time.monotonic() - lacked_s
 
     def falls_behind(self, number: int) -> bool:
-        """Return whether loads should wait for a node's replica, according to its last report."""
+        """Return whether a replica lags enough for bulk loads to wait for it, but not enough to count as hung."""
         heard = self._heard.get(number)
         return heard is not None and _BEHIND_S < (self.lag_s(heard.report.applied) or 0.0) < _HANGS_S
 

@@ -260,13 +260,19 @@ class NodeSession(RemoteSession):
             self._send(requests.rows_request(stream, frames=False))
 
     def offer(self, request: Execute, *, is_partitioned: bool) -> Offer:
-        """Run a query on the other node, and offer its rows for third nodes to fetch. Raises errors.Error."""
+        """Run a query on the other node, which keeps its rows for a shuffle, and return their location and size.
+
+        Raises errors.Error.
+        """
         name = secrets.token_hex(16)
         sizes = self._exchanging({"offer": name, "is_dealt": is_partitioned}, request)
         return Offer(self.place, name, *(sizes[0] if sizes else ()))
 
     def take(self, request: Execute, offers: Sequence[Offer], part: int) -> None:
-        """Run a remote statement that reads one part of each offer as the table INPUT_ROWS. Raises errors.Error."""
+        """Run a remote statement on one partition of other nodes' shuffle outputs, as the table INPUT_ROWS.
+
+        Raises errors.Error.
+        """
         named = [{"place": offer.place, "name": offer.name} for offer in offers]
         self._exchanging({"take": named, "part": part}, request)
 
@@ -281,13 +287,19 @@ class NodeSession(RemoteSession):
         return int(self._exchanging({"load": "end"})[0][0])
 
     def release(self) -> str:
-        """Release the remote session, and return the secret with which to `adopt` it. Raises errors.Error."""
+        """Detach the remote session from this connection, and return the secret with which another takes it over.
+
+        Raises errors.Error.
+        """
         secret = secrets.token_hex(16)
         self._exchanging({"release": secret})
         return secret
 
     def adopt(self, secret: str) -> None:
-        """Replace the remote session with a released session of the same node. Raises errors.Error."""
+        """Close the remote session, and take over the one that another connection detached under `secret`.
+
+        Both must be on the same node. Raises errors.Error.
+        """
         self._exchanging({"adopt": secret})
 
     def _exchanging(self, exchange: dict[str, Any], request: Execute = _NOTHING) -> list[Row]:
@@ -300,7 +312,7 @@ class NodeSession(RemoteSession):
             self._exchange = None
 
     def _format_options(self, arrow: WantsArrow | None) -> dict[str, Any]:
-        """Return the request fields for the pending exchange instruction, or else for the result format."""
+        """Return the request fields for a pending shuffle, load or handover, or else for the result format."""
         if self._exchange is not None:
             return {"exchange": self._exchange}
         if arrow is lossless:
@@ -352,7 +364,10 @@ class NodeConnection(LinesConnection):
         return None if self._carrier.takes(line) else legacy_protocol.read_line(line)
 
     def answer_at_once(self, data: bytes) -> Task[None] | None:
-        """Return a task for one short line of requests, unless rows are being exchanged."""
+        """Return a task that runs one short line of requests on the event loop, or None if a worker must.
+
+        A worker is needed, for example, during an upload or shuffle, and for SUBSCRIBE.
+        """
         is_busy = self._sent is not None or self._load is not None or self._offer or self._held is not None
         if is_busy or len(data) > _SHORT_BYTES or not self.has_session or not self.server.may_run.is_set():
             return None
@@ -391,7 +406,7 @@ class NodeConnection(LinesConnection):
             self._end_job(job)
 
     def send(self, data: bytes, *more: Piece) -> None:
-        """Send whole lines or frames, preceded by the time if the clock has advanced."""
+        """Send whole lines or frames, preceded by this node's commit clock if that has advanced."""
         super().send(self._carrier.before(data), *more)
 
     def greet(self) -> None:
@@ -407,13 +422,16 @@ class NodeConnection(LinesConnection):
         return {}
 
     def handle(self, message: Message) -> None:
-        """Handle one request, and withdraw any offer once its transaction has ended. Raises ConnectionLost."""
+        """Handle one request, and discard any shuffle output whose transaction has ended. Raises ConnectionLost."""
         super().handle(message)
         if self._offer and self._load is None and not self.in_transaction:
             self._withdraw()
 
     def execute(self, sql: str, request: requests.Statements) -> Result:
-        """Run one statement of a request, with the uploaded rows if it reads them. Raises errors.Error."""
+        """Run another node's statement with any uploaded rows, or its load, shuffle or handover instruction.
+
+        Raises errors.Error.
+        """
         if request.exchange == {"load": "end"}:
             return self._end_load()
         if request.exchange == {"load": "confirm"}:
@@ -483,10 +501,13 @@ class NodeConnection(LinesConnection):
         super()._forget_rows()
 
     def _after_statements(self) -> None:
-        """Keep the uploaded rows, because preparatory statements may precede the one that reads them."""
+        """Do nothing, so that uploaded rows survive the statements that precede the one that reads them."""
 
     def _exchanging(self, batch: Sequence[Request], fields: Mapping[str, Any]) -> Result:
-        """Offer a query's rows, read other nodes' offers, or hand the session over. Raises errors.Error."""
+        """Publish a query's rows for a shuffle, run a statement on shuffled rows, or hand the session over.
+
+        Raises errors.Error.
+        """
         if "release" in fields or "adopt" in fields:
             self._hand_over(fields)
             return Result((), "HANDOVER")
@@ -506,7 +527,7 @@ class NodeConnection(LinesConnection):
         return Result(columns, result.tag, rows=[(offered.rows, offered.bytes)])
 
     def _hand_over(self, fields: Mapping[str, str]) -> None:
-        """Release this connection's session, or adopt a released one.
+        """Detach this connection's session under a secret, or take over one that another connection detached.
 
         The connection that removes a session from the registry owns it: the new one, or the old one as it ends.
         """
@@ -526,7 +547,7 @@ class NodeConnection(LinesConnection):
         self._offer = ""
 
     def ended(self) -> None:
-        """Withdraw any offer, and close a released session that was never adopted."""
+        """After a disconnect, discard shuffle output and uploads, and close any unclaimed detached session."""
         self._withdraw()
         if (session := self._all_released.pop(self._released, None)) is not None:
             session.close()

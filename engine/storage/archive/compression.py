@@ -31,7 +31,10 @@ def pack(data: bytes) -> bytes:
 
 
 def check(packed: bytes, what: str = "a part of the archive") -> None:
-    """Raise OperationalError unless `packed` is intact output of `pack`. `what` names the data in errors."""
+    """Raise OperationalError if compressed data is truncated, fails its checksum or has an unknown format.
+
+    `what` names the data in errors.
+    """
     if len(packed) < _HEAD.size + _FIELDS.size:
         raise damaged(what, "it is truncated")
     magic, checksum = _HEAD.unpack_from(packed)

@@ -19,7 +19,7 @@ class Coverage:
     tip: Segment | None = None
 
     def with_segments(self, segments: Iterable[Segment]) -> Coverage:
-        """Return a copy that also covers `segments`."""
+        """Return a copy whose archived WAL ranges include `segments`, merging the ranges that touch."""
         added = [*segments] if self.tip is None else [self.tip, *segments]
         spans: list[tuple[int, int]] = []
         for after, last in sorted([*self.spans, *((one.after, one.last) for one in added)]):

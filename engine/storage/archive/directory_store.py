@@ -110,7 +110,7 @@ class DirectoryStore:
         return folder
 
     def _sweep(self) -> None:
-        """Delete abandoned incoming files, at most once per `_ABANDONED_S`."""
+        """Delete the partly written temporary files that a crash has left, at most once per `_ABANDONED_S`."""
         if time.monotonic() < self._sweep_at:
             return
         self._sweep_at = time.monotonic() + _ABANDONED_S

@@ -50,7 +50,10 @@ class Secret:
 
     @classmethod
     def read(cls, path: str) -> Secret:
-        """Read a key file of random bytes or text. Trailing newlines are ignored, as editors add and drop them."""
+        """Derive the archive's AES key and its fingerprint from a key file. Raises errors.Error.
+
+        The file holds random bytes or text. Trailing newlines are ignored, as editors add and drop them.
+        """
         if find_spec("cryptography") is None:
             raise NotSupportedError(
                 "an encrypted archive requires the cryptography package",
@@ -106,7 +109,7 @@ class Secret:
 
 
 def seal(key: str, packed: bytes, secret: Secret | None) -> bytes:
-    """Wrap packed data in an envelope for the store, encrypting it if there is a secret."""
+    """Return the bytes to store: a header with the object's key, then the data, encrypted given a secret."""
     name = key.encode()
     header = _HEAD.pack(_MAGIC, FORMAT, secret.fingerprint if secret else _PLAIN, len(name)) + name
     header += _CHECKSUM.pack(crc32(header))
@@ -114,7 +117,10 @@ def seal(key: str, packed: bytes, secret: Secret | None) -> bytes:
 
 
 def unseal(key: str, stored: bytes, secret: Secret | None, what: str) -> bytes:
-    """Verify an object that was read under `key`, and return its packed data. `what` names it in errors."""
+    """Check a stored object's header against `key`, and return its data, decrypted but still compressed.
+
+    `what` names the object in errors.
+    """
     if len(stored) < _HEAD.size:
         raise damaged(what, "it is truncated")
     magic, number, fingerprint, length = _HEAD.unpack_from(stored)

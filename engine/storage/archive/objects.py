@@ -41,7 +41,7 @@ class Store(Protocol):
     location: str
 
     def create(self) -> None:
-        """Prepare the store for `write`."""
+        """Initialize the storage location as an archive, so that objects can be written to it."""
 
     def write(self, key: str, content: bytes) -> None:
         """Write an object atomically and durably."""
@@ -110,12 +110,12 @@ class Objects:
         self._write(key, pack(data))
 
     def put_packed(self, key: str, packed: bytes) -> None:
-        """Store the output of `pack`. Raises XX001 if it has been corrupted since it was packed."""
+        """Store already compressed data as an object. Raises XX001 if its checksum no longer matches."""
         check(packed, f'the data to archive as "{key}"')
         self._write(key, packed)
 
     def _write(self, key: str, packed: bytes) -> None:
-        """Wrap packed data in an envelope, encrypted if there is a secret, and store it under `key`."""
+        """Store compressed data under `key` with an identifying header, encrypted if there is a secret."""
         self._retrying(partial(self._store.write, _checked(key), seal(key, packed, self._secret)))
 
     def get(self, key: str) -> bytes:

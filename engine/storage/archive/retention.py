@@ -68,7 +68,7 @@ def _readable(timeline: Timeline, id_: str) -> BaseBackup | None:
 
 
 def _is_complete(timeline: Timeline, base: BaseBackup) -> bool:
-    """Return whether a backup's pieces and the WAL that makes them consistent exist, without reading them."""
+    """Return whether a backup's file chunks and the WAL that they need exist, without reading them."""
     if timeline.available_pieces(base) != base.pieces:
         return False
     position = base.start
@@ -89,7 +89,7 @@ def _segments(timeline: Timeline, until_us: int) -> Iterator[Segment]:
 
 
 def _expire_pieces(timeline: Timeline, kept: list[BaseBackup], now_us: int) -> None:
-    """Delete the pieces that no manifest refers to, unless they may belong to a backup in progress."""
+    """Delete the file chunks that no base backup uses, unless they may belong to one in progress."""
     objects, blocks = timeline.objects, f"{timeline.name}/{BLOCKS}"
     needed = {piece.key for base in kept for piece in base.pieces}
     long_ago = new_name(now_us - OVERLAP_US)

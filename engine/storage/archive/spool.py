@@ -49,7 +49,7 @@ class Spool:
 
     @property
     def waiting(self) -> list[Segment]:
-        """Return the pending segments, oldest first."""
+        """Return the WAL segments that are not yet uploaded to the archive, oldest first."""
         with self._lock:
             return list(self._sizes)
 
@@ -82,7 +82,7 @@ class Spool:
             raise file_error(error, f'cannot write to "{self.path}"') from None
 
     def add(self, segment: Segment, packed: bytes) -> None:
-        """Durably append the next segment. Only one thread at a time may call this."""
+        """Durably queue a WAL segment on local disk for upload. Only one thread at a time may call this."""
         self.claim()
         new = self.path / _NEW
         try:
@@ -132,7 +132,7 @@ class Spool:
 
 
 def remove_spools(directory: Path, but: str) -> None:
-    """Remove the spools of all timelines except `but`, ignoring errors."""
+    """Delete the local WAL upload queues of all timelines except `but`, ignoring errors."""
     with suppress(OSError):
         for path in (directory / FOLDER).iterdir():
             if path.name != but and path.name[:1].isdigit():

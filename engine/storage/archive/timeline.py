@@ -130,7 +130,7 @@ class BaseBackup:
 
     @property
     def pieces(self) -> set[Piece]:
-        """Return the pieces of all shard files."""
+        """Return the set of archived chunks that make up the backup's shard files."""
         return {piece for file in self.files for piece in file.pieces}
 
     @property
@@ -173,7 +173,7 @@ class Timeline:
         return next(self._undamaged(reversed(self.base_ids())), None)
 
     def available_pieces(self, base: BaseBackup) -> set[Piece]:
-        """Return the pieces of a backup that the store lists outside cold storage, without reading them."""
+        """Return the backup's file chunks that the store lists outside cold storage, without reading them."""
         folders = {piece.key.rpartition("/")[0] for piece in base.pieces}
         keys = {
             f"{folder}/{name}" for folder in folders for name in self.objects.names(folder, readable=True)

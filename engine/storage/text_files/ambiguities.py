@@ -86,7 +86,10 @@ def notices(sample: Sample, reading: FileRead) -> list[Notice]:
 
 
 def _ambiguity_checks(grid: Grid, file: str, reading: FileRead) -> Iterator[_Check]:
-    """Yield a check for each ambiguity in the raw text."""
+    """Yield a function for each ambiguity in a file sample, such as a title line or the order of a date.
+
+    Each takes the columns and rows as DuckDB reads them, and returns a notice or None.
+    """
     options = reading.options
     if not options & {"skip", "header"}:
         if any(line.strip() and not _IGNORABLE_LINE.match(line) for line in grid.above):
@@ -124,7 +127,7 @@ def _ambiguity_checks(grid: Grid, file: str, reading: FileRead) -> Iterator[_Che
 
 
 def _losses(grid: Grid, at: int, texts: Sequence[str], reading: FileRead) -> tuple[re.Pattern[str], ...]:
-    """Return patterns for the values that would lose information, if the column is or looks like an integer."""
+    """Return regexes for values that an integer column would alter, such as fractions; () for other columns."""
     if reading.has_types:
         is_integer = at < len(reading.filled) and reading.filled[at].type in _INTEGERS
         return (_FRACTION,) if is_integer else ()
@@ -253,7 +256,7 @@ def _readings(text: str) -> dict[str, tuple[int, int, int]]:
 
 
 def _common_readings(texts: Sequence[str]) -> list[str]:
-    """Return the fields that could come first in all of these dates, or [] if the choice makes no difference."""
+    """Return which of "day", "month" and "year" could come first in all these dates, or [] if unambiguous."""
     readings = [_readings(text) for text in texts]
     common = [first for first in _ORDERS if readings and all(first in one for one in readings)]
     matters = any(len({one[first] for first in common}) > 1 for one in readings)

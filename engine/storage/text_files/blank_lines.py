@@ -86,7 +86,7 @@ class BlankLines:
         return spans + trailing
 
     def _candidates(self, data: _Bytes, end: int) -> Iterator[_Span]:
-        """Yield the lines before `end` that are blank unless they are inside quotes."""
+        """Yield the byte ranges of the blank-looking lines before `end`, which may be inside quoted values."""
         newline, spaces = _newline(data), b" \t".replace(self.delimiter, b"")
         blank = self.separators if self.is_everywhere else b"[" + spaces + b"]++"
         pattern = re.compile(newline + b"(" + blank + rb")(?=[\r\n])")
@@ -97,7 +97,7 @@ class BlankLines:
                 yield from (one.span(1) for one in found if one.start() < stop)
 
     def _trailing(self, data: _Bytes) -> list[_Span]:
-        """Return the blank lines after the last value."""
+        """Return the byte ranges of the lines at the file's end that have only spaces or separators."""
         newline, pattern = _newline(data), re.compile(b"(" + self.separators + rb")?\r?")
         spans, end = [], len(data)
         while (before := data.rfind(newline, 0, end)) >= 0 and (

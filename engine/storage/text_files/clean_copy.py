@@ -93,9 +93,10 @@ def strip_eof_padding(data: bytes) -> bytes:
 def write_copy(
     path: Path, copy: Path, encoding: str | None, *, has_one_line_end: bool = True, skips: bool = False
 ) -> None:
-    """Write a cleaned copy of a file. Raises DataError (22021) for bytes invalid in the encoding, and OSError.
+    """Copy a file as UTF-8, without a byte order mark, Excel's `sep=` line or trailing Ctrl-Z and NUL bytes.
 
-    If `has_one_line_end` is false, row endings are normalized. `skips` keeps all leading lines, as in `needs_copy`.
+    If `has_one_line_end` is false, row endings are normalized. `skips` keeps all leading lines. Raises DataError
+    (22021) for bytes invalid in the encoding, and OSError.
     """
     with path.open("rb") as source, copy.open("wb") as target:
         decoder = None if encoding in (None, UTF_8) else decoder_of(encoding, source.read(HEAD_BYTES))

@@ -106,7 +106,7 @@ def _text(value: Any) -> str:
 
 
 def numbered_rows(lines: Iterable[str], delimiter: str, quote: str = '"') -> Iterator[NumberedRow]:
-    """Yield each row with the line in which it begins. A row whose quotes are wrong is None."""
+    """Parse CSV lines, and yield (first line number, fields) per row, with None for badly quoted fields."""
     reader = csv.reader(lines, delimiter=delimiter, quotechar=quote, strict=True)
     while True:
         line = reader.line_num + 1

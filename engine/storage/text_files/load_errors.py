@@ -63,9 +63,10 @@ class Fault:
 
 
 def explain_load_error(error: Error, files: Mapping[str, str], load: Load) -> Error:
-    """Return a concise replacement for a load's error, or the same error if the file is not its cause.
+    """Rewrite a CSV load's error as one line with the file, line number, cause and remedy, and return it.
 
-    `files` maps the paths that DuckDB read to the names that the user knows.
+    An error that the file did not cause is returned unchanged. `files` maps the paths that DuckDB read to the names
+    that the user knows.
     """
     about_csv, named = _ABOUT_CSV.search(error.message), _FILE.search(error.message)
     path = next(iter(files)) if len(files) == 1 else "" if named is None else named[1] or named[2]
@@ -101,7 +102,7 @@ def header_fault(
     *,
     is_file: bool = True,
 ) -> Fault | None:
-    """Return the fault in the header's position or column order for a load with these options, or None.
+    """Return the line, cause and remedy if a CSV header is misplaced or does not fit the table, or None.
 
     `is_file` is false for COPY FROM STDIN, which has neither BY NAME nor format detection.
     """
@@ -155,7 +156,7 @@ def _row_of_nulls(rows: Iterator[NumberedRow]) -> Fault | None:
 
 
 def _irregular_row(rows: Iterator[NumberedRow], sample: Sample, load: Load, title_lines: int) -> Fault:
-    """Return why DuckDB could not detect the format."""
+    """Find the CSV line that defeated DuckDB's format detection, and return its number, cause and remedy."""
     skip = load.options.get("skip", "").strip("'")
     for line, row in rows:
         if line <= (int(skip) if skip.isdigit() else title_lines) or row == []:
@@ -170,7 +171,10 @@ def _irregular_row(rows: Iterator[NumberedRow], sample: Sample, load: Load, titl
 
 
 def _in_line(error: Error, record: int, rows: Iterator[NumberedRow], sample: Sample, load: Load) -> Fault:
-    """Return the fault that DuckDB found in a record. Record and line numbers differ if values have line breaks."""
+    """Translate DuckDB's error about a CSV record into a line number, a cause and a remedy.
+
+    Record and line numbers differ if values have line breaks.
+    """
     line, row = (
         next(islice(rows, record - 1, None), (record, None)) if record <= _ROWS_TO_READ else (record, None)
     )

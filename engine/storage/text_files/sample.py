@@ -37,7 +37,7 @@ class Sample:
         return len(self.head) == self.size
 
     def whole_lines(self) -> Iterator[bytes]:
-        """Yield `head` without its incomplete last line, and then the later blocks."""
+        """Yield the sampled blocks of the file's bytes, in order, each trimmed to complete lines."""
         yield self.head if self.is_whole else self.head[: self.head.rfind(b"\n") + 1]
         yield from self.later
 
@@ -64,7 +64,10 @@ def matching_files(name: str, ending: str) -> list[Path]:
 
 
 def take_sample(path: Path) -> Sample | None:
-    """Sample a file. Return None if it is not a readable, regular local file, or is compressed with zstd."""
+    """Return a file's first 64 KiB and a few evenly spaced later blocks; for gzip, only the beginning.
+
+    Return None if it is not a readable, regular local file, or is compressed with zstd.
+    """
     try:
         status = path.stat()
         if not S_ISREG(status.st_mode):

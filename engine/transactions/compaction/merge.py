@@ -32,7 +32,10 @@ def blocks_by_group(
     groups: Sequence[RowGroup],
     terms: Sequence[tuple[str, str]],
 ) -> dict[Zone, list[Zone]]:
-    """Scan a table's sort key, and return the blocks of each row group. `terms` come from `sort_terms`."""
+    """Scan a table, and return each row group's rowid blocks with their row counts and sort key bounds.
+
+    `terms` come from `sort_terms`.
+    """
     starts, found = [group.start for group in groups], dict[int, list[Zone]]()
     key = ", ".join(f"{value}, '{direction}'" for value, direction in terms)
     # Row groups begin at any rowid, so a block that has rows of several is divided.
@@ -53,7 +56,10 @@ def blocks_by_group(
 
 
 def _coarsened(blocks: list[Zone]) -> list[Zone]:
-    """Make an unsorted row group one block. Its parts would be opened at random, and many ranges are slow to scan."""
+    """Return a row group's rowid blocks, merged into one if their key ranges show it to be unsorted.
+
+    Its parts would otherwise be merged in random order, and many ranges are slow to scan.
+    """
     return [joined(blocks)] if len(runs_of(blocks)) > _SORTED_RUNS else blocks
 
 
@@ -87,7 +93,7 @@ class Merge:
         self._open: list[Zone] = []
 
     def next_step(self, connection: duck.Connection) -> Step:
-        """Return the rowids whose lowest rows are to be moved next, or none at the end."""
+        """Return the rowid ranges that hold the next row group's worth of lowest sort keys, or [] when done."""
         self._recount(connection)
         while self._closed and self._settled_rows() < policy.FULL_ROWS:
             if rows_in(self._open) >= _OPEN_GROUPS * policy.FULL_ROWS:
@@ -97,7 +103,7 @@ class Merge:
         return _ranges(self._open)
 
     def _settled_rows(self) -> int:
-        """Return how many rows are certain to come before all closed blocks."""
+        """Return how many rows of the blocks being merged surely sort before all blocks not yet started."""
         bound = self._closed[-1].low
         return rows_in(block for block in self._open if block.high <= bound)
 

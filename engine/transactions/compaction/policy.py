@@ -55,12 +55,15 @@ class Policy:
     sorts_all: bool = False
 
     def is_due(self, groups: Sequence[RowGroup], dead_share: float) -> bool:
-        """Return whether a table is worth measuring in detail. `groups` count all their rows as live."""
+        """Return whether a table has enough deleted rows or small row groups to be considered for compaction.
+
+        `groups` count all their rows as live.
+        """
         weight = dead_share * sum(group.weight for group in groups)
         return (dead_share > self.dead_share and weight > self.dead_weight) or self._is_fragmented(groups)
 
     def steps(self, groups: Sequence[RowGroup]) -> list[Step]:
-        """Return the moves after which the wasteful row groups have no live rows."""
+        """Return the rowid ranges to rewrite, grouped by transaction, to empty the sparse or small row groups."""
         groups = [group for group in groups if group.live]
         frees, merges = self._is_sparse(groups), self._is_fragmented(groups)
         chosen = [

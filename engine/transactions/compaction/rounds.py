@@ -61,7 +61,7 @@ class Round:
         self._history = history
 
     def wasteful_tables(self, is_wanted: Callable[[ShardTable], bool]) -> list[ShardTable]:
-        """Return the tables that have rows to move or row groups to free. This only reads."""
+        """Return the wanted tables that need compaction: those with dead rows, small row groups or bad order."""
         with self._store.key_maps.connect() as connection:
             tables = tables_on(connection, self._store.number)
         for known in (self._history.tidy, self._history.ordered):
@@ -147,7 +147,7 @@ class Round:
         return () if is_unbounded else sort_terms(known.sort_key, known.columns)
 
     def _blocks_to_merge(self, table: ShardTable, terms: _Terms) -> dict[Zone, list[Zone]]:
-        """Return the blocks of the row groups that overlap too much, or are wasteful."""
+        """Return the row groups to re-sort, as overlapping, sparse or small, each with its rowid blocks."""
         groups = self._located(table)
         with self._store.key_maps.connect() as connection:
             blocks = blocks_by_group(connection, table, groups, terms)
@@ -176,9 +176,10 @@ class Round:
             return False
 
     def _is_unsorted(self, table: ShardTable) -> bool:
-        """Return whether a table needs a merge.
+        """Return whether a sorted table's row groups overlap enough to need sorting again.
 
-        This scans its sort key, so it waits for half a row group of new rows.
+        This scans its sort key, so it returns False until there is half a row group of new rows. OPTIMIZE TABLE always
+        sorts.
         """
         if not (terms := self._sort_terms(table)) or self._policy.sorts_all:
             return bool(terms)

@@ -125,7 +125,7 @@ def _starts(connection: duck.Connection, table: ShardTable, sizes: Sequence[int]
 
 
 def _next_start(connection: duck.Connection, table: ShardTable, end: int) -> int:
-    """Return where the row group begins that follows the one with this end."""
+    """Return the first rowid of the next row group at or after `end`, skipping gaps left by freed ones."""
     found = duck.rows(connection, f"SELECT rowid FROM {table.source} WHERE rowid >= {end} LIMIT 1")
     live: int = found[0][0] if found else end
     if live == end or _count_groups(connection, table, end, end):

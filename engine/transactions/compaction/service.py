@@ -48,7 +48,7 @@ class Request:
     report: Callable[[float], None] = lambda _: None
 
     def part(self, index: int, count: int) -> Request:
-        """Return the request for one of several equal parts of the work."""
+        """Return a copy of the request that reports its progress as part `index` of `count` equal parts."""
         return Request(self.tables, self.sorts_all, lambda done: self.report((index + done) / count))
 
 
@@ -95,7 +95,7 @@ class Compactor:
         close_at_exit(self)
 
     def wake(self, number: int) -> None:
-        """Schedule a shard for the next pass. This never raises."""
+        """Queue a shard for background compaction, starting the thread if needed. This never raises."""
         if number in self._changed and self._thread is not None:
             return
         with self._lock, suppress(OperationalError):  # If no thread can start, the next call retries.
@@ -104,13 +104,13 @@ class Compactor:
                 self._thread = start_thread(self._run, name="duckraft-compactor", daemon=True)
 
     def wake_for_sorted(self) -> None:
-        """Schedule the shards with sorted tables, which may be unsorted without a new write."""
+        """Queue the shards with sorted tables for compaction, as they may be unsorted without a new write."""
         for table in self._catalog().tables.values():
             for number in table.homes if table.sort_key else ():
                 self.wake(number)
 
     def close(self) -> None:
-        """End the thread, after the step that it is taking."""
+        """Stop the background compaction thread, and wait for its current step to end."""
         with self._lock:
             self._closing.set()
             thread = self._thread
@@ -134,7 +134,7 @@ class Compactor:
         return reasons
 
     def _turn(self, number: int) -> _Turn:
-        """Return the state that orders a shard's requested and automatic rounds, creating it if needed."""
+        """Return the per-shard lock with which VACUUM preempts background compaction, creating it if needed."""
         return self._turns.setdefault(number, _Turn(CancellableLock()))
 
     def _run(self) -> None:
@@ -153,7 +153,7 @@ class Compactor:
             rest_s = _SURVEY_REST * self._survey_s if failed == self.rounds["failed"] else _LONGEST_REST_S
 
     def _visit(self, number: int) -> bool:
-        """Run an automatic round on a shard, and return whether it has finished."""
+        """Run background compaction on a shard, logging errors. Return False if it must be retried later."""
         from .rounds import ShardHistory  # Imported lazily: most short-lived databases never get here.
 
         supervisor = self._transactions.supervisor

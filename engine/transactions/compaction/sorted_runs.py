@@ -25,18 +25,18 @@ class Zone:
 
 
 def rows_in(zones: Iterable[Zone]) -> int:
-    """Return how many live rows some zones have."""
+    """Return the total number of live rows in these rowid ranges."""
     return sum(zone.rows for zone in zones)
 
 
 def joined(zones: Sequence[Zone]) -> Zone:
-    """Return the smallest zone that includes all of these."""
+    """Combine rowid ranges into one that spans their rowids and key bounds, and sums their row counts."""
     rowids = range(min(zone.rowids.start for zone in zones), max(zone.rowids.stop for zone in zones))
     return Zone(rowids, rows_in(zones), min(zone.low for zone in zones), max(zone.high for zone in zones))
 
 
 def runs_of(groups: Iterable[Zone]) -> list[list[Zone]]:
-    """Return the fewest runs that have these row groups, the smallest first."""
+    """Divide row groups into the fewest sorted runs of non-overlapping key ranges, smallest run first."""
     runs: list[list[Zone]] = []
     for group in sorted(groups, key=lambda group: (group.low, group.high)):
         # The run that ends closest is most likely the one that this row group was written with.

@@ -132,12 +132,12 @@ class ShardSteps:
             duck.clean_up(connection, "COMMIT")
 
     def _is_mark_freed(self) -> bool:
-        """Return whether the checkpoint freed empty row groups, judging by the old identity row's."""
+        """Return whether a checkpoint freed empty row groups, judging by a marker row rewritten before it."""
         with self._store.key_maps.connect() as connection:
             return len(row_groups(connection, self._identity)) == 1
 
     def _is_mark_passed(self) -> bool:
-        """Return whether all snapshots older than the last `_mark` have ended.
+        """Return whether all DuckDB snapshots from before the last rewrite of the shard's marker row have ended.
 
         DuckDB does not list its snapshots, but a new unique index treats a retained row version as a duplicate.
         """

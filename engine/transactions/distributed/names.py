@@ -23,7 +23,7 @@ def name_for(transaction: str, decider: str, others: Sequence[str], user_name: s
 
 
 def decider_of(name: str) -> str:
-    """Return the group whose commit decides the transaction."""
+    """Extract from a prepared transaction's name the replication group whose commit decides its outcome."""
     return name.split(".", 2)[2]
 
 

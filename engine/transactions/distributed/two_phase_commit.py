@@ -106,7 +106,10 @@ def _in_two_phases(transaction: str, groups: Sequence[str]) -> Steps[Sequence[st
 
 
 def settle(group: str, name: str) -> Steps[None]:
-    """Resolve a transaction left prepared in a group. Raises errors.Error if the deciding group is unreachable."""
+    """Commit a group's leftover prepared transaction if the deciding group committed, or else abort it.
+
+    Raises errors.Error if the deciding group is unreachable.
+    """
     is_decided = yield AbortIfUndecided(decider_of(name), name)
     yield End(group, name, is_decided)
 

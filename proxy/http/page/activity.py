@@ -50,7 +50,7 @@ def running(snapshot: Snapshot, *, may_operate: bool = True) -> Html:
 
 
 def _queue(sessions: Sequence[SessionInfo], now: float) -> Html | None:
-    """Return a summary of the admission queue, unless it is empty."""
+    """Render how many statements admission control has queued and the longest wait, or return None for none."""
     waits_s = [since(one.statement_at, now) for one in sessions if one.state == "queued" and one.statement_at]
     if not waits_s:
         return None
@@ -80,7 +80,7 @@ def _more(count: int) -> Html | None:
 def _session(
     snapshot: Snapshot, node: str, one: SessionInfo, wait: TransactionInfo | None, *, may_operate: bool
 ) -> Html:
-    """Render a session's list entry: its duration, state, user and SQL, and if local its plan and buttons."""
+    """Render a session's duration, state, user and SQL, with its plan and buttons if it is on this node."""
     who = " from ".join(part for part in (one.user_name or one.application, one.address) if part)
     state = one.state if wait is None else f"waiting for {wait.waits_for}"
     is_odd = wait is not None or one.state == "queued" or one.state.endswith("in transaction")

@@ -111,12 +111,12 @@ def tables(snapshot: Snapshot) -> Html:
 
 
 def _rows(shards: Sequence[ShardInfo]) -> int:
-    """Sum the known row counts. A replication group may not have reported its own."""
+    """Return the total row count of a table's shards, counting those that have not reported as 0."""
     return sum(shard.rows or 0 for shard in shards)
 
 
 def _bars(shards: Sequence[ShardInfo]) -> Html | str:
-    """Render a bar for every shard, however many there are, so that an outlier is visible."""
+    """Render an SVG bar chart of a table's rows per shard, or only a text for a replicated or empty table."""
     if shards[0].holds == "all rows":
         return "a copy on every node" if len(shards) == 1 else f"a copy in each of {len(shards)} groups"
     counts = [shard.rows or 0 for shard in shards]

@@ -28,7 +28,7 @@ def nodes(snapshot: Snapshot) -> Html:
 
 
 def _members(group: Record, replicas: Sequence[Record]) -> str:
-    """List the nodes of a group, each with its problems."""
+    """Return a group's nodes as comma-separated text, each with any problems in parentheses."""
     troubles = {one["node"]: _trouble(one) for one in replicas if one["group_name"] == group["group_name"]}
     troubles |= {node: "unreachable" for node in group["nodes"] if node not in group["present_nodes"]}
     return ", ".join(f"{node} ({troubles[node]})" if troubles.get(node) else node for node in group["nodes"])
@@ -66,7 +66,7 @@ def _node(node: Record, replica: Record | None, shards: int, here: str) -> Html:
 
 
 def _shards(count: int, role: str) -> Html:
-    """Render a square for each shard. Every node has all shards."""
+    """Render one square per shard, up to 64, for a node's card. Every node has all shards."""
     what = f"{'the primary' if role == 'primary' else 'a replica'} of {count} shard{'s' if count > 1 else ''}"
     return element(
         "p", *[element("i")] * min(count, 64), class_="shards", role="img", aria_label=what, title=what

@@ -21,7 +21,7 @@ _LEVELS = {Level.WARNING: "warning", Level.CRITICAL: "critical"}
 
 
 def parts_of(snapshot: Snapshot) -> Mapping[str, Html]:
-    """Render all parts for ordinary viewers, keyed by element ID."""
+    """Render the dashboard's changing sections as HTML by element ID, without the operators' buttons."""
     return {
         "state": _state(snapshot),
         "findings": _findings(snapshot),
@@ -40,7 +40,7 @@ def parts_of(snapshot: Snapshot) -> Mapping[str, Html]:
 
 
 def parts_of_operators(snapshot: Snapshot, parts: Mapping[str, Html]) -> Mapping[str, Html]:
-    """Return the ordinary viewers' `parts` with the operator buttons added."""
+    """Return the dashboard's HTML sections with buttons added that cancel or end the running sessions."""
     return {**parts, BUTTONS: running(snapshot)}
 
 

@@ -35,7 +35,7 @@ def plan_of(database: Database, session: str) -> Html:
 
 
 def _branches(values: Mapping[str, Any]) -> list[Html]:
-    """Render each field of EXPLAIN's output as a branch (see docs/explain.md)."""
+    """Render each field of a JSON plan as an item of a nested HTML list (see docs/explain.md)."""
     return [
         element("li", element("small", f"{name.replace('_', ' ')} "), *_render_value(name, value))
         for name, value in values.items()

@@ -109,7 +109,7 @@ class ArchiveService:
         links.serve(_SERVICE, self._answer)
 
     def know(self, gateway: Gateway) -> None:
-        """Attach the group's database once the node has opened it."""
+        """Give the service the group's newly opened database, so that it can answer archive requests."""
         gateway.shared(Companions).append(self)
         self._gateway = gateway
 

@@ -34,7 +34,7 @@ class Condition:
 
 
 def condition_of(gateway: Gateway) -> Condition:
-    """Return a primary's condition, with only the fields about prepared transactions filled in."""
+    """Report whether a primary has prepared transactions, and which of them have lost their session."""
     prepared = gateway.transactions.prepared
     orphans = prepared.orphans({session.name for session in gateway.sessions.members()})
     return Condition(has_prepared=bool(prepared.names), orphans=orphans)
@@ -53,7 +53,7 @@ def serve_condition(links: Links, gateway: Gateway) -> None:
 
 
 def ask_condition(guest: Guest) -> Condition:
-    """Ask a group for its condition. Raises errors.Error if it has no primary."""
+    """Ask a group's primary for its health and prepared transactions. Raises errors.Error if it has none."""
     try:
         payload = json.loads(b"".join(guest.ask(_SERVICE, b"", _ANSWER_S)))
     except ProgrammingError:  # The group runs an earlier version.

@@ -178,13 +178,13 @@ class Guest:
         return statuses
 
     def stopped_by_disks(self) -> Sequence[str]:
-        """Return the members last reported to have full disks if the rest are no quorum, or else an empty list."""
+        """Return the members with full disks if that leaves the group without a quorum, or else []."""
         members = list(self._known.values())
         full = [one.name for one in members if one.is_full]
         return full if 2 * len(full) >= len(members) else []
 
     def without_quorum_s(self) -> float:
-        """Return how long too many members for a quorum have been silent, or 0 if that is unknown."""
+        """Return the seconds since a majority of the group's members was last heard from, or 0 if unknown."""
         heard_s = sorted(
             (self._links.last_heard_s(one.number) or 0.0 for one in self._known.values()), reverse=True
         )

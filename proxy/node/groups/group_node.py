@@ -54,9 +54,10 @@ class GroupNode:
         return self._child is not None
 
     def look(self, group: Group, processes: int) -> None:
-        """Start the process if it is not running, or send it updates. Raises errors.Error.
+        """Start this node's process for a replication group, restarting it with backoff if it has exited.
 
-        `group` is the group's current record, and `processes` the node's number of processes.
+        A running one is sent the peers' addresses from `group`, the current record, and the node's number of
+        `processes`. Raises errors.Error.
         """
         if self._child is not None:
             code = self._child.exit_code()
@@ -90,7 +91,7 @@ class GroupNode:
             self._child.ask_to_stop()
 
     def wait(self) -> None:
-        """Wait until the process has exited."""
+        """Wait until the group's process has exited, and kill it if it takes too long."""
         if self._child is not None:
             self._child.wait(self._options.clients.limits.drain_timeout_s)
             self._child = None
@@ -114,7 +115,7 @@ class GroupNode:
         return latest is not None and latest.id == group.id and not latest.is_founded
 
     def _options_for(self, group: Group) -> NodeOptions:
-        """Return the options for the process, and record its address in the coordination store."""
+        """Return a group process's startup options, choosing a free port and registering its address if new."""
         member, clients = self._options.member, self._options.clients
         listen = Address.parse(member.listen)
         reached = Address.parse(member.advertise or member.listen)

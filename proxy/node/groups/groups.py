@@ -109,7 +109,10 @@ class NodeGroups:
         return [self._state(group) for group in self._known.groups]
 
     def are_untroubled(self) -> bool:
-        """Return whether no built-in alert can apply to any group. The result is cached briefly."""
+        """Return whether all replication groups are complete and healthy, so that no built-in alert can apply.
+
+        The result is cached briefly.
+        """
         if time.monotonic() > self._untroubled[1]:
             self._untroubled = (
                 all(map(self._is_untroubled, self._known.groups)),
@@ -125,7 +128,7 @@ class NodeGroups:
         return False
 
     def condition(self, group: str) -> Condition:
-        """Ask a group's primary for the group's condition. Raises errors.Error."""
+        """Ask a group's primary for its health and its prepared transactions. Raises errors.Error."""
         return ask_condition(self._guest(self._find(group)))
 
     def release(self, group: str, nodes: Collection[str]) -> None:
@@ -220,7 +223,7 @@ class NodeGroups:
             guest.close()
 
     def _vouched(self, client: Client) -> Client:
-        """Return the client identity to present to a group, after its privileges have been checked here.
+        """Return a client's identity for a group, without user or role, since this node checks its privileges.
 
         Its `node` field signals that this node locates the primary itself, so any other member rejects its statements.
         """
