@@ -38,7 +38,10 @@ class Chart:
 
 
 def chart_of(columns: Sequence[Column], rows: Sequence[Row]) -> Chart | None:
-    """Build the chart of a result, or return None if it has no numbers to plot."""
+    """Return a result's plot data: the first column as x values, and each other numeric column as a series.
+
+    A single column is plotted against the row numbers. Return None if there are no numbers to plot.
+    """
     width = len(columns)
     numeric = [index for index in range(width) if _is_numeric([row[index] for row in rows])]
     drawn = [index for index in numeric if index > 0]
@@ -54,7 +57,10 @@ def chart_of(columns: Sequence[Column], rows: Sequence[Row]) -> Chart | None:
 
 
 def draw(chart: Chart, columns: int, lines: int, colour: bool) -> str:
-    """Render a chart at most `columns` wide. `lines` limits the height of a line chart or the number of bars."""
+    """Return a text chart: lines if the x values are numbers or times, and bars otherwise.
+
+    It is at most `columns` wide. `lines` limits the height of a line chart or the number of bars.
+    """
     points = [_position(place) for place in chart.places]
     known = [point for point in points if point is not None]
     if len(known) > 1 and len(known) >= sum(place is not None for place in chart.places):

@@ -294,7 +294,7 @@ def whole_command() -> click.Group:
 
 
 def run(arguments: Sequence[str]) -> int:
-    """Do what the command line says and return the exit code."""
+    """Run the subcommand or SQL shell that the arguments select, print any error, and return the exit code."""
     if list(arguments) == ["help"]:  # `help` is a common subcommand, and unlikely to mean a new database.
         arguments = ["--help"]
     with no_garbage_collection():
@@ -349,14 +349,14 @@ def _open_closed_streams() -> None:
 
 
 def _complete(instruction: str) -> int:
-    """Answer a completion request from the system shell."""
+    """Print the tab completions that bash or another system shell has requested, and return the exit code."""
     from .configuration.completion import answer
 
     return answer(whole_command(), instruction)
 
 
 def main() -> None:
-    """Do what the command line of this process says, and exit."""
+    """Run this process's command line, or answer a tab completion request, and exit with the resulting code."""
     try:
         _open_closed_streams()
         asked = os.environ.get("_DUCKRAFT_COMPLETE")

@@ -134,7 +134,10 @@ class Interpreter:
         self.run_items(parse(text), name, folder)
 
     def run_items(self, items: Iterable[Item], name: str = "", folder: Path | None = None) -> None:
-        """Run items in order. Raises Quit, and StopScript after an error if `stop_on_error` is set."""
+        """Run parsed SQL statements and shell commands in order, as one script.
+
+        Raises Quit, and StopScript after an error if `stop_on_error` is set.
+        """
         outer, source = self.source, Source(name, folder)
         self.source = source
         is_typed = self.output.interactive and not name
@@ -169,9 +172,9 @@ class Interpreter:
             self._nesting -= 1
 
     def take_query_buffer(self) -> str:
-        r"""Return the query buffer for a command such as `\g`: the unfinished statement, or else the last one.
+        r"""Return the SQL for a command such as `\g`: the unfinished statement, or else the last one.
 
-        The statement then counts as sent. Raises CommandError if there is none.
+        Its variables are substituted, and the unfinished statement is cleared. Raises CommandError if there is none.
         """
         statement = self.source.unfinished or self._last
         if statement is None:
@@ -212,7 +215,7 @@ class Interpreter:
             self._failed(exit_codes.SQL_ERROR)
 
     def _run_statements(self, statement: Statement) -> None:
-        """Run a source statement, which variable expansion may have turned into several."""
+        """Substitute shell variables in a statement, and run and print each statement of the resulting text."""
         expanded = self._expanded(statement)
         if _COPIES_STREAM.match(expanded.text):
             self._copy_stream(expanded.text)
@@ -287,7 +290,7 @@ class Interpreter:
             return result.fetchall()
 
     def read(self, sql: str, rows_max: int) -> tuple[Sequence[Column], list[Row]]:
-        """Run the user's statement for a command, returning its columns and up to `rows_max` rows.
+        """Run SQL with progress display and Ctrl-C, and return its columns and up to `rows_max` rows unprinted.
 
         Raises the same errors as `execute`.
         """
@@ -363,7 +366,7 @@ class Interpreter:
                 self.output.notice(f"Time: {(time.perf_counter() - start) * 1000:,.3f} ms")
 
     def _run_with_progress(self, work: Callable[[], None]) -> None:
-        """Call `work`, which runs a statement, and show its progress if it takes long."""
+        """Call `work`, which runs a statement, letting Ctrl-C cancel it and showing its progress if it is slow."""
         if not self.output.shows_progress or self.session.closed:
             run_cancellable(work, self._cancel)
             return

@@ -83,7 +83,10 @@ class LiveView:
         self._polling_session: Session | RemoteSession | None = None
 
     def tick(self) -> None:
-        """Show the view once the delay has passed, unless it was hidden. The waiting thread calls this repeatedly."""
+        """Start polling and displaying a statement's progress once it has run for `AFTER_S`, unless hidden.
+
+        The waiting thread calls this repeatedly.
+        """
         if self._thread is None and not self._is_hidden and time.monotonic() - self._begun_at >= AFTER_S:
             try:
                 self._thread = start_thread(self._poll, name="duckraft-live-view", daemon=True)
@@ -168,7 +171,7 @@ def _progress_query(session: Session | RemoteSession) -> str:
 
 
 def bars_of(steps: Sequence[Step], count_max: int) -> list[Bar]:
-    """Return one bar per step, or one per node if there are more than `count_max` steps."""
+    """Return one progress bar per row of `duckraft.progress`, or one per node beyond `count_max` rows."""
     if len(steps) <= count_max:
         return [_bar_of(step) for step in steps]
     nodes: dict[str, list[Step]] = {}
@@ -226,7 +229,7 @@ def draw(bars: Sequence[Bar], elapsed_s: float, columns: int) -> RenderableType:
 
 
 def summary(steps: Sequence[Step], spent_s: float) -> str:
-    r"""Summarize a statement's work in one line, or return "" if it used no shard (`\timing` shows the time)."""
+    """Return a line with a statement's duration, shards, rows and bytes, or "" if it used no shard."""
     shards = len({shard for step in steps for shard in step.shards})
     nodes = len({step.node for step in steps})
     where = _count(shards, "shard") + (f" on {nodes} nodes" if nodes > 1 else "")

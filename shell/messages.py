@@ -20,7 +20,7 @@ _LINE_COLUMNS = 80
 
 
 def describe(error: Error, statement: str = "", place: str = "") -> str:
-    """Format `error` in a few lines, without color.
+    """Format an error as uncolored text: SQLSTATE, message, the SQL line with a caret, detail and hint.
 
     `statement` is the text that its position refers to. `place` is an optional location such as `load.sql:12:8`.
     """

@@ -52,19 +52,19 @@ class Output:
         return sys.stdout if destination is None else destination.stream
 
     def redirect(self, target: str | None) -> None:
-        """Send all rows to the `Destination` for `target`, or to standard output if None. Raises OSError."""
+        """Send all further rows to a file or `|program`, or to standard output if None. Raises OSError."""
         self.close()
         if target is not None:
             self._redirection = Destination(target)
 
     def redirect_next(self, target: str) -> None:
-        """Send only the next result to the `Destination` for `target`. Raises OSError."""
+        """Send only the next result to a file or `|program`. Raises OSError."""
         self.end_next()
         self._next = Destination(target)
 
     @contextmanager
     def as_one_result(self) -> Iterator[None]:
-        """Treat all output of the block as one result for `redirect_next`. Raises OSError."""
+        """Keep a one-result redirection (`.once`) open for all output of the block, then close it. Raises OSError."""
         kept, following, self._next = self._redirection, self._next, None
         self._redirection = following or kept
         try:
@@ -75,7 +75,7 @@ class Output:
                 following.close()
 
     def end_next(self) -> None:
-        """End the redirection of `redirect_next`. Raises OSError if the last rows cannot be written."""
+        """Close the file or pipe of a one-result redirection, if any. Raises OSError if flushing it fails."""
         destination, self._next = self._next, None
         if destination is not None:
             destination.close()
@@ -88,13 +88,16 @@ class Output:
             destination.close()
 
     def wants_arrow(self) -> WantsArrow:
-        """Return the `arrow` argument for the next query, which decides whether its rows come as Arrow."""
+        """Return the callback that decides from a query's columns whether its rows are fetched as Arrow."""
         text_format = FORMATS.get(self._format_name)
         expects_many = self._destination is not None or _is_file(sys.stdout)
         return wants_arrow(expects_many, text_format is not None and text_format.takes_json)
 
     def result(self, result: Result, check_cancelled: Callable[[], None]) -> None:
-        """Print the rows of a result. `check_cancelled` is called before each batch, and raises to cancel."""
+        """Write a result's rows to the current output in the selected format, and end any one-result redirection.
+
+        `check_cancelled` is called before each batch, and raises to cancel.
+        """
         try:
             if self._format_name in BINARY_FORMATS:
                 self._write_file(self._format_name, result, check_cancelled)
@@ -251,7 +254,7 @@ class Output:
         return not self.settings.quiet and sys.stderr.isatty() and os.environ.get("TERM", "dumb") != "dumb"
 
     def text(self, text: str) -> None:
-        """Print a command's text output to the row stream."""
+        """Print a shell command's text where query results go: standard output, or the current redirection."""
         shown = visible(text) if self.rows_stream.isatty() else text
         self._write([shown + "\n"])
 
@@ -266,7 +269,7 @@ class Output:
         sys.stderr.flush()
 
     def error(self, error: Error, statement: str = "", place: str = "") -> None:
-        """Print an error about `statement`."""
+        """Print a database error to standard error, with its location and its position in `statement`."""
         self._print_diagnostic(describe(error, statement, place))
 
     def warn(self, notice: Notice) -> None:

@@ -59,7 +59,7 @@ def _visible(value: Any) -> Any:
 
 
 def _tree(values: Values) -> Tree:
-    """Build a plan's display tree: its tier, reason, timings, tables, SQL and merge step."""
+    """Build the display tree of an EXPLAIN plan: its execution strategy, reason, timings, tables, SQL and merge."""
     from rich.tree import Tree
 
     tier = values["tier"]
@@ -153,7 +153,7 @@ def _table_line(table: Values) -> RenderableType:
 
 
 def _titled(values: Values) -> str:
-    """Return the text after a plan's title, which explains its tier. It is "" for DML on sharded tables."""
+    """Return the words after a plan's title that explain its execution strategy, or "" for sharded DML."""
     if values["tier"] == "change":
         return "" if values["tables"] else ": no sharded table is involved"
     return TIERS[Tier(values["tier"])].removeprefix(values["tier"].capitalize())

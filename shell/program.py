@@ -68,7 +68,10 @@ def _open_shell(
 
 
 def _run(shell: Interpreter, steps: Sequence[Step], interactive: bool, single_transaction: bool) -> int:
-    """Run the startup script and the prompt, or else the steps. Close the shell and return the exit code."""
+    """Run the startup script and interactive prompt, or else the `-c` and `-f` options or standard input.
+
+    Then close the shell and return the exit code.
+    """
     try:
         if interactive:
             from .prompt.loop import run_prompt

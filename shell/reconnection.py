@@ -57,9 +57,9 @@ class SessionObjects:
                 self._prepared.pop(lexemes[-1].identifier, None)
 
     def lose(self, transaction_state: str) -> str:
-        """Clear the records, and return a sentence that lists what was lost, or an empty string.
+        """Return a sentence that lists the session state lost with a connection, or "", and forget that state.
 
-        `transaction_state` is the state of the lost session.
+        It covers settings, temporary tables, prepared statements and, according to `transaction_state`, a transaction.
         """
         gone = ["the open transaction"] if transaction_state != "none" else []
         for kind, names in (
@@ -76,7 +76,10 @@ class SessionObjects:
 def reconnect(
     open_session: Callable[[], AnySession], patience_s: float, say: Callable[[str], None]
 ) -> AnySession:
-    """Retry until a session opens, and return it. Raises the last OperationalError after `patience_s`."""
+    """Retry until a session opens, and return it.
+
+    Raises OperationalError after `patience_s`, or at once if authentication fails.
+    """
     end = time.monotonic() + patience_s
     has_reported = False
     while True:

@@ -31,7 +31,7 @@ def _signals() -> list[signal.Signals]:
 def run_cancellable(
     work: Callable[[], None], cancel: Callable[[], None], meanwhile: Callable[[], None] = lambda: None
 ) -> None:
-    """Run `work` to completion, propagating its exception.
+    """Run `work` in a separate thread, so that signals can cancel it, and wait for it, propagating its exception.
 
     On Ctrl-C or termination, call `cancel`, wait for the work to stop, and raise KeyboardInterrupt or SystemExit (128 +
     signal). `cancel` is called repeatedly, since it has no effect while the work is between two steps. The main thread
@@ -97,7 +97,10 @@ def orderly_termination() -> Iterator[None]:
 
 @contextmanager
 def no_garbage_collection() -> Iterator[None]:
-    """Suspend garbage collection during imports, whose objects are permanent. It would cost a tenth of the time."""
+    """Disable garbage collection in the block, and then exempt all existing objects from later collections.
+
+    This is for imports, whose objects are permanent. Collecting would cost a tenth of their time.
+    """
     gc.disable()
     try:
         yield

@@ -55,7 +55,7 @@ class Statement:
         return self.place(len(self.text) + 1)
 
     def continued(self, rest: Statement) -> Statement:
-        """Join this part with a later one, filling the gap with whitespace to keep locations correct."""
+        """Return this SQL fragment joined with a later one, padded with whitespace to preserve source locations."""
         line, column = self.end
         lines = rest.line - line
         gap = "\n" * lines + " " * (rest.column - 1) if lines > 0 else " " * max(1, rest.column - column)
@@ -94,7 +94,10 @@ class Reader:
         return self._statement is None and not self._text[self._read_to :].strip()
 
     def read(self, piece: str, at_end: bool = False) -> Iterator[Item]:
-        """Yield the items that `piece` completes. `at_end` marks the end of input, which completes the last item."""
+        """Buffer more script text, and yield the SQL statements and shell commands that are now complete.
+
+        `at_end` marks the end of input, which completes the last one.
+        """
         self._text += piece
         text = self._text if at_end else self._text[: self._text.rfind("\n") + 1]
         if self._read_to < len(text):
@@ -175,7 +178,7 @@ def parse(text: str) -> Iterator[Item]:
 
 
 def parse_stream(pieces: Iterable[str]) -> Iterator[Item]:
-    """Yield the items of text that arrives in pieces, each as soon as it is complete."""
+    """Yield the SQL statements and shell commands of text that arrives in pieces, each once it is complete."""
     reader = Reader()
     for piece in pieces:
         yield from reader.read(piece)

@@ -40,7 +40,7 @@ class ServeOptions:
 
 
 def run_server(options: ServeOptions) -> int:
-    """Serve until a signal comes, or the database cannot recover from a failure. Returns the exit code."""
+    """Open the database and serve clients until a signal or an unrecoverable failure. Return the exit code."""
     from duckraft.engine.database import Database
     from duckraft.proxy.lifecycle import prepare_process, serve_clients, stop_on_failure
 

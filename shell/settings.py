@@ -47,5 +47,5 @@ class Settings:
 
     @property
     def effective_format(self) -> str:
-        """Return the name of the format to print with."""
+        """Return the output format's name, which is `vertical` instead of `table` if expanded display is on."""
         return "vertical" if self.expanded and self.format == "table" else self.format

@@ -38,5 +38,5 @@ class Source:
         return bool(self.branches) and not self.branches[-1].runs
 
     def place(self, line: int, column: int) -> str:
-        """Format a location in this source for messages, or return an empty string at the prompt."""
+        """Return `name:line:column` for error messages, or "" for input typed at the prompt."""
         return f"{self.name}:{line}:{column}" if self.name else ""

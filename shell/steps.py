@@ -30,7 +30,7 @@ class Step:
 
 
 def run_steps(shell: Interpreter, steps: Sequence[Step], single_transaction: bool) -> None:
-    """Run the steps in order until one fails or quits, and leave the outcome in `shell.exit_code`.
+    """Run the `-c` and `-f` options in order until one fails or quits, and set `shell.exit_code`.
 
     With `single_transaction`, an error or a nonzero exit code from the script rolls everything back.
     """

@@ -29,7 +29,10 @@ _ON, _OFF = ("", "on", "true", "1", "yes", "all", "queries"), ("off", "false", "
 
 
 def set_variable(settings: Settings, name: str, value: str) -> None:
-    """Set a variable. Raises ValueError for an invalid name or value."""
+    """Set a shell variable, and for ON_ERROR_STOP, ECHO or QUIET also the setting that it controls.
+
+    Raises ValueError for an invalid name or value.
+    """
     if not re.fullmatch(r"\w+", name):
         raise ValueError(f'invalid variable name "{name}"')
     if name == "AUTOCOMMIT" and value.lower() in _OFF:
@@ -63,7 +66,10 @@ class Expanded:
 
 
 def value_of(use: re.Match[str], variables: Mapping[str, str]) -> str | None:
-    """Return the replacement for a variable reference, or None if the variable is not set."""
+    """Return the SQL text for a matched `:x`, `:'x'` or `:"x"`, or None if the variable is not set.
+
+    `:{?x}` gives TRUE or FALSE.
+    """
     kind = str(use.lastgroup)
     name = use[kind]
     if kind == "whether":
@@ -75,7 +81,7 @@ def value_of(use: re.Match[str], variables: Mapping[str, str]) -> str | None:
 
 
 def expand(text: str, variables: Mapping[str, str]) -> Expanded:
-    """Substitute the variables in a statement."""
+    """Substitute shell variables such as `:x` in SQL. Return the text, the replaced spans and the unset names."""
     if ":" not in text:
         return Expanded(text)
     pieces: list[str] = []

@@ -86,10 +86,10 @@ class Backend:
             self._failed(message, as_error(error))
 
     def try_cached(self, data: bytes) -> bytes | Task[None] | None:
-        """Answer a series of messages from its cached plan, on the event loop.
+        """Try to answer raw Bind/Execute/Sync messages, or a BEGIN or COMMIT, from a cached plan on the event loop.
 
-        Return the response, or a task that sends it if the plan has to wait, or None if a worker must handle the
-        series.
+        Return the response, or a task that sends it if the plan has to wait, or None if a worker thread must handle the
+        messages.
         """
         if (series := cached_series.find(data, self._state, self._portals)) is None:
             return None

@@ -53,12 +53,15 @@ class CachedSeries:
     shape: Shape | None = None
 
     def try_answer(self) -> bytes | None:
-        """Run the plan if it needs no wait, and return the response. None means that it was declined."""
+        """Run the cached plan without blocking, and return the response bytes, or None if that is not possible."""
         result = self.state.session.try_cached(self.plan, self.values)
         return None if result is None else self._answer(result)
 
     def task(self) -> Task[bytes | None]:
-        """Run the plan with short waits, and return the response, or None if declined. Raises errors.Error."""
+        """Run the cached plan as a coroutine that may wait briefly, and return the response bytes.
+
+        None means that the statement must take the normal path. Raises errors.Error.
+        """
         try:
             result = yield from self.state.session.run_cached(self.plan, self.values)
         except Error as error:
@@ -66,7 +69,10 @@ class CachedSeries:
         return None if result is None else self._answer(result)
 
     def _answer(self, result: Result) -> bytes | None:
-        """Encode the whole response, through ReadyForQuery, and update the portals. None means that the rows failed."""
+        """Return a result's encoded response, through ReadyForQuery, and update the portals.
+
+        Return None if the rows cannot be fetched or encoded.
+        """
         state, prepared, shape, answer, count = self.state, self.prepared, self.shape, self.head, 0
         context = state.session.context
         if shape is not None:
@@ -94,7 +100,11 @@ class CachedSeries:
 
 
 def find(data: bytes, state: ClientState, portals: dict[str, Portal]) -> CachedSeries | None:
-    """Return the series that `data` encodes, or None if it has no cached plan. Call this between two series."""
+    """Match raw client bytes to a cached plan, and return it ready to run, or None if there is no usable one.
+
+    The bytes must be exactly Bind, an optional Describe, Execute and Sync, or a BEGIN or COMMIT Query. Call this only
+    between two query cycles.
+    """
     if (series := lone_execution(data)) is None:
         sql = _QUERIES.get(data[:16])
         plan = state.session.cached_plans.get(sql) if sql and state.has_session else None
@@ -124,7 +134,7 @@ def find(data: bytes, state: ClientState, portals: dict[str, Portal]) -> CachedS
 
 
 def messages_of(data: bytes) -> Sequence[messages.Message]:
-    """Return the messages of a series that `find` has accepted."""
+    """Decode bytes that matched a cached plan into their messages: one Query, or Bind through Sync."""
     if (series := lone_execution(data)) is None:
         return [messages.Query(_QUERIES[data])]
     bind, is_described = series

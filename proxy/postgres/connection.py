@@ -89,7 +89,7 @@ class PostgresConnection(Connection[messages.Message]):
         """This caches constant responses, keyed by the bytes of their series."""
 
     def parse(self, data: bytes) -> Iterable[messages.Message]:
-        """Return the messages that `data` completes."""
+        """Decode received bytes and return the complete client messages. A TLS handshake starts TLS instead."""
         if self._backend is None and data[:1] == _HANDSHAKE and self._may_begin_encrypted():
             self._upgrade = asyncio.ensure_future(self._encrypt_directly(data))
             return ()
@@ -125,7 +125,10 @@ class PostgresConnection(Connection[messages.Message]):
         return True
 
     def answer_at_once(self, data: bytes) -> bytes | Task[None] | None:
-        """Answer a cached plan, or a health check that selects literals, on the event loop. None declines."""
+        """Try to answer raw client bytes on the event loop, from a cached plan or a cached constant response.
+
+        Return the response, a task that sends it, or None if a worker thread must handle the bytes.
+        """
         backend, conversation = self._backend, self._conversation
         if backend is None or conversation.state is not State.READY or not conversation.is_between_messages:
             return None
@@ -139,7 +142,7 @@ class PostgresConnection(Connection[messages.Message]):
         return answer
 
     def _begin_series(self, data: bytes, found: list[messages.Message]) -> None:
-        """Start recording the response to these messages, if they form a whole series, so that it can be cached."""
+        """Start recording the response for the cache, if the messages end in their only Sync or Query."""
         backend, first = self._backend, found[0] if found else None
         if isinstance(first, messages.Bind) and first.values:
             return  # The response depends on parameter values.
@@ -150,7 +153,7 @@ class PostgresConnection(Connection[messages.Message]):
         self._series = Series(data, found[-1])
 
     def _end_series(self, backend: Backend, series: Series) -> None:
-        """Stop recording a series, and cache its response if it is constant and no transaction is open."""
+        """Stop recording a response, and cache it by its request bytes if constant and outside a transaction."""
         self._series = None
         if backend.is_cacheable and backend.status == b"I" and len(self._known) < _CACHED_RESPONSES_MAX:
             self._known[series.data] = b"".join(series.sent)
@@ -179,7 +182,10 @@ class PostgresConnection(Connection[messages.Message]):
         return True
 
     def handle(self, message: messages.Message) -> None:
-        """Handle one message in a worker thread. Raises ConnectionLost."""
+        """Pass a client message to the backend, or before login to the startup and authentication steps.
+
+        This runs in a worker thread. Raises ConnectionLost.
+        """
         if not self._should_handle(message):
             return
         backend = self._backend
@@ -202,7 +208,7 @@ class PostgresConnection(Connection[messages.Message]):
         self.send(writer.error_response(error, "FATAL"))
 
     def client(self) -> Client:
-        """Return the description of the client for its session."""
+        """Return the client's user, protocol, address and application name, which identify its session."""
         return Client(self._user, self.protocol, self.address, self._application, identity=self._identity)
 
     def ended(self) -> None:
@@ -228,11 +234,11 @@ class PostgresConnection(Connection[messages.Message]):
         self._conversation.failed()
 
     def copy_in(self) -> None:
-        """Enter copy-in mode."""
+        """Switch the protocol state to COPY FROM STDIN, in which the client sends CopyData."""
         self._conversation.copy_in()
 
     def copied(self) -> None:
-        """Leave copy-in mode."""
+        """Return the protocol to its normal state after a COPY FROM STDIN."""
         self._conversation.copied()
 
     def _should_handle(self, message: messages.Message) -> bool:
@@ -248,9 +254,10 @@ class PostgresConnection(Connection[messages.Message]):
     # Authentication.
 
     def _start(self, message: messages.StartupMessage) -> Generator[None, messages.Message, None]:
-        """Run the startup phase, yielding for each client message so that no thread blocks.
+        """Authenticate the client, open its session, and send the startup responses through ReadyForQuery.
 
-        Raises ConnectionLost if the client is rejected.
+        This generator yields for each client message, so that no thread blocks. Raises ConnectionLost if the client is
+        rejected.
         """
         parameters = dict(message.parameters)
         self._user = parameters.pop("user", "")
@@ -283,7 +290,7 @@ class PostgresConnection(Connection[messages.Message]):
         self.flush()
 
     def _check_encryption(self) -> None:
-        """Raise OperationalError (28000) if the server requires TLS and the connection is not private."""
+        """Raise OperationalError (28000) if the server requires TLS and the client is neither encrypted nor local."""
         if self.server.requires_tls and not self.is_private:
             raise OperationalError(
                 "this server accepts only encrypted connections",
@@ -350,7 +357,10 @@ def _password(message: messages.Message) -> bytes:
 
 
 def _options(text: str) -> dict[str, str]:
-    """Parse `-c name=value` and `--name=value` in `options`. Raises NotSupportedError for anything else."""
+    """Return the settings given as `-c name=value` or `--name=value` in the startup parameter `options`.
+
+    Raises NotSupportedError for anything else.
+    """
     # A backslash escapes the space after it.
     words = [re.sub(r"\\(.)", r"\1", word, flags=re.DOTALL) for word in _OPTION.findall(text)]
     found: dict[str, str] = {}

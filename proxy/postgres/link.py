@@ -43,5 +43,5 @@ class Link(Protocol):
         ...
 
     def copied(self) -> None:
-        """Leave copy-in mode."""
+        """Return the protocol to its normal state after a COPY FROM STDIN."""
         ...

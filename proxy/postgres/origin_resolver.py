@@ -62,7 +62,10 @@ class Resolver:
         self._relation = relation
 
     def resolve(self, sql: str) -> tuple[Origin, ...]:
-        """Return the origins of the columns of a query or a RETURNING clause. Raises UnresolvedError."""
+        """Return the source table and column of each result column of SQL text: a query, or DML with RETURNING.
+
+        Raises UnresolvedError.
+        """
         root = parse(sql)
         if root is None:
             raise UnresolvedError
@@ -83,7 +86,7 @@ class Resolver:
             yield self._source(one, ctes)
 
     def _ctes(self, node: exp.Expr, outer: dict[str, Columns]) -> dict[str, Columns]:
-        """Return the CTEs in scope in a query, by folded name."""
+        """Return the columns of each CTE in scope, by case-folded name. Raises UnresolvedError if recursive."""
         found = dict(outer)
         clause: Any = node.args.get("with_")
         if clause is None:
@@ -95,7 +98,7 @@ class Resolver:
         return found
 
     def _query(self, node: Any, outer: dict[str, Columns]) -> Columns:
-        """Return the output columns of a query."""
+        """Return the name and source table column of each output of a parsed query. Raises UnresolvedError."""
         ctes = self._ctes(node, outer)
         if isinstance(node, exp.Subquery):
             if isinstance(node.this, exp.Table):
@@ -157,7 +160,7 @@ class Resolver:
     def _items(
         self, items: Sequence[Any], sources: Sequence[_Source], ctes: dict[str, Columns]
     ) -> list[tuple[str, Origin]]:
-        """Return the output columns of a select list."""
+        """Return the name and source table column of each item of a select list, with stars expanded."""
         found: list[tuple[str, Origin]] = []
         for item in items:
             star = item.this if isinstance(item, exp.Column) else item
@@ -192,14 +195,14 @@ class Resolver:
 
 
 def _names(sources: Sequence[_Source]) -> frozenset[str]:
-    """Return the folded names of all columns of the sources."""
+    """Return the case-folded column names of these FROM items. Raises UnresolvedError if some are unknown."""
     if any(source.columns is None for source in sources):
         raise UnresolvedError
     return frozenset(folded(name) for source in sources for name, _ in source.columns or ())
 
 
 def _column(node: exp.Column, sources: Sequence[_Source]) -> Origin:
-    """Return the origin of a column reference from the first FROM item that has it, or `NO_ORIGIN`."""
+    """Return the table column behind a column reference, from the first FROM item that has it, or `NO_ORIGIN`."""
     table, name = folded(node.table), folded(node.name)
     for source in sources:
         if not table or source.name == table:
@@ -229,12 +232,15 @@ def _renamed(columns: Columns, alias: Any) -> Columns:
 
 
 def _with_origins(source: _Source, given: dict[str, Origin]) -> _Source:
-    """Return a copy of `source` in which the named columns have the `given` origins."""
+    """Return a copy of a FROM item in which the named columns trace back to the `given` table columns."""
     columns = [(name, given.get(folded(name), origin)) for name, origin in source.columns or ()]
     return replace(source, columns=None if source.columns is None else columns)
 
 
 def _array_of(origin: Origin) -> Origin:
-    """Return the origin of an array built from a column: only a type, without the elements' length modifier."""
+    """Return the `Origin` of an array built from a column: no source table, only a type such as `varchar[]`.
+
+    The elements' length modifier is dropped. A column that is an array or has no declared type gives `NO_ORIGIN`.
+    """
     kind = _ARRAY_OF.sub("", origin.declared)
     return Origin(declared=f"{kind}[]") if kind and not kind.endswith("]") else NO_ORIGIN

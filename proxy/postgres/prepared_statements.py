@@ -46,7 +46,10 @@ class Prepared(preparation.Prepared):
 def record_execution(
     state: ClientState, preparer: Preparer[Prepared], prepared: Prepared, formats: tuple[int, ...]
 ) -> None:
-    """Count an execution, and enable the fast path of `cached_series.py` if the session has a cached plan."""
+    """Count a prepared statement's execution and, once it repeats, attach the session's cached plan to it.
+
+    Later executions can then be answered on the event loop (`cached_series.py`).
+    """
     session = state.session
     plan = session.cached_plans.get(prepared.text)
     prepared.runs += 1

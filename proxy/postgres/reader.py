@@ -91,7 +91,10 @@ class Reader:
         self._longest = self._max_message_bytes
 
     def feed(self, data: bytes) -> list[Message]:
-        """Return the messages that `data` completes. Input after a message that ends the connection is ignored."""
+        """Buffer received bytes, and return the client messages that are now complete.
+
+        Invalid input gives a `Malformed` message. Input after a message that ends the connection is ignored.
+        """
         if self._pending:
             self._pending += data
             if len(self._pending) < self._needed:
@@ -115,7 +118,7 @@ class Reader:
         return messages
 
     def _read(self, data: bytes, at: int, messages: list[Message]) -> int:
-        """Decode complete messages from offset `at`, and return the offset after them. Raises Error."""
+        """Append the complete messages from offset `at` to `messages`, and return their end offset. Raises Error."""
         end = len(data)
         add = messages.append
         while at + 5 <= end:

@@ -37,8 +37,9 @@ _SAVEPOINT = "duckraft_repeated"
 def insert_ahead(
     state: ClientState, prepared: Prepared, values: Sequence[Any], peek: Peek, in_duckdb: Callable[[str], str]
 ) -> int:
-    """Insert a row together with those queued after it. Return the number of messages covered, or 0 if it declined.
+    """Run a single-row INSERT and its pipelined repetitions as multi-row INSERTs, under a savepoint.
 
+    Return how many queued protocol messages this covers, or 0 if nothing was inserted and the rows must run one by one.
     `peek` returns the queued message at an offset. `in_duckdb` is passed to `destination_of`. Raises errors.Error.
     """
     if not prepared.may_repeat or peek(3 * MOST_ROWS) is None or not state.in_transaction:
@@ -74,7 +75,11 @@ def insert_ahead(
 def _destination(
     state: ClientState, prepared: Prepared, in_duckdb: Callable[[str], str]
 ) -> Destination | None:
-    """Return the target of an INSERT of bare parameters whose rows cannot observe earlier rows, or else None."""
+    """Return the target table and columns of a prepared INSERT if its executions can be batched, or else None.
+
+    All values must be bare parameters. The table must have no trigger or self-referencing foreign key, through which a
+    row could observe earlier rows.
+    """
     rows = rows_in(prepared.sql)
     if rows is None or not rows.are_parameters or len(rows.values) != len(prepared.types):
         return None

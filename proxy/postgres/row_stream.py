@@ -32,7 +32,7 @@ class RowStream:
         self._left: pa.RecordBatch | None = None
 
     def pieces(self, limit: int = 0) -> Iterator[tuple[bytes, int]]:
-        """Yield chunks of messages with their row counts, up to `limit` rows (0 means all). Raises errors.Error."""
+        """Yield encoded DataRow chunks with their row counts, up to `limit` rows (0: all). Raises errors.Error."""
         if self._uses_arrow and self._batches is None and self._result.has_few_exact_values(_FEW_ROWS):
             self._uses_arrow = False
         left = limit

@@ -81,7 +81,7 @@ class ClientState:
 
     @property
     def rounds_numeric(self) -> bool:
-        """Return whether a `numeric` without a precision rounds a value that has too many decimals."""
+        """Return whether the session rounds, rather than rejects, excess decimals in an unconstrained `numeric`."""
         return self.settings.plain(ROUND_NUMERIC) == "on"
 
     @property
@@ -130,7 +130,11 @@ class ClientState:
         return len(self._savepoints)
 
     def follow(self, sql: str) -> None:
-        """Apply a savepoint statement that has just run to cursors and settings. Raises errors.Error."""
+        """Mirror an executed SAVEPOINT, RELEASE or ROLLBACK TO in the client's stack of savepoints.
+
+        ROLLBACK TO also restores the settings and closes the cursors declared since. Other SQL is ignored. Raises
+        errors.Error.
+        """
         if first_word(sql) not in ("SAVEPOINT", "RELEASE", "ROLLBACK"):
             return  # This saves parsing the frequent BEGIN and COMMIT.
         statement = parse_transaction(sql)
@@ -147,7 +151,10 @@ class ClientState:
                 self.settings.restore(self._savepoints[at][1])
 
     def run(self, sql: str, parameters: Parameters = None, arrow: WantsArrow | None = None) -> Result:
-        """Translate and run the client's SQL. `arrow` is passed to `Session.execute`. Raises errors.Error."""
+        """Translate PostgreSQL SQL to DuckDB's dialect, run it in the client's session, and return the result.
+
+        `arrow` is passed to `Session.execute`. Raises errors.Error.
+        """
         text = translated(self.session.context, sql)
         self.uses_tables = True
         result = self.session.execute(text, parameters, arrow=arrow)
@@ -222,7 +229,7 @@ class ClientState:
         return False
 
     def _is_untouched(self, transaction: Transaction) -> bool:
-        """Return whether a transaction has read only PostgreSQL's catalog, so that a new one can replace it."""
+        """Return whether a transaction is active, read-write, without savepoints, and has used no table's rows."""
         is_plain = transaction.state is State.ACTIVE and not transaction.read_only
         return is_plain and not self.uses_tables and not self._savepoints
 

@@ -192,7 +192,7 @@ class ProtocolStateMachine:
         self._transition(Event.FAILED)
 
     def copy_in(self) -> None:
-        """Enter copy-in mode."""
+        """Switch the protocol state to COPY FROM STDIN, in which the client sends CopyData."""
         self._transition(Event.COPYING)
 
     def copied(self) -> None:

@@ -144,21 +144,27 @@ class Attachment(Connection[Job]):
             raise OperationalError("Authentication failed", sqlstate=error.sqlstate, hint=hint) from None
 
     def client(self) -> Client:
-        """Return the description of the client for its session."""
+        """Return the client's user, protocol, address and application name, which identify its session."""
         return Client(self._user, self.protocol, self.address, self._application, identity=self._identity)
 
     def initial_settings(self) -> Mapping[str, str]:
-        """Return the settings that the session starts with."""
+        """Return a new Quack session's settings: the server's and user's defaults, except encoding and dialect.
+
+        A version 1 session, which has no lease, also gets a default idle-in-transaction timeout.
+        """
         own = {"idle_in_transaction_session_timeout": _IDLE_IN_TRANSACTION} if self._lease_s is None else {}
         settings = {**own, **self.server.settings_of(self._user)}
         return {name: value for name, value in settings.items() if name not in _NOT_FOR_QUACK}
 
     def renew_lease(self) -> None:
-        """Record that a message has arrived from the client."""
+        """Restart the session's heartbeat timeout, because a message has arrived from the client."""
         self._silent_s = 0.0
 
     def count_request(self, change: int) -> None:
-        """Adjust the number of in-flight requests that use the session by `change`."""
+        """Add `change` to the count of in-flight requests, and mark the session as just used.
+
+        During a shutdown, this also checks again whether the session can close.
+        """
         self._requests += change
         self.last_used_at, self.is_heard = time.monotonic(), True
         if self._retiring and not self.lost:
@@ -175,7 +181,10 @@ class Attachment(Connection[Job]):
         return self._requests > 0 or is_reading or super().is_under_way()
 
     def watch(self) -> None:
-        """End the session if its client seems to be gone."""
+        """End the session if its heartbeat lease has expired or, without a lease, it has been idle for too long.
+
+        The server calls this periodically.
+        """
         if self.lost:
             return
         if self._retiring:
@@ -216,7 +225,7 @@ class Attachment(Connection[Job]):
             self.server.loop.call_soon_threadsafe(self._notify_end)
 
     def _notify_end(self) -> None:
-        """Resolve `over` with the reason why the session ended, and fail all pending jobs with it."""
+        """Resolve the session's end-of-life future with the reason why it ended, and fail all pending jobs with it."""
         if not self.over.done():
             self.over.set_result(self._why)
         for job in list(self._jobs):
@@ -235,7 +244,7 @@ class Attachment(Connection[Job]):
         return job.outcome
 
     def handle(self, message: Job) -> None:
-        """Run a job in the worker. Raises ConnectionLost."""
+        """Run a queued job in the worker, and pass its result or exception to its future. Raises ConnectionLost."""
         found, failure = None, None
         with self._running_lock:
             self._running = message
@@ -257,7 +266,7 @@ class Attachment(Connection[Job]):
             raise interrupted()
 
     def interrupt(self, purpose: CancelScope) -> None:
-        """Interrupt the running job if it belongs to `purpose`."""
+        """Cancel the running statement, repeatedly until it stops, if its job is in the cancel scope `purpose`."""
         # The lock keeps the job from ending, and the next from starting, until the cancel is delivered.
         with self._running_lock:
             if self._running is None or self._running.purpose is not purpose:

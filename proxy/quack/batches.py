@@ -41,7 +41,10 @@ class Batches:
         return self._failure is not None or (self._is_whole and len(self._delivered) == len(self._buffered))
 
     async def fill(self, make: Callable[[], Awaitable[tuple[list[Chunk], bool]]]) -> None:
-        """Produce batches on demand. `make` returns the next batch and whether it is the last, or raises."""
+        """Fill the buffer with result batches, staying a few ahead of the client, until the result ends or fails.
+
+        `make` returns the next batch and whether it is the last, or raises.
+        """
         while not self._is_whole:
             while self._failure is None and not self._may_produce():
                 await self._changed.wait()
@@ -84,7 +87,10 @@ class Batches:
         return self._buffered[index]
 
     async def following(self) -> tuple[int, list[Chunk]]:
-        """Return the number and chunks of the next unrequested batch, and release it."""
+        """Wait for the next result batch, remove it from the buffer, and return its number and chunks.
+
+        At the end of the result there are no chunks.
+        """
         index = self._asked + 1
         chunks = await self.numbered(index)
         self._free([index] if chunks else [])

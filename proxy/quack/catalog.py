@@ -45,7 +45,7 @@ class ClientCatalog:
         """This caches each table's latest definition, with the catalog version at which it was read."""
 
     def answer(self, sql: str) -> Result | None:
-        """Answer one of the client's automatic catalog queries, or return None for any other statement."""
+        """Run the schema or table listing that a DuckDB client sends at ATTACH. Return None for other SQL."""
         if _ASKS_TABLES.match(sql):
             return self._list_tables(sql)
         return self._execute_over(sql, self._schemas()) if _ASKS_SCHEMAS.match(sql) else None
@@ -145,7 +145,7 @@ class ClientCatalog:
 
 
 def changed(table: AdvertisedTable) -> OperationalError:
-    """Return the error that tells a client to reload its catalog."""
+    """Return the error (55000) saying that a table has changed and the client must clear its catalog cache."""
     return OperationalError(
         f"table {table.full_name} has changed since the client cached its columns",
         sqlstate="55000",

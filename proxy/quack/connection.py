@@ -128,7 +128,7 @@ class QuackConnection(asyncio.Protocol):
         self._writable.clear()
 
     def resume_writing(self) -> None:
-        """Continue, now that the write buffer has drained."""
+        """Allow the next HTTP request to be served, now that the write buffer has drained."""
         self._writable.set()
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002  (asyncio names it)
@@ -272,7 +272,10 @@ class QuackConnection(asyncio.Protocol):
     # Quack.
 
     async def _answer(self, body: bytearray) -> list[wire.Bytes]:
-        """Read the rest of the message that starts with `body`, and return the pieces of its response."""
+        """Read the rest of a Quack request, open or find its session, run it, and return the encoded response.
+
+        `body` holds the bytes read so far. The response is a list of byte strings, and also reports any error.
+        """
         sessions, version = self._shared.sessions, 1
         try:
             self._check_private()
@@ -306,7 +309,10 @@ class QuackConnection(asyncio.Protocol):
             raise OperationalError(f"message exceeds the limit of {most} bytes", sqlstate="54000")
 
     def _check_private(self) -> None:
-        """Raise OperationalError if this socket must not carry a token, or the id of a session."""
+        """Raise OperationalError (28000) for an unencrypted TCP socket if encryption is needed.
+
+        It is needed if the server requires TLS, or if the database has users and the client is not on loopback.
+        """
         if self._is_encrypted or not self._address:
             return
         hint = "Use ATTACH with DISABLE_SSL false. The server must be started with --tls-certificate."

@@ -36,7 +36,10 @@ _OTHER_KIND = "Invalid Input"
 
 
 def error_response(error: Exception) -> ErrorResponse:
-    """Return the response for an error. An exception that is not a duckraft error is a bug, and is logged."""
+    """Convert an exception to a Quack ErrorResponse with DuckDB's exception type and the SQLSTATE.
+
+    An exception that is not a duckraft error is a bug, and is logged.
+    """
     if not isinstance(error, (Error, RecursionError)):
         log.error("unexpected error while handling a request", exc_info=error)
     error = as_error(error)

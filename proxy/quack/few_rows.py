@@ -25,7 +25,10 @@ _PLAIN = (INTEGER_TYPES - {"HUGEINT", "UHUGEINT"}) | {
 
 
 def values_of(chunk: ReadChunk) -> list[list[Any]] | None:
-    """Return each column's Python values, or None if there are too many rows or a value would change."""
+    """Convert a small uploaded chunk to one list of Python values per column, for use as INSERT parameters.
+
+    Return None if it has too many rows, or a type or value that Python cannot represent exactly.
+    """
     if chunk.rows > _MOST_ROWS or any(
         kind.sql.partition("(")[0] not in _PLAIN or kind.children for kind in chunk.types
     ):

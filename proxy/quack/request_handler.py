@@ -83,7 +83,10 @@ class RequestHandler:
         attachment.listening.statements += 1
 
     async def answer(self, kind: Kind, body: bytes) -> wire.Response:
-        """Return the response to a request. Canceling the call cancels its statement. Raises errors.Error."""
+        """Decode and execute a Quack request, and return its response message. Raises errors.Error.
+
+        Canceling the call cancels its statement.
+        """
         if kind is Kind.HEARTBEAT_REQUEST:  # A heartbeat must not reset the session's idle timeout.
             return await self._answer(wire.decode_request(body, self.version))
         self.attachment.count_request(1)
@@ -235,7 +238,10 @@ class RequestHandler:
     async def _begin_upload(
         self, query: Query, sql: str, calls: Sequence[Call]
     ) -> tuple[list[LogicalType], list[str]]:
-        """Open a statement's upload streams, schedule it to run after them, and return its result columns."""
+        """Create buffers for the rows that a client will upload, and schedule the statement to run after them.
+
+        Return the types and names of the statement's result columns.
+        """
         directory = self.attachment.served.gateway.scratch.path
         rows = {call.stream_id: call.row for call in calls}
         query.streams = {stream_id: Stream(row, directory) for stream_id, row in rows.items()}
@@ -334,7 +340,7 @@ class RequestHandler:
                 stream.close()
 
     def _spawn(self, query: Query, work: Coroutine[Any, Any, None]) -> None:
-        """Continue a statement in the background after its PREPARE has been answered."""
+        """Run a statement's remaining work as a background task, and fail the statement if that task raises."""
 
         async def run() -> None:
             try:

@@ -57,7 +57,10 @@ class Rows:
         return self._has_ended and not self._ahead
 
     def first(self, rows: int | None) -> list[Chunk]:
-        """Return chunks of about `rows` rows, or all if None. `is_over` is then exact unless `rows` is 0."""
+        """Consume and return the result's first encoded chunks: about `rows` rows, or all if None.
+
+        `is_over` is then exact unless `rows` is 0. Raises OperationalError (54000) if all rows exceed one response.
+        """
         if rows is None:
             found = self._take(_MOST_BYTES_AT_ONCE)
             if self._has_more():
@@ -98,9 +101,9 @@ class Rows:
 
 
 def rows_of(result: Result, version: int, *, is_counted: bool = False) -> Rows:
-    """Wrap a result as `Rows`, which takes over closing it. Raises errors.Error.
+    """Wrap an engine result in a reader of Quack chunks, which takes over closing it. Raises errors.Error.
 
-    `is_counted` means that the client expects a row count if the result has no columns.
+    A result without columns becomes a row count or an empty `Success` column. `is_counted` forces the row count.
     """
     if not result.columns:
         result.close()

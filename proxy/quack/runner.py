@@ -89,7 +89,7 @@ class Runner:
         return rows_of(first, self._version)
 
     def append(self, request: AppendRequest) -> None:
-        """Insert the rows that a version 1 client has appended."""
+        """Handle APPEND of Quack version 1: insert the request's chunk of rows into the table that it names."""
         self._enter(StatementKind.INSERT)
         chunk = request.chunk
         name = (request.schema, request.table) if request.schema else (request.table,)
@@ -116,7 +116,7 @@ class Runner:
         self._session.execute(sql, parameters, written=sql).close()
 
     def describe(self, sql: str, calls: Sequence[Call]) -> tuple[list[LogicalType], list[str]]:
-        """Return the result types and names of a statement whose streams have not arrived yet."""
+        """Return the result types and names of a statement that reads uploaded rows, without running it."""
         if (table := self._table_filled(sql, calls)) is not None:
             self._catalog.check_writable(table)
             columns = None
@@ -130,7 +130,10 @@ class Runner:
         return [wire.logical_type(one.type) for one in columns], [one.name for one in columns]
 
     def run_with_streams(self, sql: str, calls: Sequence[Call], streams: Mapping[str, Stream]) -> Rows:
-        """Run a statement whose upload streams have all arrived."""
+        """Run a statement over the rows that the client has finished uploading, and return its result.
+
+        A plain INSERT reads the rows directly. Any other statement reads them from temporary tables.
+        """
         self._enter(StatementKind.INSERT)
         stream = streams[calls[0].stream_id]
         if (table := self._table_filled(sql, calls)) is not None:
@@ -172,7 +175,7 @@ class Runner:
         return self._has_deferred_begin
 
     def _enter(self, kind: StatementKind) -> None:
-        """Prepare to run a statement, first issuing a deferred BEGIN unless the statement is a query."""
+        """Call the pre-statement hook, and then issue the client's deferred BEGIN unless the statement is a query."""
         self._before(kind not in RUN_WHILE_PAUSED)
         if self._has_deferred_begin and kind is not StatementKind.QUERY:
             self._send(_BEGIN).close()
@@ -241,7 +244,10 @@ class Runner:
         return rows
 
     def _table_filled(self, sql: str, calls: Sequence[Call]) -> AdvertisedTable | None:
-        """Return the target table if `sql` is the client-generated INSERT of complete rows, or else None."""
+        """Return table `t` if `sql` is exactly `INSERT INTO t SELECT * FROM` an upload, or else None.
+
+        The table must be in the client's cached catalog.
+        """
         found = _FILLS_TABLE.fullmatch(sql[: calls[0].start])
         name = None if found is None or sql[calls[0].end :].strip("; \n") else whole_name(found[1])
         return None if name is None else self._catalog.find(name)
@@ -249,7 +255,10 @@ class Runner:
     def _given(
         self, table: AdvertisedTable, types: Sequence[LogicalType], rows: int, null_counts: Sequence[int]
     ) -> list[AdvertisedColumn]:
-        """Return the columns for which the client's complete rows actually supply values."""
+        """Return the columns to insert from uploaded rows, omitting all-NULL ones that the server must fill in.
+
+        Raises errors.Error if the client's cached table definition is stale, or no column remains.
+        """
         self._catalog.check_writable(table)
         if len(types) != len(table.columns):
             raise changed(table)
@@ -303,7 +312,7 @@ def _names(columns: Sequence[AdvertisedColumn]) -> str:
 
 
 def _select_uploaded(types: Sequence[LogicalType], names: Sequence[str] = ()) -> str:
-    """Return the query that selects the uploaded rows."""
+    """Return the SQL that selects the client's uploaded Arrow rows, cast to their DuckDB types."""
     return (
         f"SELECT {wire.select_list(types, names or [f'c{at}' for at in range(len(types))])} FROM {_ARRIVED}"
     )
@@ -316,7 +325,7 @@ def _without_rows(row: LogicalType) -> str:
 
 
 def _with_relations(sql: str, calls: Sequence[Call], relations: Sequence[str]) -> str:
-    """Return `sql` with each stream call replaced by its relation."""
+    """Return `sql` with each `scan_data_from_quack_client(…)` call replaced by its subquery in `relations`."""
     for call, relation in reversed(list(zip(calls, relations, strict=True))):
         sql = sql[: call.start] + relation + sql[call.end :]
     return sql

@@ -51,7 +51,10 @@ class Sessions:
         return found
 
     def why_missing(self, connection_id: str) -> tuple[int, Error]:
-        """Return the protocol version and error for a missing session. The default is 1, which all clients read."""
+        """Return and forget an ended session's protocol version and the error that ended it.
+
+        An unknown ID gives an "Invalid connection id" error and version 1, which all clients read.
+        """
         return self._ended.pop(connection_id, None) or (1, invalid_id())
 
     async def open(self, request: wire.ConnectionRequest, listening: Listening, address: str) -> bytes:

@@ -37,7 +37,10 @@ class Scan:
 
 
 def parse_scan(sql: str) -> Scan | None:
-    """Parse a client-generated table scan, or return None for any other statement."""
+    """Parse `SELECT #1, #2 FROM t` into the table name and column positions. Return None for other SQL.
+
+    `SELECT NULL::BOOLEAN FROM t`, by which a client counts rows, gives no positions.
+    """
     found = _SCAN.fullmatch(sql)
     if found is None:
         return None
@@ -54,7 +57,11 @@ def whole_name(text: str) -> tuple[str, ...] | None:
 
 
 def to_duckraft_syntax(sql: str) -> str:
-    """Translate one statement to duckraft's syntax. Raises ProgrammingError."""
+    """Rewrite a DuckDB client's SQL text in duckraft's syntax. Raises ProgrammingError.
+
+    `CALL duckraft('…')` is unwrapped, PARTITIONED BY and table options become sharding clauses, and redundant
+    parentheses around VALUES and lambdas are removed. Other text is returned unchanged.
+    """
     if _MAY_HAVE_PARENTHESES.search(sql):
         sql = _without_parentheses(sql)
     if not _MAY_DIFFER.match(sql):

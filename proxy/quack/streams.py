@@ -43,7 +43,10 @@ class Call:
 
 
 def find_calls(sql: str) -> list[Call]:
-    """Return the stream calls in `sql`. Raises errors.Error for a malformed call."""
+    """Return the stream ID, row type and text span of each `scan_data_from_quack_client(…)` call in `sql`.
+
+    Such a call reads rows that the client uploads. Raises errors.Error for a malformed call.
+    """
     if _FUNCTION not in sql.upper():
         return []
     lexemes = significant(sql)
@@ -91,7 +94,10 @@ class Stream:
         return self._total is not None
 
     def add(self, index: int, chunks: Iterable[ReadChunk]) -> None:
-        """Store a batch, ignoring a duplicate. Raises errors.Error."""
+        """Buffer a numbered batch of uploaded rows and count its rows and NULLs, ignoring a duplicate batch.
+
+        Raises errors.Error.
+        """
         pieces, count, nulls = [], 0, [0] * len(self.types)
         for chunk in chunks:
             if self._file.closed:
@@ -121,7 +127,7 @@ class Stream:
             self._total = total
 
     def reader(self) -> pa.RecordBatchReader:
-        """Return a new reader of all rows, in order."""
+        """Return a new Arrow reader of all uploaded rows, in the order of their batch numbers."""
         return pa.RecordBatchReader.from_batches(self._schema, self._batches())
 
     def close(self) -> None:

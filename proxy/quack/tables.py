@@ -72,7 +72,7 @@ class AdvertisedTable:
 
     @property
     def key(self) -> Key:
-        """Return the table's catalog key."""
+        """Return the table's schema and name in lower case, which identify it in the catalog."""
         return self.schema.lower(), self.name.lower()
 
     @property
@@ -105,9 +105,9 @@ class AdvertisedTable:
         return text if column.is_nullable or column.name in self.primary_key else f"{text} NOT NULL"
 
     def given(self, rows: int, nulls: Sequence[int]) -> list[AdvertisedColumn]:
-        """Return the columns for which a client's rows supply values, given each column's count of NULLs.
+        """Return the columns to insert from uploaded rows, omitting all-NULL ones that the server must fill in.
 
-        Raises errors.Error if it is ambiguous whether the user meant NULL or DEFAULT.
+        `nulls` is each column's count of NULLs. Raises errors.Error if a NULL could mean either NULL or DEFAULT.
         """
         return [
             column

@@ -17,7 +17,10 @@ class Token:
 
 
 def parse_token(text: str) -> Token:
-    """Parse a token. Without a colon it names no user, since it may be a bare password that must not be logged."""
+    """Split a login token, `USER[/DATABASE]:PASSWORD`, into its parts.
+
+    Without a colon all parts are empty, since the text may be a bare password that must not be logged.
+    """
     names, colon, password = text.partition(":")
     if not colon:
         return Token()

@@ -293,7 +293,7 @@ def _removal_of(node: LocalNode) -> OperationalError:
 
 
 def _send(node: LocalNode, number: signal.Signals) -> bool:
-    """Send a signal to all processes of a node. Return False if the node is not running."""
+    """Signal a node's main process and, except for SIGTERM, its group processes. Return False if it is stopped."""
     # On SIGTERM, the node shuts down its group processes itself.
     others = [] if number is signal.SIGTERM else node.group_processes
     was_running = node.process is not None and node.process.send(number)

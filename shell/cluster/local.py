@@ -156,7 +156,10 @@ class LocalNode:
                 yield settings["listen"]
 
     def serves(self, timeout_s: float) -> bool:
-        """Return whether the node answers and knows a primary."""
+        """Return whether the node answers a query and knows a primary.
+
+        A node that demands a login, or has no line protocol address to ask, also counts as serving.
+        """
         lines = self.settings.get("lines", ())
         if not lines:
             return True
@@ -338,7 +341,10 @@ def _nodes(folder: Path) -> list[LocalNode]:
 
 @contextmanager
 def _locked(folder: Path) -> Iterator[None]:
-    """Keep other programs from creating or starting nodes. The kernel releases the lock if the process dies."""
+    """Hold an exclusive file lock on the cluster directory, so that no other program creates or starts nodes.
+
+    The kernel releases the lock if the process dies.
+    """
     descriptor = os.open(folder, os.O_RDONLY)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX)

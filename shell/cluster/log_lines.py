@@ -35,7 +35,7 @@ class KeyValueFormatter(logging.Formatter):
         self._source = {"node": node, "group": group} if group else {"node": node}
 
     def format(self, record: logging.LogRecord) -> str:
-        """Format a record as one line, without a line terminator."""
+        """Format a log record as one line of `key=value` pairs, including its extra fields and any traceback."""
         moment = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(record.created))
         fields = {
             "time": f"{moment}.{int(record.msecs):03}Z",
@@ -57,7 +57,7 @@ class PlainFormatter(logging.Formatter):
         super().__init__("%(asctime)s %(levelname)s %(name)s: %(message)s")
 
     def format(self, record: logging.LogRecord) -> str:
-        """Format a record as one line, without a line terminator."""
+        """Format a log record as one plain line, with backslashes and control characters escaped."""
         return show_controls(super().format(record).replace("\\", "\\\\"))
 
 

@@ -107,7 +107,7 @@ def check_system() -> None:
 
 
 def _system_call(number: int, *arguments: int) -> int:
-    """Return the result of a system call. Raises OSError."""
+    """Invoke a Linux system call by its number through libc, and return its result. Raises OSError."""
     import ctypes  # Imported lazily: few commands send signals.
 
     result: int = ctypes.CDLL(None, use_errno=True).syscall(*map(ctypes.c_long, (number, *arguments)))

@@ -27,7 +27,10 @@ _GROUPS = "SELECT group_name, nodes, primary_node, present_nodes FROM duckraft.g
 
 
 def form_groups(nodes: Sequence[LocalNode], replicas: int, timeout_s: float) -> list[str]:
-    """Set the replica count, wait for the groups, and return their descriptions. Raises errors.Error."""
+    """Set the cluster's replica count, wait for its replication groups, and return each as `name (nodes)`.
+
+    Raises errors.Error.
+    """
     with closing(_cluster_client(nodes)) as guest:
         return _form(guest, nodes, replicas, timeout_s)
 

@@ -55,7 +55,7 @@ class Copy:
 
     @property
     def query(self) -> str:
-        """Return the query that selects the subject's rows."""
+        r"""Return the SQL for the rows of a `\copy`: its own query, or a SELECT of its table's columns."""
         if self.subject.startswith("("):
             return self.subject[1:-1]
         table, _, columns = self.subject.partition("(")
@@ -184,7 +184,10 @@ def _send(shell: Interpreter, copy: Copy, path: str) -> int:
 def _insert_texts(
     session: Session | RemoteSession, head: str, columns: Sequence[Column], file: LocalFile
 ) -> int:
-    """Insert each batch of rows as one JSON parameter, which is forty times faster than one per value."""
+    """Insert a local file's rows into a table, and return their count.
+
+    Each batch is sent as one JSON parameter, which is forty times faster than one parameter per value.
+    """
     values = ", ".join(f"CAST(texts[{at}] AS {column.type})" for at, column in enumerate(columns, 1))
     insert = f"{head}SELECT {values} FROM (SELECT unnest(CAST(CAST(? AS JSON) AS VARCHAR[][])) AS texts)"
     return sum(
@@ -229,7 +232,10 @@ def _import(shell: Interpreter, words: list[str]) -> None:
 
 
 def _by_header(shell: Interpreter, sample: Sample, columns: Sequence[str]) -> tuple[str, str]:
-    """Return the column list and the options with which COPY follows the header of a CSV file. Raises CommandError."""
+    """Return the SQL column list and options that make COPY load a CSV file by the names in its header.
+
+    Raises CommandError for an unknown or repeated column name.
+    """
     from duckraft.engine.storage.text_files.header import find_header, manual_format_options
 
     name, listed, options = Path(sample.path).name, "", ["SKIP_BLANK_LINES"]

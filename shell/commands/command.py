@@ -53,7 +53,7 @@ def nothing(_: Interpreter, __: Sequence[str]) -> Completions:
 
 
 def always(offered: Sequence[str] | Names) -> Callable[[Interpreter, Sequence[str]], Completions]:
-    """Return a `complete` function that offers `offered` for the first argument only."""
+    """Return a tab completion function that suggests `offered` for a command's first argument only."""
 
     def complete(_: Interpreter, words: Sequence[str]) -> Completions:
         return () if words else offered

@@ -23,7 +23,10 @@ def is_true(text: str) -> bool:
 
 
 def is_ignored(shell: Interpreter, command: str) -> bool:
-    """Return whether the arguments of a command cannot matter, so that their backquoted programs must not run."""
+    r"""Return whether a command is in a skipped `\if` branch, or is an `\elif` that can no longer be taken.
+
+    The backquoted programs in its arguments must then not run.
+    """
     branches = shell.source.branches
     return branches[-1].settled if branches and command == "\\elif" else shell.source.skips
 

@@ -22,7 +22,7 @@ _FORMATS = (*FORMATS, *BINARY_FORMATS)
 
 
 def switched(words: Sequence[str], before: bool) -> bool:
-    """Return a switch's new state: the given one, or else the opposite of `before`. Raises CommandError."""
+    """Parse an on/off argument to a boolean, or return `not before` if there is none. Raises CommandError."""
     if not words:
         return not before
     try:

@@ -103,7 +103,7 @@ def _dump_rows(shell: Interpreter, schema: str, name: str) -> None:
 
 @contextmanager
 def _in_snapshot(shell: Interpreter) -> Iterator[None]:
-    """Run the block in a REPEATABLE READ transaction, unless a transaction is already open."""
+    """Run the block in a read-only REPEATABLE READ transaction, unless a transaction is already open."""
     if shell.session.in_transaction:
         yield
         return

@@ -61,7 +61,10 @@ class DumpedColumn:
 
 
 def plan_column_dump(query: Query, table: str, column: str, kind: str) -> DumpedColumn:
-    """Return how to dump a column. `query` runs SQL and returns its rows. Raises errors.Error."""
+    """Return the SQL expressions with which `.dump` writes a column losslessly and later restores it.
+
+    `query` runs SQL and returns its rows. Raises errors.Error.
+    """
     name = quote_identifier(column)
     if has_literal(kind):
         return DumpedColumn(name, kind, name)

@@ -19,7 +19,7 @@ _MIN_WIDTH = 20
 
 
 def overview(commands: Sequence[Command], columns: int | None) -> str:
-    """Return the list of commands by group, wrapped to `columns` unless that is None."""
+    """Return the help text that lists all shell commands by topic, wrapped to `columns` unless that is None."""
     width = max(len(command.usage) for command in commands)
     lines = ["SQL statements end with a semicolon. Shell commands take one line:"]
     for group in Group:

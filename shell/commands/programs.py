@@ -14,7 +14,10 @@ if TYPE_CHECKING:
 
 
 def output_of(shell: Interpreter, program: str) -> str:
-    """Return a program's output without trailing newlines. Raises CommandError if it fails."""
+    """Run a system shell command, and return its output without trailing newlines.
+
+    Raises CommandError if it fails, or if the shell runs with `--safe`.
+    """
     if shell.settings.safe:
         raise CommandError(f"`{program}` is not allowed with --safe")
     done = subprocess.run(program, shell=True, stdout=subprocess.PIPE, check=False)

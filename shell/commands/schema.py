@@ -28,7 +28,10 @@ class Listing:
     plain: str = "true"
 
     def sql(self, pattern: str = "") -> str:
-        """Return the complete query. Raises CommandError for an invalid pattern."""
+        """Return the catalog query's SQL, filtered by a name pattern if one is given, and sorted.
+
+        Raises CommandError for an invalid pattern.
+        """
         condition = matching(pattern, self.schema, self.name) if pattern else self.plain
         return f"{self.query} WHERE {condition} ORDER BY ALL"
 
@@ -98,7 +101,7 @@ _GRANTS = Listing("FROM duckraft.grants", "object_name", "NULL")
 
 
 def _listing(listing: Listing) -> Callable[[Interpreter, list[str]], None]:
-    """Return the `run` function of a command that prints `listing`."""
+    """Return a command handler that runs a catalog query, filtered by any name pattern, and prints its rows."""
 
     def run(shell: Interpreter, words: list[str]) -> None:
         shell.execute(listing.sql(*words))
@@ -177,7 +180,7 @@ def _fixed(sql: str) -> Callable[[Interpreter, list[str]], None]:
 def _lists(
     name: str, listing: Listing, help_text: str, *aliases: str, offers: Names | None = None
 ) -> Command:
-    """Return a command that prints a listing, optionally filtered by a pattern."""
+    r"""Build a shell command such as `\dt`, which lists the database objects that match an optional pattern."""
     return Command(
         name=name,
         aliases=(f"{name}+", *aliases),

@@ -38,7 +38,7 @@ def startup_script() -> Path:
 
 
 def read_options(parameters: Iterable[click.Parameter]) -> dict[str, Any]:
-    """Return the file's shell options, keyed by click's parameter names. Raises ProgrammingError."""
+    """Read the `[shell]` options of `config.toml`, keyed by click's parameter names. Raises ProgrammingError."""
     path, section = _section("shell")
     named = {option.lstrip("-"): one for one in parameters for option in one.opts if option.startswith("--")}
     found = {}
@@ -73,7 +73,10 @@ def service_url(name: str) -> str:
 
 
 def _section(name: str) -> tuple[Path, dict[str, Any]]:
-    """Return the file's path and the named section, which is empty if it is missing."""
+    """Read `config.toml`, and return its path and the named section, which is empty if it is missing.
+
+    Raises ProgrammingError if the file is invalid.
+    """
     path = configuration_folder() / "config.toml"
     try:
         content = tomllib.loads(read_small(path))

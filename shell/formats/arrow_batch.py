@@ -153,7 +153,10 @@ class ArrowBatch(Batch):
 
 
 def printer(columns: Sequence[Column], as_json: bool) -> Printer:
-    """Return a printer that formats columns as DuckDB's text, or non-nested ones as the JSON of `values.py`."""
+    """Return a `Printer` that has DuckDB convert these Arrow columns to text, or with `as_json` to JSON.
+
+    JSON is supported only for non-nested types, and matches that of `values.py`.
+    """
     return Printer([_json(column.type) if as_json else _printed(column.type) for column in columns])
 
 

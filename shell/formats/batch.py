@@ -61,7 +61,7 @@ class Batch(ABC):
 
     @abstractmethod
     def texts(self) -> Sequence[Texts]:
-        """Return the formatted columns."""
+        """Format every value as text, and return one column of strings per result column."""
 
     def cells(self) -> list[list[str | None]]:
         """Return the formatted columns as lists, for callers that inspect each value of a few rows."""
@@ -73,5 +73,5 @@ class Batch(ABC):
 
 
 def uniform_separators(separator: str, count: int, before: str = "", after: str = "\n") -> list[str]:
-    """Return the `between` argument of `joined` for `count` columns with a uniform separator."""
+    """Return the strings around a row's `count` cells: `before`, `separator` between cells, and `after`."""
     return [before, *[separator] * (count - 1), after]

@@ -55,7 +55,7 @@ def _takes_arrow(columns: Sequence[Column], takes_json: bool) -> bool:
 
 
 def _types_in_arrow(columns: Sequence[Column]) -> Sequence[str]:
-    """Return each column's export type: VARCHAR where Arrow would alter the values, and otherwise ""."""
+    """Return each column's cast for an Arrow fetch: VARCHAR where Arrow would alter values, and otherwise ""."""
     return [
         "VARCHAR" if column.type != "HUGEINT" and _NOT_IN_ARROW.search(column.type) else ""
         for column in columns
@@ -68,7 +68,7 @@ def _needs_arrow(columns: Sequence[Column]) -> bool:
 
 
 def batches(result: Result, takes_json: bool = False) -> Iterator[Batch]:
-    """Yield the remaining rows of a result as batches. Raises errors.Error."""
+    """Yield a result's remaining rows as printable batches, of Arrow or Python values. Raises errors.Error."""
     columns = result.columns
     # A point query does not consult `wants_arrow`, but it is cheap to run again.
     is_asked = result.again is not None and _needs_arrow(columns) and _takes_arrow(columns, takes_json)
@@ -85,6 +85,6 @@ def batches(result: Result, takes_json: bool = False) -> Iterator[Batch]:
 
 
 def batch_of_values(columns: Sequence[Column], rows: Sequence[Row], takes_json: bool = False) -> Batch:
-    """Wrap one or more rows of Python values as a batch."""
+    """Wrap one or more rows of Python values in a batch that formats them as text or as JSON."""
     encoder = json_encoder if takes_json else text_encoder
     return ValueBatch(rows, [encoder(column.type) for column in columns])

@@ -53,7 +53,10 @@ _LEFT_OUT = _Shown("…", "…", (), False, gap=True)
 def render(
     columns: Sequence[Column], batches: Iterable[Batch], style: Style, screen: Screen
 ) -> Iterator[str]:
-    """Yield a table cut to the terminal's size in one piece, and then a footer with its counts."""
+    """Yield a table that omits middle rows and columns to fit the terminal, and then a footer with its counts.
+
+    A result of one long or multi-line value is yielded as plain text instead.
+    """
     top, bottom, count = _head_and_tail(batches, screen.max_rows)
     if len(columns) == count == 1:
         text = top[0].cells()[0][0] or ""
@@ -88,7 +91,10 @@ def _count(count: int, shown: int, what: str) -> str:
 
 
 def _head_and_tail(batches: Iterable[Batch], max_rows: int) -> tuple[list[Batch], list[Batch], int]:
-    """Return the rows to show before and after the gap, and the total count. Without a gap, all are before."""
+    """Consume the batches, and return the first and last rows, `max_rows` in all, and the total row count.
+
+    If all rows fit, or `max_rows` is 0, they are all in the first part.
+    """
     first: list[Batch] = []
     last: deque[Batch] = deque()
     count = in_last = 0

@@ -27,7 +27,7 @@ def has_literal(type_name: str) -> bool:
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
-    """Yield the INSERT statements, which list the columns only if `style.header` is set."""
+    """Yield the rows as multi-row INSERT statements, which list the columns only if `style.header` is set."""
     names = f" ({', '.join(quote_identifier(column.name) for column in columns)})" if style.header else ""
     between = uniform_separators(", ", len(columns), ",\n(", ")")
     is_bare = [has_literal(column.type) for column in columns]

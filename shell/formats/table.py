@@ -12,7 +12,10 @@ from .format import Format, Style
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
-    """Render the result as a fitted, vertical or plain table, depending on the screen."""
+    r"""Yield a result as a table cut to fit the terminal, or as plain aligned columns if there is no terminal.
+
+    Live results are always plain. With `\x auto`, a table that is too wide gets one value per line instead.
+    """
     if style.screen is None or style.is_live:
         from . import aligned
 

@@ -93,7 +93,7 @@ def _float32(value: Any) -> str:
 
 
 def _any_text(value: Any) -> str:
-    """Format a value according to its Python type."""
+    """Format a value as DuckDB's text according to its Python type, falling back to `str`."""
     match value:
         case bool():
             return _boolean(value)

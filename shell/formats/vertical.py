@@ -12,7 +12,10 @@ from .format import Format, Style
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
-    """Yield the rows vertically, aligning the lines of a multi-line value with its first."""
+    """Yield each row as one `name = value` line per column, with a blank line between rows.
+
+    The lines of a multi-line value are aligned with its first.
+    """
     theme = style.theme
     names = [show_controls(column.name) for column in columns] if style.header else [""] * len(columns)
     width = max(map(display_width, names))

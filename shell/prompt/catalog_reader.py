@@ -56,7 +56,7 @@ class CatalogReader:
 
     @property
     def names(self) -> Names:
-        """Return the most recently read names."""
+        """Return the cached table, column, function and other names for tab completion, without blocking."""
         return self._names
 
     def set_temporary(self, relations: tuple[Relation, ...]) -> None:
@@ -64,7 +64,7 @@ class CatalogReader:
         self._change(temporary=relations)
 
     def look(self) -> None:
-        """Ask the thread to check for catalog changes. This does not block."""
+        """Start or wake the thread that reloads the completion names if the catalog has changed. Do not block."""
         if self._thread is None:
             try:
                 self._thread = start_thread(self._run, name="duckraft-names", daemon=True)
@@ -80,7 +80,7 @@ class CatalogReader:
             self._is_stale = True
 
     def wait(self, timeout_s: float) -> bool:
-        """Wait for the refresh that `look` requested, and return whether it finished in time."""
+        """Wait for the requested reload of the completion names, and return whether it finished in time."""
         return self._done.wait(timeout_s)
 
     def close(self) -> None:
@@ -97,7 +97,7 @@ class CatalogReader:
             waited_s += _CANCEL_AGAIN_S
 
     def _run(self) -> None:
-        """Refresh the names each time `look` asks for it, until `close`. A failed read is ignored."""
+        """Reload the completion names on each request, until the reader is closed. A failed read is ignored."""
         while True:
             self._wanted.wait()
             self._wanted.clear()
@@ -134,7 +134,7 @@ class CatalogReader:
         self._change(version=version, relations=(*tables, *read_views(self._rows), *system_tables()))
 
     def _change(self, **changes: Any) -> None:
-        """Publish a new snapshot of the names with these fields replaced, unless the user has left the database."""
+        """Replace these fields of the cached completion names, unless the shell has since switched databases."""
         with self._lock:
             if not self._is_stale:
                 names = replace(self._names, **changes)

@@ -78,7 +78,7 @@ class ShellCompleter(Completer):
         return word, self._named(offered)
 
     def _named(self, kind: Names) -> Iterator[Candidate]:
-        """Yield all names of one kind as candidates for a command's argument."""
+        """Yield all tables, schemas, functions, commands or help topics as completions of a command's argument."""
         names = self._reader.names
         match kind:
             case Names.TABLES:

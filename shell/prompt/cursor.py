@@ -71,7 +71,7 @@ _READS_FILES = ("READ_", "PARQUET_", "SNIFF_", "GLOB")
 
 
 def cursor_in(text: str, offset: int) -> Cursor:
-    """Analyze the cursor position `offset` in `text`."""
+    """Return the completion context at `offset` in SQL: its statement, the partial word and what is expected."""
     lexemes: list[Lexeme] = []
     for lexeme in scan(text):
         if lexeme.text == ";":

@@ -72,9 +72,9 @@ class Editor:
         buffer.on_completions_changed += self._reserve_menu_space
 
     def read(self, prompt: str, text: str, is_shown: Callable[[], None]) -> str:
-        """Read input, prefilled with `text`. `is_shown` is called once the prompt is on screen.
+        """Show the prompt, let the user edit input prefilled with `text`, and return that input.
 
-        Raises EOFError for Ctrl-D, and KeyboardInterrupt for Ctrl-C.
+        `is_shown` is called once the prompt is on screen. Raises EOFError for Ctrl-D, and KeyboardInterrupt for Ctrl-C.
         """
         if isinstance(self._history, SharedHistory):
             self._history.catch_up()
@@ -120,7 +120,7 @@ class FromHistory(AutoSuggest):
     """`FromHistory` suggests the rest of the line from the latest history entry that starts with the input."""
 
     def get_suggestion(self, buffer: Buffer, document: Document) -> Suggestion | None:
-        """Return the suggested rest of the line, or None."""
+        """Suggest the rest of the line from the latest history entry that starts with the input, or return None."""
         typed = document.text
         if not typed.strip() or len(typed) > LONGEST_TEXT:
             return None

@@ -59,7 +59,10 @@ class SharedHistory(History):
                 self._loaded_strings.insert(0, entry)
 
     def append_string(self, string: str) -> None:
-        """Add an entry, unless it begins with a space, is very long, or repeats the previous one."""
+        """Add input to the history with its passwords masked.
+
+        Input is skipped if it is blank, begins with a space, is very long, or repeats the previous entry.
+        """
         self.catch_up()
         entry = _PASSWORD_OF_ADDRESS.sub(r"\1***", masked(string))
         is_kept = entry.strip() and not entry.startswith(" ") and len(entry) <= _LONGEST_ENTRY

@@ -24,7 +24,7 @@ class Interrupts:
         self._is_pending = False
 
     def run(self, work: Callable[[], None]) -> bool:
-        """Call `work` unless a Ctrl-C has arrived since `forget`. Return whether it ran to completion."""
+        """Call `work` so that Ctrl-C can interrupt it, and return whether it completed. A pending Ctrl-C skips it."""
         if self._is_pending:
             return False
         try:

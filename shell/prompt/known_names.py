@@ -73,7 +73,7 @@ class Names:
 
     @cached_property
     def tables(self) -> list[Candidate]:
-        """Return the tables and views as candidates, qualified and quoted as needed."""
+        """Return the table and view names as tab completions, qualified and quoted as needed."""
         return [
             Candidate(self._written(one), one.kind, weight=one.kind == "system table")
             for one in (*self.temporary, *self.relations)
@@ -81,7 +81,7 @@ class Names:
 
     @cached_property
     def all_columns(self) -> list[Candidate]:
-        """Return the columns of all user tables as candidates, for a statement that names no table yet."""
+        """Return the columns of all user tables as tab completions, for a statement that names no table yet."""
         homes: dict[str, list[str]] = {}
         for one in (*self.temporary, *self.relations):
             for column in one.columns if one.kind != "system table" else ():
@@ -93,7 +93,7 @@ class Names:
 
     @cached_property
     def calls(self) -> list[Candidate]:
-        """Return the functions as candidates, each with its opening parenthesis."""
+        """Return the SQL function names as tab completions, each with its opening parenthesis."""
         return [Candidate(f"{one.name}(", one.signature, CALL) for one in self.functions]
 
     def prepare(self) -> None:
@@ -137,7 +137,7 @@ def tables_of(catalog: Catalog) -> list[Relation]:
 
 
 def read_tables(query: Query) -> list[Relation]:
-    """Query the tables of an embedded or remote database. Raises Error."""
+    """Query `duckraft.columns`, and return every table with its column names and types. Raises Error."""
     return _relations(
         "table",
         query(
@@ -173,7 +173,7 @@ def read_temporary(query: Query) -> tuple[Relation, ...]:
 
 
 def read_language(query: Query) -> dict[str, Any]:
-    """Query the `functions`, `types`, `settings` and `keywords` fields of `Names`. Raises Error."""
+    """Query DuckDB's functions, types, settings and keywords for completion, as a dict by kind. Raises Error."""
     functions = query(
         "SELECT function_name, system.main.arg_max(parameters, system.main.len(parameters)),"
         " system.main.arg_max(return_type, system.main.len(parameters)),"

@@ -90,7 +90,10 @@ class Prompt:
         self._reader.look()
 
     def _run(self, text: str) -> None:
-        """Run the input and refresh the tracked session state. Raises Quit, KeyboardInterrupt."""
+        """Run typed input, reconnecting first for SQL, and refresh the known consistency level and temporary tables.
+
+        Raises Quit, KeyboardInterrupt.
+        """
         shell = self._shell
         if _is_sql(text):
             shell.next_input = text  # Keep the input for the next prompt in case it cannot be run.
@@ -117,7 +120,7 @@ class Prompt:
         return not has_lost_transaction
 
     def _forget_session(self) -> None:
-        """Reset the tracked state for a new session, which may be on another server or database."""
+        """Reset the prompt's database name, consistency level and completion names after a change of session."""
         self._session = self._shell.session
         self._name = database_name(_place(self._shell))
         self._consistency = DEFAULT_CONSISTENCY

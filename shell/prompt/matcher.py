@@ -39,7 +39,7 @@ class Candidate:
 
 
 def best_matches(typed: str, offers: Sequence[Candidate]) -> list[Candidate]:
-    """Return the matching candidates, best first and without duplicates."""
+    """Return the top completion candidates that fuzzily match the typed text, best first, without duplicates."""
     typed = typed.lower()
     fitting = [offer for offer in offers if typed in offer.name]
     if len(fitting) < MAX_CANDIDATES and len(typed) >= _FEWEST_SCATTERED:
@@ -58,7 +58,10 @@ def best_matches(typed: str, offers: Sequence[Candidate]) -> list[Candidate]:
 
 
 def _with_letters(typed: str, offers: Sequence[Candidate]) -> list[Candidate]:
-    """Return the candidates that contain the typed letters in order and close together, but not as a substring."""
+    """Return the candidates that begin with the first typed letter and have the rest in order, close together.
+
+    Candidates that contain the typed text as a substring are excluded.
+    """
     letters = [re.escape(letter) for letter in typed]
     # The pattern searches for each letter only once, so it cannot backtrack badly.
     has_letters = re.compile(letters[0] + "".join(f"[^{letter}]*{letter}" for letter in letters[1:])).match

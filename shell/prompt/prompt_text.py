@@ -41,7 +41,10 @@ def database_name(place: Path | str | None) -> str:
 
 
 def prompt_text(name: str, transaction_state: str, consistency: str = DEFAULT_CONSISTENCY) -> str:
-    """Return the prompt of the first line. `transaction_state` is `none`, `open` or `failed`."""
+    """Return a prompt such as `db (weak)*> `, with `*` for an `open` transaction and `!` for a `failed` one.
+
+    The consistency level appears only if it is not the default.
+    """
     reads = "" if consistency == DEFAULT_CONSISTENCY else f" ({consistency})"
     return f"{name}{reads}{_MARKS[transaction_state]}> "
 

@@ -67,7 +67,7 @@ class _Group:
 def sources_at(
     lexemes: Sequence[Lexeme], offset: int, lookup: Lookup
 ) -> tuple[list[Source], dict[str, Source]]:
-    """Return the sources in scope at `offset`, innermost first, and the CTEs by name.
+    """Return the tables and subqueries in scope at `offset`, innermost first, and the CTEs by name.
 
     `lexemes` are those of one statement, without comments.
     """
@@ -167,7 +167,7 @@ def _common_table_expressions(
 def _sources(
     items: Sequence[Lexeme | _Group], expressions: Mapping[str, Source], lookup: Lookup
 ) -> list[Source]:
-    """Return the sources that a query or DML statement names."""
+    """Return the name or alias, and the columns, of each table or subquery after FROM, JOIN, INTO and the like."""
     found: list[Source] = []
     index, among_tables = 0, False
     while index < len(items):

@@ -29,7 +29,10 @@ _STATES = {
 
 
 def draw(before: Sample | None, now: Sample, columns: int, lines: int) -> RenderableType:
-    """Render the whole screen. Rates are computed against `before`, which is None for the first sample."""
+    r"""Render the `\top` screen: totals, nodes, shard load, lock waits and running statements, as far as they fit.
+
+    Rates are computed against `before`, which is None for the first sample.
+    """
     speeds = {} if before is None else rates(before, now)
     parts: list[RenderableType] = [
         _head(speeds, columns),
@@ -88,7 +91,7 @@ def _nodes(now: Sample, speeds: dict[str, Rate], columns: int, count: int) -> Re
 
 
 def _shards(shards: dict[int, float], columns: int, lines: int) -> tuple[RenderableType, int]:
-    """Return a grid of per-shard bars and its height in lines."""
+    """Return a grid of bars that show each shard's statements per second, and the grid's height in lines."""
     across = max(columns // _SHARD_COLUMNS, 1)
     most = max(shards.values()) or 1
     cells = []

@@ -100,7 +100,10 @@ class Rate:
 
 
 def take(query: Callable[[str], list[Row]]) -> Sample:
-    """Take a sample from the system tables. Raises Error."""
+    """Query the system tables for a timestamped snapshot of nodes, counters, active sessions and lock waits.
+
+    Raises Error.
+    """
     return Sample(
         time.monotonic(),
         [Node(*row) for row in query(_NODES)],

@@ -74,7 +74,7 @@ class Sampler:
 
 
 def show(open_session: Callable[[], Session | RemoteSession], every_s: float) -> None:
-    """Show the screen until the user quits. Raises Error if the database cannot be queried."""
+    r"""Show the full-screen `\top` activity view until the user quits. Raises Error if a query fails."""
     console = Console(highlight=False, markup=False, emoji=False)
     sampler = Sampler(open_session(), every_s)
     error: Error | None = None

@@ -136,7 +136,7 @@ def _sharding(files: FlightFiles, shards: int) -> Chapter:
 
 
 def _tables(shards: int) -> tuple[Stop, ...]:
-    """Return the tour's CREATE TABLE stops: hash, co-located, range, directory and reference tables."""
+    """Return the tour's steps that create its hash, co-located, range, directory and reference tables."""
     return (
         Stop(
             f"HASH: the hash of the plane's tail number assigns each flight to one of {shards} shards.",
@@ -171,7 +171,7 @@ def _tables(shards: int) -> tuple[Stop, ...]:
 
 
 def _loading(files: FlightFiles) -> tuple[Stop, ...]:
-    """Return the tour's stops that COPY each of the five CSV files into its table."""
+    """Return the tour's steps that COPY each of the five CSV files into its table."""
     return tuple(
         Stop(
             why,

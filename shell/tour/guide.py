@@ -48,7 +48,7 @@ class Guide:
         """This maps each user to their statement that is waiting for a lock."""
 
     def show(self, number: int, chapter: Chapter) -> None:
-        """Print a chapter's introduction, and run and print each stop. Raises errors.Error, KeyboardInterrupt."""
+        """Print a tour chapter's introduction, and run and print its steps. Raises errors.Error, KeyboardInterrupt."""
         self._page.chapter(number, chapter.title, chapter.intro)
         with ThreadPoolExecutor() as threads:
             try:
@@ -63,7 +63,7 @@ class Guide:
                 self._stage.close_user_sessions()  # This fails any statement that still waits, so the threads end.
 
     def _show_statement(self, stop: Stop, threads: ThreadPoolExecutor) -> None:
-        """Print a stop's explanation and SQL, and run it, in the background if it is meant to wait for a lock."""
+        """Print a tour step's explanation and SQL, and run it, in the background if it should wait for a lock."""
         if stop.why:
             self._page.why(stop.why)
         if (waiting := self._waiting.pop(stop.who, None)) is not None:
@@ -83,7 +83,7 @@ class Guide:
         return self._stage.session().execute(_WAITING).fetchall()
 
     def _run(self, session: RemoteSession, stop: Stop) -> None:
-        """Run a stop's statement, and print its plan if wanted, and its result or expected error."""
+        """Run a tour step's SQL, and print its plan if wanted, and its result or expected error."""
         if stop.plan:
             plan = session.execute(f"EXPLAIN {stop.sql}").fetchall()
             self._page.plan("\n".join(str(line) for (line,) in plan))
@@ -95,7 +95,10 @@ class Guide:
             self._page.outcome(f"ERROR {error.sqlstate}: {error.message}")
 
     def _answer(self, session: RemoteSession, stop: Stop) -> Answer:
-        """Run a statement, repeating it until its rows contain `stop.until` or the time runs out."""
+        """Run a tour step's SQL, and return its rows, command tag and duration.
+
+        If the step expects some text (`stop.until`), repeat the SQL until a row contains it or the time runs out.
+        """
         started_s = time.monotonic()
         while True:
             result = session.execute(stop.sql)

@@ -26,7 +26,7 @@ class Page(Protocol):
         """Print a chapter's heading and introduction."""
 
     def why(self, text: str) -> None:
-        """Print the explanation of the next stop."""
+        """Print the explanation of the tour's next statement or command."""
 
     def command(self, line: str, output: str) -> None:
         """Print a command line that was run, and its output."""
@@ -76,7 +76,7 @@ class PlainPage:
         print(f"\n\n{heading}\n{'=' * len(heading)}\n{_filled(intro)}")
 
     def why(self, text: str) -> None:
-        """Print a stop's explanation as a wrapped bullet point."""
+        """Print a tour step's explanation as a wrapped bullet point."""
         print("\n" + _filled(text, "* ", "  "))
 
     def command(self, line: str, output: str) -> None:
@@ -125,7 +125,7 @@ class TerminalPage:
         )
 
     def why(self, text: str) -> None:
-        """Print a stop's explanation in yellow, after a blank line."""
+        """Print a tour step's explanation in yellow, after a blank line."""
         from rich.text import Text
 
         self._console.print()

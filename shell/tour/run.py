@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 def run_tour(shards: int, path: Path | None, pause: bool, chosen: Collection[int] = ()) -> int:
-    """Show the tour and return the exit code.
+    """Start a local three-node cluster, run the guided tour on it, stop it, and return the exit code.
 
     `path` is a new or empty directory for the cluster, or None for a temporary one. `pause` waits for Enter between
     chapters in a terminal. `chosen` lists the chapter numbers to show, and is empty for all.

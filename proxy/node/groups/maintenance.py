@@ -87,7 +87,11 @@ class GroupMaintenance:
         self._repeating.close()
 
     def look(self) -> None:
-        """On the primary, form groups, balance primaries, share settings and drains, and drop replaced members."""
+        """Run one round of maintenance on all replication groups, if this node is the metadata group's primary.
+
+        The round forms new groups, balances their primaries, propagates cluster settings and drain states, and removes
+        replaced members.
+        """
         if not self._home.is_primary():
             self._settings.clear()  # Another primary may change the settings meanwhile.
             self._drained.clear()
@@ -142,7 +146,10 @@ class GroupMaintenance:
                 return
 
     def _share_drained(self, guest: Guest) -> None:
-        """Propagate drain states to a group. Failures, as for a member yet to join, are retried next round."""
+        """Run DRAIN NODE or RESUME NODE in a replication group, so that it matches the cluster's drained nodes.
+
+        A group without an active node is not drained. Failures, as for a member yet to join, are retried next round.
+        """
         members = [one for one in self._home.members() if one.name in guest.group.nodes]
         has_active = any(one.state is MemberState.ACTIVE for one in members)
         for one in members:

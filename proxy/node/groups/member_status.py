@@ -45,7 +45,7 @@ class StatusService:
         links.serve(_SERVICE, self._answer)
 
     def know(self, replica: Replica, duties: BackgroundTasks) -> None:
-        """Start answering requests, now that the node participates in its cluster."""
+        """Supply the replica and failure detector from which member status requests are answered from now on."""
         self._known = replica, duties
 
     def _answer(self, _: Peer, request: bytes) -> Iterable[bytes]:

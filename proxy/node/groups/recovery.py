@@ -59,7 +59,10 @@ class GroupRecovery:
         self._deadlocks = PeriodicTask("groups' deadlocks", partial(end_deadlocks, waiting), DEADLOCKS_S)
 
     def hurry(self) -> None:
-        """Speed up recovery after a suspected failure or this node's promotion. This does not block."""
+        """Wake the threads that resolve prepared transactions and interrupted DDL, without blocking.
+
+        The primary then polls faster for a while. Call this after a suspected failure or this node's promotion.
+        """
         self._eager_until_s = time.monotonic() + _EAGER_S
         for one in self._recovering:
             one.wake()

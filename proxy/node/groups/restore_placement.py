@@ -47,7 +47,10 @@ class _Progress:
 
 
 def begin_spreading(store: Store, replicas: Mapping[str, int]) -> None:
-    """Record the target replica count of each named group. Raises StoreUnavailableError."""
+    """Record in the coordination store that restored replication groups are to be spread over joining nodes.
+
+    `replicas` is the target replica count by group name. Raises StoreUnavailableError.
+    """
     _save_progress(store, _Progress(replicas, time.time(), []))
 
 
@@ -68,12 +71,12 @@ class RestorePlacement:
         """This holds the live nodes and their zones at the last poll, and when they last changed."""
 
     def is_due(self) -> bool:
-        """Return whether the placement does not yet cover some live node. Raises StoreUnavailableError."""
+        """Return whether restored groups have yet to be spread to some live node. Raises StoreUnavailableError."""
         progress = self._load_progress()
         return progress is not None and not self._zones().keys() <= set(progress.nodes)
 
     def look(self) -> None:
-        """Advance the placement of restored groups if this node is the primary."""
+        """On the primary, spread replication groups restored from a backup to new nodes. Errors are logged."""
         try:
             if (
                 cluster_of(self._database.gateway).is_primary

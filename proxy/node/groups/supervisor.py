@@ -47,7 +47,7 @@ class Supervisor:
         return 1 + len(self._processes)
 
     def wake(self) -> None:
-        """Wake the background thread, so that it starts and stops processes to match `known` now."""
+        """Wake the background thread, so that it starts and stops the replication groups' processes now."""
         self._repeating.wake()
 
     def close(self) -> None:
@@ -56,7 +56,10 @@ class Supervisor:
         self._stop(list(self._processes))
 
     def look(self) -> None:
-        """Start and stop processes to match the known group records."""
+        """Start a child process for each replication group assigned to this node, and stop the other ones.
+
+        The files of groups that have left the node are deleted.
+        """
         known, name = self.known, self._me.name
         if any(name in nodes for nodes in known.left.values()):
             with suppress(StoreUnavailableError):

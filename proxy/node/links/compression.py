@@ -37,7 +37,7 @@ class Compressor:
         self._skip = 0
 
     def sent(self, count: int, now: float, *, blocked: bool) -> None:
-        """Record that `count` bytes were sent. `blocked` means that the socket accepted no more."""
+        """Update the estimate of the network's speed after a send. `blocked` means that the socket was full."""
         self._sent_bytes += count
         if not blocked:
             return
@@ -50,7 +50,7 @@ class Compressor:
         self._blocked_at = None
 
     def pack(self, body: bytes | memoryview) -> bytes | None:
-        """Return the compressed body, or None if it should be sent uncompressed."""
+        """Return a frame body compressed with LZ4, or None if it is small or incompressible or the network fast."""
         is_slow = self._byte_s > _SLOW_S and self._sent_bytes < _UNHINDERED_BYTES
         if not is_slow or len(body) < PACKED_BYTES_MIN:
             return None
@@ -65,7 +65,7 @@ class Compressor:
 
 
 def unpack(packed: bytes | memoryview, limit: int) -> bytes:
-    """Decompress the output of `pack`. Raises OperationalError (08P01) if it is corrupt or exceeds `limit`."""
+    """Decompress a size-prefixed LZ4 frame body. Raises OperationalError (08P01) if corrupt or above `limit`."""
     size = _SIZE.unpack_from(packed)[0] if len(packed) >= _SIZE.size else limit + 1
     if size <= limit:
         try:

@@ -47,7 +47,10 @@ class Connector:
     async def dial(
         self, address: Address, purpose: Purpose, service: str, number: int | None, timeout_s: float
     ) -> Connected:
-        """Connect to another node. `number` is the node expected at `address`, if known. Raises errors.Error."""
+        """Connect to another node and authenticate it. Return the socket and the peer's greeting.
+
+        `number` is the node expected at `address`, if known. Raises errors.Error.
+        """
 
         def check(hello: Hello) -> None:
             if number is not None and hello.identity.number != number:
@@ -78,7 +81,10 @@ class Connector:
     async def accept(
         self, sock: socket.socket, admit: Callable[[Hello], None], timeout_s: float
     ) -> Connected:
-        """Perform the handshake with a node that has connected. Raises errors.Error, as `admit` does to reject it."""
+        """Authenticate a node that has connected, and return the socket and the peer's greeting.
+
+        Raises errors.Error, as `admit` does to reject the node.
+        """
 
         def check(hello: Hello) -> None:
             admit(hello)
@@ -107,7 +113,10 @@ class Connector:
         purpose: Purpose | None = None,
         service: str = "",
     ) -> Connected:
-        """Start TLS if it is configured, and perform the handshake. Only the dialer passes a `purpose`."""
+        """Start any configured TLS, authenticate the peer, and return the socket and the peer's greeting.
+
+        Only the dialer passes a `purpose`. A failure closes the socket.
+        """
         encrypted = None
         binding = b""
         try:

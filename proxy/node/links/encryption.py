@@ -52,7 +52,10 @@ class Encryption:
         self._open: set[BridgeEnd] = set()
 
     async def encrypt(self, sock: socket.socket, *, is_dialer: bool) -> Encrypted:
-        """Start TLS on `sock`, which the result then owns. Raises OperationalError."""
+        """Start TLS on `sock`, and return a plain local socket relayed through it, with the channel binding.
+
+        The result owns `sock`. Raises OperationalError.
+        """
         loop = asyncio.get_running_loop()
         network = BridgeEnd(self._open)
         try:
@@ -139,7 +142,7 @@ class BridgeEnd(asyncio.Protocol):
             self._transport.pause_reading()
 
     def data_received(self, data: bytes) -> None:
-        """Forward the data to the other side."""
+        """Relay received bytes to the opposite end of the bridge between a TLS connection and its local socket."""
         if self.other is not None:
             self.other.transport.write(data)
 

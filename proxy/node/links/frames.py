@@ -82,7 +82,7 @@ class Header:
 
 
 def frame(kind: Kind, body: bytes | memoryview = b"", channel: int = 0, flags: int = 0) -> bytes:
-    """Encode one frame."""
+    """Return the bytes of one node protocol frame: its length, kind, channel, flags, CRC-32 and body."""
     checked = _CHECKED.pack(len(body), kind, channel, flags)
     return b"".join((checked, _checksum(checked, body).to_bytes(4, "little"), body))
 

@@ -104,7 +104,10 @@ class Handshake:
         self._heard = b""
 
     def hello(self) -> bytes:
-        """Return the body of this side's greeting. The acceptor must first have received the peer's."""
+        """Build, remember and return this node's JSON greeting: its identity, protocol versions and a nonce.
+
+        The acceptor must first have received the peer's greeting.
+        """
         me = self._me
         fields = {
             "oldest": OLDEST,

@@ -61,7 +61,7 @@ def error_frame(error: Error, limit: int) -> bytes:
 
 
 def decode_error(body: bytes) -> Error:
-    """Decode the body of an ERROR frame."""
+    """Return the exception that a peer's ERROR frame carries, or a protocol error if the body is malformed."""
     try:
         return error_of(json.loads(body)["error"])
     except (ValueError, TypeError, KeyError, AttributeError, RecursionError):

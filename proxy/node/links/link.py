@@ -127,7 +127,7 @@ class Link:
         log.info("connected to %s at %s", self._describe(), self.address)
 
     def _wire_lost(self, reason: str) -> None:
-        """Wake `keep` with the reason why a connection was lost, so that it reconnects."""
+        """Report why a connection to the peer was lost to the link's background task, which then reconnects."""
         if not self._lost.done():
             self._lost.set_result(reason)
 

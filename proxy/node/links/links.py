@@ -81,7 +81,7 @@ class _PeerConnections:
     sockets: WeakSet[socket.socket] = field(default_factory=WeakSet)
 
     def cut(self, reason: str) -> None:
-        """End all connections; the link makes new ones."""
+        """Close all incoming and outgoing connections to this peer. The outgoing message link then reconnects."""
         if self.link is not None:
             self.link.cut(reason)
         for wire in list(self.accepted):
@@ -159,7 +159,10 @@ class Links:
         self._wait_for(adopt())
 
     def outside(self) -> Links:
-        """Return new `Links` without a cluster, which can send any cluster the requests open to joining nodes."""
+        """Return a new network endpoint with this node's credentials, for sending requests to another cluster.
+
+        It has no cluster ID or node number, so it may only use the services that are open to joining nodes.
+        """
         me = replace(self.me, cluster="", number=JOINING, name=f"{self.me.name} of another cluster")
         return Links(me, self._credentials)
 
@@ -262,7 +265,7 @@ class Links:
     # Requests, and sockets for other protocols.
 
     def serve(self, name: str, handler: RequestHandler, *, joining: bool = False) -> None:
-        """Register a request handler. With `joining`, it also serves nodes that have no number yet."""
+        """Register the handler of peers' requests to service `name`. `joining` opens it to nodes yet to join."""
         self._services.serve(name, handler, joining=joining)
 
     def ask(self, to: int | str, name: str, request: bytes, timeout_s: float) -> requests.Answer:
@@ -307,7 +310,7 @@ class Links:
         self.close()
 
     def _open(self, to: int | str, purpose: Purpose, name: str, timeout_s: float) -> socket.socket:
-        """Open a connection for a request or another protocol."""
+        """Connect to a peer's service `name`, wait for the handshake, and return the authenticated socket."""
 
         async def dial() -> socket.socket:
             address, number = self._address(to)

@@ -64,7 +64,7 @@ class Sender:
             self._packer.sent(len(piece), now, blocked=now - begin > _BLOCKED_S)
 
     def frame(self, data: bytes) -> None:
-        """Send a frame."""
+        """Write an already encoded frame to the socket, blocking until it is sent. Raises PeerDisconnected."""
         try:
             self._socket.sendall(data)
         except OSError as error:
@@ -132,7 +132,10 @@ def ask(sock: socket.socket, request: bytes, timeout_s: float) -> Answer:
 
 
 def send_argument(sock: socket.socket, argument: bytes, timeout_s: float) -> None:
-    """Send the argument that precedes another protocol, and leave the socket in blocking mode."""
+    """Send the opening message to a peer's socket service, and leave the socket blocking without a timeout.
+
+    A failure closes the socket.
+    """
     sock.settimeout(timeout_s)
     try:
         with _translate_socket_errors():
@@ -144,7 +147,10 @@ def send_argument(sock: socket.socket, argument: bytes, timeout_s: float) -> Non
 
 
 def read_argument(sock: socket.socket) -> bytes:
-    """Read a request, or the argument that precedes another protocol, and no byte more. Raises errors.Error."""
+    """Read and return one message, a request or a socket service's opening message, and no byte more.
+
+    Raises errors.Error.
+    """
     sock.settimeout(_ARGUMENT_TIMEOUT_S)
     assembler = Assembler()
     with _translate_socket_errors():

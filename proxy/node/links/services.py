@@ -45,7 +45,7 @@ class Services:
         self._workers = Workers()
 
     def serve(self, name: str, handler: RequestHandler, *, joining: bool) -> None:
-        """Register a request handler. With `joining`, it also serves nodes that have no number yet."""
+        """Register the handler of peers' requests to service `name`. `joining` opens it to nodes yet to join."""
         self._requests[name] = handler
         if joining:
             self._joining.add(name)
@@ -89,7 +89,7 @@ class Services:
 
 
 def _hand_over(sock: socket.socket, peer: Peer, handler: SocketHandler) -> None:
-    """Read a peer's argument and pass its socket to `handler`. Close the socket if either step fails."""
+    """Read a peer's opening message, and call `handler` with it and the socket. Close the socket on failure."""
     try:
         argument = requests.read_argument(sock)
         sock.settimeout(None)

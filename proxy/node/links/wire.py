@@ -92,7 +92,7 @@ class Wire:
         return self._send(len(payload), message_frames(payload, channel, self._packer))
 
     def ping(self) -> None:
-        """Ping the peer. The reply updates its `Contact`."""
+        """Send a PING frame. The reply updates the time at which the peer was last heard from."""
         self._send_frame(frame(Kind.PING, _PING))
 
     def close(self, reason: str = "closed") -> None:

@@ -64,7 +64,7 @@ class BinaryReader:
         self._first_row = 1
 
     def read(self, data: bytes, *, last: bool) -> Iterator[pa.RecordBatch]:
-        """Yield batches of the rows that `data` completes. Raises DataError."""
+        """Buffer a chunk of binary COPY data, and yield the complete rows as Arrow batches. Raises DataError."""
         self._waiting.append(data)
         self._waiting_bytes += len(data)
         if self._waiting_bytes < self._wanted_bytes and not last:
@@ -137,7 +137,7 @@ class BinaryReader:
         return end
 
     def _column(self, raw: Sequence[bytes | None], index: int) -> pa.Array:
-        """Convert one column's raw values to an array for the spool. Raises DataError."""
+        """Convert one column's binary COPY values to an Arrow array of numbers, bytes or text. Raises DataError."""
         import pyarrow as pa
 
         oid = self._oids[index]

@@ -67,12 +67,12 @@ class Target:
         return _NATURAL_NAMES.get(kind, "numeric" if kind.startswith("DECIMAL") else kind.lower())
 
     def sql(self, index: int) -> str:
-        """Return the SQL expression that converts spool column `index` to this column's value."""
+        """Return the SQL expression that casts buffered COPY column `index` to this column's type and length."""
         value, bound = self._converted(column_name(index)), bound_of(self.column)
         return value if bound is None or not bound.length else bound.cut(value)
 
     def _converted(self, name: str) -> str:
-        """Return SQL that casts the spool column `name` to the target type, accepting PostgreSQL's spellings."""
+        """Return SQL that casts buffered COPY column `name` to the target type, accepting PostgreSQL's spellings."""
         kind = self.column.type
         if kind in ("VARCHAR", "BLOB"):
             return name
@@ -97,7 +97,11 @@ class Target:
         return f"CAST({name} AS {kind})"
 
     def prepared(self, texts: pa.Array, lines: pa.Array) -> pa.Array:
-        """Convert text values to a spool column. Raises DataError for invalid values detectable at this stage."""
+        """Return an Arrow column of COPY text in a form that DuckDB can cast to the target column's type.
+
+        Integers and bit strings are validated, bytea is decoded, and arrays become JSON. Raises DataError with the line
+        of an invalid value.
+        """
         kind = self.column.type
         if kind in _INTEGERS:
             return self._whole_numbers(texts, lines)
@@ -155,7 +159,10 @@ class Target:
 
 
 def prepared_batch(batch: pa.RecordBatch, targets: Sequence[Target]) -> pa.RecordBatch:
-    """Convert a batch of text values to the form stored in the spool. Raises DataError."""
+    """Return an Arrow batch of COPY text with bytea decoded and arrays as JSON, ready for DuckDB's casts.
+
+    Integers and bit strings are validated. Raises DataError.
+    """
     import pyarrow as pa
 
     lines = batch.column(LINE)
@@ -229,7 +236,7 @@ def _checked_bits(text: str) -> str:
 
 
 def _array(text: str) -> str:
-    """Convert an array literal to JSON strings. Lists of lists or structs are JSON already. Raises ValueError."""
+    """Convert a PostgreSQL array literal to a JSON array of strings. JSON passes unchanged. Raises ValueError."""
     if text.lstrip().startswith("[") and isinstance(json.loads(text), list):
         return text
     return json.dumps(parse_array_text(text.encode()), default=bytes.decode)

@@ -42,7 +42,10 @@ class CsvReader(LineReader):
         )
 
     def read(self, data: bytes, *, last: bool) -> Iterator[pa.RecordBatch]:
-        """Yield complete rows. Rows of only separators are buffered until a later row has a value."""
+        """Parse a chunk of CSV data, and yield the complete rows as Arrow batches.
+
+        By default, rows of only separators are withheld until a later row has a value, so trailing ones are skipped.
+        """
         for batch in super().read(data, last=last):
             # With an explicit NULL marker, such a row is intentional.
             if not self._skips_blank_lines or self._null:
@@ -191,7 +194,7 @@ class CsvReader(LineReader):
         return bool(np.isin(opening, ends).all() and np.isin(closing, ends).all())
 
     def arrow(self, block: bytes, names: list[str]) -> pa.Table:
-        """Parse a block with Arrow, removing quotes."""
+        """Parse a block of CSV lines into an Arrow table of unquoted strings."""
         return read_arrow(block, names, self._options, self._newline, quote=True)
 
     def lines(self, block: bytes, count: int) -> pa.Array | None:
@@ -212,7 +215,7 @@ class CsvReader(LineReader):
 
 
 def _without_nulls(batch: pa.RecordBatch, *, is_everywhere: bool) -> tuple[pa.RecordBatch, pa.RecordBatch]:
-    """Split off the rows of only NULLs: those at the end, or with `is_everywhere` all."""
+    """Split a batch into the rows to keep and the all-NULL rows: trailing ones, or with `is_everywhere` all."""
     import numpy as np
 
     *values, _ = batch.columns

@@ -59,7 +59,7 @@ class LineReader:
         self._decoder = decoder
 
     def read(self, data: bytes, *, last: bool) -> Iterator[pa.RecordBatch]:
-        """Yield batches of the rows that `data` completes. Raises DataError."""
+        """Buffer a chunk of text or CSV COPY data, and yield complete rows as Arrow batches. Raises DataError."""
         if self._decoder is not None:
             data = self._recoded(data, last=last)
         self._waiting.append(data)
@@ -98,7 +98,7 @@ class LineReader:
             yield batch if batch is not None else self._parse_exact(block)
 
     def is_blank(self, _fields: Sequence[Field], /) -> bool:
-        """Return whether a record is skipped as blank."""
+        """Return whether to skip a record as blank. This default skips none; the CSV reader overrides it."""
         return False
 
     def cut(self, block: bytes) -> int:
@@ -182,7 +182,7 @@ class LineReader:
         return len(block)
 
     def _parse_fast(self, block: bytes) -> pa.RecordBatch | None:
-        """Parse a block on the fast path, or return None if Arrow would not parse it correctly."""
+        """Parse COPY lines into a batch with Arrow's CSV reader, or return None if it might parse them wrongly."""
         import pyarrow as pa
 
         # Looking for one byte is many times as fast as for two.
@@ -212,15 +212,18 @@ class LineReader:
         return _batch(names, arrays, lines)
 
     def arrow(self, block: bytes, names: list[str]) -> pa.Table:
-        """Parse a block with Arrow. Raises pyarrow.ArrowInvalid."""
+        """Parse a block of COPY lines into an Arrow table of strings. Raises pyarrow.ArrowInvalid."""
         raise NotImplementedError
 
     def unescaped(self, values: pa.Array) -> pa.Array:
-        """Resolve the escapes in a column's values. Raises ValueError if a result is not valid text."""
+        """Return a column with its escapes resolved. This default returns it unchanged.
+
+        An override raises ValueError if a result is not valid text.
+        """
         return values
 
     def lines(self, block: bytes, count: int) -> pa.Array | None:
-        """Return each row's line number, or None if the block does not have `count` rows."""
+        """Advance the line counter and return each row's line number, or None unless the block has `count` rows."""
         import numpy as np
 
         if count != block.count(self._newline) + (not block.endswith(self._newline)):
@@ -237,7 +240,7 @@ class LineReader:
         return block.count(b"\r") == pairs == block.count(b"\n")
 
     def _parse_exact(self, block: bytes) -> pa.RecordBatch:
-        """Parse a block field by field. Raises DataError."""
+        """Parse COPY lines field by field in Python, and return an Arrow batch of strings. Raises DataError."""
         import pyarrow as pa
 
         columns: list[list[str | None]] = [[] for _ in self._columns]

@@ -19,7 +19,7 @@ LINE = "line"
 
 
 def column_name(index: int) -> str:
-    """Return the batch's name for the COPY column at `index`."""
+    """Return the positional name, such as `c0`, of a column in an Arrow batch of COPY rows."""
     return f"c{index}"
 
 
@@ -27,7 +27,10 @@ class RowReader(Protocol):
     """A `RowReader` parses a client's COPY data into rows."""
 
     def read(self, data: bytes, *, last: bool) -> Iterator[pa.RecordBatch]:
-        """Yield batches of the rows that `data` completes. `last` marks the end of input. Raises DataError."""
+        """Parse a chunk of COPY data, and yield the complete rows as Arrow batches.
+
+        `last` marks the end of input. Raises DataError.
+        """
         ...
 
 

@@ -66,7 +66,7 @@ class CopyIn(Statement):
         """The start of the data is saved to diagnose errors that the header causes."""
 
     def begin(self) -> None:
-        """Resolve the target columns and create the reader and the spool. Raises errors.Error."""
+        """Start COPY FROM STDIN: resolve its columns, and create its parser and row buffer. Raises errors.Error."""
         self._state.check_usable()
         self.columns = _target_columns(self._state, self._text)
         name = self._text.name[-1]
@@ -158,7 +158,10 @@ class CopyIn(Statement):
         return error
 
     def _insert_few(self, spool: Spool) -> int | None:
-        """Insert the rows as a VALUES list and return their count, or None if the fast path does not apply."""
+        """Insert a small COPY's rows with one INSERT … VALUES, and return their count.
+
+        Return None, inserting nothing, if the COPY has a WHERE, a date may be infinite, or the INSERT has no fast path.
+        """
         gateway, row = self._state.session.context.gateway, f"({', '.join('?' * len(self.columns))})"
         plans, shape = gateway.shared(PointPlans), self._insert(f"VALUES {row}")
         plans.accept(shape)
@@ -173,7 +176,10 @@ class CopyIn(Statement):
         return self._state.session.execute(text, [value for values in rows for value in values]).rowcount
 
     def _parsed(self, spool: Spool) -> tuple[str, pa.RecordBatchReader] | None:
-        """Return a query and its typed rows if the spool is in memory and needs no DuckDB casts, or else None."""
+        """Convert the buffered COPY rows to their column types in Arrow, and return a SELECT and a reader of them.
+
+        Return None if the rows have spilled to disk, or need DuckDB to cast or filter them.
+        """
         import pyarrow as pa
 
         from duckraft.engine.storage.arrow_types import parsed
@@ -244,7 +250,7 @@ class CopyOut(Statement):
         return self._started().columns
 
     def __iter__(self) -> Iterator[bytes]:
-        """Yield the messages for one batch of rows at a time. Raises errors.Error."""
+        """Yield the query's rows as encoded CopyData messages, a batch at a time. Raises errors.Error."""
         from .copy_writer import writer_for  # Imported lazily: it needs Arrow.
 
         result = self._started()
@@ -288,7 +294,7 @@ class CopyOut(Statement):
 
 
 def find_copy(state: ClientState, sql: str) -> CopyIn | CopyOut | None:
-    """Return the client-side COPY in `sql`, or None for any other COPY. Raises errors.Error."""
+    """Return an executable COPY FROM STDIN or TO STDOUT for `sql`, or None for other COPYs. Raises errors.Error."""
     text = parse_copy(sql)
     if text is None:
         return None

@@ -83,7 +83,7 @@ class TextReader(LineReader):
         return b"\\" not in block or not any(each in block for each in escaped)
 
     def arrow(self, block: bytes, names: list[str]) -> pa.Table:
-        """Parse a block with Arrow, leaving escapes unresolved."""
+        """Parse a block of text-format COPY lines into an Arrow table of strings, leaving escapes unresolved."""
         return read_arrow(block, names, self._options, self._newline, quote=False)
 
     def unescaped(self, values: pa.Array) -> pa.Array:

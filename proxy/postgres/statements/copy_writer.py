@@ -60,7 +60,7 @@ class RowWriter:
         return b""
 
     def rows(self, rows: Sequence[Row]) -> bytes:
-        """Encode rows of Python values as messages. Raises errors.Error."""
+        """Encode rows of Python values as one CopyData message each. Raises errors.Error."""
         columns = zip(*rows, strict=True)
         return self._messages(
             [
@@ -70,7 +70,7 @@ class RowWriter:
         )
 
     def batch(self, batch: pa.RecordBatch) -> bytes:
-        """Encode an Arrow batch as messages. Raises errors.Error."""
+        """Encode an Arrow batch as one CopyData message per row. Raises errors.Error."""
         make = column_binary if self._code else column_text
         described = zip(batch.columns, self._kinds, self._encoders, strict=True)
         return self._messages([make(array, kind, encode) for array, kind, encode in described])
@@ -187,7 +187,7 @@ class CsvWriter(TextWriter):
 
 
 def writer_for(options: CopyOptions, columns: Sequence[Column]) -> RowWriter:
-    """Return the writer for a format. Raises ProgrammingError for an unknown FORCE_QUOTE column."""
+    """Return the text, CSV or binary encoder of COPY TO. Raises ProgrammingError for a bad FORCE_QUOTE column."""
     if options.format == "binary":
         return BinaryWriter(columns)
     return CsvWriter(options, columns) if options.format == "csv" else TextWriter(options, columns)
@@ -212,7 +212,7 @@ def _framed(rows: Texts) -> bytes:
 
 
 def _bytes_of(values: Texts) -> bytes:
-    """Return the concatenation of all values."""
+    """Return all values of an Arrow binary array concatenated into one byte string."""
     if not len(values):
         return b""
     first, last = values.offset, values.offset + len(values)

@@ -149,7 +149,7 @@ class Cursors:
                 self.close(name)
 
     def release(self, savepoints: int) -> None:
-        """Move the cursors of released savepoints to the remaining depth, `savepoints`."""
+        """After RELEASE SAVEPOINT, lower each cursor's recorded savepoint depth to at most `savepoints`."""
         for cursor in self._open.values():
             if cursor.savepoints is not None:
                 cursor.savepoints = min(cursor.savepoints, savepoints)
@@ -214,7 +214,7 @@ class Fetch(Statement):
 
     @property
     def source(self) -> str:
-        """Return the cursor's query."""
+        """Return the text, in DuckDB's SQL, of the query for which the cursor was declared."""
         return self._state.cursors.get(self._name).text
 
     def describe(self) -> tuple[Column, ...]:
@@ -289,7 +289,7 @@ def _batches(cursor: Cursor, count: int) -> Iterator[pa.RecordBatch]:
 
 
 def find_declare(state: ClientState, sql: str) -> Statement:
-    """Parse DECLARE. Raises ProgrammingError."""
+    """Parse DECLARE … CURSOR into a statement that opens the cursor when it runs. Raises ProgrammingError."""
     words = Words(sql, _DECLARE_USAGE)
     words.expect("DECLARE")
     name = _name(words)
@@ -339,7 +339,7 @@ def find_fetch(state: ClientState, sql: str) -> Statement | None:
 
 
 def find_close(state: ClientState, sql: str) -> Statement:
-    """Parse CLOSE. Raises ProgrammingError."""
+    """Parse CLOSE into a statement that closes one cursor or all when it runs. Raises ProgrammingError."""
     words = Words(sql, "CLOSE name, or CLOSE ALL")
     words.expect("CLOSE")
     name = None if words.take("ALL") else _name(words)

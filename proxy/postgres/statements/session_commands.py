@@ -81,7 +81,10 @@ def find_discard(state: ClientState, sql: str) -> Statement:
 
 
 def find_deallocate(state: ClientState, sql: str) -> Statement | None:
-    """Parse DEALLOCATE of ALL or of a protocol-level statement. Return None if the engine handles the name."""
+    """Parse DEALLOCATE into a statement that drops all prepared statements, or one made by a Parse message.
+
+    Return None for any other name, which the engine handles.
+    """
     words = Words(sql, "DEALLOCATE [PREPARE] name, or DEALLOCATE ALL")
     words.expect("DEALLOCATE")
     words.take("PREPARE")

@@ -20,7 +20,10 @@ _OF_JSON = re.compile(r"\b(?:STRUCT|MAP|UNION|TUPLE)\(")
 
 
 def arrow_types(columns: Sequence[Column]) -> Sequence[str] | None:
-    """Return each column's export type (`""` for unchanged), or None if some column cannot go through Arrow."""
+    """Return the type to cast each column to for a lossless Arrow export, with "" where no cast is needed.
+
+    Return None if some column cannot go through Arrow.
+    """
     types = [_arrow_type(column.type) for column in columns]
     return None if None in types else [kind or "" for kind in types]
 

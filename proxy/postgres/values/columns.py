@@ -83,7 +83,7 @@ def _of_buffers(offsets: npt.NDArray[np.int64], data: Any) -> Texts:
 
 
 def _with_nulls(made: Texts, array: pa.Array) -> Texts:
-    """Return `made` with a null wherever `array` is null."""
+    """Return the Arrow array `made` with a null at each position where the source column `array` is null."""
     return pc.if_else(pc.is_valid(array), made, _NULL) if array.null_count else made
 
 
@@ -156,7 +156,7 @@ def _timestamp_texts(array: pa.Array) -> pa.Array:
 
 
 def _to_microseconds(text: pa.Array, array: pa.Array) -> pa.Array:
-    """Cut off the nanosecond digits, which PostgreSQL does not support."""
+    """Cut the last three digits off formatted times or timestamps if their column has nanosecond precision."""
     return pc.utf8_slice_codeunits(text, 0, -3) if array.type.unit == "ns" else text
 
 
@@ -222,7 +222,10 @@ def _is_plain(array: pa.Array) -> bool:
 
 
 def values_of(array: pa.Array, kind: str) -> list[Any]:
-    """Convert a column to the Python values that `scalars.py` accepts, or to JSON values for structs and maps."""
+    """Convert an Arrow column to a list of Python values for the per-value PostgreSQL encoders.
+
+    The members of structs and maps become JSON-ready values.
+    """
     what = array.type
     if kind == "VARIANT":  # A VARIANT arrives as JSON text.
         return [None if one is None else json.loads(one, parse_float=Decimal) for one in array.to_pylist()]

@@ -51,7 +51,7 @@ _SUB_MICROSECOND = re.compile(r":\d{2}\.\d{6}\d*[1-9]")
 
 
 def decode(value: bytes, oid: int, code: int) -> Any:
-    """Decode a non-NULL parameter. Raises errors.Error.
+    """Decode the bytes of a non-NULL Bind parameter to a value that DuckDB can bind. Raises errors.Error.
 
     `oid` is its type, or 0 if unknown. `code` is 0 for text and 1 for binary.
     """
@@ -120,7 +120,7 @@ class _Typed:
 
 
 def _bound(value: Any) -> Any:
-    """Convert a decoded value to a form that DuckDB's client can bind."""
+    """Convert type-tagged text, or a list with some, to a typed DuckDB value. Return other values unchanged."""
     if isinstance(value, _Typed):
         return typed_value(value.text, value.kind)
     if isinstance(value, list) and (
@@ -484,7 +484,7 @@ _BINARY: dict[int, Callable[[bytes], Any]] = {
 
 
 def _name(oid: int) -> str:
-    """Return the SQL name of a type."""
+    """Return the SQL name of a PostgreSQL type OID, such as `integer[]`, or `text` if the OID is unknown."""
     known = by_oid(oid)
     if known is None:
         return "text"

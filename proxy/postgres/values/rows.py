@@ -43,12 +43,15 @@ _INEXACT_AS_VALUES = re.compile(r"\b(?:INTERVAL|DATE|TIMESTAMP)")
 
 
 def wants_arrow(columns: Sequence[Column]) -> bool | Sequence[str]:
-    """Return the Arrow export types (see `WantsArrow`) if exact values require Arrow, or else False."""
+    """Decide whether to fetch a result as Arrow, because Python would alter its dates, timestamps or intervals.
+
+    Return the type to cast each column to ("" for none), or False if Arrow is not needed or not possible.
+    """
     return any(_INEXACT_AS_VALUES.search(one.type) for one in columns) and takes_arrow(columns)
 
 
 def takes_arrow(columns: Sequence[Column]) -> bool | Sequence[str]:
-    """Return the Arrow export types of these columns, or False if they cannot be fetched as Arrow."""
+    """Return the type to cast each column to for an Arrow fetch ("" for none), or False if Arrow is unusable."""
     return arrow_types(columns) or False
 
 
@@ -91,7 +94,7 @@ class RowEncoder:
         self._count = struct.pack("!H", min(len(columns), MAX_COLUMNS))
 
     def rows(self, rows: Sequence[Sequence[Any]]) -> bytes:
-        """Encode rows of Python values. Raises DataError for a value that its format cannot represent."""
+        """Encode rows of Python values as DataRow messages. Raises DataError for an unrepresentable value."""
         encoders, count = self._encoders, self._count
         messages: list[bytes] = []
         for row in rows:
@@ -109,7 +112,10 @@ class RowEncoder:
         return b"".join(messages)
 
     def batch(self, batch: pa.RecordBatch) -> bytes:
-        """Encode an Arrow batch whose columns `takes_arrow` accepts. Raises the same errors as `rows`."""
+        """Encode an Arrow batch as DataRow messages. Raises DataError for an unrepresentable value.
+
+        `takes_arrow` must have accepted the columns.
+        """
         from .batches import batch_messages
 
         return batch_messages(batch, self._kinds, self._formats, self._encoders, self._count)

@@ -38,7 +38,7 @@ _interval, _timetz = struct.Struct("!qii").pack, struct.Struct("!qi").pack
 
 
 def any_text(value: Any) -> str:
-    """Format a value whose SQL type is unknown, such as a struct field."""
+    """Format a value of unknown SQL type, such as a struct field, as PostgreSQL text by its Python type."""
     encoder = _BY_CLASS.get(type(value))
     return str(value) if encoder is None else encoder(value).decode()
 
@@ -335,10 +335,10 @@ _BY_CLASS: dict[type[Any], Encoder] = {
 
 
 def text_encoder(oid: int) -> Encoder:
-    """Return the text encoder of a non-array type."""
+    """Return the function that encodes values of a non-array type OID in PostgreSQL's text format."""
     return TEXT.get(oid, _text)
 
 
 def binary_encoder(oid: int) -> Encoder:
-    """Return the binary encoder of a non-array type."""
+    """Return the function that encodes values of a non-array type OID in PostgreSQL's binary format."""
     return BINARY.get(oid, _text)

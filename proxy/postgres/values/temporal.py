@@ -38,7 +38,7 @@ def date_text(days: int) -> str:
 
 
 def timestamp_text(micros: int, suffix: str = "") -> str:
-    """Format a timestamp. `suffix`, such as a UTC offset, is placed after the time."""
+    """Format microseconds since 1970 as an ISO timestamp. `suffix`, such as a UTC offset, follows the time."""
     if abs(micros) == INFINITE_US:
         return "infinity" if micros > 0 else "-infinity"
     days, rest = divmod(micros, DAY_US)
@@ -55,7 +55,7 @@ def timestamptz_text(micros: int, zone: tzinfo) -> str:
 
 
 def time_text(micros: int) -> str:
-    """Format a time of day, which may be 24:00:00."""
+    """Format microseconds since midnight as HH:MM:SS and any fractional seconds. The hours may exceed 23."""
     seconds, fraction = divmod(micros, SECOND_US)
     minutes, seconds = divmod(seconds, 60)
     text = f"{minutes // 60:02d}:{minutes % 60:02d}:{seconds:02d}"

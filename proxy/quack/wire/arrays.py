@@ -20,7 +20,7 @@ def storage(array: pa.Array) -> pa.Array:
 
 
 def numbers(array: pa.Array, dtype: npt.DTypeLike, extra: int = 0) -> Numbers:
-    """Return a view of the array's data buffer: one item per row, plus `extra` items, as offsets need."""
+    """Return a NumPy view of an Arrow array's data buffer: one item per row, plus `extra`, as offsets need."""
     dtype = np.dtype(dtype)
     if not len(array):
         return np.zeros(extra, dtype)
@@ -47,7 +47,7 @@ def assembled(
     buffers: Sequence[Any] = (),
     children: Sequence[pa.Array] = (),
 ) -> pa.Array:
-    """Build an array from its parts without validating them. `buffers` excludes the validity bitmap."""
+    """Build an Arrow array from a validity mask, its other `buffers` and its children, without validating them."""
     if isinstance(kind, pa.BaseExtensionType):
         return pa.ExtensionArray.from_storage(kind, assembled(kind.storage_type, count, valid, buffers))
     mask = None if valid is None else pa.py_buffer(np.packbits(valid, bitorder="little"))

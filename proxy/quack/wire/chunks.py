@@ -46,7 +46,7 @@ class ReadChunk(Chunk):
 
 
 def chunks_of(batch: pa.RecordBatch, types: Sequence[LogicalType], version: int) -> list[Chunk]:
-    """Encode a batch as chunks. `types` are the column types as the client knows them. Raises errors.Error."""
+    """Serialize an Arrow batch as DuckDB data chunks of the client's column `types`. Raises errors.Error."""
     return _cut(batch.columns, types, version)
 
 
@@ -95,7 +95,7 @@ class ChunkReader:
         self._schema = pa.schema([])
 
     def read(self) -> ReadChunk:
-        """Decode the next chunk. Raises errors.Error."""
+        """Decode the next DuckDB data chunk into its column types and an Arrow batch. Raises errors.Error."""
         reader = self._reader
         start = reader.at
         rows = reader.expect(100, "a chunk").unsigned()

@@ -29,7 +29,7 @@ _RESPONSES = {
 def encode(
     message: Message, version: int, connection_id: str = "", client_query_id: int | None = None
 ) -> bytes:
-    """Encode a message, omitting the fields that `version` lacks."""
+    """Serialize a Quack message with its header to bytes, omitting the fields that protocol `version` lacks."""
     return b"".join(pieces_of(message, version, connection_id, client_query_id))
 
 

@@ -51,7 +51,7 @@ def _read_index(reader: Reader) -> int | None:
 
 
 def _wrapped(chunk: Chunk) -> list[Bytes]:
-    """Return the pieces of a chunk inside the wrapper object in which messages embed it."""
+    """Return the byte strings that embed an encoded chunk in a message: a field header, it, and an end marker."""
     return [PRESENT + field(300), chunk.data, END]
 
 

@@ -31,7 +31,7 @@ class ResultChunks:
         self._version = version
 
     def read(self, max_rows: int) -> list[Chunk]:
-        """Encode between 1 and `max_rows` more rows, or return no chunks at the end. Raises errors.Error."""
+        """Fetch up to `max_rows` more rows as encoded Quack chunks, or none at the end. Raises errors.Error."""
         if self._result.comes_as_arrow:
             batch = next(self._result.batches(max_rows), None)
             return [] if batch is None else chunks_of(batch, self.types, self._version)

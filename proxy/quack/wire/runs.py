@@ -65,7 +65,7 @@ def encode_strings(array: pa.Array, valid: Valid) -> tuple[memoryview, Numbers]:
 
 
 def read_strings(reader: Reader, count: int) -> tuple[Numbers, Numbers]:
-    """Decode `count` list-form strings into their concatenated bytes and their lengths. Raises errors.Error."""
+    """Decode `count` length-prefixed strings into their concatenated bytes and lengths. Raises errors.Error."""
     data, first = reader.data, reader.at
     # Each length gives the position of the next, so this cannot be vectorized. The loop does nothing else.
     at, starts = first, [0] * count
@@ -151,5 +151,5 @@ def without_nulls(data: Numbers, lengths: Numbers, valid: Valid) -> tuple[Number
 
 
 def strings(kind: pa.DataType, data: Numbers, lengths: Numbers, valid: Valid) -> pa.Array:
-    """Build an array from concatenated strings and their lengths."""
+    """Build an Arrow string or binary array from concatenated bytes, their lengths and a validity mask."""
     return assembled(kind, len(lengths), valid, [offsets_of(lengths).astype(np.int32), data])

@@ -81,7 +81,10 @@ def dtype_of(kind: LogicalType) -> np.dtype[Any]:
 
 
 def to_raw(array: pa.Array, kind: LogicalType, valid: Valid) -> Numbers:
-    """Convert an array, which must not be an extension array, to raw vector data."""
+    """Convert a fixed-width Arrow array to a NumPy array in DuckDB's physical layout, with placeholders for NULL.
+
+    The array must not be an extension array.
+    """
     dtype = dtype_of(kind)
     values = np.zeros(len(array), dtype) if array.null_count == len(array) else _converted(array, kind, dtype)
     if valid is not None:
@@ -140,7 +143,7 @@ def _enum_indexes(array: pa.Array, kind: LogicalType) -> Numbers:
 
 
 def _intervals(array: pa.Array) -> Numbers:
-    """Convert Arrow intervals, or DuckDB's text such as `1 year 2 months 3 days 04:05:06.789`, to raw data."""
+    """Convert Arrow intervals, or DuckDB's interval text, to a NumPy array of (months, days, microseconds)."""
     if pa.types.is_interval(array.type):
         values = numbers(array, _INTERVAL).copy()
         values["micros"] //= 1000
@@ -159,7 +162,10 @@ def _intervals(array: pa.Array) -> Numbers:
 
 
 def read(values: Numbers, kind: LogicalType, valid: Valid) -> pa.Array:
-    """Convert raw data of type `dtype_of(kind)` to an array. Raises OperationalError (08P01)."""
+    """Validate the raw values of a fixed-width DuckDB vector, and convert them to an Arrow array.
+
+    `values` has the type `dtype_of(kind)`. Raises OperationalError (08P01).
+    """
     count = len(values)
     # The copy is also aligned for its type, unlike bytes in the middle of a message.
     values = values.copy()

@@ -60,19 +60,22 @@ def signed(value: int) -> bytes:
 
 
 def text(value: str) -> bytes:
-    """Encode a string. A lone surrogate, as in a file name, becomes `?`, since DuckDB requires valid UTF-8."""
+    """Encode a string as a varint length and UTF-8 bytes.
+
+    A lone surrogate, as in a file name, becomes `?`, since DuckDB requires valid UTF-8.
+    """
     data = value.encode(errors="replace")
     return unsigned(len(data)) + data
 
 
 def listed(elements: Iterable[bytes]) -> bytes:
-    """Encode a list of already encoded elements."""
+    """Return a varint count followed by the already encoded elements."""
     found = list(elements)
     return unsigned(len(found)) + b"".join(found)
 
 
 def pair(key: bytes, value: bytes) -> bytes:
-    """Encode a map entry."""
+    """Encode a map entry as an object with the encoded key in field 0 and the encoded value in field 1."""
     return field(0) + key + field(1) + value + END
 
 

@@ -78,7 +78,7 @@ def _details(kind: LogicalType, info: _Info) -> bytes:
 
 
 def read_type(reader: Reader, depth: int = 0) -> LogicalType:
-    """Decode the next type, which is nested `depth` levels deep. Raises errors.Error."""
+    """Decode a serialized DuckDB logical type, which is nested `depth` levels deep. Raises errors.Error."""
     if depth > MAX_NESTING:
         raise reader.error(f"type is nested more than {MAX_NESTING} levels deep")
     reader.spend(_TYPE_BYTES)

@@ -100,7 +100,7 @@ def arrow_schema(types: Sequence[LogicalType]) -> pa.Schema:
 
 
 def select_list(types: Sequence[LogicalType], names: Sequence[str]) -> str:
-    """Return a select list that restores the columns of `arrow_schema` to `types` and names them `names`."""
+    """Return a SQL select list that casts the uploaded columns c0, c1, … to `types` and names them `names`."""
     columns = enumerate(zip(types, names, strict=True))
     return ", ".join(
         f"{_restore_type(f'c{at}', kind)} AS {quote_identifier(name)}" for at, (kind, name) in columns

@@ -43,7 +43,7 @@ _AS_EXPORTED = {Id.INTERVAL: pa.month_day_nano_interval(), Id.BIT: pa.binary()}
 
 
 def array_of(values: Sequence[Any], kind: LogicalType) -> pa.Array:
-    """Convert Python values of type `kind` to an array. Raises NotSupportedError."""
+    """Convert Python values of the DuckDB type `kind` to an Arrow array. Raises NotSupportedError."""
     if all(value is None for value in values):
         return pa.nulls(len(values), arrow_type(kind))
     if kind.id in (Id.UNION, Id.VARIANT):

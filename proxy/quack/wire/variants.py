@@ -73,7 +73,7 @@ def _decimal_bytes(digits: int) -> int:
 
 
 def as_members(array: pa.Array, valid: Valid) -> pa.Array:
-    """Convert VARIANT values that DuckDB exported to Arrow into its internal members."""
+    """Convert an Arrow array of Parquet-encoded VARIANTs to DuckDB's struct of keys, children, values and data."""
     rows = zip(array.field(0).to_pylist(), array.field(1).to_pylist(), strict=True)
     return pa.array(
         [_Flattened(*row).members if valid is None or valid[at] else None for at, row in enumerate(rows)],
@@ -147,7 +147,10 @@ class _Flattened:
 
 
 def as_parquet(reader: Reader, members: Sequence[pa.Array], valid: Valid) -> pa.Array:
-    """Convert the VARIANT members that a client has sent to Parquet's encoding. Raises errors.Error."""
+    """Convert uploaded VARIANTs from DuckDB's internal layout to an Arrow array in Parquet's variant encoding.
+
+    Raises errors.Error.
+    """
     reader.spend(
         sum(len(member.values) for member in members[:3]) * _NODE_BYTES + len(members[0]) * _NODE_BYTES
     )
@@ -175,7 +178,7 @@ class _Tree:
         self._data = data
 
     def encoded(self) -> tuple[bytes, bytes]:
-        """Return the encoded metadata and value. All sizes are written with four bytes."""
+        """Return the VARIANT's metadata and value bytes in Parquet's encoding, with four-byte sizes."""
         head = b"\xc1" + _words([len(self._keys), *accumulate(map(len, self._keys), initial=0)])
         return head + b"".join(self._keys), self._node(0, 0)
 

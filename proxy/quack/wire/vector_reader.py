@@ -44,9 +44,10 @@ class _Form(IntEnum):
 
 
 def read_vector(reader: Reader, kind: LogicalType, count: int, parent_valid: Valid = None) -> pa.Array:
-    """Decode the next vector, which has `count` rows. Raises errors.Error.
+    """Decode a flat, constant, dictionary or sequence DuckDB vector of `count` rows to an Arrow array.
 
     `parent_valid` is the validity mask of the enclosing vector. Rows that it excludes are ignored and may hold garbage.
+    Raises errors.Error.
     """
     reader.spend(_VECTOR_BYTES + count * _ROW_BYTES)
     match form := reader.unsigned() if reader.has(90) else _Form.FLAT:
@@ -70,7 +71,7 @@ def read_vector(reader: Reader, kind: LogicalType, count: int, parent_valid: Val
 
 
 def _gather(reader: Reader, array: pa.Array, indexes: Numbers, valid: Valid = None) -> pa.Array:
-    """Gather the rows at `indexes`, which may repeat, after charging their size to the reader."""
+    """Return an Arrow array's rows at `indexes`, which may repeat, charging their size to the memory budget."""
     reader.spend(int(_sizes(array)[indexes].sum()))
     return array.take(pa.array(indexes, mask=None if valid is None else ~valid))
 

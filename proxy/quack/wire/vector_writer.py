@@ -32,7 +32,10 @@ _VALUES = field(102)
 
 
 def vector(array: pa.Array, kind: LogicalType, version: int, above: Valid = None) -> SliceEncoder:
-    """Return a function that encodes slices of `array`. `above` is the parent's validity. Raises errors.Error."""
+    """Return a function that serializes any row range of an Arrow array as a flat DuckDB vector.
+
+    `above` is the validity mask of the enclosing vector. Raises errors.Error.
+    """
     array = storage(array)
     if pa.types.is_union(array.type):
         array = _tagged(array, kind)
