@@ -92,10 +92,12 @@ class SharedState(Protocol):
     def catalog(self) -> Catalog:
         """Return the database's current catalog."""
         ...
+
     @property
     def plans(self) -> PlanCache:
         """Return the plan cache that the sessions share."""
         ...
+
     @property
     def descriptions(self) -> Descriptions:
         """Return the shared cache of statements' parameter types and result columns."""

@@ -98,8 +98,8 @@ class Reconnection:
         )
 
     def explain(self, running: Running, error: Exception) -> Exception:
-        """Return the error for a statement during which DuckDB went down: its own, "outcome unknown" or the outage's.
-        """
+        """Return the error for a statement during which DuckDB went down: its own, "outcome unknown" or the
+        outage's."""
         if self._context.connections.transactions.explicit is None:  # Otherwise its transaction is aborted.
             if isinstance(error, Error) and not error.is_undone:
                 return error

@@ -41,8 +41,8 @@ class Tally:
             self.merge_one(stats)
 
     def merge_one(self, stats: StatementStats, shape: Shape | None = None) -> None:
-        """Merge one statement's statistics into the entry for a normalized statement (`shape`), by default their own.
-        """
+        """Merge one statement's statistics into the entry for a normalized statement (`shape`), by default their
+        own."""
         shape = shape or stats.shape
         (self._stats.get(shape.fingerprint) or self._new(shape)).merge(stats)
 
@@ -67,8 +67,8 @@ class Tally:
         return stats
 
     def _drop_half(self) -> None:
-        """Make room by merging the half of the entries with the least total time into a catch-all per statement kind.
-        """
+        """Make room by merging the half of the entries with the least total time into a catch-all per statement
+        kind."""
         known = sorted(self._stats.values(), key=lambda one: one.total_s, reverse=True)
         self._stats = {one.shape.fingerprint: one for one in known[: self._most // 2]}
         for stats in known[self._most // 2 :]:
@@ -140,8 +140,8 @@ class Tallies:
         self._clear()
 
     def stats(self, now: float, window: str = "") -> list[StatementStats]:
-        """Return statistics per normalized statement for the last minute, hour or day, or else since the last `reset`.
-        """
+        """Return statistics per normalized statement for the last minute, hour or day, or else since the last
+        `reset`."""
         self._flush(now)
         if not window:
             return self._all.copied()

@@ -234,8 +234,8 @@ def begins_as_write(text: str) -> bool:
 
 @cached_by_text
 def classify(text: str) -> Classified:
-    """Return a statement's kind, such as query, INSERT or DROP, with its object kind and modifiers, from its keywords.
-    """
+    """Return a statement's kind, such as query, INSERT or DROP, with its object kind and modifiers, from its
+    keywords."""
     lexemes = significant(text)
     if not lexemes or all(lexeme.text == ";" for lexeme in lexemes):
         return Classified(StatementKind.EMPTY)

@@ -51,8 +51,8 @@ class _Chain:
     longest: int = 0
 
     def end(self) -> int:
-        """Reset the operator count, and return the chain's optimizer cost: its cubed length less its longest operand's.
-        """
+        """Reset the operator count, and return the chain's optimizer cost: its cubed length less its longest
+        operand's."""
         length, within = self.operators + self.within, self.within
         self.longest = max(self.longest, length)
         self.operators = self.within = 0

@@ -35,8 +35,8 @@ _FIXED, _STRING, _NUMBER = 1, 2, 3
 
 @cached_by_text
 def fingerprint(text: str) -> tuple[str, tuple[str, ...]] | None:
-    """Return SQL with placeholders for its literals, and those literals as written; None if it is too long or unusual.
-    """
+    """Return SQL with placeholders for its literals, and those literals as written; None if it is too long or
+    unusual."""
     if len(text) > LONGEST_TEXT:
         return None
     text = without_terminator(text)

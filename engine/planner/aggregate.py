@@ -30,8 +30,8 @@ class Grouping:
 
 
 def grouping_of(block: Block, binder: Binder) -> Grouping | str:
-    """Return a SELECT's GROUP BY expressions and aggregate calls, or the reason why it cannot aggregate in two phases.
-    """
+    """Return a SELECT's GROUP BY expressions and aggregate calls, or the reason why it cannot aggregate in two
+    phases."""
     select = block.select
     group = select.args.get("group")
     if group is not None and any(

@@ -34,8 +34,8 @@ class Constant:
     as_type: str | None = None
 
     def value(self, parameters: Parameters, literals: Sequence[str] | None) -> Any:
-        """Evaluate the constant, with its sign and cast, for one execution's parameters and literals; else UNDECIDED.
-        """
+        """Evaluate the constant, with its sign and cast, for one execution's parameters and literals; else
+        UNDECIDED."""
         if self.parameter is not None:
             value = _parameter(parameters, self.parameter)
         elif literals is not None and self.slot is not None:
@@ -138,8 +138,8 @@ _MIRRORED = {
 
 
 def constant_of(node: exp.Expr | None) -> Constant | None:
-    """Convert a literal or parameter node, with any minus sign or cast, to a `Constant`; return None for other nodes.
-    """
+    """Convert a literal or parameter node, with any minus sign or cast, to a `Constant`; return None for other
+    nodes."""
     if node is None:
         return None
     node = node.unnest()

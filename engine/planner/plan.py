@@ -274,8 +274,8 @@ class Plan:
         return {fragment.place(shard) for fragment in self.all_fragments() for shard in fragment.shards}
 
     def merge_sql(self, bind: Callable[[Fragment], str]) -> str:
-        """Return the SQL that combines the shards' results at the gateway, with `bind` supplying each fragment's SQL.
-        """
+        """Return the SQL that combines the shards' results at the gateway, with `bind` supplying each fragment's
+        SQL."""
         parts: list[str] = []
         for piece in self.merge:
             if isinstance(piece, str):

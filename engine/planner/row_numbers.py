@@ -40,8 +40,8 @@ def rowid_across_groups(group: int, count: int) -> str:
 
 
 def group_and_rowid(count: int) -> tuple[str, str]:
-    """Return two SQL expressions that split a distributed table's `rowid` into a replication group and its rowid there.
-    """
+    """Return two SQL expressions that split a distributed table's `rowid` into a replication group and its rowid
+    there."""
     return (
         f"rowid // {SHARD_STEP} % {count}",
         f"rowid // {SHARD_STEP * count} * {SHARD_STEP} + rowid % {SHARD_STEP}",

@@ -40,18 +40,23 @@ class ClientSession(Protocol):
         client's original text if `sql` is already translated.
         """
         ...
+
     def resolution(self, sql: str, *, only_names: bool = False) -> Translation | None:
         """Rewrite SQL so that it does not depend on this session or its search path. None means unchanged."""
         ...
+
     def translation(self, sql: str) -> Translation | None:
         """Translate SQL from the session's dialect to DuckDB's. Return None if nothing changes."""
         ...
+
     def use(self, path: SearchPath | None) -> None:
         """Set the session's search path, or restore the default for None."""
         ...
+
     def describe(self, sql: str, declared: Sequence[str | None]) -> Described:
         """Return a statement's parameter types and result columns, without running it."""
         ...
+
     def catch_up(self) -> None:
         """Wait until this node's replica has applied every commit that the session must see."""
         ...
@@ -67,23 +72,29 @@ class PostgresClient(Protocol):
     def session(self) -> ClientSession:
         """Return the client's engine session, opening it on first use."""
         ...
+
     @property
     def in_transaction(self) -> bool:
         """Return whether the client has an explicit transaction open."""
         ...
+
     @property
     def rounds_numeric(self) -> bool:
         """Return whether a `numeric` without a precision rounds excess decimals instead of rejecting the value."""
         ...
+
     def run(self, sql: str, parameters: Parameters = None) -> Result:
         """Translate the client's SQL to DuckDB's, run it and return its result. Raises errors.Error."""
         ...
+
     def atomic(self) -> AbstractContextManager[None]:
         """Return a context manager that runs its block in the open transaction, or else in a new one."""
         ...
+
     def tell(self, notice: Notice) -> None:
         """Queue a notice or warning to be sent to the client."""
         ...
+
     def check_usable(self) -> None:
         """Raise OperationalError (25P02) if an earlier statement has aborted the open transaction."""
         ...

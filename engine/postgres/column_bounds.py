@@ -100,8 +100,8 @@ class Bound:
         return f"left({expression}, {self.length})"
 
     def refusal(self, value: str) -> DataError:
-        """Return the DataError for a string that is too long for the column (22001) or a number out of range (22003).
-        """
+        """Return the DataError for a string that is too long for the column (22001) or a number out of range
+        (22003)."""
         if self.length:
             return DataError(
                 f"value too long for type {_NAMES[self.kind]}({self.length})",

@@ -402,8 +402,8 @@ class _CheckBuilder:
         return True
 
     def _use_target_scope(self) -> None:
-        """Record the target table's integer and low-scale columns, whose sums need no run-time check for lost decimals.
-        """
+        """Record the target table's integer and low-scale columns, whose sums need no run-time check for lost
+        decimals."""
         numbers = (folded(one.name) for one in self._target.columns if _fits(Bound(one.name), one.type))
         self._known = frozenset((*numbers, folded(self._target.name), "excluded", "coalesce"))
 

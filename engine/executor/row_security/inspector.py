@@ -111,8 +111,8 @@ class Inspector:
         return trace
 
     def body_trace(self, role: str, query: str) -> Trace:
-        """Check the privileges of `role` for the body of a view, macro or policy, and return the objects that it uses.
-        """
+        """Check the privileges of `role` for the body of a view, macro or policy, and return the objects that it
+        uses."""
         trace = self.cached((role, query), self._body_trace, role, query)
         self._ctes |= trace.ctes
         if trace.protected:

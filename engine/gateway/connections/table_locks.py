@@ -42,8 +42,8 @@ class Uses:
 
     @cached_property
     def locks(self) -> list[Lock]:
-        """Return the intention locks on the catalog and on the statement's tables, in the order that all sessions use.
-        """
+        """Return the intention locks on the catalog and on the statement's tables, in the order that all sessions
+        use."""
         modes = dict.fromkeys(self.read, Mode.INTENTION_SHARED)
         modes |= dict.fromkeys(self.written, Mode.INTENTION_EXCLUSIVE)
         return _in_order(Mode.INTENTION_EXCLUSIVE, modes)
@@ -67,8 +67,8 @@ class DdlScope:
 
     @property
     def locks(self) -> list[Lock]:
-        """Return the catalog lock and the exclusive or shared table locks of DDL, in the order that all sessions use.
-        """
+        """Return the catalog lock and the exclusive or shared table locks of DDL, in the order that all sessions
+        use."""
         modes = dict.fromkeys(self.frozen, Mode.SHARED) | dict.fromkeys(self.changed, Mode.EXCLUSIVE)
         return _in_order(Mode.EXCLUSIVE if self.is_global else Mode.INTENTION_EXCLUSIVE, modes)
 

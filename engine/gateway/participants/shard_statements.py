@@ -80,8 +80,8 @@ class ShardStatement:
             raise
 
     def check(self, writer: ShardWriter, rows: int) -> None:
-        """Raise IntegrityError if the statement, which has written `rows` rows, has duplicated a per-shard unique key.
-        """
+        """Raise IntegrityError if the statement, which has written `rows` rows, has duplicated a per-shard unique
+        key."""
         table = self._table
         if not rows or not (keys := table.local_keys):
             return

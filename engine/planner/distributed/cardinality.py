@@ -153,8 +153,8 @@ class Estimator:
         return self.rows(node.inputs[0])
 
     def _selectivity(self, node: Filter) -> float:
-        """Estimate the fraction of rows that a filter keeps: measured over a table, else guessed; 1 for upper bounds.
-        """
+        """Estimate the fraction of rows that a filter keeps: measured over a table, else guessed; 1 for upper
+        bounds."""
         if self._is_bound:
             return 1.0
         if (found := _on_table(node)) is not None:

@@ -37,8 +37,8 @@ class Environment(Protocol):
         ...
 
     def table(self, name: Sequence[str], *, has_rowid: bool) -> BoundTable | None:
-        """Return the catalog table for a qualified name in DuckDB's bound plan; None for a coordinator-only relation.
-        """
+        """Return the catalog table for a qualified name in DuckDB's bound plan; None for a coordinator-only
+        relation."""
         ...
 
     def name_at_coordinator(self, table: Table) -> str:

@@ -153,8 +153,8 @@ class _Parts:
             aggregate.node.replace(self._merged(aggregate, step))
 
     def derived(self, star: Star, late: Sequence[Dimension]) -> exp.Subquery:
-        """Return the subquery that pre-aggregates the fact table by its keys, joined to all but the `late` dimensions.
-        """
+        """Return the subquery that pre-aggregates the fact table by its keys, joined to all but the `late`
+        dimensions."""
         early = [dimension for dimension in star.dimensions if dimension not in late]
         conditions = [*star.filters, *(one for dimension in early for one in dimension.conditions())]
         listed = enumerate([*self._keys.values(), *self._parts])

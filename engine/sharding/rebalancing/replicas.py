@@ -61,8 +61,8 @@ def for_zones(state: State) -> Iterator[Advice]:
 
 
 def for_evenness(state: State) -> Iterator[Advice]:
-    """Advise moving a replica to a node that hosts fewer groups, or else adding nodes so that idle ones form a group.
-    """
+    """Advise moving a replica to a node that hosts fewer groups, or else adding nodes so that idle ones form a
+    group."""
     hosted, replicas = _hosted_counts(state), state.limits.replicas
     free = [node.name for node in state.nodes if not node.is_drained and not hosted[node.name]]
     if not state.groups or (replicas is not None and len(free) >= replicas):

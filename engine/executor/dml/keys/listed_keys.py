@@ -57,8 +57,8 @@ class ListedRows:
         self.values: exp.Values | None = found if is_short else None
 
     def given(self, key: Key) -> KeyConstants | None:
-        """Return the constants that an INSERT's VALUES rows give to a key's columns, or None unless all are constants.
-        """
+        """Return the constants that an INSERT's VALUES rows give to a key's columns, or None unless all are
+        constants."""
         names = [name.lower() for name in key.columns]
         if self.values is None or key.condition:
             return None

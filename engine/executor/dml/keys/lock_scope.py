@@ -177,8 +177,8 @@ def _with_rows(
 def _rows_with(
     finder: Finder, unique: BoundUniqueKey, values: Collection[Value]
 ) -> dict[Value, PinnedKey] | None:
-    """Map each unique key value that a row has to that row's shard and shard key, or return None if one is uncertain.
-    """
+    """Map each unique key value that a row has to that row's shard and shard key, or return None if one is
+    uncertain."""
     key, table = unique.key, unique.key.table
     if not values:
         return {}

@@ -156,8 +156,8 @@ class StatementCompiler(Compiler):
     def _choice(
         self, labels: Sequence[Evaluate], results: Sequence[exp.Expr], subject: Evaluate = lambda *_: True
     ) -> Term:
-        """Compile the branches of a CASE or `if`: the first label equal to the subject wins, or else the last result.
-        """
+        """Compile the branches of a CASE or `if`: the first label equal to the subject wins, or else the last
+        result."""
         (*values, default), kind = self._alike(results)
         branches = [*zip(labels, values, strict=True)]
 

@@ -218,8 +218,8 @@ class Names:
 
     @cached_property
     def families(self) -> set[Family]:
-        """Return the type categories, such as JSON or ARRAY, that may occur in the statement, by its tables and text.
-        """
+        """Return the type categories, such as JSON or ARRAY, that may occur in the statement, by its tables and
+        text."""
         if self._has_others:
             return set(Family)
         folded = self._sql.lower()

@@ -228,8 +228,8 @@ class _Statement:
         return operator.endswith("()") and self._has_macro(operator.removesuffix("()"))
 
     def _as_grouped(self, node: Node, value: Operand) -> Operand:
-        """Make all occurrences of a JSON extraction such as `d->>'k'` translate alike, so that GROUP BY matches them.
-        """
+        """Make all occurrences of a JSON extraction such as `d->>'k'` translate alike, so that GROUP BY matches
+        them."""
         spellings = self._spellings.get(self._unqualified(node), [])
         if len(set(spellings)) > 1:
             return unformatted(value)  # DuckDB compares calls with lambdas without resolving their names.
@@ -345,8 +345,8 @@ class _Statement:
         return not rule.families or is_seen or (is_open and not self.names.families.isdisjoint(rule.families))
 
     def _typed(self, node: Node) -> Operand:
-        """Return a translated expression with the type that DuckDB's binder reported, left None if still to be asked.
-        """
+        """Return a translated expression with the type that DuckDB's binder reported, left None if still to be
+        asked."""
         operand = self._done[node]
         if operand.type is not None:
             return operand
