@@ -78,13 +78,13 @@ class Partition:
         self.group = group
         self.node = node
         self.schema = schema
-        self._sources = sources
+        self._roads = sources  # Pickles of earlier releases fix this name.
         self._connection = connection
         """This connection's session holds the rows, so it must not be garbage-collected while the partition exists."""
 
     def batches(self) -> Iterator[pa.RecordBatch]:
         """Stream the rows in bounded memory. Raises errors.Error, also if the node is lost after the first batch."""
-        for source in self._sources:
+        for source in self._roads:
             with closing(source.batches()) as batches:
                 try:
                     first = next(batches, None)
@@ -105,7 +105,7 @@ class Partition:
         `ordered` gives every read the same order, at the cost of a sort. Ray relies on that when it retries a task,
         since it skips as many blocks as the failed attempt delivered.
         """
-        for source in self._sources:
+        for source in self._roads:
             try:
                 batches = list(source.batches())
             except OperationalError as error:
@@ -121,17 +121,17 @@ class Partition:
         return self.to_arrow_reader().__arrow_c_stream__(requested_schema)
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Partition, (self.shard, self.group, self.node, self.schema, self._sources)
+        return Partition, (self.shard, self.group, self.node, self.schema, self._roads)
 
     def __dask_tokenize__(self) -> str:
-        return self._sources[0].ticket
+        return self._roads[0].ticket
 
     def __repr__(self) -> str:
         return f"Partition(shard={self.shard}, group={self.group!r}, node={self.node!r})"
 
     def _is_final(self, source: _Source, error: OperationalError) -> bool:
         """Return whether a failed read must not try another source: none is left, or it was canceled."""
-        return source is self._sources[-1] or isinstance(error, QueryCanceledError)
+        return source is self._roads[-1] or isinstance(error, QueryCanceledError)
 
 
 class Partitions(Sequence[Partition]):

@@ -76,7 +76,7 @@ def _take_group_snapshot(context: Context, statement: Statement) -> None:
 
 
 def _abort(context: Context, error: BaseException) -> None:
-    """Abort the open transaction after a statement has failed."""
+    """Mark the open transaction as failed, and roll it back everywhere unless a savepoint can still recover it."""
     context.connections.transactions.fail(error)
     if context.group_sessions is not None:
         from ..cluster.distributed.transactions.transaction_control import after_failure

@@ -100,7 +100,7 @@ class ChangeCounter:
 
     @property
     def count(self) -> int | None:
-        """Return the number of changes, or None during one. Equal counts mean that none happened in between."""
+        """Return how many `with` blocks of this counter have ended, or None while one is open."""
         with self._lock:
             return self._ended if self._ended == self._begun else None
 

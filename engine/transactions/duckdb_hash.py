@@ -58,7 +58,7 @@ def hash_columns(key: MappedKey, columns: Sequence[pa.Array]) -> Words:
 
 
 def hash_value(key: MappedKey, value: Sequence[Any]) -> int:
-    """Return the hash of one value, whose parts are Python's integers, UUIDs and strings, or their texts."""
+    """Compute DuckDB's hash of one key in Python, from an integer, UUID or string for each key column."""
     numbers = map(_number, key.types, value)
     return int(_hash(key.types, [(number & MASK_64, number >> 64) for number in numbers]))
 

@@ -10,8 +10,8 @@ from dataclasses import replace
 from duckraft.engine.errors import InterfaceError, OperationalError
 from duckraft.engine.forking import guard_against_fork
 
-from .connector import RemoteConnector
 from .login import PASSWORD_NEEDED, log_in_anywhere
+from .reach import Reach
 from .session import RemoteSession
 from .target import Target
 from .wire import Wire
@@ -50,9 +50,9 @@ class RemoteDatabase:
             self._sessions.add(session)
         return session
 
-    def reach(self) -> RemoteConnector:
+    def reach(self) -> Reach:
         """Return a picklable connector with which other processes can open equivalent sessions."""
-        return RemoteConnector(self._target)
+        return Reach(self._target)
 
     def use_password(self, password: str) -> None:
         """Use a changed password for future logins."""

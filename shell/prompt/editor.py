@@ -56,7 +56,7 @@ class Editor:
             key_bindings=_key_bindings(is_word),
             completer=ShellCompleter(shell, reader),
             complete_while_typing=fancy,
-            enable_open_in_editor=True,
+            enable_open_in_editor=not shell.settings.safe,
             tempfile_suffix=".sql",
             auto_suggest=FromHistory() if fancy else None,
             lexer=SqlLexer(lambda: reader.names) if fancy else None,

@@ -53,7 +53,7 @@ def from_all_nodes(connection, sql):
     ends_s = time.monotonic() + PATIENCE_S
     while True:
         parts = patiently(lambda: connection.partitions(sql))
-        if len({road.address for road in parts[0]._sources} - {None}) == 3:
+        if len({road.address for road in parts[0]._roads} - {None}) == 3:
             return parts
         parts.close()
         assert time.monotonic() < ends_s
@@ -93,7 +93,7 @@ def test_every_node_shows_the_same_moment_while_all_rows_change(cluster, table):
                 with from_all_nodes(connection, f"FROM {table}") as parts:
                     [moment] = read(parts)
                     assert moment >= before
-                    for road in (road for part in parts for road in part._sources):
+                    for road in (road for part in parts for road in part._roads):
                         assert {n for batch in road.batches() for n in batch["n"].to_pylist()} == {moment}
 
 
@@ -103,7 +103,7 @@ def test_the_nodes_share_the_work(cluster):
             assert [part.shard for part in parts] == [0, 1, 2, 3]
             assert {part.node for part in parts} == {"n1", "n2", "n3"}
             for part in parts:
-                assert part._sources[0].address in cluster[part.node].place.url
+                assert part._roads[0].address in cluster[part.node].place.url
         with from_all_nodes(connection, "FROM in_groups") as parts:
             assert [part.group for part in parts] == ["g1", "g2"]
             assert parts[1].node == "n1"

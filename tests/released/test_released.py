@@ -37,7 +37,7 @@ from duckraft.engine.cluster.distributed.transactions.commit_driver import settl
 from duckraft.engine.database import Database
 from duckraft.engine.executor.remote.group_sessions import sessions_of
 from duckraft.engine.session import Session
-from duckraft.proxy.client.connector import RemoteConnector
+from duckraft.proxy.client.reach import Reach
 from duckraft.proxy.client.target import Target
 from tests.cluster.processes import Cluster
 from tests.engine.cluster.distributed.in_process import InProcess
@@ -197,8 +197,8 @@ def test_pickled_partitions_are_read(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     in_file, at_server = pickle.loads(Path("partitions/pickled").read_bytes())
     assert in_file.to_arrow_table().to_pydict() == {"n": [1, 2, 3]}
-    expected = RemoteConnector(Target.parse("duckraft://reader@127.0.0.1:5433"))
-    assert [(one.reach, one.address) for one in at_server._sources] == [
+    expected = Reach(Target.parse("duckraft://reader@127.0.0.1:5433"))
+    assert [(one.reach, one.address) for one in at_server._roads] == [
         (expected, "127.0.0.1:5434"),
         (expected, None),
     ]

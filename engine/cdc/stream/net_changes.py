@@ -51,7 +51,7 @@ def changes(table: Table, caught: str) -> str:
 
 
 def snapshot(table: Table, rows: str) -> str:
-    """Return a query that labels the rows of the query `rows` as a snapshot, with the columns of `changes`."""
+    """Return a query that marks each row of another as a snapshot row: change 0, kind, place and the values."""
     listed = ", ".join(values_of(table))
     return f"SELECT 0, {quote_string(RowKind.SNAPSHOT)}, {_identity(table)}, {listed} FROM ({rows}) present({listed})"
 

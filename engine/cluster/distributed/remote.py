@@ -148,7 +148,7 @@ class RemoteParticipant:
     def execute(
         self, table: Table, shards: Sequence[int], sql: str, parameters: Parameters, *, returning: bool
     ) -> Sequence[Result]:
-        """Run the user's own DML in the groups of `shards`, and return one result for each shard.
+        """Run the user's DML in the groups of those `shards` that it can affect, and return a result for each.
 
         All groups use one value for `now()`. An autocommit statement for a single group may commit there at once.
         """

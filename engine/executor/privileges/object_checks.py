@@ -474,9 +474,9 @@ class ObjectChecker:
         self._check_macro(name)
 
     def is_table(self, name: Name) -> bool:
-        """Return whether a name denotes an existing table that is not distributed across replication groups."""
+        """Return whether a name denotes an existing table, local or distributed."""
         target = self.target(RELATION, name)
-        return target is not None and target[1:] in self._gateway.catalog.tables
+        return target is not None and self._gateway.catalog.listed_table(*target[1:]) is not None
 
     def _check_table_function(self, name: str) -> None:
         """Raise ProgrammingError unless the principal has the privilege that a table function needs."""

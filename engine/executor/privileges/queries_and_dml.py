@@ -30,7 +30,7 @@ def advisory(checker: Checker, statement: Statement) -> None:
 
 
 def row_locks(checker: Checker, statement: Statement) -> None:
-    """Check the privileges for SELECT … FOR UPDATE or FOR SHARE, which also needs UPDATE on non-distributed tables."""
+    """Check the privileges for SELECT … FOR UPDATE or FOR SHARE, which also needs UPDATE on its tables."""
     bare = without_row_locks(statement.text)
     uses = uses_of_query(checker.connection, bare)
     if bare != statement.text:

@@ -124,7 +124,7 @@ class TransactionLimits:
         self.end(transaction, error)
 
     def _time(self, transaction: Transaction | None) -> None:
-        """Restart the `transaction_timeout` timer for a changed transaction or timeout. None only cancels it."""
+        """Set the timer that ends a transaction `transaction_timeout` after its start. None only cancels the timer."""
         if self._whole is not None:
             watchdog.forget(self._whole)
             self._whole = None

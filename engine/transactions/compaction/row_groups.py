@@ -41,7 +41,7 @@ class ShardTable:
 
 
 def tables_on(connection: duck.Connection, number: int) -> list[ShardTable]:
-    """Return the tables of a shard that store rows, including duckraft's own."""
+    """Return a shard's tables that DuckDB estimates to be non-empty, including duckraft's own."""
     listed = duck.rows(
         connection,
         "SELECT schema_name, table_name, column_count, estimated_size, index_count > 0"

@@ -313,6 +313,6 @@ def test_a_computed_name_is_never_taken_for_its_first_part(client: Client) -> No
 
 
 def test_any_spelling_of_true_makes_a_transaction_read_only(client) -> None:
-    client.query("BEGIN")
-    client.query("SET transaction_read_only = 't'")
+    client.run("BEGIN")
+    client.run("SET transaction_read_only = 't'")
     assert client.value("SHOW transaction_read_only") == "on"

@@ -1,7 +1,7 @@
 """This module provides a picklable value with which another process can connect to the same database.
 
 It contains a password only if the URL had one or the user was prompted. Otherwise each process looks up its own. The
-URL's security options apply to every node.
+URL's security options apply to every node. Pickles of earlier releases fix the names of this module and its class.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _NODE_S = 5.0
 
 
 @dataclass(frozen=True, slots=True)
-class RemoteConnector:
+class Reach:
     """This class implements the connector interface of `duckraft.engine.dbapi.partitions`."""
 
     target: Target
