@@ -59,7 +59,7 @@ class Listener:
         try:
             while True:
                 try:
-                    sock, place = await loop.sock_accept(self._socket)
+                    sock, place = await self._accept()
                 except OSError as error:
                     log.error("could not accept a connection: %s", error.strerror or error)
                     await asyncio.sleep(_RETRY_S)
@@ -72,6 +72,21 @@ class Listener:
                 await asyncio.sleep(0)  # Yield, so that a flood of connections cannot starve other tasks.
         finally:
             self._socket.close()
+
+    async def _accept(self) -> tuple[socket.socket, tuple[str, int]]:
+        """Wait for a connection. Unlike `loop.sock_accept`, this leaks none if it is canceled as one arrives."""
+        loop = asyncio.get_running_loop()
+        while True:
+            with suppress(BlockingIOError):
+                sock, address = self._socket.accept()
+                sock.setblocking(False)
+                return sock, address
+            is_readable = asyncio.Event()
+            loop.add_reader(self._socket, is_readable.set)
+            try:
+                await is_readable.wait()
+            finally:
+                loop.remove_reader(self._socket)
 
     def _on_handshake_done(self, sock: socket.socket, task: asyncio.Task[None]) -> None:
         """Remove a handshake from the pending ones, and close its socket if the task never started."""

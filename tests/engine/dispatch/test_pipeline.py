@@ -15,7 +15,7 @@ def test_a_point_write_is_not_tokenized_and_another_only_once():
             session.execute(f"UPDATE traced SET v = 1 WHERE id = {key}")
         assert trace(session, "UPDATE traced SET v = 1 WHERE id = 5")[1] == {"fingerprint": 1}
         _, reads = trace(session, "UPDATE traced SET v = 2 WHERE v > 0")
-        assert (reads["fingerprint"], reads["read_lexemes"], reads["parse_change"]) == (1, 1, 1)
+        assert (reads["fingerprint"], reads["read_lexemes"], reads["parse_dml"]) == (1, 1, 1)
 
 
 @pytest.mark.sql

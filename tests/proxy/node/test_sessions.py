@@ -284,7 +284,6 @@ def test_an_error_names_the_cluster_that_cannot_be_used(
         raise OperationalError("there is no primary", sqlstate="57P03")
 
     with serving_pair.here.open(2, BOB, 10) as session:
-        session.ping()  # Otherwise the teardown can race with the other node accepting the socket.
         monkeypatch.setattr(RemoteSession, "_round_trip", refuse)
         for whose, told in (("", "there"), ("g1", "g1 is unavailable: there")):
             session.whose = whose

@@ -42,7 +42,7 @@ def test_an_insert_that_is_overtaken_teaches_no_others_the_old_groups(home, monk
 def test_a_query_that_is_overtaken_teaches_no_others_the_old_groups(home, monkeypatch):
     session = filled(home, "SHARD BY HASH (id) ON GROUPS (east, west, north)")
     moving = "ALTER TABLE t ON GROUPS (north, west)"
-    switched_before(monkeypatch, query_execution, "plan_over", home.session(), moving)
+    switched_before(monkeypatch, query_execution, "plan_distributed", home.session(), moving)
     for key in range(20):
         assert session.execute("SELECT s FROM t WHERE id = ?", [key]).fetchall() == [(f"x{key}",)]
 
