@@ -34,6 +34,7 @@ from duckraft.engine.catalog.store import (
     FORMAT_WITH_TASKS,
 )
 from duckraft.engine.cluster.distributed.transactions.commit_driver import settle_group
+from duckraft.engine.commands.incremental_views.storage import stored_tables
 from duckraft.engine.database import Database
 from duckraft.engine.executor.remote.group_sessions import sessions_of
 from duckraft.engine.session import Session
@@ -41,6 +42,8 @@ from duckraft.proxy.client.reach import Reach
 from duckraft.proxy.client.target import Target
 from tests.cluster.processes import Cluster
 from tests.engine.cluster.distributed.in_process import InProcess
+from tests.engine.commands.incremental_views.model import assert_current
+from tests.engine.executor.support import until
 from tests.engine.gateway.support import error_of, rows
 
 
@@ -202,3 +205,15 @@ def test_pickled_partitions_are_read(tmp_path, monkeypatch):
         (expected, "127.0.0.1:5434"),
         (expected, None),
     ]
+
+
+def test_an_incremental_view_of_4ef8a8df_is_right_at_once_and_gets_new_tables(tmp_path):
+    unpack("views", tmp_path)
+    with Database.open(tmp_path / "views") as database, database.session() as session:
+        old = {table.key for table in stored_tables(database.catalog)}
+        session.execute("INSERT INTO t VALUES (0, 9)")
+        assert session.execute("FROM m ORDER BY k").fetchall() == [(0, 4, 9), (1, 2, 3)]
+        session.execute("REFRESH MATERIALIZED VIEW m")
+        assert_current(session, "m", "VALUES (0, 4, 9), (1, 2, 3)")
+        until(lambda: len(stored_tables(database.catalog)) == 2)
+        assert {table.key for table in stored_tables(database.catalog)} != old
