@@ -10,6 +10,7 @@ prepared.tar.xz    of commit 89c60f1c, crashed: a checkpointed prepared load in 
                    that `east` has decided and that is still prepared in the WAL of `west`
 indexes.tar.xz     of commit 4ef8a8df, crashed: DuckDB's keys and indexes, and upserts that only the WAL has
 partitions.tar.xz  of commit 4ef8a8df: two pickled partitions, one with its file of rows and one at a server
+views.tar.xz       of commit 4ef8a8df: an incremental view with the former layout of its state table
 """
 
 from __future__ import annotations
