@@ -15,7 +15,7 @@ MENDS: Mapping[str, tuple[tuple[object, str, Callable[..., Any]], ...]] = {
     "names": ((KnownNames, "qualifier", lambda *_: ""),),
     "files": (
         (ObjectChecker, "_has_relation", lambda *_: True),
-        (session_connections, "closed", lambda search_path: search_path),
+        (session_connections, "guarded_search_path", lambda search_path: search_path),
     ),
 }
 """By name: the functions that do it, and what stands in the place of each.
