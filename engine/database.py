@@ -161,9 +161,9 @@ class Database:
             return session
 
     def _resume(self) -> None:
-        """Resume compaction and, outside a cluster, alerts, resharding, subscriptions and jobs.
+        """Resume compaction. Outside a cluster, also resume alerts, resharding, subscriptions and jobs.
 
-        A cluster node resumes the latter when it starts serving.
+        A cluster node resumes those four when it starts serving.
         """
         self.gateway.compactor.wake_for_sorted()
         if self.gateway.transactions.cluster_log is None:

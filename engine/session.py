@@ -449,7 +449,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         return sql if (resolved := self.resolution(sql)) is None else resolved.text
 
     def plan(self, sql: str, parameters: Parameters = None) -> Plan:
-        """Plan a query without running it. Raises errors.Error."""
+        """Return the execution plan of a query without running it. Raises errors.Error."""
         self.catch_up()
         sql = self._translate_and_resolve(sql)
         self.set_aside()
@@ -584,7 +584,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         return self._closed
 
     def set_aside(self) -> None:
-        """Free the session's connections from the previous statement's result, which stays readable."""
+        """Detach the previous result, which stays readable, to free the session's DuckDB connections."""
         self.resume()
         self._results.set_aside()
 

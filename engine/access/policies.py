@@ -29,7 +29,7 @@ class Policy:
 
 @dataclass(frozen=True, slots=True)
 class RowSecurity:
-    """This is the state of one table or view. Its policies apply only while it is enabled."""
+    """This is the row-level security state of a table or view. Its policies apply only while it is enabled."""
 
     is_enabled: bool = False
     is_forced: bool = False

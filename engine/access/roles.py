@@ -159,11 +159,11 @@ class Access:
         return found is not None and found.superuser
 
     def acting_as(self, name: str) -> frozenset[str]:
-        """Return the role, those whose privileges it inherits, and PUBLIC."""
+        """Return the names of a role, of all roles whose privileges it inherits, and PUBLIC."""
         return self._reached(name, only_inherited=True)
 
     def memberships(self, name: str) -> frozenset[str]:
-        """Return the role, those that it is a member of, directly or not, and PUBLIC."""
+        """Return the names of a role, of all roles that it is a member of, directly or not, and PUBLIC."""
         return self._reached(name, only_inherited=False)
 
     def _reached(self, name: str, *, only_inherited: bool) -> frozenset[str]:
@@ -213,7 +213,10 @@ class Access:
         )
 
     def raised_allowance(self, before: Access, identity: str) -> str:
-        """Return the name of a role's limit or priority option that is higher than in `before`, or ""."""
+        """Return the name of the first limit or priority of a role that has been raised, or "" if there is none.
+
+        `before` is the earlier state to compare with. The name is that of the SQL option, such as STATEMENT LIMIT.
+        """
         old, new = before._allowances(identity), self._allowances(identity)
         return next((option for option in old if new[option] > old[option]), "")
 
@@ -359,7 +362,10 @@ class Access:
         return self.with_roles_of(replace(self, roles=roles))
 
     def with_roles_of(self, other: Access) -> Access:
-        """Adopt the roles of `other`. Grants and ownership follow renamed roles, and are removed with dropped ones."""
+        """Return a copy with the roles of another `Access`.
+
+        Grants, ownership and policies follow renamed roles, and lose their references to dropped ones.
+        """
         now = {role.identity: role.name for role in other.roles.values()}
         names = {role.name: now[role.identity] for role in self.roles.values() if role.identity in now}
         names[PUBLIC] = PUBLIC

@@ -425,7 +425,10 @@ def _defaults(words: Words) -> AlterDefaultPrivileges | RedundantGrant:
 
 
 def _redundant_grant(words: Words, named: list[str], kind: str, gives: bool) -> RedundantGrant:
-    """Parse a GRANT of privileges that every role has. Raises NotSupportedError for other privileges or REVOKE."""
+    """Parse a GRANT of privileges that all roles have implicitly, such as USAGE on a schema.
+
+    Raises NotSupportedError for other privileges or REVOKE.
+    """
     if not gives or any(name.upper() not in _IMPLICIT_PRIVILEGES[kind] for name in named):
         raise NotSupportedError(
             f"{'GRANT' if gives else 'REVOKE'} {', '.join(named).upper()} ON {kind} is not supported",

@@ -192,7 +192,7 @@ class Alerting(Activity):
         check(rule.condition, lambda sql: self._execute(sql, None))
 
     def _change(self, change: Callable[[AlertRules], AlertRules]) -> None:
-        """Apply `change` to the current rules, and publish the result in the catalog."""
+        """Apply a function to the alert rules, publish the result in the catalog, and start alert evaluation."""
         with self._gateway.write_lock:
             catalog = self._gateway.catalog
             changed = change(catalog.alerts)

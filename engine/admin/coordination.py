@@ -131,7 +131,7 @@ class ResourceLocks:
         owner: str | None = None,
         ttl_s: float | None = None,
     ) -> AdvisoryLock | None:
-        """Acquire a lock without waiting, or return None if another owner holds it."""
+        """Acquire and return an advisory lock without waiting, or return None if another owner holds it."""
         try:
             return self.acquire(name, timeout_s=0, mode=mode, owner=owner, ttl_s=ttl_s)
         except LockTimeoutError:

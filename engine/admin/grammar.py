@@ -273,9 +273,10 @@ def _values(words: Words, text: str) -> tuple[str, ...]:
 
 
 def _next(nodes: Sequence[_Node], lexemes: list[Lexeme], at: int) -> tuple[int | None, set[str]]:
-    """Return the index after a match of `nodes`, and the keywords that may come next.
+    """Match grammar nodes against a statement's tokens, for completion.
 
-    The index is None if the lexemes do not match, or end within the nodes.
+    Return the token index after the match, and the keywords that may come next. The index is None if the tokens do not
+    match, or end within the nodes.
     """
     words: set[str] = set()
     for index, node in enumerate(nodes):

@@ -119,7 +119,7 @@ def command_of(sql: str) -> Command | None:
 
 
 def columns_of(sql: str) -> tuple[Column, ...]:
-    """Return the result columns of an ADMIN statement. Most have none."""
+    """Return the result columns of an admin command, given its SQL. Most have none."""
     if classify(sql).object_kind == "TASK":
         return resharding.COLUMNS
     command = command_of(sql)

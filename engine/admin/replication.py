@@ -225,7 +225,10 @@ def _not_in_group(node: str, group: str) -> ProgrammingError:
 
 
 def _check_nodes(named: Sequence[str], present: Mapping[str, bool]) -> None:
-    """Raise errors.Error unless the nodes can form a group. `present` says whether each cluster node is up."""
+    """Raise errors.Error unless a group has at least one node, and all are distinct, known and up.
+
+    `present` says whether each cluster node is up.
+    """
     known = f"Available nodes: {', '.join(present)}."
     if not named:
         raise ProgrammingError(

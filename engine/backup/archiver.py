@@ -149,7 +149,7 @@ class Archiver:
             with self._backing_up, run.troubles.noted("base backup"):
                 if run.relay.base is None:
                     self._back_up(run)
-            with suppress(Error):  # The companions report their own errors.
+            with suppress(Error):  # The replication groups' archivers report their own errors.
                 self._gateway.shared(Companions).back_up(is_whole=False)
 
     def capture(self, changed: Callable[[str], str]) -> None:
@@ -215,9 +215,9 @@ class Archiver:
         return self._active_run().shipper.flush(timeout_s)
 
     def back_up(self, *, is_whole: bool = False) -> BaseBackup:
-        """Take base backups of the database and its replication groups, on the primary, and return the former.
+        """Take base backups of the database and its replication groups, and return the database's own.
 
-        With `is_whole`, no blocks of earlier backups are reused. Raises errors.Error.
+        This runs on the primary. With `is_whole`, no blocks of earlier backups are reused. Raises errors.Error.
         """
         run = self._active_run()
         with suppress(Error):  # The backup itself reports the error.

@@ -190,7 +190,7 @@ def _settle(places: Mapping[str, Path], scratch: ScratchPlace) -> None:
     for group in filter(prepared.get, places):
         with scratch.opened(places[group]) as gateway, gateway.writing() as transactions:
             for name in prepared[group]:
-                # Otherwise the user has yet to decide.
+                # If the deciding group still has it prepared, the user has yet to decide.
                 if name not in prepared.get(decider_of(name).lower(), ()):
                     complete(transactions.preparer.end(name, lambda _: True, commits=name in decided))
 

@@ -14,7 +14,7 @@ from ..storage.archive.spool import Spool
 from ..storage.archive.timeline import Segment, Timeline
 
 Marks = dict[int, tuple[int, int, str]]
-"""Marks map each record's position to its time, kind and transaction."""
+"""This maps each record's position to its time, kind and transaction."""
 
 
 def last_marks(timeline: Timeline, segments: Sequence[Segment], after: int) -> Marks:

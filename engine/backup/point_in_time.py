@@ -261,7 +261,10 @@ def _span(timeline: Timeline, bases: Sequence[BaseBackup], target: Target) -> _S
 
 
 def _is_past(one: _Span, last: _Span, histories: _Histories) -> bool:
-    """Return whether a recovery window is on an earlier timeline of the same database that `last` replaced."""
+    """Return whether a recovery window is on a timeline that the same database's latest one has superseded.
+
+    `last` is the window on that latest timeline.
+    """
     if one is last or one.base.database_id != last.base.database_id:
         return False
     began_us = next(bases[0].end_us for timeline, bases in histories if timeline is last.timeline)

@@ -68,7 +68,7 @@ class Relay:
 
     @property
     def tip(self) -> Segment | None:
-        """Return the furthest segment that the archive is known to have, or None."""
+        """Return the last WAL segment that the archive is known to have, or None."""
         return None if (coverage := self.coverage) is None else coverage.tip
 
     @property

@@ -68,7 +68,10 @@ class Shipper:
                 )
 
     def close(self, timeout_s: float) -> None:
-        """Stop once this node's log is archived or the timeout expires. The rest is sent after a restart."""
+        """Stop the shipping threads once this node's WAL is archived, an upload fails or the timeout expires.
+
+        The rest is sent after a restart.
+        """
         relay, failures, ends_at = self.relay, self._error_tracker.count("send"), time.monotonic() + timeout_s
         if timeout_s:
             relay.is_leaving = True

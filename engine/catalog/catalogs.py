@@ -62,7 +62,7 @@ class Catalogs:
 
     @contextmanager
     def watched(self, watch: Callable[[Catalog], Catalog]) -> Iterator[None]:
-        """Within the block, pass each new catalog through `watch`, and save what it returns."""
+        """Within the block, pass each new catalog through the given function, and save what that returns."""
         self._watch = watch
         try:
             yield

@@ -1,4 +1,4 @@
-"""The catalog records these for a table with bare shards, since DuckDB does not know its keys and indexes."""
+"""The catalog records keys and indexes in these classes if a table's DuckDB tables do not have them."""
 
 from __future__ import annotations
 

@@ -9,10 +9,10 @@ from .model import Catalog
 
 
 def with_dependents(catalog: Catalog, before: Catalog, creator: str = "") -> Catalog:
-    """Return `catalog`, the successor of `before`, with owners, grants and options updated to match its objects.
+    """Return a new catalog whose owners, grants, options and subscriptions follow the DDL that produced it.
 
-    A change that removes one object and adds another of the same kind is a rename. The role `creator` owns new objects
-    and supplies their default privileges; it is empty if no statement created them.
+    `before` is its predecessor. A change that removes one object and adds another of the same kind is a rename. The
+    role `creator` owns new objects and supplies their default privileges; it is empty if no statement created them.
     """
     access = catalog.access
     if not (

@@ -72,10 +72,10 @@ class ByGroup:
 
 
 def placed(one: DistributedTable, groups: Sequence[str]) -> Table:
-    """Return a distributed table as the executor sees it.
+    """Return a distributed table as a `Table` with one shard per replication group, for the executor.
 
-    Each group is one shard, and all copies of a reference table together are one. `groups` is the sorted list of the
-    groups of all tables that it will be compared with.
+    All copies of a reference table together are one shard. `groups` is the sorted list of the groups of all tables that
+    it will be compared with.
     """
     if one.table.is_reference:
         return replace(one.table, placements=(_FIRST_GROUP - 1,), groups=tuple(sorted(one.groups)))

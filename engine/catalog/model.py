@@ -123,7 +123,7 @@ class Table:
     - `constraint_names` has the user-given name, or "", of each DuckDB constraint except NOT NULL, in order.
     - `layout` is the number of the layout (`Resharding`) that last moved its rows.
     - `is_pinned` means that an ON clause has chosen its nodes.
-    - `groups` has the replication group of each shard or copy, in a table returned by `grouped.placed`.
+    - `groups` has the replication group of each shard or copy, in the executor's view of a table (`distributed.py`).
     """
 
     schema: str

@@ -1,4 +1,4 @@
-"""The benchmarks: `python -m tests.bench NAME`. Each prints plain text and says what it compares with what."""
+"""`python -m tests.bench NAME` runs a benchmark. Each prints plain text that says what it compares."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The table of the benchmarks of single rows: accounts, by number."""
+"""The single-row benchmarks use this table of accounts, keyed by number."""
 
 from __future__ import annotations
 
@@ -11,6 +11,6 @@ SELECT = "SELECT id, owner, balance FROM account WHERE id = ?"
 
 
 def fill(execute: Callable[[str], object], definition: str, rows: int) -> None:
-    """Create the table and put accounts 0 to `rows` − 1 into it."""
+    """Create the account table, and insert accounts 0 to `rows` − 1."""
     execute(definition)
     execute(f"INSERT INTO account SELECT i, 'owner ' || i, i % 1000 FROM range({rows}) AS numbers (i)")

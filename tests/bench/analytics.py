@@ -1,4 +1,4 @@
-"""The commands `tpcds` and `dashboard`, which run a workload embedded or on replication groups."""
+"""The commands `tpcds` and `dashboard` run a workload embedded or on replication groups."""
 
 from __future__ import annotations
 
@@ -39,6 +39,7 @@ def _shared_options(command: Callable[..., None]) -> Callable[..., None]:
 
 
 def _run(workload: Workload, runs: int, keep: Path | None, load_only: bool = False, **settings: Any) -> None:
+    """Compare a workload's queries with DuckDB and exit with the verdict, or time only its load."""
     layout = Layout(**settings)
     if layout.nodes is not None and layout.nodes % layout.replicas:
         raise click.UsageError("--nodes must be a multiple of --replicas")

@@ -1,7 +1,8 @@
-"""Whether two databases gave the same answer to a query.
+"""This module checks whether two databases returned the same result for a query.
 
-Promises: names, the number of rows and every value count; floating-point values may differ by 1e-9 of their size, since
-they depend on the order of summing. Rows count as a set, but what ORDER BY fixes must come in the same order.
+Column names, row counts and all values are compared. Floating-point values may have a relative error of 1e-9, since
+they depend on the order of summation. Rows are compared as a multiset, but the ORDER BY columns must be in the same
+order.
 """
 
 from __future__ import annotations
@@ -18,14 +19,14 @@ Row = tuple[Any, ...]
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What a query gave: the names of its columns and its rows in order."""
+    """This is a query's result: its column names, and its rows in order."""
 
     names: tuple[str, ...]
     rows: tuple[Row, ...]
 
 
 def ordering(sql: str, names: Sequence[str]) -> tuple[int, ...]:
-    """The columns of the result, from 0, that the query's ORDER BY starts with."""
+    """Return the 0-based indexes of the result columns that a query's ORDER BY starts with."""
     import sqlglot
     from sqlglot import exp
 
@@ -39,7 +40,10 @@ def ordering(sql: str, names: Sequence[str]) -> tuple[int, ...]:
 
 
 def difference(expected: Answer, got: Answer, ordered_by: Sequence[int] = ()) -> str | None:
-    """What differs first, in a line; None if nothing does. ordered_by: columns, from 0, whose order is fixed."""
+    """Describe the first difference between two query results in one line, or return None if they match.
+
+    `ordered_by` has the 0-based indexes of the columns whose order must match too.
+    """
     if expected.names != got.names:
         return f"columns {', '.join(got.names)} instead of {', '.join(expected.names)}"
     if len(expected.rows) != len(got.rows):
@@ -56,7 +60,10 @@ def difference(expected: Answer, got: Answer, ordered_by: Sequence[int] = ()) ->
 
 
 def without_limit(sql: str, names: Sequence[str]) -> str | None:
-    """The query without its LIMIT and OFFSET; None if it has no LIMIT, or sorts by more than `ordering` finds."""
+    """Return a query without its LIMIT and OFFSET.
+
+    Return None if it has no LIMIT, or sorts by anything other than named result columns.
+    """
     import sqlglot
 
     query = sqlglot.parse_one(sql, read="duckdb")
@@ -69,7 +76,10 @@ def without_limit(sql: str, names: Sequence[str]) -> str | None:
 
 
 def differs_only_in_ties(expected: Answer, got: Answer, unlimited: Answer, ordered_by: Sequence[int]) -> bool:
-    """Whether LIMIT merely kept other rows of equal rank: the sort keys agree, and every row is one of `unlimited`."""
+    """Return whether two results differ only in which of several tied rows a LIMIT has kept.
+
+    The sort keys must match, and each actual row must be in `unlimited`, the result without the LIMIT.
+    """
     if expected.names != got.names or len(expected.rows) != len(got.rows):
         return False
     candidates = list(unlimited.rows)
@@ -90,6 +100,6 @@ def _same_value(left: object, right: object) -> bool:
 
 
 def _sort_key(row: Row) -> tuple[tuple[str, ...], tuple[float, ...]]:
-    """Floating-point values last: rows that differ in nothing else come in an order that small errors keep."""
+    """Return a row's sort key with its floats last, so that rounding errors hardly affect the order."""
     exact = tuple(repr(value) for value in row if not isinstance(value, float))
     return exact, tuple(value for value in row if isinstance(value, float))

@@ -1,4 +1,4 @@
-"""What the result cache saves and costs, and what a plan gains by what its first run has counted."""
+"""This benchmark measures result cache hits and misses, and what a plan gains from its first run's row counts."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ LEARNING = {
 
 
 def run(shards: int, rows: int, runs: int) -> None:
-    """Print medians of the time and of the processor time, in ms."""
+    """Print each query's median latency and CPU time in ms, by cache outcome or by first and second plan."""
     with Database.open(shards=shards) as database:
         session = database.session()
         session.execute("CREATE TABLE t (id BIGINT, v BIGINT, kind INTEGER) SHARD BY HASH (id)")
@@ -49,6 +49,7 @@ def _rows(session: Session, sql: str) -> None:
 
 
 def _with_and_without(database: Database, sql: str) -> dict[str, Callable[[], None]]:
+    """Return functions that run a query with the result cache off, as a cache miss, and as a hit."""
     on, off = database.session(), database.session()
     on.execute("SET result_cache_size = '256MB'")
     off.execute("SET result_cache = off")
@@ -65,7 +66,7 @@ def _with_and_without(database: Database, sql: str) -> dict[str, Callable[[], No
 
 
 def _first_and_second(session: Session, sql: str) -> dict[str, Callable[[], None]]:
-    """Both are planned each time."""
+    """Return functions that replan and run a query, one without and one with the estimates of earlier runs."""
     known, learned = session.database.gateway.statistics, Estimates()
 
     def planned_with(estimates: Callable[[], Estimates]) -> None:

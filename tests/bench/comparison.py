@@ -1,7 +1,7 @@
-"""Times the queries of a workload on duckraft and on one DuckDB in turn, and compares their answers.
+"""This module times a workload's queries alternately on duckraft and on DuckDB, and compares their results.
 
-A first run of each query warms both sides and gives the answers; it is not timed. On groups, the bytes moved and the
-coordinator's peak memory are measured too. A query that fails is reported and left out of the sums.
+An untimed first run of each query warms up both sides and supplies the results. On replication groups, network traffic
+and the coordinator's peak memory are measured too. A query that fails is reported and left out of the totals.
 """
 
 from __future__ import annotations
@@ -30,10 +30,10 @@ from .workload import Query, Workload
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """What one run of a query costs a cluster.
+    """These are the resources that one run of a query uses in a cluster.
 
-    moved_bytes: all traffic on the loopback interface, so also headers, heartbeats and the result.
-    peak_mb: resident memory of the coordinator's process.
+    `moved_bytes` is all loopback traffic, including headers, heartbeats and the result. `peak_mb` is the peak resident
+    memory of the coordinator's process.
     """
 
     moved_bytes: int
@@ -42,7 +42,10 @@ class Usage:
 
 @dataclass(frozen=True, slots=True)
 class Measurement:
-    """Median times of a query. usage: None for an embedded database. wrong: how the answers differ, if they do."""
+    """These are a query's median times on DuckDB and on duckraft.
+
+    `usage` is None for an embedded database. `wrong` describes how the results differ, if they do.
+    """
 
     plain_s: float
     sharded_s: float
@@ -57,9 +60,9 @@ class Measurement:
 
 
 def run(workload: Workload, layout: Layout, runs: int, keep: Path | None) -> bool:
-    """Print a line for each query, then the totals. Returns whether every query ran and gave DuckDB's answer.
+    """Print each query's times and the totals, and return whether all queries ran and matched DuckDB's results.
 
-    keep: the directory in which the loaded databases stay for the next run; None for a temporary one.
+    `keep` is a directory that retains the loaded databases for the next run, or None for a temporary one.
     """
     opener = open_embedded if layout.nodes is None else open_groups
     width = max(len(name) for name in ("query", *workload.queries))
@@ -89,19 +92,19 @@ def run(workload: Workload, layout: Layout, runs: int, keep: Path | None) -> boo
 
 
 def plain_answer(plain: duckdb.DuckDBPyConnection, query: Query) -> Answer:
-    """Plain DuckDB's answer."""
+    """Run a query on plain DuckDB, and return its column names and rows."""
     rows = plain.execute(query.sql, query.parameters).fetchall()
     return Answer(tuple(column[0] for column in plain.description or ()), tuple(rows))
 
 
 def sharded_answer(deployment: Deployment, query: Query) -> Answer:
-    """duckraft's answer."""
+    """Run a query on duckraft, and return its column names and rows."""
     result = deployment.execute(query.sql, query.parameters)
     return Answer(tuple(column.name for column in result.columns), tuple(result.fetchall()))
 
 
 def check(plain: duckdb.DuckDBPyConnection, query: Query, got: Answer) -> str | None:
-    """How an answer differs from plain DuckDB's; None if it is right."""
+    """Run a query on plain DuckDB, and describe how a given result differs, or return None if it is correct."""
     expected = plain_answer(plain, query)
     ordered_by = ordering(query.sql, expected.names)
     wrong = difference(expected, got, ordered_by)

@@ -1,4 +1,4 @@
-"""Many sessions that all update one row: whether every one of them gets on, and how long it waits."""
+"""This benchmark measures throughput, latency and starvation when many sessions update one row."""
 
 from __future__ import annotations
 
@@ -25,7 +25,10 @@ _RETRYABLE = frozenset({"40001", "40P01"})
 
 
 def run(shards: int, sessions: int, seconds: float) -> bool:
-    """Print updates for each second, and how long they took. Returns whether every second and session got on."""
+    """Print the throughput and latency of updates to one hot row, on duckraft and on DuckDB.
+
+    Return whether duckraft lost no update, and made progress in every second and every session.
+    """
     fine = True
     with tempfile.TemporaryDirectory(prefix="duckraft-bench-") as folder:
         with Database.open(Path(folder) / "sharded", shards=shards) as database:
@@ -55,7 +58,7 @@ def run(shards: int, sessions: int, seconds: float) -> bool:
 
 
 class _Worker:
-    """The work of one session: one update of the hot row, again until it succeeds."""
+    """Each call of a worker updates the hot row once in its session, retrying after conflicts."""
 
     def __init__(self, execute: Callable[..., object], own: int, transactions: bool) -> None:
         self._execute = execute
@@ -86,7 +89,7 @@ class _Worker:
 
 
 def _fill(execute: Callable[[str], object], definition: str, sessions: int) -> None:
-    """The hot row, 0, and one of its own for each session."""
+    """Create the counter table with the hot row, 0, and a private row for each session."""
     execute(definition)
     execute(f"INSERT INTO counter SELECT i, 0 FROM range({sessions + 1}) AS numbers (i)")
 
@@ -97,7 +100,7 @@ def _plain(connection: duckdb.DuckDBPyConnection) -> Callable[..., object]:
 
 
 def _print(title: str, crowd: Crowd, workers: list[_Worker]) -> bool:
-    """Whether there was progress in every whole second, and every session got some."""
+    """Print a run's throughput and latency, and return whether every full second and session made progress."""
     by_second = Counter(int(ended) for ended in crowd.ended_s)
     per_second = [by_second[second] for second in range(int(crowd.seconds))]
     took_ms = [took * 1e3 for took in crowd.took_s]

@@ -1,6 +1,7 @@
-"""The interactive shell on a database with as many tables as the first argument says, for `tests.bench.shell`.
+"""This program runs the interactive shell on a database with many tables, for `tests.bench.shell`.
 
-The tables are in the catalog alone, without files, since making ten thousand of them would take minutes.
+The first argument is the table count. The tables exist only in the catalog, since creating ten thousand would take
+minutes.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from duckraft.shell.settings import Settings
 
 
 def crowded(tables: int) -> Database:
-    """A database in memory with tables `measurements_0`, `measurements_1`, …"""
+    """Return an in-memory database whose catalog lists the tables `measurements_0`, `measurements_1`, …"""
     database = Database.open(shards=1)
     with database.session() as session:
         session.execute(
@@ -33,7 +34,7 @@ def crowded(tables: int) -> Database:
 
 
 def main() -> None:
-    """Run it until the user leaves."""
+    """Run the interactive shell until the user exits."""
     settings = Settings(quiet=True)
     with crowded(int(sys.argv[1])) as database:
         shell = Interpreter(database, settings, Output(settings, interactive=True), None)

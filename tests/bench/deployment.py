@@ -1,6 +1,6 @@
-"""Opens plain DuckDB and duckraft, embedded or on replication groups, with a workload loaded into each.
+"""This module opens plain DuckDB and duckraft, embedded or on replication groups, and loads a workload into each.
 
-Each database has a directory of its own, named after the workload and the layout. A directory whose load completed is
+Each database has its own directory, named after the workload and the layout. A directory whose load completed is
 reused; any other is loaded again.
 """
 
@@ -32,13 +32,17 @@ from .workload import Workload
 
 COORDINATOR = "n1"
 _LOADED = "loaded"
-"""The file that marks a directory whose load completed."""
+"""A file of this name marks a directory whose load completed."""
 _PORTS_OF_A_NODE = 3
 
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """nodes: None for an embedded database. Nodes form `nodes // replicas` groups. The rest is for each database."""
+    """A layout says how duckraft is deployed for a benchmark.
+
+    `nodes` is None for an embedded database. Otherwise the nodes form `nodes // replicas` groups. The remaining fields
+    apply to each database.
+    """
 
     nodes: int | None
     replicas: int
@@ -53,7 +57,7 @@ class Layout:
 
 @dataclass(frozen=True, slots=True)
 class Deployment:
-    """A loaded duckraft. execute: takes SQL and parameters. cluster: None if it is embedded."""
+    """This is a loaded duckraft database. `execute` takes SQL and parameters; `cluster` is None if embedded."""
 
     execute: Callable[[str, Sequence[object] | None], Result]
     cluster: Cluster | None = None
@@ -61,7 +65,7 @@ class Deployment:
 
 @contextmanager
 def open_plain(workload: Workload, layout: Layout, root: Path) -> Iterator[duckdb.DuckDBPyConnection]:
-    """One DuckDB file."""
+    """Yield a connection to a single DuckDB file with the workload loaded."""
     folder = _directory(root / f"{workload.name}-duckdb")
     with duckdb.connect(str(folder / "one.duckdb"), config={"threads": layout.threads}) as plain:
 
@@ -75,7 +79,7 @@ def open_plain(workload: Workload, layout: Layout, root: Path) -> Iterator[duckd
 
 @contextmanager
 def open_embedded(workload: Workload, layout: Layout, root: Path) -> Iterator[Deployment]:
-    """A database in this process."""
+    """Yield an embedded duckraft database with the workload loaded."""
     folder = _directory(root / f"{workload.name}-embedded-{layout.shards}")
     with Database.open(folder / "data", shards=layout.shards, threads=layout.threads) as database:
         session = database.session()
@@ -85,7 +89,7 @@ def open_embedded(workload: Workload, layout: Layout, root: Path) -> Iterator[De
 
 @contextmanager
 def open_groups(workload: Workload, layout: Layout, root: Path) -> Iterator[Deployment]:
-    """Node processes on the loopback interface, with a client connected to the coordinator."""
+    """Start local nodes in replication groups, load the workload, and yield a client of the coordinator."""
     assert layout.nodes is not None
     folder = _directory(root / f"{workload.name}-groups-{layout.nodes}-{layout.replicas}-{layout.shards}")
     ports, program = _ports(folder, layout.nodes), partial(_program, layout)
@@ -126,6 +130,7 @@ def _load(workload: Workload, execute: Callable[[str], Result], groups: Sequence
 
 
 def _directory(folder: Path) -> Path:
+    """Create a database's directory and return its absolute path, first deleting any incomplete load."""
     if folder.exists() and not (folder / _LOADED).exists():
         shutil.rmtree(folder)
     folder.mkdir(parents=True, exist_ok=True)
@@ -141,7 +146,7 @@ def _load_once(folder: Path, load: Callable[[], None]) -> None:
 
 
 def _ports(folder: Path, nodes: int) -> list[int]:
-    """The same in every run, since the nodes store each other's addresses."""
+    """Return the nodes' ports, which are saved for later runs because nodes store each other's addresses."""
     file = folder / "ports.json"
     if not file.exists():
         file.write_text(json.dumps(list(free_ports(_PORTS_OF_A_NODE * nodes))))

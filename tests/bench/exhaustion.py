@@ -1,4 +1,7 @@
-"""Transfers and batch inserts beside sessions that exhaust the memory limit. Only those sessions may suffer."""
+"""This benchmark runs transfers and batch inserts while other sessions exhaust the memory limit.
+
+Only those other sessions may suffer.
+"""
 
 from __future__ import annotations
 
@@ -24,11 +27,11 @@ HEAVY = (
     "SELECT length(string_agg(repeat(s, 20))) FROM big",
     "SELECT max(len(l)) FROM (SELECT list(repeat(s, 10)) AS l FROM big GROUP BY left(s, 1))",
 )
-"""None of them can spill."""
+"""None of these queries can spill to disk."""
 _PARTIAL = f"SELECT id // {BATCH_ROWS}, count(*) FROM event GROUP BY 1 HAVING count(*) <> {BATCH_ROWS}"
 _TOTAL = "SELECT sum(balance) FROM account"
 _OF_LOAD = ("53200", "57014", "40001", "40P01", "55P03", "57P03", "40003", "08007")
-"""What a statement may end with: no memory, a conflict, or a timeout because the queries also take all CPU time."""
+"""These errors are expected: out of memory, a conflict, or a timeout because the queries also use all CPU time."""
 
 
 def _connect(place):
@@ -46,16 +49,20 @@ def _connect(place):
 
 
 class Load:
-    """The clients. outcomes: by kind of client and SQLSTATE. wrong: what readers must never have seen."""
+    """This holds the clients' operations and their results.
+
+    `outcomes` counts statements by kind of client and SQLSTATE. `wrong` lists anomalies and unexpected errors.
+    """
 
     def __init__(self):
         self.outcomes, self.wrong, self.batches = Counter(), [], set()
         self.unknown = set()
-        """The batches whose outcome their client did not learn."""
+        """These are the batches whose outcome their client did not learn."""
         self.is_over = threading.Event()
         self._numbers = itertools.count()
 
     def repeat(self, place, step):
+        """Repeat one operation on a new connection until the run ends, and count its outcomes."""
         try:
             connection = _connect(place)
         except psycopg.Error as error:
@@ -95,6 +102,7 @@ class Load:
         self.batches.add(number)
 
     def audit(self, connection):
+        """Record an anomaly if the total balance has changed, or a batch is only partly visible."""
         if (total := connection.execute(_TOTAL).fetchone()[0]) != ACCOUNTS * BALANCE:
             self.wrong.append(f"the balances add up to {total}")
         if partial_batches := connection.execute(_PARTIAL).fetchall():
@@ -121,7 +129,7 @@ def _prepare(cluster, layout):
 
 
 def _check_afterwards(cluster, load):
-    """Every node takes writes, and has exactly the batches that were acknowledged."""
+    """Check that every node accepts writes and has exactly the acknowledged batches, apart from those in doubt."""
     for one in cluster.nodes.values():
         with _connect(one.place) as connection:
             for step in (load.transfer, load.insert, load.audit):
@@ -137,7 +145,7 @@ def _check_afterwards(cluster, load):
 
 
 def run(layout, seconds, sessions, limit):
-    """Returns the lines of the report. Raises ClickException if anything went wrong."""
+    """Run the memory exhaustion workload, and return the report's lines. Raises ClickException on any anomaly."""
     size, program = LAYOUTS[layout]
     load = Load()
     with (

@@ -1,8 +1,8 @@
-"""How long nothing can be written when the primary fails, and whether an acknowledged write is lost by it.
+"""This benchmark measures write downtime when the primary fails, and checks for lost acknowledged writes.
 
-Clients insert through all nodes, all the time. Each round something befalls the primary, and the time counts from that
-moment until the first insert is acknowledged that was sent afterwards, through a node that stays. Then the node comes
-back, and the next round begins when all are healthy.
+Clients insert continuously through all nodes. Each round injects a fault into the primary. The downtime lasts from then
+until a surviving node acknowledges an insert that was sent after the fault. The node is then restored, and the next
+round begins when all are healthy.
 """
 
 from __future__ import annotations
@@ -29,15 +29,15 @@ from .measure import percentile
 
 MEDIAN_S_GOAL, P95_S_GOAL = 1.5, 3.0
 _PAUSE_S = 0.002
-"""Of each client after an insert, so that the nodes are busy and the machine is not full."""
+"""Each client pauses this long after an insert, to keep the nodes busy without saturating the machine."""
 _CALM_S = 0.5
-"""At most, between two rounds, so that the fault comes at any moment."""
+"""A random delay of up to this long precedes each fault, so that it can come at any moment."""
 
 
 def run(rounds: int, fault: Fault, clients: int, mode: str, *, over_etcd: bool = False) -> bool:
-    """Print the time of each round. Returns whether nothing was wrong; if something was, the files stay.
+    """Print each failover's write downtime, and return whether all checks passed. If not, the files are kept.
 
-    over_etcd: the coordination store is in an etcd, which is killed together with the primary.
+    With `over_etcd`, the coordination store is an etcd, which is killed together with the primary.
     """
     folder = Path(tempfile.mkdtemp(prefix="duckraft-failover-"))
     with ExitStack() as resources:
@@ -72,7 +72,7 @@ def run(rounds: int, fault: Fault, clients: int, mode: str, *, over_etcd: bool =
 
 
 def _round(cluster: Cluster, running: Inserts, fault: Fault, etcd: EtcdMember | None) -> tuple[str, float]:
-    """Who was struck, and for how long nothing could be written."""
+    """Inject a fault into the primary and heal it, and return that node's name and the write downtime in seconds."""
     time.sleep(random.uniform(0, _CALM_S))
     primary = cluster.primary()
     others = cluster.nodes.keys() - {primary.name}

@@ -1,7 +1,7 @@
-"""A large load into a cluster that others use: nothing may stop, fail or fall behind because of it.
+"""This benchmark checks that a bulk load causes no stalls, errors or replication lag in a cluster that is in use.
 
-Rows come by COPY through a node that is not the primary, first alone, then while clients insert and read by key at all
-nodes, in strong consistency. What counts is the worst that any of these clients has met.
+Rows arrive by COPY through a replica, first on an idle cluster, and then while clients insert and read by key on all
+nodes with strong consistency. The goals apply to the worst that any of these clients sees.
 """
 
 from __future__ import annotations
@@ -31,14 +31,14 @@ from .measure import percentile
 
 P99_S_GOAL, MAX_S_GOAL, LAG_S_GOAL, RATIO_GOAL = 1.0, 3.0, 5.0, 2.0
 _PAUSE_S = 0.02
-"""Of each client after a statement: they are users, and no load of their own."""
+"""Each client pauses this long after a statement, since it models a user and should add little load."""
 _LOOK_S = 0.5
 _TEXT_BYTES = 1000
 
 
 @dataclass(slots=True)
 class _Seen:
-    """What clients met. waits_s: of their statements, by kind. errors: how many of each. lags_s: of replicas."""
+    """These are the clients' observations: latencies by statement kind, error counts and replica lags."""
 
     waits_s: dict[str, list[float]] = field(default_factory=lambda: {"insert": [], "read": []})
     errors: Counter[str] = field(default_factory=Counter[str])
@@ -46,10 +46,10 @@ class _Seen:
 
 
 def run(megabytes: int, clients: int, *, tls: bool, failure_timeout: str | None = None) -> bool:
-    """Print what the clients met, and the time of the load. Returns whether all goals were reached.
+    """Print the duration of a bulk load and its effect on other clients, and return whether all goals were met.
 
-    clients: that insert, and as many that read. tls: between nodes. failure_timeout: the cluster's, where the machine
-    has so much else to do that a node may not run for a while.
+    `clients` is the number of writers, and also of readers. `tls` encrypts traffic between nodes. `failure_timeout`
+    overrides the cluster's, for a machine so busy that a node may stall.
     """
     folder = Path(tempfile.mkdtemp(prefix="duckraft-flood-"))
     with Cluster(folder, program=encrypted(folder) if tls else node) as cluster:
@@ -96,7 +96,7 @@ def run(megabytes: int, clients: int, *, tls: bool, failure_timeout: str | None 
 
 
 def encrypted(folder: Path) -> Program:
-    """Nodes that speak TLS with each other."""
+    """Create a certificate, and return a function that builds a node's command line with TLS between nodes."""
     certificate, key = make_certificate(folder)
     options = {"certificate": certificate, "key": key, "ca": certificate}
 
@@ -110,7 +110,7 @@ def encrypted(folder: Path) -> Program:
 
 
 def _load(through: Node, megabytes: int) -> float:
-    """How long a COPY of so much takes, by a client of this node."""
+    """COPY the given number of megabytes through a node, and return the duration in seconds."""
     host, port = through.place.postgres.split(":")
     text = secrets.token_hex(_TEXT_BYTES // 2)
     begun = time.monotonic()
@@ -126,7 +126,7 @@ def _load(through: Node, megabytes: int) -> float:
 
 
 def _elections(cluster: Cluster) -> int:
-    """How often a node has seen another one become the primary."""
+    """Return the number of new-primary events, summed over all nodes."""
     return sum(
         each.ask("SELECT count(*) FROM duckraft.events WHERE event = 'primary'")[0][0]
         for each in cluster.nodes.values()
@@ -134,7 +134,7 @@ def _elections(cluster: Cluster) -> int:
 
 
 def _wait_for_replicas(cluster: Cluster) -> None:
-    """Return when all show what the primary does."""
+    """Wait until no replica lags the primary. Raises TimeoutError."""
     ends_at = time.monotonic() + PATIENCE_S
     while cluster.primary().ask("SELECT max(lag_entries) FROM duckraft.replicas")[0][0]:
         if time.monotonic() > ends_at:
@@ -144,7 +144,7 @@ def _wait_for_replicas(cluster: Cluster) -> None:
 
 @contextmanager
 def _clients(cluster: Cluster, clients: int, seen: _Seen) -> Iterator[None]:
-    """Clients that work while the block runs, each at one node after the other."""
+    """Run writers, readers and a lag monitor during the block. Clients are assigned to nodes round robin."""
     over = threading.Event()
     nodes = list(cluster.nodes.values())
     works: list[Callable[[], None]] = [partial(_look_at_lags, nodes[0], seen, over)]
@@ -163,7 +163,7 @@ def _clients(cluster: Cluster, clients: int, seen: _Seen) -> Iterator[None]:
 
 
 def _use(kind: str, place: Node, client: int, seen: _Seen, over: threading.Event) -> None:
-    """Insert or read a row, again and again, and note how long that takes."""
+    """Insert or read single rows until stopped, and record the latencies and errors."""
     sql = (
         "INSERT INTO ticks VALUES (?, ?)"
         if kind == "insert"
@@ -189,7 +189,7 @@ def _look_at_lags(place: Node, seen: _Seen, over: threading.Event) -> None:
 
 
 def _told(kind: str, waits_s: Sequence[float]) -> tuple[str, bool]:
-    """The longest that these statements took, and whether that is fine."""
+    """Return a line with the p99 and maximum latency of some statements, and whether both meet their goals."""
     p99_s, most_s = percentile(waits_s, 99), max(waits_s)
     text = f"{kind}s: {len(waits_s)}, p99 {p99_s:.2f} s, max {most_s:.2f} s"
     return text, p99_s <= P99_S_GOAL and most_s <= MAX_S_GOAL

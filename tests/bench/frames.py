@@ -1,4 +1,4 @@
-"""Rows to pandas and from it: duckraft embedded and on a server, beside DuckDB in the same process."""
+"""This benchmark compares pandas and Arrow transfers of duckraft, embedded and served, with in-process DuckDB."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ from .measure import take_turns
 from .server_process import served
 
 MOST_RATIO = 1.3
-"""Of the embedded database to DuckDB, on the way to pandas."""
+"""The embedded database may take this many times as long as DuckDB to return a pandas frame."""
 MOST_SERVER_RATIO = 3.0
-"""Of a server to DuckDB, on the way to Arrow."""
+"""A server may take this many times as long as DuckDB to return an Arrow table."""
 _ROWS = "SELECT range AS id, range * 1.5::DOUBLE AS amount, 'name ' || range % 1000 AS name FROM range({})"
 
 
 def run(rows: int, shards: int, runs: int) -> bool:
-    """Print the medians and their ratios. Returns whether MOST_RATIO and MOST_SERVER_RATIO are met."""
+    """Print the median transfer times and their ratios to DuckDB, and return whether both ratio goals are met."""
     with (
         tempfile.TemporaryDirectory() as folder,
         served(Path(folder, "served"), protocol="lines") as server,
@@ -52,7 +52,7 @@ def _join(frame: Any, connection: Any) -> int:
 def _compare(
     what: str, sides: dict[str, Any], count: Callable[[Any], int], rows: int, runs: int
 ) -> dict[str, float]:
-    """Print one line. Returns the ratio of each side to DuckDB."""
+    """Time an operation on each connection, print the medians, and return each one's ratio to DuckDB's."""
     for name, connection in sides.items():
         if count(connection) != rows:
             raise RuntimeError(f"{what}: {name} has not all rows")

@@ -1,8 +1,8 @@
-"""How long a group takes no writes when its primary fails, and what writers to the other groups notice of it.
+"""This benchmark measures a group's write downtime when its primary fails, and the effect on other groups.
 
-Each group has a table of its own, into which clients insert through all nodes, all the time. Each round something
-befalls the process of one group's primary, and the time counts from that moment until the first insert there is
-acknowledged that was sent afterwards. The next round begins when all groups are whole.
+Each replication group has its own table, into which clients insert continuously through all nodes. Each round injects a
+fault into the process of one group's primary. The downtime lasts from then until the group acknowledges an insert that
+was sent after the fault. The next round begins when all groups have recovered.
 """
 
 from __future__ import annotations
@@ -29,14 +29,14 @@ from tests.cluster.workloads import audits
 
 MEDIAN_S_GOAL = 1.0
 _PAUSE_S = 0.05
-"""Of each client after an insert, so that the machine is not full."""
+"""Each client pauses this long after an insert, so that the machine is not saturated."""
 _CALM_S = 1.0
-"""At least, and twice as much at most, before each fault: so it comes at any moment."""
+"""A random delay of one to two times this long precedes each fault, so that it can come at any moment."""
 
 
 @dataclass(frozen=True, slots=True)
 class Round:
-    """Its moments, by `time.monotonic`: the beginning, the fault, the next write, and when all groups were whole."""
+    """These are a round's monotonic times: its start, the fault, the next write, and all groups' recovery."""
 
     group: str
     calm_s: float
@@ -46,14 +46,14 @@ class Round:
 
     @property
     def took_s(self) -> float:
-        """For how long the group took no writes."""
+        """Return how many seconds the group accepted no writes."""
         return self.written_s - self.struck_s
 
 
 def run(rounds: int, fault: Fault, clients: int, mode: str, count: int) -> bool:
-    """Print the time of each round. Returns whether nothing was wrong; if something was, the files stay.
+    """Print each failover's write downtime, and return whether all checks passed. If not, the files are kept.
 
-    count: of groups, each on all of three nodes.
+    `count` is the number of replication groups, each of which is on all three nodes.
     """
     folder = Path(tempfile.mkdtemp(prefix="duckraft-failover-"))
     with Cluster(folder) as cluster:
@@ -88,6 +88,7 @@ def run(rounds: int, fault: Fault, clients: int, mode: str, count: int) -> bool:
 
 
 def _round(cluster: Cluster, groups: Groups, group: str, writers: Inserts, fault: Fault) -> Round:
+    """Inject a fault into a group's primary, heal it once writes resume, and return the round's times."""
     calm_s = time.monotonic()
     time.sleep(random.uniform(_CALM_S, 2 * _CALM_S))
     node = groups.primaries()[group]
@@ -103,7 +104,7 @@ def _round(cluster: Cluster, groups: Groups, group: str, writers: Inserts, fault
 
 
 def _tell(done: Sequence[Round], writers: Mapping[str, Inserts]) -> list[str]:
-    """Print what the rounds came to; what is wrong with that."""
+    """Print a summary of the downtimes, and return a problem report if writers to other groups had errors."""
     times = [one.took_s for one in done]
     others = [(one, each) for one in done for group, each in writers.items() if group != one.group]
     during_s = max((each.longest_wait_s(one.struck_s, one.written_s) for one, each in others), default=0.0)

@@ -1,4 +1,4 @@
-"""A cluster whose nodes form groups, and what each node has worked, the processes of its groups included."""
+"""These helpers start a cluster with replication groups, and measure each node's CPU time with its groups'."""
 
 from __future__ import annotations
 
@@ -14,14 +14,17 @@ from tests.cluster.processes import PATIENCE_S, Cluster, Program, node
 _LOOK_S = 0.2
 _IDLE_S = 10.0
 FAILURE_TIMEOUT = "20s"
-"""So that a machine which has other things to do, too, has no elections."""
+"""The timeout is long, so that a busy machine causes no elections."""
 
 
 @contextmanager
 def cluster_in_groups(
     folder: Path, nodes: int, groups: int, replicas: int, program: Program = node, *, disk: str | None = None
 ) -> Iterator[tuple[Cluster, list[str]]]:
-    """A cluster with groups that have first nodes evenly apart, and their names. disk: the size of each node's own."""
+    """Start a cluster with replication groups, and yield it with the groups' names.
+
+    The groups' first nodes are evenly spaced. `disk`, if given, is the size of each node's own disk.
+    """
     with Cluster(
         folder,
         nodes,
@@ -37,7 +40,7 @@ def cluster_in_groups(
 
 
 def wait_for_groups(cluster: Cluster, asked: str = "n1") -> None:
-    """Return when all groups are complete. Raises TimeoutError."""
+    """Wait until every replication group has a primary and all its nodes. Raises TimeoutError."""
     _wait_until_none(
         cluster, asked, "duckraft.groups", "primary_node IS NULL OR len(present_nodes) < len(nodes)"
     )
@@ -52,7 +55,7 @@ def _wait_until_none(cluster: Cluster, asked: str, table: str, condition: str) -
 
 
 def worked_s(cluster: Cluster) -> dict[str, float]:
-    """The processor time that each node has had so far, in seconds."""
+    """Return each running node's CPU seconds so far, including those of its groups' processes."""
     return {
         name: sum(map(process_s, processes(cluster, name)))
         for name, each in cluster.nodes.items()
@@ -61,7 +64,7 @@ def worked_s(cluster: Cluster) -> dict[str, float]:
 
 
 def idle_share(cluster: Cluster) -> dict[str, float]:
-    """The part of a processor that each node takes while nobody needs it, once all replicas have caught up."""
+    """Wait until all replicas have caught up, then measure the fraction of a CPU that each idle node uses."""
     _wait_until_none(
         cluster, "n1", "duckraft.group_replicas", "lag_bytes IS DISTINCT FROM 0 OR lag_s IS DISTINCT FROM 0"
     )
@@ -71,11 +74,15 @@ def idle_share(cluster: Cluster) -> dict[str, float]:
 
 
 def processes(cluster: Cluster, name: str) -> list[int]:
-    """A node's process, and those of its groups."""
+    """Return the process ids of a node and its replication groups, or none if it is not running."""
     process = cluster[name].process_id
     return [] if process is None else [process, *cluster[name].group_processes()]
 
 
 def process_s(process: int) -> float:
-    """By Linux's clock of that process, as clock_getcpuclockid(3) numbers it: /proc counts in hundredths only."""
+    """Return the CPU seconds of a process, given its id.
+
+    This reads Linux's clock for the process, numbered as by clock_getcpuclockid(3), because /proc counts only
+    hundredths of a second.
+    """
     return time.clock_gettime((~process << 3) | 2)

@@ -1,6 +1,6 @@
-"""Single-row inserts into a table of one group of nodes, and of all; and while others read it.
+"""This benchmark inserts single rows into one replication group, into all, and into all while others read.
 
-Each node has two clients that insert, as if a balancer stood before them.
+Each node has two inserting clients, as it would behind a load balancer.
 """
 
 from __future__ import annotations
@@ -28,11 +28,11 @@ _INSERT = "INSERT INTO {} VALUES (?, ?, ?)"
 _READ = "SELECT balance, count(*), max(owner) FROM {} GROUP BY balance ORDER BY balance LIMIT 10"
 _CLIENTS, _READERS = 2, 4
 _PAUSE_S = 0.02
-"""Of each reader after a query: it is a user, and no load of its own."""
+"""Each reader pauses this long after a query, since it models a user and should add little load."""
 
 
 def run(rows: int, groups: int, replicas: int) -> bool:
-    """Print what the busiest node works for the inserts, and their rates. Returns whether the goals were reached."""
+    """Print the insert throughput and each node's CPU time, and return whether the scaling goals were met."""
     nodes = groups * replicas
     with (
         tempfile.TemporaryDirectory(prefix="duckraft-groups-") as folder,
@@ -62,9 +62,7 @@ def run(rows: int, groups: int, replicas: int) -> bool:
 
 
 def _measured(cluster: Cluster, works: Sequence[Work], times: int) -> tuple[Crowd, dict[str, float]]:
-    """Do all so many times. Beside it, the processor seconds that each node has worked for it, but for what it works
-    when nobody needs it.
-    """
+    """Run client operations concurrently, and return their timings and each node's CPU seconds above idle."""
     idle, before = idle_share(cluster), worked_s(cluster)
     crowd = all_at_once(works, times)
     return crowd, {
@@ -73,7 +71,7 @@ def _measured(cluster: Cluster, works: Sequence[Work], times: int) -> tuple[Crow
 
 
 def _inserts(cluster: Cluster, table: str, stack: ExitStack) -> list[Work]:
-    """One row each time, by clients of all nodes."""
+    """Connect clients to every node, and return a function for each that inserts one row."""
     numbers = itertools.count()
 
     def insert(url: str) -> Work:
@@ -90,7 +88,7 @@ def _inserts(cluster: Cluster, table: str, stack: ExitStack) -> list[Work]:
 
 @contextmanager
 def _readers(cluster: Cluster, table: str) -> Iterator[list[str]]:
-    """Clients that read all groups while the block runs, each at another node; the errors that they meet."""
+    """Query all groups from clients on different nodes during the block, and yield the list of their errors."""
     over = threading.Event()
     errors: list[str] = []
 

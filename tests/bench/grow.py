@@ -1,7 +1,7 @@
-"""A cluster of three nodes gets three more, and loses them again, while eight sessions insert, update and read by key.
+"""This benchmark grows a cluster from three nodes to six and back, while eight sessions write and read by key.
 
-Nobody names a table: with `balancing = 'on'` the new nodes form a group and get their share, and give it back when
-they are removed.
+No statement moves a table explicitly: with `balancing = 'on'` the new nodes form a group and get their share of the
+rows, and return it when they are removed.
 """
 
 from __future__ import annotations
@@ -25,14 +25,14 @@ _NEW = ("n4", "n5", "n6")
 
 
 def run(megabytes: int, pause_s: float) -> bool:
-    """Print each phase with the rate of writes and their longest wait. Returns whether the goals were reached."""
+    """Print each phase's write throughput and maximum latency, and return whether the goals were met."""
     rows = megabytes * 1_000_000 // _PAYLOAD_BYTES
     with (
         tempfile.TemporaryDirectory(prefix="duckraft-grow-") as folder,
         Cluster(Path(folder), 3, failure_timeout="10s") as cluster,
     ):
         ledger.load(cluster["n1"], "SHARD BY HASH (id) SHARDS 4", rows, _PAYLOAD_BYTES)
-        # That of the load: writes would wait for it some time, whether rows move or not.
+        # Checkpoint the load now, or it would stall writes later, whether or not rows move.
         cluster.primary().ask("CHECKPOINT", _PATIENCE_S)
         with ledger.Ledger([node.place.url for node in cluster.nodes.values()], rows, pause_s) as sessions:
             alone(sessions, _ALONE_S)
@@ -49,7 +49,7 @@ def run(megabytes: int, pause_s: float) -> bool:
 
 
 def _grow(cluster: Cluster, sessions: ledger.Ledger) -> tuple[float, float]:
-    """Gives how long the rows took, and which share of their rate the sessions lost meanwhile."""
+    """Add three nodes and rebalance. Return the move's duration in seconds, and the fraction of throughput lost."""
     first, begun_s = cluster["n1"], time.monotonic()
     cluster.grow(len(_NEW), _PATIENCE_S)
     first.ask("SET CLUSTER replicas = 3")
@@ -68,6 +68,7 @@ def _grow(cluster: Cluster, sessions: ledger.Ledger) -> tuple[float, float]:
 
 
 def _shrink(cluster: Cluster, sessions: ledger.Ledger) -> None:
+    """Drain and remove the three added nodes, and print the effect on the sessions."""
     first, begun_s = cluster["n1"], time.monotonic()
     for name in _NEW:
         first.ask(f"DRAIN NODE {name}")
@@ -86,6 +87,7 @@ def _show(cluster: Cluster) -> None:
 
 
 def _wait(cluster: Cluster, holds: str) -> None:
+    """Wait until a query returns true. Raises TimeoutError."""
     ends_s = time.monotonic() + _PATIENCE_S
     while not cluster["n1"].ask(holds)[0][0]:
         if time.monotonic() > ends_s:

@@ -1,8 +1,8 @@
-"""A cluster finds a hot range of keys by itself, splits it, and moves the parts to other groups.
+"""This benchmark checks that a cluster detects a hot key range, splits it, and moves the parts to other groups.
 
-A table of ranges lies evenly over the groups, and clients at all nodes use a tenth of the keys of the first. The
-limit of a shard is a little more than an even share of their load. The statements of each node are what the cluster has
-measured; the processor time of its groups' processes is told by Linux.
+A range-sharded table is spread evenly over the groups, and clients on all nodes use a tenth of the first group's keys.
+The shard load limit is slightly above an even share of their load. Each node's statement rate is measured by the
+cluster, and the CPU time of its groups' processes by Linux.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ WAIT_S_GOAL = 0.5
 _CLIENTS, _PAUSE_S = 6, 0.02
 _BEYOND_EVEN = 1.4
 _WARM = 200
-"""Statements, before anything is measured."""
+"""This many statements run before anything is measured."""
 _WHOLE = (
     "SELECT count(*) FROM duckraft.groups WHERE primary_node IS NOT NULL AND len(present_nodes) = len(nodes)"
 )
@@ -38,7 +38,7 @@ _EVENTS = "SELECT message FROM duckraft.all_events WHERE event = 'balancing' ORD
 
 @dataclass(frozen=True, slots=True)
 class Load:
-    """Of a node. leads: the groups whose primary it is. busy: the share of a core that its groups take."""
+    """This is a node's load. `leads` names the groups whose primary it is; `busy` is its groups' share of a core."""
 
     leads: str
     statements_per_s: float
@@ -47,7 +47,11 @@ class Load:
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """before, after: by node. events: of the balancer. took_s: from turning it on until nothing was left to move."""
+    """This is the result of a run.
+
+    `before` and `after` have the load by node, and `events` the balancer's messages. `took_s` is the time that
+    balancing took until nothing was left to move.
+    """
 
     before: Mapping[str, Load]
     after: Mapping[str, Load]
@@ -59,7 +63,10 @@ class Outcome:
 
 
 def run(rows: int, count: int, replicas: int, seconds: float) -> bool:
-    """Print the load of each node before and after. Returns whether nothing was wrong; else the files stay."""
+    """Print each node's load before and after balancing, and return whether all checks passed.
+
+    If not, the files are kept.
+    """
     folder = Path(tempfile.mkdtemp(prefix="duckraft-hot-"))
     with Cluster(folder, count * replicas, failure_timeout="3s") as cluster:
         outcome = measure(cluster, rows, replicas, seconds)
@@ -85,7 +92,10 @@ def run(rows: int, count: int, replicas: int, seconds: float) -> bool:
 
 
 def measure(cluster: Cluster, rows: int, replicas: int, seconds: float) -> Outcome:
-    """In a new cluster, whose nodes form groups of so many. Raises TimeoutError if the load stays where it is."""
+    """Run a hot key range workload on a new cluster, turn balancing on, and return the loads before and after.
+
+    `replicas` is the number of nodes per group. Raises TimeoutError if the load is not rebalanced.
+    """
     first, count = cluster["n1"], len(cluster.nodes) // replicas
     first.ask(f"SET CLUSTER replicas = {replicas}")
     first.ask("SET CLUSTER balancing_interval = '2s'")
@@ -101,7 +111,7 @@ def measure(cluster: Cluster, rows: int, replicas: int, seconds: float) -> Outco
             time.sleep(0.1)
         limit = _LoadLimit(cluster, clients, count, seconds)
         before = _loads(cluster, seconds)
-        clients.longest_write_s, began_s = 0.0, time.monotonic()  # The first ones have opened sessions.
+        clients.longest_write_s, began_s = 0.0, time.monotonic()  # The first writes also opened sessions.
         limit.follow()
         wait_for(cluster, _TO_DO, [(True,)], limit.follow)
         first.ask("SET CLUSTER balancing = 'on'")
@@ -122,14 +132,17 @@ def measure(cluster: Cluster, rows: int, replicas: int, seconds: float) -> Outco
 
 
 class _LoadLimit:
-    """Keeps `shard_load_limit` a little above an even share of the load, which varies with the machine's other work."""
+    """This keeps `shard_load_limit` slightly above an even share of the load, which varies on a busy machine."""
 
     def __init__(self, cluster: Cluster, clients: KeyRange, groups: int, period_s: float) -> None:
         self._cluster, self._clients, self._groups, self._period_s = cluster, clients, groups, period_s
         self._limit, self._statements, self._counted_s = 1, clients.statements, time.monotonic()
 
     def follow(self, *, may_fall: bool = True) -> None:
-        """Set it by the statements since the last time, once a period has passed. A move slows them down."""
+        """Set the shard load limit from the recent statement rate, at most once per period.
+
+        Without `may_fall`, it is never lowered, since a shard move slows the statements down.
+        """
         statements, now_s = self._clients.statements, time.monotonic()
         if now_s - self._counted_s >= self._period_s:
             rate = (statements - self._statements) / (now_s - self._counted_s)
@@ -141,7 +154,7 @@ class _LoadLimit:
 def wait_for(
     cluster: Cluster, sql: str, wanted: list[tuple[object, ...]], meanwhile: Callable[[], None] = lambda: None
 ) -> None:
-    """Until a query at the first node gives these rows. Raises TimeoutError."""
+    """Wait until a query on the first node returns the expected rows. Raises TimeoutError."""
     ends_s = time.monotonic() + 3 * PATIENCE_S
     while (found := cluster["n1"].ask(sql)) != wanted:
         if time.monotonic() > ends_s:

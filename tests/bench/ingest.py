@@ -1,4 +1,7 @@
-"""Several producers COPY small batches into one keyed table while a client updates single rows, beside PostgreSQL."""
+"""This benchmark compares duckraft with PostgreSQL on concurrent small COPYs into one table with a primary key.
+
+Another client updates single rows meanwhile.
+"""
 
 from __future__ import annotations
 
@@ -16,20 +19,20 @@ from tests.proxy.postgresql import running_server
 from .keyed_table import COLUMNS, KEYS, LAYOUTS, connect, deployed, load
 
 GOALS = {"server": 1.0, "groups": 0.5}
-"""Of PostgreSQL's rows per second."""
+"""Each goal is a fraction of PostgreSQL's rows per second."""
 UPDATE_GOAL_MS = 25
 _KEY = KEYS["uuid"]
 _UPDATE_PAUSE_S = 0.02
 
 
 def _batch(rows):
-    """New rows in the text format of COPY."""
+    """Return rows with random keys in COPY's text format."""
     lines = (f"{random.getrandbits(128):032x}\t{at}\t2026-06-01 00:00:00\t1\n" for at in range(rows))
     return "".join(lines).encode()
 
 
 def _produce(open_connection, batch_rows, is_over):
-    """Returns how many rows were acknowledged."""
+    """COPY batches of rows until stopped, and return how many rows were acknowledged."""
     count = 0
     with open_connection() as connection:
         while not is_over.is_set():
@@ -40,7 +43,7 @@ def _produce(open_connection, batch_rows, is_over):
 
 
 def _update(open_connection, rows, is_over):
-    """Returns the latencies."""
+    """Update random single rows until stopped, and return the latencies in seconds."""
     latencies_s = []
     with open_connection() as connection:
         while not is_over.wait(_UPDATE_PAUSE_S):
@@ -52,7 +55,7 @@ def _update(open_connection, rows, is_over):
 
 
 def _measure(open_connection, on, rows, producers, batch_rows, seconds):
-    """Returns the producers' rows per second, and the median latency of an update in ms."""
+    """Run the ingest workload, and return the producers' rows per second and the median update latency in ms."""
     with open_connection() as connection:
         connection.execute(f"CREATE TABLE event ({_KEY.declared}, {COLUMNS}, PRIMARY KEY (id)){on}")
         load(connection, "event", _KEY, 0, rows)

@@ -1,4 +1,4 @@
-"""The table of events that the benchmarks `large` and `ingest` fill, and the deployments that hold it."""
+"""The benchmarks `large` and `ingest` share this event table, and the deployments that store it."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ from .grouped import FAILURE_TIMEOUT, wait_for_groups
 
 LAYOUTS = ("server", "groups")
 COLUMNS = "tenant INTEGER, created TIMESTAMP, amount INTEGER"
-"""Those after the key's."""
+"""These columns follow the key columns."""
 START = datetime.fromisoformat("2026-01-01")
 LOAD_ROWS = 1_000_000
-"""Of each statement of a bulk load."""
+"""Each statement of a bulk load inserts this many rows."""
 _PREFIX = "https://shop.example/products/"
 
 
@@ -31,7 +31,11 @@ def _digest(number):
 
 @dataclass(frozen=True)
 class Key:
-    """A kind of primary key. computed: SQL for the key of row number `i`. condition: finds a row by its number."""
+    """This describes a kind of primary key.
+
+    `computed` is SQL for the key of row number `i`, and `condition` returns the predicate that finds a row by its
+    number.
+    """
 
     columns: str
     declared: str
@@ -52,27 +56,27 @@ KEYS = {
 
 
 def rows_of(key, numbers):
-    """A query for the rows with some numbers, which both PostgreSQL and duckraft take. numbers: a relation."""
+    """Return a query that generates an event row for each number in a relation, in PostgreSQL or duckraft."""
     created = f"TIMESTAMP '{START}' + i * INTERVAL '100 milliseconds'"
     return f"SELECT {key.computed}, i % 2000, {created}, i % 100 FROM {numbers} AS numbers(i)"
 
 
 def load(connection, table, key, start, end):
-    """Inserts the rows numbered from `start` up to `end`."""
+    """Insert the event rows numbered from `start` up to, but excluding, `end`."""
     for first in range(start, end, LOAD_ROWS):
         numbers = f"generate_series({first}, {min(first + LOAD_ROWS, end) - 1})"
         connection.execute(f"INSERT INTO {table} {rows_of(key, numbers)}")
 
 
 def connect(cluster):
-    """A new connection to the first node."""
+    """Open a psycopg connection to the cluster's first node, in autocommit mode."""
     host, _, port = cluster["n1"].place.postgres.rpartition(":")
     return psycopg.connect(host=host, port=port, user="test", dbname="duckraft", autocommit=True)
 
 
 @contextmanager
 def deployed(layout, memory_limit):
-    """One server, or two nodes with a group each; and the clause that places a table on these groups."""
+    """Start one server, or two nodes with a group each, and yield the cluster and its ON GROUPS clause or ""."""
     size, program = (1, alone) if layout == "server" else (2, node)
     options = ["--memory-limit", memory_limit, "--threads", "2", "--shards", str(4 // size), "--allow-files"]
     with (

@@ -1,4 +1,4 @@
-"""What keys over shards cost: the same rows into a table without one, with a unique key, and with a foreign key."""
+"""This benchmark measures the cost of cross-shard unique and foreign keys, against a table that has neither."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ _TEAMS = 1000
 _BATCH_ROWS = 10_000
 _LOOK_UPS = 20
 _IN_A_ROW = 100
-"""So many single statements are one turn: a probe of one table must not bring the waiting rows of another to DuckDB."""
+"""One timed run has this many statements, so that one table's key probes do not flush another's buffered rows."""
 
 
 def run(shards: int, rows: int, runs: int, iterations: int) -> None:
-    """Print the medians of each table's turns, and their ratios to those of the plain one."""
+    """Print each table's median load, insert and lookup times, and their ratios to the plain table's."""
     click.echo(
         f"A directory with {shards} shards, tables of {rows:,} rows that are sharded by their primary key.\n"
     )

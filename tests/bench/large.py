@@ -1,4 +1,4 @@
-"""Keyed tables that outgrow `memory_limit`: what works at each size, and what a key costs a load."""
+"""These benchmarks show what works when keyed tables outgrow `memory_limit`, and what a key costs a load."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def large():
 
 @contextmanager
 def _reported(progress):
-    """Turns an error of the database into the benchmark's result. progress: says how far it has come."""
+    """Convert a database error in the block to a ClickException that says how far the benchmark got."""
     try:
         yield
     except psycopg.Error as error:
@@ -44,7 +44,7 @@ def _create(connection, name, key, on, *, is_keyed=True):
 
 
 def _median_ms(connection, statements, rows):
-    """Each statement must return or write so many rows."""
+    """Run statements and return their median latency in ms, asserting that each has the expected row count."""
     times_s = []
     for sql in statements:
         began_s = time.perf_counter()
@@ -58,6 +58,7 @@ def _listed(key, numbers):
 
 
 def _resident(cluster):
+    """Describe the total resident memory of all the cluster's processes."""
     processes = [one for node in cluster.nodes.values() for one in (node.process_id, *node.group_processes())]
     used = [psutil.Process(one).memory_info() for one in processes]
     mapped_mb = sum(one.shared for one in used) / 1e6
@@ -70,7 +71,10 @@ def _disk_mb(cluster):
 
 
 def _statements(connection, key, rows):
-    """Measures short statements on a table of so many rows, which then has `_STATEMENTS` more."""
+    """Time point reads, index reads, inserts and upserts on the event table, and return a summary line.
+
+    This adds `_STATEMENTS` rows to the table.
+    """
     reads = (f"SELECT * FROM event WHERE {key.condition(i)}" for i in random.sample(range(rows), _STATEMENTS))
     inserts = (f"INSERT INTO event {_listed(key, [i])}" for i in range(rows, rows + _STATEMENTS))
     upserts = (
@@ -92,7 +96,7 @@ def _statements(connection, key, rows):
 
 
 def _kill_and_reopen(cluster, rows):
-    """Returns the seconds until a query finds all rows again."""
+    """Kill and restart every node, and return the seconds until a query finds all rows again."""
     began_s = time.perf_counter()
     for node in cluster.nodes.values():
         node.kill()

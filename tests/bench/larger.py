@@ -1,7 +1,7 @@
-"""A table larger than any node's disk, in a cluster of such nodes: loaded, read, changed, and whole again after one
-of them was lost with all that it had.
+"""This benchmark loads, reads and updates a table that is larger than any node's disk.
 
-Each node has a file system of its own, in memory.
+It also checks that the cluster recovers from the loss of a node with all its data. Each node has its own in-memory file
+system.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ from tests.cluster.processes import Cluster, Place, node
 from .grouped import cluster_in_groups, wait_for_groups
 
 _VALUES = 9
-"""Columns of 8 bytes that nothing compresses."""
+"""The table has this many incompressible 8-byte columns."""
 _ROW_BYTES = 76
-"""About what a row takes in a file of DuckDB, with its id."""
+"""This is the approximate size of a row in a DuckDB file, including its id."""
 _BLOCK_ROWS = 100_000
 _TRIES = 20
 _LOOK_S = 0.5
@@ -36,12 +36,12 @@ _TABLE = f"CREATE TABLE t (id BIGINT, {_COLUMNS}) SHARD BY HASH (id)"
 _CHANGES = ("UPDATE t SET h0 = 7 WHERE id % 100 = 0", "DELETE FROM t WHERE id % 100 = 1")
 _DISK_FULL = "53100"
 _UNDER_WAY = ("40001", "40003")
-"""What a change ends with that was under way when the room ran out."""
+"""A write that was in flight when the disk filled up fails with one of these SQLSTATEs."""
 
 
 @dataclass(frozen=True, slots=True)
 class Plain:
-    """What one DuckDB makes of the table. loaded, changed: its sums before the changes, and after them."""
+    """These are the table's size and sums in plain DuckDB: `loaded` before the writes, and `changed` after them."""
 
     rows: int
     megabytes: float
@@ -50,9 +50,9 @@ class Plain:
 
 
 def run(megabytes: int, disk: int, nodes: int, groups: int, replicas: int) -> bool:
-    """Print what each step did. megabytes: of the table as one DuckDB file. disk: of each node, in megabytes.
+    """Run the steps on a table that no single node can store, and return whether all results were correct.
 
-    Returns whether every answer was right.
+    `megabytes` is the table's size as one DuckDB file, and `disk` each node's disk size in megabytes.
     """
     with tempfile.TemporaryDirectory(prefix="duckraft-larger-") as name:
         alone, together = Path(name, "alone"), Path(name, "together")
@@ -79,7 +79,7 @@ def _plain(path: Path, rows: int) -> Plain:
 
 
 def _is_refused(folder: Path, rows: int, disk: str) -> bool:
-    """Whether a cluster of one node says that its disk is full, before it has all rows."""
+    """Load the table into a one-node cluster, and return whether that fails with a disk-full error."""
     with Cluster(folder, 1, _program, small_disks=True, disk_size=disk) as cluster:
         cluster["n1"].ask(_TABLE)
         for start, insert in _inserts(rows):
@@ -98,6 +98,7 @@ def _is_refused(folder: Path, rows: int, disk: str) -> bool:
 def _use(
     cluster: Cluster, groups: Sequence[str], replicas: int, plain: Plain, results: list[tuple[str, bool]]
 ) -> None:
+    """Load, read and update the table, replace a node and fill a group's disks, recording each verdict."""
     first, last = cluster["n1"], list(cluster.nodes.values())[-1]
     first.ask(f"{_TABLE} ON GROUPS ({', '.join(groups)})")
     began = time.monotonic()
@@ -111,14 +112,14 @@ def _use(
     for change in _CHANGES:
         last.ask(change)
     results.append(("changed", first.ask(f"{_SUMS} t") == plain.changed))
-    if replicas > 2:  # Else a group would be lost.
+    if replicas > 2:  # Otherwise a group would lose its quorum.
         _replace(cluster, plain.changed, results)
         click.echo(_used(cluster, plain.megabytes))
     results.append(("a full group stops alone", _fill(cluster, groups)))
 
 
 def _replace(cluster: Cluster, expected: list[Row], results: list[tuple[str, bool]]) -> None:
-    """Lose the last node with all that it has, and start an empty one in its place."""
+    """Kill the last node, replace it with an empty one, and record whether reads stay correct."""
     first, last = cluster["n1"], list(cluster.nodes.values())[-1]
     last.kill()
     results.append(("read without a node", first.ask(f"{_SUMS} t") == expected))
@@ -134,7 +135,7 @@ def _replace(cluster: Cluster, expected: list[Row], results: list[tuple[str, boo
 
 
 def _fill(cluster: Cluster, groups: Sequence[str]) -> bool:
-    """Whether a group whose disks are full refuses changes for that reason, and another one takes them."""
+    """Fill one group's disks, and return whether it rejects writes as disk full. Another group must accept them."""
     full, other, last = groups[0], groups[-1], list(cluster.nodes.values())[-1]
     for group in (full, other):
         last.ask(f"CREATE TABLE of_{group} (id BIGINT, v VARCHAR) SHARD BY HASH (id) ON GROUPS ({group})")
@@ -142,10 +143,10 @@ def _fill(cluster: Cluster, groups: Sequence[str]) -> bool:
     for name in nodes:
         if (disk := cluster[name].disk) is not None:
             disk.fill()
-    rows = "SELECT i, md5(i::VARCHAR) FROM range(20_000) AS numbers (i)"  # Nothing that compresses.
+    rows = "SELECT i, md5(i::VARCHAR) FROM range(20_000) AS numbers (i)"  # These rows do not compress.
     refusal = ""
     with connect_remote(last.place.url) as database, database.session() as session:
-        for _ in range(_TRIES):  # A log has a little room ahead.
+        for _ in range(_TRIES):  # The WAL has a little preallocated space.
             try:
                 session.execute(f"INSERT INTO of_{full} {rows}").close()
             except Error as error:
@@ -158,24 +159,24 @@ def _fill(cluster: Cluster, groups: Sequence[str]) -> bool:
 
 
 def _program(place: Place) -> Sequence[str]:
-    # Each shard's file needs some 30 MB beside its rows while DuckDB merges row groups.
+    # Each shard file needs about 30 MB of extra space while DuckDB merges row groups.
     return [*node(place), "--shards", "1"]
 
 
 def _rows(start: int, end: int) -> str:
-    """The query of some rows."""
+    """Return a query that generates the table's rows for a range of ids."""
     values = ", ".join(f"hash(i * {_VALUES} + {number}) AS h{number}" for number in range(_VALUES))
     return f"SELECT i AS id, {values} FROM range({start}, {end}) AS numbers (i)"
 
 
 def _inserts(rows: int) -> Iterator[tuple[int, str]]:
-    """The statements that load the table, each with the number of rows before it."""
+    """Yield (rows loaded so far, INSERT statement) for each batch of the table's load."""
     for start in range(0, rows, _BLOCK_ROWS):
         yield start, f"INSERT INTO t {_rows(start, min(start + _BLOCK_ROWS, rows))}"
 
 
 def _used(cluster: Cluster, megabytes: float) -> str:
-    """How much the fullest node has."""
+    """Describe the disk usage of the fullest node, in megabytes and as a share of the table's size."""
     used = {
         name: shutil.disk_usage(each.disk.seen_from_here).used / 1e6
         for name, each in cluster.nodes.items()

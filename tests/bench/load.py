@@ -1,4 +1,4 @@
-"""Loading the largest table of TPC-H from Parquet: into the shards, and into one plain DuckDB file."""
+"""This benchmark loads TPC-H's largest table from Parquet into duckraft and into one DuckDB file."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ TABLE = "lineitem"
 
 
 def run(scale: float, shards: int, threads: int, runs: int, folder: Path) -> tuple[float, float]:
-    """Print the medians of `runs` loads each, in turn, into fresh files each time.
+    """Load lineitem alternately into new DuckDB and duckraft databases, and print the median times.
 
-    Returns those of COPY in seconds, for plain DuckDB and for the shards.
+    Return the median seconds of COPY for DuckDB and for duckraft.
     """
     files = data.generate(scale, folder)
     copy = data.copy_sql(TABLE, files)
@@ -29,7 +29,7 @@ def run(scale: float, shards: int, threads: int, runs: int, folder: Path) -> tup
         f"{TABLE} of TPC-H at scale {scale:g} from Parquet: one DuckDB file against {shards} shards, {threads} threads "
         f"each,\nmedians of {runs} runs in turn, fresh files each time, the system's page cache warm.\n"
     )
-    data.file(TABLE, files).read_bytes()  # Into the page cache, so that the first load is not the slowest.
+    data.file(TABLE, files).read_bytes()  # Warm the page cache, or the first load would be the slowest.
     copied: dict[str, list[float]] = {"DuckDB": [], "duckraft": []}
     closed: dict[str, list[float]] = {"DuckDB": [], "duckraft": []}
     for _ in range(runs):
@@ -44,7 +44,7 @@ def run(scale: float, shards: int, threads: int, runs: int, folder: Path) -> tup
 
 
 def _load(name: str, place: Path, copy: str, shards: int, threads: int) -> tuple[float, float]:
-    """Seconds until COPY was done, and until the database was closed."""
+    """Load a new database, and return the seconds until COPY finished and until the database was closed."""
     execute, close = _open(name, place, shards, threads)
     definitions = data.plain_schema() if name == "DuckDB" else data.schema()
     execute(next(text for text in definitions.split(";") if f"CREATE TABLE {TABLE}" in text))

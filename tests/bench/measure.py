@@ -1,7 +1,7 @@
-"""How the benchmarks measure: contenders take turns in one process, so that what slows the machine slows all of them.
+"""These helpers measure time and memory for the benchmarks.
 
-Promises: the same number of runs for each contender, times in seconds. Leaves to others: what is run, and whether the
-answers are right.
+Contenders run alternately in one process, and equally often, so that whatever slows the machine slows all of them.
+Times are in seconds. Callers decide what to run, and check the results.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ Times = dict[str, list[float]]
 def take_turns(
     contenders: Mapping[str, Callable[[], object]], runs: int, clock: Callable[[], float] = time.perf_counter
 ) -> Times:
-    """The times of `runs` runs of each contender, in seconds, by name; one run of each at a time.
+    """Run the named functions alternately, `runs` times each, and return their durations in seconds by name.
 
-    clock: that of the wall unless another one is given.
+    `clock` measures wall time by default.
     """
     times: Times = {name: [] for name in contenders}
     for _ in range(runs):
@@ -31,12 +31,12 @@ def take_turns(
 
 
 def percentile(values: Sequence[float], percent: int) -> float:
-    """The value that `percent` of a hundred of `values` do not exceed."""
+    """Return a percentile (1 to 99) of some values, with interpolation."""
     return statistics.quantiles(values, n=100, method="inclusive")[percent - 1]
 
 
 def median_and_p99_us(times: Times) -> str:
-    """A line for each contender: the median and the 99th percentile in µs."""
+    """Format each contender's median and 99th percentile in µs, one per line."""
     width = max(len(name) for name in times)
     return "\n".join(
         f"{name:<{width}}  median {statistics.median(values) * 1e6:9.1f} µs"
@@ -46,12 +46,12 @@ def median_and_p99_us(times: Times) -> str:
 
 
 def reset_peak(process: int) -> None:
-    """Lower the peak memory of a process to what it has resident now."""
+    """Reset a process's recorded peak memory to its current resident size."""
     Path(f"/proc/{process}/clear_refs").write_text("5")
 
 
 def peak_mb(process: int | str = "self") -> float:
-    """The most memory that a process ever had resident. Not `ru_maxrss`: that remembers the parent's."""
+    """Return a process's peak resident memory in MiB. `ru_maxrss` would include that of its parent."""
     status = Path(f"/proc/{process}/status").read_text()
     line = next(line for line in status.splitlines() if line.startswith("VmHWM:"))
     return int(line.split()[1]) / 1024

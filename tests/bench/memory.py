@@ -1,7 +1,8 @@
-"""The least `memory_limit` with which a sort, a join, a grouping and a load succeed, beside one DuckDB file.
+"""This benchmark finds the lowest `memory_limit` for a sort, join, grouping and load, in duckraft and DuckDB.
 
-Each attempt happens in a fresh process, which checks its rows and tells the peak of its resident memory. The limit is
-found by bisection, in steps of 15 %; near it, whether an attempt succeeds is a matter of luck with threads.
+Each attempt runs in a new process, which reports its row count and peak resident memory. The limit is found by
+bisection, in steps of 15%. Near that limit, success depends on thread scheduling.
+
 As a program it is one attempt: `python -m tests.bench.memory SIDE FOLDER WORK LIMIT_MB THREADS`.
 """
 
@@ -29,7 +30,7 @@ WORKS = {
     "grouping": "SELECT note, count(*) FROM events GROUP BY note",
     "load": "COPY loaded FROM '{folder}/events.parquet'",
 }
-"""Each gives, or loads, as many rows as the table has."""
+"""Each statement returns or loads as many rows as the table has."""
 
 _PLAIN, _SHARDED = "DuckDB", "duckraft"
 _COLUMNS = "(id BIGINT, parent BIGINT, note VARCHAR)"
@@ -37,12 +38,12 @@ _ROWS = "SELECT range AS id, (hash(range) % {rows})::BIGINT AS parent, md5(range
 _LIMITS_MB = tuple(round(16 * 1.15**step) for step in range(31))
 _BATCH_ROWS = 10_000
 _OUT_OF_MEMORY = 3
-"""The exit status of an attempt that had too little."""
+"""An attempt that runs out of memory exits with this status."""
 
 
 @dataclass(frozen=True, slots=True)
 class Need:
-    """The least limit, and the peak of resident memory with it."""
+    """This is the lowest sufficient `memory_limit`, and the peak resident memory under it."""
 
     limit_mb: int
     peak_mb: float
@@ -52,7 +53,7 @@ class Need:
 
 
 def run(rows: int, shards: int, threads: int, works: Sequence[str]) -> dict[str, tuple[Need, Need]]:
-    """Print a line for each work. Returns what plain DuckDB and the sharded database need for it."""
+    """Print and return the memory that plain DuckDB and duckraft need for each workload."""
     needs: dict[str, tuple[Need, Need]] = {}
     with tempfile.TemporaryDirectory(prefix="duckraft-bench-") as place:
         folder = Path(place)
@@ -72,7 +73,7 @@ def run(rows: int, shards: int, threads: int, works: Sequence[str]) -> dict[str,
 
 
 def _prepare(folder: Path, rows: int, shards: int) -> None:
-    """Make the file, and for each side a database with its rows and one with an empty table."""
+    """Create the Parquet file, and for each system one database with its rows and one with an empty table."""
     file = folder / "events.parquet"
     with duckdb.connect() as plain:
         plain.execute(f"COPY ({_ROWS.format(rows=rows)}) TO '{file}'")
@@ -85,7 +86,10 @@ def _prepare(folder: Path, rows: int, shards: int) -> None:
 
 
 def _least(side: str, folder: Path, work: str, threads: int, rows: int) -> Need:
-    """Raises RuntimeError if no limit is enough, or the rows are wrong."""
+    """Find a workload's lowest sufficient `memory_limit` by bisection, and return it with the peak memory.
+
+    Raises RuntimeError if no limit suffices, or the row count is wrong.
+    """
     low, high, need = 0, len(_LIMITS_MB), None
     while low < high:
         middle = (low + high) // 2
@@ -108,20 +112,20 @@ def _least(side: str, folder: Path, work: str, threads: int, rows: int) -> Need:
 
 @contextmanager
 def _opened(side: str, folder: Path, **limits: Any) -> Iterator[Callable[[str], Any]]:
-    """What runs a statement on a side's database in this folder."""
+    """Open the DuckDB or duckraft database in a folder, and yield its `execute` function."""
     folder.mkdir(exist_ok=True)
     if side == _PLAIN:
         with duckdb.connect(str(folder / "one.duckdb"), config=limits) as plain:
             yield plain.execute
     else:
-        from duckraft.engine.database import Database  # Late: it must not count for DuckDB.
+        from duckraft.engine.database import Database  # Imported late: DuckDB's memory must exclude it.
 
         with Database.open(folder / "sharded", **limits) as database:
             yield database.session().execute
 
 
 def _attempt(side: str, folder: Path, work: str, limit_mb: int, threads: int) -> int:
-    """Do the work; the number of its rows."""
+    """Run one workload under a memory limit, and return how many rows it returned or loaded."""
     sql, limits = WORKS[work].format(folder=folder), {"memory_limit": f"{limit_mb}MB", "threads": threads}
     if work == "load":
         with tempfile.TemporaryDirectory(dir=folder) as place:
@@ -138,7 +142,7 @@ def _main(side: str, folder: str, work: str, limit_mb: str, threads: str) -> Non
     try:
         count = _attempt(side, Path(folder), work, int(limit_mb), int(threads))
     except Exception as error:
-        # Where a commit or a checkpoint had too little, only the message says so.
+        # If a commit or checkpoint runs out of memory, only the message shows it.
         if any(words in str(error) for words in ("Out of Memory", "to allocate", "not allocate", "to pin")):
             sys.exit(_OUT_OF_MEMORY)
         raise

@@ -1,4 +1,4 @@
-"""A mirror of a real PostgreSQL on the same machine: its lag, faults, the initial copy, a huge transaction, TPC-H."""
+"""These benchmarks mirror a local PostgreSQL: lag, faults, the initial copy, a huge transaction and TPC-H."""
 
 from __future__ import annotations
 
@@ -46,12 +46,12 @@ _TPCH_KEYS = {
 }
 _UUID_ROWS = 50_000_000
 _TPCH_INDEXES = ("lineitem (l_partkey, l_suppkey)", "orders (o_custkey)")
-"""Without them, PostgreSQL needs hours for the correlated subqueries."""
+"""Without these indexes, PostgreSQL needs hours for the correlated subqueries."""
 
 
 @contextmanager
 def cluster_of(nodes, replicas=1, memory_limit="4GB"):
-    """An `Operator` of one server, or of so many nodes with two groups."""
+    """Start one server, or several nodes with two replication groups, and yield their `Operator`."""
 
     def program(place):
         options = ["--memory-limit", memory_limit, "--threads", "2", "--shards", "4" if nodes == 1 else "2"]
@@ -78,6 +78,7 @@ def _transactions(server):
 
 
 def _verdict(operator, server, readings):
+    """Print and return whether the mirror's checksums match PostgreSQL's, and all reads saw equal sums."""
     differing = support.differing_tables(operator.cluster["n1"], server.address)
     checksums = f"checksums DIFFER in {', '.join(differing)}" if differing else "checksums equal"
     click.echo(f"  {len(readings.unequal)} of {len(readings.sums)} readings had unequal sums; {checksums}")
@@ -86,7 +87,7 @@ def _verdict(operator, server, readings):
 
 @contextmanager
 def _on_cores(half):
-    """Processes that start in the block keep to the first or second half of the cores; for None, to all."""
+    """Pin processes that start in the block to the first (0) or second (1) half of the cores, or to all (None)."""
     cores = sorted(os.sched_getaffinity(0))
     middle = len(cores) // 2
     os.sched_setaffinity(0, {0: cores[:middle], 1: cores[middle:]}.get(half, cores))
@@ -97,7 +98,10 @@ def _on_cores(half):
 
 
 def _lag(nodes, *, is_apart=False):
-    """is_apart: the two sides have cores of their own, as if on two machines."""
+    """Measure the mirror's lag under pgbench, and return whether it meets its goal and the data is correct.
+
+    With `is_apart`, PostgreSQL and duckraft have separate cores, as if on two machines.
+    """
     with ExitStack() as stack:
         with _on_cores(1 if is_apart else None):
             operator = stack.enter_context(cluster_of(nodes))
@@ -132,13 +136,14 @@ def _lag(nodes, *, is_apart=False):
 
 
 def _catch_up(first):
-    """Return when the lag that the initial copy has left shrinks no further."""
+    """Wait until the lag that the initial copy has caused stops shrinking."""
     before_s = float("inf")
     while (lag_s := support.wait(first).lag_s) < before_s:
         before_s = lag_s
 
 
 def _faults(nodes):
+    """Mirror pgbench through SIGKILLs and failovers, and return whether the data stays correct."""
     faults = ["publisher", "primary", "publisher", "any"] * (_KILLS // 4) + ["failover"] * _FAILOVERS * (
         nodes > 1
     )
@@ -158,7 +163,7 @@ def _faults(nodes):
                 victim.kill()
                 victim.start()
                 operator.wait_until_complete()
-                if turn % 5 == 4:  # Else the faults might all hit the initial copy.
+                if turn % 5 == 4:  # Otherwise all faults might hit the initial copy.
                     support.wait(first)
         failovers = faults.count("failover")
         click.echo(
@@ -178,7 +183,10 @@ def _migrations(nodes):
 
 
 def _random_updates(nodes):
-    """The keys are the hashes of the numbers up to `_UUID_ROWS`."""
+    """Print the mirror's lag under random updates of a large table, and return whether both sums match.
+
+    The table's UUID keys are the hashes of the numbers up to `_UUID_ROWS`.
+    """
     settings = (*support.SETTINGS, "max_wal_size=4GB", "maintenance_work_mem=1GB")
     with running_server(settings) as server, cluster_of(nodes, memory_limit="1GB") as operator:
         publisher, first = Publisher(server.address), operator.cluster["n1"]
@@ -209,6 +217,7 @@ def _random_updates(nodes):
 
 
 def _copy(nodes):
+    """Time the initial copy against PostgreSQL's own subscriber, and return whether it is correct and fast enough."""
     with running_server(support.SETTINGS) as server:
         support.initialize(server.address, _GIGABYTE_SCALE)
         publisher = Publisher(server.address)
@@ -237,6 +246,7 @@ def _copy(nodes):
 
 
 def _large(nodes):
+    """Mirror a huge INSERT, UPDATE and DELETE with little memory, and return whether the checksums match."""
     statements = {
         "INSERT": f"INSERT INTO t SELECT g, 0, md5(g::text) FROM generate_series(1, {_LARGE_ROWS}) g",
         "UPDATE": "UPDATE t SET n = id % 7",
@@ -299,7 +309,7 @@ def _tpch(nodes):
 
 
 def _tpch_queries():
-    """In the SQL that both sides take."""
+    """Return the TPC-H queries in SQL that both PostgreSQL and duckraft accept."""
     queries = tpch_data.queries(tpch_data.QUERY_NUMBERS).values()
     return [re.sub(r"INTERVAL (\d+)", r"INTERVAL '\1'", query) for query in queries]
 

@@ -1,4 +1,4 @@
-"""What the way between two nodes costs: two processes of this machine, without a database in them."""
+"""This benchmark measures the transport between nodes, using two local processes without a database."""
 
 from __future__ import annotations
 
@@ -25,11 +25,14 @@ _LONG_MESSAGES = 40
 _PIECES = 1000
 _TIMEOUT_S = 30.0
 _ECHO, _ACKNOWLEDGE = 1, 2
-"""Channels: the other node sends back the message, or a word."""
+"""On these channels, the peer echoes a message or sends a short acknowledgment."""
 
 
 def run(iterations: int, busy: bool) -> None:
-    """Print times of short messages and requests, and how much long ones carry. busy: the other node computes, too."""
+    """Print the latency of short messages and requests, and the throughput of large ones.
+
+    With `busy`, the peer also runs a CPU-bound Python thread.
+    """
     ours, theirs = multiprocessing.Pipe()
     other = multiprocessing.get_context("spawn").Process(target=_answer, args=(theirs, busy))
     other.start()
@@ -58,7 +61,7 @@ def run(iterations: int, busy: bool) -> None:
 
 
 def _answer(pipe: Connection, busy: bool) -> None:
-    """The other node, in a process of its own."""
+    """Run the peer node, which answers messages and requests, until told to stop. It has its own process."""
     with Links(_identity(2), _CREDENTIALS) as links:
         links.on_message(_ECHO, lambda sender, payload: links.send(sender, _ECHO, payload))
         links.on_message(_ACKNOWLEDGE, lambda sender, _: links.send(sender, _ACKNOWLEDGE, b"here"))
@@ -88,7 +91,7 @@ def _identity(number: int) -> NodeIdentity:
 
 
 def _times(call: Callable[[], None], count: int) -> list[float]:
-    """How long each of so many calls takes, in seconds."""
+    """Call a function repeatedly, and return the duration of each call in seconds."""
     times = []
     for _ in range(count):
         start = time.perf_counter()
@@ -98,7 +101,7 @@ def _times(call: Callable[[], None], count: int) -> list[float]:
 
 
 def _carried(links: Links, answers: queue.SimpleQueue[bytes]) -> float:
-    """Megabytes a second of long messages, with two more on the way than were answered."""
+    """Return the throughput of large messages in MB/s, sending two ahead of the one being acknowledged."""
     message = os.urandom(_LONG_BYTES)
     start = time.perf_counter()
     for number in range(_LONG_MESSAGES + 2):
@@ -110,7 +113,7 @@ def _carried(links: Links, answers: queue.SimpleQueue[bytes]) -> float:
 
 
 def _read(links: Links) -> float:
-    """Megabytes a second of an answer in pieces."""
+    """Return the throughput of a streamed reply in MB/s."""
     start = time.perf_counter()
     size = sum(len(piece) for piece in links.ask(2, "stream", b"", _TIMEOUT_S))
     return size / 1e6 / (time.perf_counter() - start)

@@ -1,7 +1,7 @@
-"""Small transactions beside PostgreSQL: pgbench and sysbench on one server, three replicas and two groups.
+"""This benchmark runs pgbench and sysbench on PostgreSQL, and on one server, three replicas and two groups.
 
-Each workload runs on PostgreSQL and on duckraft in turn, with prepared statements, after a warm-up of equal length.
-CPU time is that of all duckraft processes. Round trips are pairs of TCP data segments between them, Raft's included.
+Each workload runs on PostgreSQL and on duckraft in turn, with prepared statements, after a warm-up of equal length. CPU
+time is that of all duckraft processes. Round trips are pairs of TCP data segments between them, Raft's included.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _REPORT = """
     SELECT (SELECT sum(total) FROM (SELECT sum(abalance) AS total FROM pgbench_accounts GROUP BY bid) AS a),
         (SELECT sum(tbalance) FROM pgbench_tellers), (SELECT sum(bbalance) FROM pgbench_branches)
 """
-"""Its three sums are equal unless it sees half a transaction."""
+"""This query's three sums are equal unless it sees only part of a transaction."""
 
 
 def _tpcb(address, seconds, *options):
@@ -43,7 +43,7 @@ def _tpcb(address, seconds, *options):
 
 
 def _mixed(address, seconds):
-    """The rates of TPC-B and of the reports that one more session runs meanwhile."""
+    """Run TPC-B while another session repeats a report query, and return the throughput of both."""
     with ThreadPoolExecutor(1) as pool, psycopg.connect(address, autocommit=True) as connection:
         writing, took_s = pool.submit(_tpcb, address, seconds), []
         while not writing.done():
@@ -99,7 +99,10 @@ def _counters(address):
 
 
 def _measure(workload, reference, address, seconds):
-    """Return for each rate of a workload: the ratio, both rates, and our CPU ms and round trips per transaction."""
+    """Run a workload on PostgreSQL and then on duckraft, and return a tuple for each throughput that it reports.
+
+    A tuple has the ratio, duckraft's and PostgreSQL's rates, and duckraft's CPU ms and round trips per transaction.
+    """
     theirs = workload(reference, seconds)
     with ThreadPoolExecutor(1) as pool:
         run = pool.submit(workload, address, seconds)
@@ -118,7 +121,7 @@ def _measure(workload, reference, address, seconds):
 
 
 def _count_rows(address, scale, runs, cache_size):
-    """Return the latency of a repeated count(*) beside that of one DuckDB with as many rows."""
+    """Describe the median latency of count(*), compared with plain DuckDB on the same number of rows."""
     query = "SELECT count(*) FROM pgbench_accounts"
     with duckdb.connect(config={"threads": 2}) as plain, psycopg.connect(address, autocommit=True) as client:
         plain.execute(f"CREATE TABLE pgbench_accounts AS FROM range({scale * 100_000})")
@@ -134,7 +137,7 @@ def _count_rows(address, scale, runs, cache_size):
 
 @contextmanager
 def _deployed(kind, memory_limit):
-    """The address of a new deployment."""
+    """Start a server, three replicas or two groups, and yield the libpq connection string."""
     resources = ["--shards", "4", "--threads", "2", "--memory-limit", memory_limit]
     with tempfile.TemporaryDirectory(prefix="duckraft-bench-") as folder:
         if kind == "server":

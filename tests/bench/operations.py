@@ -1,6 +1,7 @@
-"""What the clients of a bank notice of routine operations, on three nodes and on four with groups; and idle nodes.
+"""This benchmark measures the errors and latency that a bank's clients see during routine operations.
 
-Nodes speak TLS with each other. A wait is the time of a whole transfer, from its first statement to the end of COMMIT.
+It runs on three nodes and on four with groups, and also measures the resource use of idle nodes. The nodes under load
+use TLS with each other. A wait is the latency of a whole transfer, from its first statement to the end of COMMIT.
 """
 
 from __future__ import annotations
@@ -30,15 +31,15 @@ IDLE_SHARE, IDLE_MB = 0.15, 900
 _FAILOVERS, _KILLS = 10, 5
 _LOAD_MB = 280
 _SETTLING_S, _IDLE_S = 30, 60
-"""Some background work comes once a minute."""
+"""Some background work runs only once a minute."""
 _PAYLOAD = " || ".join(f"md5(range || '{part}')" for part in range(4))
 _ROW_BYTES = 8 + 4 * 32
 PARTS = ("failover", "restart", "ddl", "reshard", "ddl-kill", "kill", "cpu", "checkpoint", "idle")
-"""The checkpoint is the last event: replicas are busy with their own for a while."""
+"""The checkpoint is the last operation, because replicas stay busy with their own checkpoints for a while."""
 
 
 class Run:
-    """The events on one cluster. missed: the names of those that have not met their goal."""
+    """This runs the operations on one cluster. `missed` names those that have not met their goal."""
 
     def __init__(self, operator, bank, megabytes, minutes):
         self._operator, self._bank, self._megabytes, self._minutes = operator, bank, megabytes, minutes
@@ -70,7 +71,7 @@ class Run:
     def checkpoint(self):
         self._load(self._megabytes)
         with self._watching(f"checkpoint that rewrites {self._loaded_mb} MB"):
-            # DuckDB writes a column of a row group anew if one of its values has changed.
+            # DuckDB rewrites a row group's column if any of its values has changed.
             self._operator.ask("UPDATE large SET payload = reverse(payload) WHERE id % 5000 = 0")
             self._operator.cluster.primary().ask("CHECKPOINT")
 
@@ -107,7 +108,10 @@ class Run:
 
     @contextmanager
     def _watching(self, name, *, disconnects=False):
-        """disconnects: whether nodes stop meanwhile, and hang up on their clients."""
+        """Report the errors and the longest latency that clients see during the block.
+
+        With `disconnects`, nodes stop meanwhile, so lost connections do not count as errors.
+        """
         self._bank.take()
         began_s, failure = time.monotonic(), ""
         try:
@@ -143,7 +147,10 @@ def _burning(count):
 
 
 def _events(folder, nodes, parts, megabytes, minutes, pause):
-    """Whether all goals were met. Raises ClickException if data are wrong."""
+    """Run the named operations on a new cluster under load, and return whether all goals were met.
+
+    Raises ClickException if the data is wrong.
+    """
     click.echo(f"{nodes} nodes{' with groups' if nodes > 3 else ''}")
     with operated(folder, nodes, encrypted(folder)) as operator:
         with Bank(operator.cluster, pause) as bank:
@@ -158,6 +165,7 @@ def _events(folder, nodes, parts, megabytes, minutes, pause):
 
 
 def _idle(folder):
+    """Measure the CPU and memory use of six idle nodes, and return whether both goals are met."""
     with operated(folder, 6) as operator:
         Bank(operator.cluster)
         for node in operator.cluster.nodes.values():

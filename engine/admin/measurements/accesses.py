@@ -109,7 +109,7 @@ class AccessAnalyzer:
 
 
 def _inserted(ref: TableRef, root: exp.Expr) -> list[list[Comparison]]:
-    """Return the first rows of an INSERT … VALUES as equality conditions."""
+    """Return a list of `column = constant` conditions for each of the first rows of an INSERT … VALUES."""
     values = root.args.get("expression")
     if not isinstance(root, exp.Insert) or not isinstance(values, exp.Values):
         return []
@@ -170,7 +170,10 @@ def _uses(mention: _Mention, sample: Sample, literals: Sequence[str] | None) -> 
 
 
 def _named(predicates: Sequence[Predicate], *, is_in_one_range: bool) -> Sequence[Value]:
-    """Return the values that predicates name for a column. A short interval counts as its lower bound."""
+    """Return the values to which predicates restrict a shard key column, or none if they list no values.
+
+    An interval with both bounds that lies within one range shard counts as its lower bound.
+    """
     for predicate in predicates:
         if isinstance(predicate, OneOf):
             return predicate.values

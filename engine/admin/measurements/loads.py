@@ -59,7 +59,10 @@ def _parts(strategy: Strategy, use: TableAccess) -> Sequence[int]:
 
 
 def _keys(strategy: Strategy, keyed: Sequence[tuple[int, TableAccess]]) -> tuple[Key, ...]:
-    """Return each accessed shard key in order, with its access rates before and after the samples' median age."""
+    """Return each accessed shard key in order, with its access rates in the older and newer samples.
+
+    The samples are divided at their median age.
+    """
     if not keyed:
         return ()
     types, middle_s = types_of(strategy.key), _middle_age_s(use for _, use in keyed)

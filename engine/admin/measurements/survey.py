@@ -204,7 +204,7 @@ def _sql_name(table: model.Table) -> str:
 def _groups(gateway: Gateway, answered: Collection[str]) -> Iterator[Group]:
     """Yield each replication group's nodes, primary and live nodes, as input for rebalancing.
 
-    A group that has not answered counts as having no primary.
+    A group that has not answered the query for its sizes counts as having no primary.
     """
     for one in () if gateway.groups is None else gateway.groups.states():
         yield Group(

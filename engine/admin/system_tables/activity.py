@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 def _lock_rows(gateway: Gateway) -> list[Row]:
-    """Return the held and awaited locks, in queue order."""
+    """Return the rows of `duckraft.locks`: held and awaited locks in queue order, then those with a TTL."""
     leased = {lock.name: lock for lock in held_locks(gateway.coordination)}
     rows = [_lock_row(line, leased) for line in gateway.transactions.locks.snapshot()]
     return rows + [_leased_row(lock) for lock in leased.values()]

@@ -124,7 +124,7 @@ def refresh_row_counts(gateway: Gateway) -> None:
 
 
 def colocated_with(catalog: Catalog, one: DistributedTable) -> list[str]:
-    """Return the names of the tables that store equal keys in the same groups."""
+    """Return the names of the tables co-located with a distributed table: equal keys are in the same group."""
     groups = sorted({group for other in catalog.grouped.values() for group in other.groups})
     tables = planner_catalog(catalog, groups).tables
     own = tables.get(one.table.key)  # It may have been dropped since it was listed.

@@ -58,7 +58,10 @@ def fill_system_tables(gateway: Gateway, text: str) -> None:
 
 
 def fill_list(gateway: Gateway, name: str) -> None:
-    """Refresh the rows of one named system table, without the shard scan that could block the statement."""
+    """Refresh the rows of one system table other than `tables`, `shards` and `statistics`.
+
+    Those three need a scan of the shards, which could block the statement.
+    """
     _fill_named(gateway, [name], asks_shards=False)
 
 

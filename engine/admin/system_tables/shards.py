@@ -133,7 +133,7 @@ def contents(
 
 
 def retry_on_catalog_change(gateway: Gateway, ask: Callable[[], _T]) -> _T:
-    """Return the result of `ask`, retrying if it fails while the catalog changes, as when a table is dropped."""
+    """Call a function and return its result, retrying if it fails while the catalog changes (as in a DROP)."""
     while True:
         catalog = gateway.catalog
         try:

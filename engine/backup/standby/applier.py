@@ -104,7 +104,7 @@ class Applier:
         self._connections.close()
 
     def apply(self, changes: Iterable[Change]) -> None:
-        """Apply, in order, the changes that the standby does not have yet."""
+        """Replay, in order, the source's commits and catalog changes that the standby does not have yet."""
         for change in changes:
             self._check()
             if isinstance(change, CatalogChange):
@@ -163,7 +163,7 @@ class Applier:
             gateway.access.share_roles()
 
     def _as_own(self, catalog: Catalog, source: Source) -> Catalog:
-        """Return a source's catalog with the standby's own id, log position, archive settings and `source`."""
+        """Return a catalog of the source with the standby's own id, log position, archive and replay state."""
         own = self._gateway.catalog
         return replace(
             catalog, database_id=own.database_id, position=own.position, archive=own.archive, standby=source

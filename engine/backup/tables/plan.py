@@ -105,7 +105,7 @@ class Plan:
             self.privileges[target] = ObjectPrivileges.on(target, self._former.catalog.access)
 
     def _is_shared(self, sequence: FormerSequence) -> bool:
-        """Return whether the restored table can use the existing sequence, instead of a new one."""
+        """Return whether the restored table can use one of its sequences as it exists now, instead of a new one."""
         now = self._gateway.catalog.sequence(*sequence.kept.key)
         if now is None or (sequence.kept.owner == self._former.table.key and now.owner is not None):
             return False

@@ -89,7 +89,10 @@ class Applier:
         return int(self._session.execute(f"SELECT count(*) FROM {table}").fetchall()[0][0])
 
     def checksum(self, texts: _Texts | None = None) -> tuple[int, int]:
-        """Return the row count and checksum of the mirror table, or of given PostgreSQL rows after conversion."""
+        """Return the mirror table's row count and checksum.
+
+        If PostgreSQL rows are passed as text columns, return those of these rows after conversion instead.
+        """
         positions = range(len(self._columns))
         values = (self._name(at) if texts is None else self._value(self._name(at), at) for at in positions)
         row = f"CAST([{', '.join(f'CAST({value} AS VARCHAR)' for value in values)}] AS VARCHAR)"
@@ -168,7 +171,7 @@ class Applier:
         return self._session.execute(sql, None, self._rows([*self.key, *known], texts, names)).rowcount
 
     def _delete(self, keys: Sequence[Values]) -> int:
-        """Delete the rows with these keys in one statement, and return how many existed."""
+        """Delete the mirror table's rows with these keys in one statement, and return how many existed."""
         # One string per column binds much faster than a list. PostgreSQL's text cannot contain NUL.
         lists = [b"\0".join(cast("Sequence[bytes]", column)).decode() for column in zip(*keys, strict=True)]
         values = ", ".join(

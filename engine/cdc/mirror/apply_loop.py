@@ -98,7 +98,7 @@ class Stream:
                 return
 
     def advance(self, connection: Connection, lsn: int) -> None:
-        """Apply and commit exactly the transactions before an LSN."""
+        """Apply and commit exactly the publisher's transactions that committed before an LSN."""
         for _ in self._boundaries(connection, lambda: False, lsn):
             pass
         self._commit(lsn)

@@ -49,7 +49,7 @@ def check_slot(subscription: Subscription, state: SlotState, lsn: int) -> None:
 
 
 def check_is_one_phase(slot: str, state: SlotState) -> None:
-    """Refuse a slot that sends prepared transactions, which may still be rolled back."""
+    """Raise NotSupportedError for a slot that sends prepared transactions, which may still be rolled back."""
     if state.is_two_phase:
         raise NotSupportedError(
             f'replication slot "{slot}" decodes two-phase transactions', hint="Use a slot without two_phase."

@@ -47,7 +47,7 @@ class _Part:
 
 
 def drop_staging_tables(session: LocalSession, name: str, kept: Collection[MirroredTable] = ()) -> None:
-    """Drop a subscription's staging tables, except those from which the `kept` tables can resume."""
+    """Drop a subscription's staging tables, except those needed to resume the copies of the given tables."""
     needed = {_staging(name, one.stale.staged.source).name for one in kept if one.stale and one.stale.staged}
     for table in session.context.gateway.catalog.listed_tables():
         if table.key[0] == ORIGINS[0] and table.name.startswith(_prefix(name)) and table.name not in needed:
@@ -195,9 +195,9 @@ class Copier:
         return applier.insert_from(schema.sql_name(_staging(self._name, part.now)))
 
     def _install(self, parts: Sequence[_Part], lsn: int, fill: Callable[[_Part, Applier], int]) -> None:
-        """Give the tables their new definitions and rows in one transaction, and mark them as copied at `lsn`.
+        """Replace the mirror tables' columns and rows in one transaction, and mark them as copied at an LSN.
 
-        After a crash this is simply repeated.
+        Tables that keep their own rows get upserts instead. After a crash this is simply repeated.
         """
         self._session.execute("SET lock_timeout = '10s'").close()
         self._begin()

@@ -47,7 +47,7 @@ def matched(
 
 
 def new_table(session: LocalSession, published: SourceTable) -> MirroredTable:
-    """Build the catalog record for mirroring a newly published table. Raises errors.Error if it cannot be."""
+    """Return the catalog record for a newly published table. Raises errors.Error if it cannot be mirrored."""
     catalog, name = session.context.gateway.catalog, schema.local_name(published)
     schema.check_names([published])
     if (other := catalog.subscription_of(schema.local_key(published))) is not None:
@@ -150,7 +150,8 @@ class Migrations:
         """Return why rows may have changed without a message in the stream, or "" if there is no such sign."""
         if before.membership != now.membership:
             return "it was published anew"
-        if not before.columns_version:  # An earlier release has recorded it.
+        # An earlier release wrote this record, without the fields that are compared below.
+        if not before.columns_version:
             return ""
         if before.options_version != now.options_version:
             return "the options of its publication were changed"
@@ -187,7 +188,11 @@ class Migrations:
         records.put_table(self._gateway, self._name, replace(table, stale=schema.NEW, keeps_rows=True))
 
     def _remove(self, table: MirroredTable) -> None:
-        """Mark a table as having no source. If that was dropped, drop it too, unless local work would be lost."""
+        """Mark a mirror table as having no source.
+
+        If PostgreSQL has dropped the source and the subscription created the mirror, drop that too, unless local work
+        would be lost.
+        """
         self._mark(table, _GONE, is_gone=True)
         if (
             table.is_created

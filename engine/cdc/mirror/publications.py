@@ -211,7 +211,7 @@ def exists(connection: Connection, table: SourceTable) -> bool:
 
 
 def began_empty(connection: Connection, root: SourceTable, partitions: Sequence[int]) -> bool:
-    """Return whether partitions were created below a table, and neither attached with rows nor truncated since."""
+    """Return whether PostgreSQL partitions were created in place, not attached, and never truncated."""
     # ATTACH updates the catalog rows of all ordinary columns, and not those of the system columns.
     query = f"""
         WITH RECURSIVE chain(oid) AS (

@@ -38,9 +38,10 @@ _KEPT_BYTES = 1 << 20
 
 @dataclass(slots=True)
 class Entry:
-    """This is a change in one log.
+    """This is a commit or catalog change in one log.
 
-    `decides` or `ends` names a distributed transaction that it decides or is part of.
+    `decides` names the distributed transaction whose decision it records, and `ends` the one whose prepared part it
+    commits. Both may be empty.
     """
 
     log: str

@@ -22,10 +22,10 @@ def values_of(table: Table) -> list[str]:
 
 
 def changes(table: Table, caught: str) -> str:
-    """Return a query that nets the buffer table `caught` into each commit's inserts, updates and deletes.
+    """Return a query that reduces a table's buffered rows to each commit's net inserts, updates and deletes.
 
-    Its columns are `change`, `kind`, `place` and the values. Deletes come first, then updates, then inserts, so a
-    unique value is released before another row takes it.
+    Its columns are "change", "kind", "place" (a sort key) and the values. Deletes come first, then updates, then
+    inserts, so a unique value is released before another row takes it.
     """
     values = values_of(table)
     listed = ", ".join(values)
@@ -51,7 +51,10 @@ def changes(table: Table, caught: str) -> str:
 
 
 def snapshot(table: Table, rows: str) -> str:
-    """Return a query that marks each row of another as a snapshot row: change 0, kind, place and the values."""
+    """Wrap a query for a table's rows, so that it returns them as the initial snapshot rows of SUBSCRIBE.
+
+    Its columns are the change number 0, the row kind, a sort key and the values.
+    """
     listed = ", ".join(values_of(table))
     return f"SELECT 0, {quote_string(RowKind.SNAPSHOT)}, {_identity(table)}, {listed} FROM ({rows}) present({listed})"
 
@@ -97,5 +100,5 @@ def _digest(values: Iterable[str]) -> str:
 
 
 def _by_sign(gone: RowKind, come: RowKind) -> str:
-    """Return SQL that gives the row kind `gone` for a removed row, and `come` for an added one."""
+    """Return an SQL CASE that yields the first row kind for a removed row, and the second for an added one."""
     return f"CASE WHEN times < 0 THEN {quote_string(gone)} ELSE {quote_string(come)} END"

@@ -1,7 +1,8 @@
-"""What archiving into a directory costs: the same writes to the same database with an archive and without, in turn.
+"""This benchmark measures the cost of archiving to a directory, by running the same writes with it on and off.
 
-The archive works a second behind the writes. So each turn runs for that long before it is timed, and the next one waits
-until the archive has caught up: a turn pays for as much archiving as it causes. The lag at its end shows that it does.
+The archive lags the writes by a second. Each run therefore warms up for that long before it is timed, and the next run
+waits until the archive has caught up, so that a run pays for as much archiving as it causes. The lag at the end of the
+run confirms that.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ _LOAD_ROWS = 100_000
 
 
 def inserts(folder: Path, runs: int, seconds: float) -> bool:
-    """Single rows into an embedded database, by one session."""
+    """Measure what archiving costs one embedded session's single-row inserts. Return whether the goal is met."""
     with Database.open(folder / "data") as database, database.session() as session:
         keys = itertools.count()
 
@@ -49,7 +50,7 @@ def inserts(folder: Path, runs: int, seconds: float) -> bool:
 
 
 def loads(folder: Path, runs: int, seconds: float) -> bool:
-    """One file of Parquet after the other into an embedded database."""
+    """Measure what archiving costs Parquet loads into an embedded database. Return whether the goal is met."""
     with Database.open(folder / "data") as database, database.session() as session:
 
         def ask(sql: str) -> list[tuple[object, ...]]:
@@ -64,7 +65,7 @@ def loads(folder: Path, runs: int, seconds: float) -> bool:
 
 
 def transfers(folder: Path, runs: int, seconds: float) -> bool:
-    """Transactions that move money between two accounts, at all nodes of a cluster."""
+    """Measure what archiving costs bank transfers on three nodes. Return whether the goal is met."""
     with three_nodes(folder) as cluster, ExitStack() as stack:
         ask = cluster.primary().ask
         accounts.fill(ask, f"{accounts.DEFINITION} SHARD BY HASH (id)", _ACCOUNTS)
@@ -83,6 +84,7 @@ def _anew(ask: Ask, table: str, definition: str) -> None:
 
 
 def _transfer(session: Session, chance: random.Random) -> None:
+    """Transfer money between two random accounts in a transaction, retrying after retryable errors."""
     pair = sorted(chance.sample(range(_ACCOUNTS), 2))
     while True:
         try:
@@ -106,7 +108,7 @@ def _compare(
     runs: int,
     seconds: float,
 ) -> bool:
-    """Print the medians of the rates, and return whether their ratio is within the goal."""
+    """Print the median throughput with and without archiving, and return whether their ratio meets the goal."""
     rates: dict[bool, list[float]] = {False: [], True: []}
     lags_s = []
     for run in range(runs):

@@ -1,4 +1,4 @@
-"""A large embedded database with an archive in a directory: its backups, restoring it, and bringing its table back."""
+"""This benchmark times base backups, a full restore and RESTORE TABLE for a large embedded database."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ _PAYLOAD = " || ".join(f"md5((i * 4 + {part})::VARCHAR)" for part in range(4))
 _SUMMARY = "SELECT count(*), bit_xor(hash(id, payload)) FROM big"
 _CLIENTS = 2
 _LOAD_S = 3.0
-"""How long clients insert before the table is dropped."""
+"""Clients insert for this long before the table is dropped."""
 
 
 def run(folder: Path, megabytes: int) -> bool:
-    """Print the times. Returns whether all that was restored is right."""
+    """Print the backup and restore times, and return whether all restored data is correct."""
     archive = folder / "archive"
     with Database.open(folder / "data") as database, database.session() as session:
 
@@ -46,7 +46,7 @@ def run(folder: Path, megabytes: int) -> bool:
 
 
 def _fill(ask: Ask, shards: Path, megabytes: int) -> int:
-    """Make the table, of as many rows as give files of this size."""
+    """Create the tables, fill `big` until the shard files reach the given size, and return its row count."""
     ask("CREATE TABLE big (id BIGINT, payload VARCHAR) SHARD BY HASH (id)")
     ask("CREATE TABLE other (id BIGINT, payload VARCHAR) SHARD BY HASH (id)")
     rows = 0
@@ -66,6 +66,7 @@ def _megabytes(folder: Path, pattern: str = "*.duckdb") -> float:
 
 
 def _back_up(what: str, archive: Path, do: Callable[[], object]) -> None:
+    """Call a function that takes a base backup, and print its duration and the megabytes uploaded."""
     before, begun = _megabytes(archive, "*/blocks/*/*"), time.monotonic()
     do()
     took_s = time.monotonic() - begun
@@ -73,6 +74,7 @@ def _back_up(what: str, archive: Path, do: Callable[[], object]) -> None:
 
 
 def _restore_all(archive: Path, folder: Path, expected: object) -> bool:
+    """Time a restore of the whole archive, and return whether the table has the expected count and checksum."""
     begun = time.monotonic()
     restore(archive, folder)
     took_s = time.monotonic() - begun
@@ -83,7 +85,10 @@ def _restore_all(archive: Path, folder: Path, expected: object) -> bool:
 
 
 def _restore_table(database: Database, ask: Ask, rows: int) -> bool:
-    """The table is dropped while clients insert into it, and restored while others go on with another one."""
+    """Drop a table while clients insert into it, time RESTORE TABLE, and return whether its rows are correct.
+
+    Other clients insert into a second table throughout.
+    """
 
     def clients(table: str) -> list[Callable[[int], object]]:
         sql = f"INSERT INTO {table} VALUES (?, 'new')"

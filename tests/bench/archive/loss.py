@@ -1,4 +1,4 @@
-"""How much is lost when every node burns: all are killed at once under load, and only the archive is left."""
+"""This benchmark measures data loss when all nodes are killed under load, and only the archive remains."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ from .workloads import Insert, catch_up, inserting, restore, three_nodes
 LOSS_S_GOAL = 5.0
 _INSERT = "INSERT INTO ticks VALUES (?)"
 _LOAD_S = (5.0, 7.0)
-"""Between these, so that the end comes at any point of the archive's second."""
+"""The load runs for a random time in this range, so that the kill falls anywhere in the one-second archive interval."""
 
 
 def run(folder: Path, rounds: int) -> bool:
-    """Print the loss of each round. Returns whether all are within the goal."""
+    """Print the commits lost in each round, and return whether all rounds meet the goal."""
     is_fine = True
     for number in range(rounds):
         here = folder / str(number)
@@ -47,7 +47,10 @@ def run(folder: Path, rounds: int) -> bool:
 
 
 def _burn(folder: Path, archive: Path) -> tuple[list[Insert], float]:
-    """What two clients of each node were told is done, and when the nodes were killed."""
+    """Start a cluster with two inserting clients per node, then kill all nodes and delete their data.
+
+    Return the acknowledged inserts and the Unix time of the kill.
+    """
     folder.mkdir(parents=True)
     with three_nodes(folder) as cluster, ExitStack() as stack:
         ask = cluster.primary().ask
@@ -59,7 +62,7 @@ def _burn(folder: Path, archive: Path) -> tuple[list[Insert], float]:
         with inserting([lambda key, one=one: one.execute(_INSERT, [key]) for one in sessions]) as done:
             time.sleep(random.uniform(*_LOAD_S))
             killed_at = time.time()
-            for node in cluster.nodes.values():  # Without waiting for one, while the others could go on.
+            for node in cluster.nodes.values():  # Do not wait for an exit: the others would keep working.
                 os.kill(node.process_id, signal.SIGKILL)
     shutil.rmtree(folder)
     return done, killed_at

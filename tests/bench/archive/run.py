@@ -1,4 +1,4 @@
-"""The benchmarks of the archive, each in a folder of its own."""
+"""This module runs the archive benchmarks, each in its own temporary directory."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ PARTS = ("inserts", "transfers", "loads", "large", "loss")
 
 
 def run(parts: Sequence[str], runs: int, seconds: float, megabytes: int, rounds: int) -> bool:
-    """Print the figures of these parts. Returns whether all goals were reached."""
+    """Run the named archive benchmarks, and return whether all goals were met."""
     works: dict[str, Callable[[Path], bool]] = {
         "inserts": lambda folder: cost.inserts(folder, runs, seconds),
         "transfers": lambda folder: cost.transfers(folder, runs, seconds),

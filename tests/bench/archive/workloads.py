@@ -1,4 +1,4 @@
-"""Using an archive: waiting for it, restoring it, and clients that note what they are told."""
+"""These helpers wait for an archive, restore it, and run clients that record their acknowledged inserts."""
 
 from __future__ import annotations
 
@@ -23,12 +23,15 @@ _PATIENCE_S = 600.0
 
 
 def three_nodes(folder: Path) -> Cluster:
-    """A cluster in which any client may set the archive, and that a busy machine does not make fail over."""
+    """Return a three-node cluster in which any client may configure the archive.
+
+    Its failure timeout is long enough that a busy machine causes no failover.
+    """
     return Cluster(folder, program=with_files, failure_timeout="5s")
 
 
 def catch_up(ask: Ask) -> None:
-    """Return when the archive has a base backup, and all that is committed."""
+    """Wait until the archive has a base backup and all commits so far. Raises TimeoutError."""
     begun, waited_s = time.monotonic(), 0.0
     while not ask(f"FROM duckraft.archive WHERE last_backup_at IS NOT NULL AND lag_s < {waited_s}"):
         if (waited_s := time.monotonic() - begun) > _PATIENCE_S:
@@ -37,14 +40,14 @@ def catch_up(ask: Ask) -> None:
 
 
 def restore(archive: Path, folder: Path) -> None:
-    """All that an archive has, into a new directory."""
+    """Restore a whole archive into a new directory by running `duckraft restore`."""
     command = [sys.executable, "-m", "duckraft.shell", "restore", str(archive), str(folder)]
     subprocess.run(command, check=True, stdout=subprocess.DEVNULL, timeout=_PATIENCE_S)
 
 
 @dataclass(frozen=True, slots=True)
 class Insert:
-    """One that was acknowledged. The times are the wall's."""
+    """This is an acknowledged insert, with its start and end as Unix times."""
 
     key: int
     begun_at: float
@@ -53,7 +56,10 @@ class Insert:
 
 @contextmanager
 def inserting(clients: Sequence[Callable[[int], object]], first: int = 0) -> Iterator[list[Insert]]:
-    """Each client inserts new keys while the block runs, until its first error."""
+    """Let each client insert new keys in a thread during the block, and yield the list of acknowledged inserts.
+
+    A client stops at its first error.
+    """
     done: list[Insert] = []
     keys, over = itertools.count(first), threading.Event()
 

@@ -1,6 +1,6 @@
-"""Thirty queries that the dashboards of a web shop would send, on the tables of `data.py`.
+"""These thirty queries are what a web shop's dashboards would run on the tables of `data.py`.
 
-Every ORDER BY under a LIMIT is total, so each query has exactly one right set of rows.
+Every ORDER BY under a LIMIT is a total order, so each query has exactly one correct set of rows.
 """
 
 from __future__ import annotations
