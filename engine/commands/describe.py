@@ -183,7 +183,7 @@ def _bindable(context: Context, sql: str, kind: StatementKind) -> str:
 
 
 def _utility_columns(context: Context, statement: Statement) -> tuple[Column, ...] | None:
-    """Return the columns of a utility statement, or None if it must be run to find out, which is then harmless."""
+    """Return a utility statement's columns, or None if it must be run to find out, which is then safe."""
     text, kind = statement.text, statement.kind
     match kind:
         case StatementKind.ADMIN:

@@ -120,7 +120,10 @@ def _literal(value: object, column: Column) -> str:
 
 
 def _common_before(reader: Reader, opening: int) -> str:
-    """Return the statement's CTEs that the subquery at `opening` can read."""
+    """Return the SQL of the CTEs before a locking subquery, or "" if it names none of them.
+
+    Raises NotSupportedError if it is inside a nested WITH query, or these CTEs include DML.
+    """
     for at in range(1, opening):
         is_inner = reader.word(at) == "WITH" and reader.symbol(at - 1) == "("
         if is_inner and opening < (reader.closing(at - 1) or 0):

@@ -115,7 +115,7 @@ def release_after_failover(context: Context) -> None:
 
 
 def _lock_resource(context: Context, statement: LockResource) -> int | None:
-    """Lock a resource, and return the token if the lock has a TTL."""
+    """Run LOCK RESOURCE, and return the lock's token if it has a TTL, or else None."""
     from ..admin.coordination import LockMode, ResourceLocks
 
     transactions = context.connections.transactions

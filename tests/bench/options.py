@@ -1,4 +1,4 @@
-"""Command-line options that several benchmarks share."""
+"""This module defines the command-line options that several benchmarks share."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ data = click.option(
 
 
 class QueryNumbers(click.ParamType[tuple[int, ...]]):
-    """Numbers of queries, with commas between them."""
+    """This parameter type parses a comma-separated list of query numbers."""
 
     name = "n,n,…"
 
@@ -34,7 +34,7 @@ class QueryNumbers(click.ParamType[tuple[int, ...]]):
     def convert(
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> tuple[int, ...]:
-        """Fails with click's usage error if a number is not known."""
+        """Return the query numbers as a tuple. An unknown number raises click's usage error."""
         if isinstance(value, tuple):
             return value
         words = str(value).split(",")

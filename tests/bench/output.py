@@ -1,8 +1,8 @@
-"""Printing 110,000 flights: the shell beside DuckDB's own, into files and on a terminal.
+"""This benchmark compares how fast duckraft's and DuckDB's shells print 110,000 rows to a file or a terminal.
 
-Each program runs the same query over the same Parquet file, once and several times. What each time more costs is the
-printing; what remains of the first is the start of the program, which `python -m tests.bench start` looks at.
-Processor times of the programs are told beside the wall times, since other work on the machine makes only these longer.
+Each shell runs the same query on the same Parquet file, first once and then several times. The cost of each extra
+statement is the cost of printing. The rest is startup, which `python -m tests.bench start` measures. CPU time is
+reported as well as wall time, since other load on the machine inflates only the latter.
 """
 
 from __future__ import annotations
@@ -31,12 +31,12 @@ from duckraft.shell.tour.flights import find_flights
 _ROWS = 110_000
 _TIMES = 4
 ALLOWED = 2.0
-"""The most processor time that the shell may take, in times of DuckDB's."""
+"""The shell may use at most this multiple of DuckDB's CPU time."""
 
 
 @dataclass(frozen=True)
 class _Case:
-    """One way to print. Both lists are the options of a program."""
+    """A case is one output format and destination, with the command-line options of each shell."""
 
     name: str
     duckdb: list[str]
@@ -55,7 +55,7 @@ CASES = {
 
 
 def run(runs: int, cases: Sequence[str]) -> dict[str, tuple[float, float]]:
-    """Print the medians. Returns for each case the processor time of a statement, in DuckDB's shell and in ours."""
+    """Print the median times, and return each case's CPU seconds per statement as (DuckDB, duckraft)."""
     bin_path = Path(sys.executable).parent
     found: dict[str, tuple[float, float]] = {}
     with tempfile.TemporaryDirectory(prefix="duckraft-bench-") as folder:
@@ -89,7 +89,7 @@ def run(runs: int, cases: Sequence[str]) -> dict[str, tuple[float, float]]:
 
 
 def _flights(folder: Path) -> Path:
-    """A Parquet file with the first flights."""
+    """Write the first rows of the flights data set to a Parquet file, and return its path."""
     file = folder / "flights.parquet"
     with duckdb.connect() as plain:
         source = find_flights(folder).paths["flights"]
@@ -98,7 +98,7 @@ def _flights(folder: Path) -> Path:
 
 
 def _measured(command: list[str], on_terminal: bool) -> tuple[float, float]:
-    """Wall and processor time of a program whose rows go to a file or a terminal, in seconds."""
+    """Run a program with its output going to a file or a terminal, and return its (wall, CPU) seconds."""
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     start = time.perf_counter()
     if on_terminal:
@@ -112,7 +112,7 @@ def _measured(command: list[str], on_terminal: bool) -> tuple[float, float]:
 
 
 def _run_on_terminal(command: list[str]) -> None:
-    """Run it on a terminal of 50 lines that takes everything at once."""
+    """Run a program on a 50-line pseudo-terminal whose output is discarded as it arrives."""
     ours, theirs = pty.openpty()
     ioctl(theirs, termios.TIOCSWINSZ, struct.pack("HHHH", 50, 200, 0, 0))
 

@@ -1,6 +1,7 @@
-"""What monitoring costs: the same statements on the same database with it on and off, in turn; and a soak.
+"""This benchmark measures the overhead of monitoring, and its memory use over a simulated day.
 
-The slow-query log takes part with its threshold, though no statement here is slow.
+The same statements run on one database with monitoring alternately on and off. The slow-query log checks its threshold
+too, although no statement here is slow.
 """
 
 from __future__ import annotations
@@ -25,13 +26,13 @@ from .measure import Times, take_turns
 from .tpch import data
 
 _TOGETHER = 64
-"""Single rows that are looked up in one turn: statements are counted a few at a time."""
+"""Each timed run does this many point reads, because monitoring counts statements in batches."""
 _ROWS = 100_000
 _DAY_S = 86_400
 
 
 def run(scale: float, shards: int, threads: int, runs: int, turns: int) -> bool:
-    """Print what a row by its key and TPC-H cost on and off; whether it is 5 % and 1 % at most."""
+    """Print monitoring's overhead on point reads and TPC-H, and return whether it is within 5% and 1%."""
     files = data.generate(scale, data.default_folder(scale))
     with (
         tempfile.TemporaryDirectory(prefix="duckraft-bench-") as place,
@@ -43,7 +44,7 @@ def run(scale: float, shards: int, threads: int, runs: int, turns: int) -> bool:
 
 
 def _points(database: Database, turns: int) -> Times:
-    """The times of single rows, by `on` and `off`."""
+    """Return the CPU times of batches of point reads, with monitoring `on` and `off`."""
     with database.session() as session:
         accounts.fill(session.execute, f"{accounts.DEFINITION} SHARD BY HASH (id)", _ROWS)
     keys = (number * 7919 % _ROWS for number in count())
@@ -56,7 +57,7 @@ def _points(database: Database, turns: int) -> Times:
 
 
 def _tpch(database: Database, files: Path, runs: int) -> Times:
-    """The times of all queries, one after the other, by `on` and `off`."""
+    """Return the CPU times of passes over all TPC-H queries, with monitoring `on` and `off`."""
     with database.session() as session:
         data.load(session.execute, data.schema(), files)
     queries = [data.query(number) for number in data.QUERY_NUMBERS]
@@ -69,10 +70,13 @@ def _tpch(database: Database, files: Path, runs: int) -> Times:
 
 
 def _on_and_off(database: Database, work: Callable[[Session], None], runs: int) -> Times:
-    """The processors' time for `work`, which others on the machine change least, after a run to warm up."""
+    """Warm up, and then return the CPU times of `work` with monitoring alternately on and off.
+
+    CPU time is the measure least affected by other load on the machine.
+    """
 
     def switched(is_on: bool) -> Callable[[], None]:
-        session = database.session()  # Of its own: it keeps what is switched on for its queries.
+        session = database.session()  # A session remembers what is enabled for its queries.
 
         def run() -> None:
             database.gateway.monitor.is_on = is_on
@@ -86,7 +90,10 @@ def _on_and_off(database: Database, work: Callable[[Session], None], runs: int) 
 
 
 def _print(what: str, times: Times, most: float) -> bool:
-    """The median of the ratios of neighbours: what slows the machine for a while slows both of them."""
+    """Print the monitoring overhead, and return whether it is within the given limit.
+
+    The overhead is the median ratio of adjacent runs, since a temporary slowdown of the machine affects both.
+    """
     overhead = statistics.median(on / off for on, off in zip(times["on"], times["off"], strict=True)) - 1
     on, off = (statistics.median(times[name]) * 1e3 for name in ("on", "off"))
     click.echo(f"{what:<20} off {off:9.2f} ms   on {on:9.2f} ms   {overhead:+7.2%}, at most {most:.0%}")
@@ -94,9 +101,9 @@ def _print(what: str, times: Times, most: float) -> bool:
 
 
 def soak(statements: int, shapes: int) -> bool:
-    """Count a day of statements, thinned out: memory at ten moments, and whether it stays flat.
+    """Feed the monitor a simulated day of statements, and return whether its memory use stays flat.
 
-    Nine of ten statements have one of a hundred shapes, the others any.
+    Memory is printed ten times. Nine in ten statements have one of a hundred shapes, and the rest have any shape.
     """
     monitor, process = Monitor(), psutil.Process()
     click.echo(f"a day of statements, of which {statements:,} of {shapes:,} shapes are run:\n")

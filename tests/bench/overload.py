@@ -36,7 +36,7 @@ def _connect(address, user):
 
 @contextmanager
 def _deployed(layout):
-    """Yields a function that logs a user in at the primary, and that node's HTTP port. Timeouts are the defaults."""
+    """Start and fill a deployment with default timeouts, and yield a login function and HTTP port of its primary."""
     size = NODES[layout]
     ports = free_ports(4 * size)
     http_ports = {f"n{number}": port for number, port in enumerate(ports[:size], 1)}
@@ -84,7 +84,7 @@ def _timed(work):
 
 
 def _heavy_query(connection):
-    """Returns a query that takes about 100 ms alone, and its latency."""
+    """Return a query that takes about 100 ms on an idle server, and its latency in seconds."""
     share = 100
     for _ in range(3):
         sql = _HEAVY.format(share)
@@ -95,7 +95,7 @@ def _heavy_query(connection):
 
 @contextmanager
 def _load(connect, sql, clients):
-    """Repeats a query in many sessions, and cancels it at the end. Yields a list of None or the error of each run."""
+    """Repeat a query in many sessions until the block ends. Yield a list with each run's error, or None."""
     outcomes, is_over = [], threading.Event()
 
     def repeat(connection):
@@ -135,7 +135,10 @@ def _latencies(work, seconds, pause_s=0.0):
 
 
 def _responsiveness(connect, port, heavy, seconds):
-    """Yields lines about probes that begin at the moment when all clients send their first query."""
+    """Time point writes, logins and health checks under overload, and yield the lines of the report.
+
+    The probes begin just as all clients send their first query.
+    """
     with connect("analyst") as writer, ThreadPoolExecutor(3) as pool:
         update = "UPDATE account SET balance = balance + 1 WHERE id = %s"
         probes = {
@@ -160,7 +163,7 @@ def _responsiveness(connect, port, heavy, seconds):
 
 
 def _isolation(connect, heavy, seconds):
-    """Returns a line about one role's dashboard beside another role's heavy queries."""
+    """Measure how much one role's heavy queries slow another role's dashboard, and return a report line."""
     with connect("viewer") as viewer:
 
         def dashboard():
@@ -178,7 +181,7 @@ def _isolation(connect, heavy, seconds):
 
 
 def run(layouts=tuple(NODES), seconds=8.0):
-    """Measures each layout and prints the results."""
+    """Run the overload benchmark on each kind of deployment, and print the results."""
     for layout in layouts:
         with _deployed(layout) as (connect, port), connect("admin") as admin:
             heavy, alone_s = _heavy_query(admin)

@@ -1,7 +1,7 @@
-"""Ray reads a table of four shards from three nodes, while transactions move its rows from shard to shard.
+"""This benchmark has Ray read four shards from three nodes while transactions move rows between the shards.
 
-A row that moves is missed, or read twice, by whoever reads two shards as of different moments. To show that this is
-seen, the same is done once with parts that were asked for one after the other.
+A reader without a consistent snapshot misses a moving row, or reads it twice. To show that this would be detected, a
+control run reads each shard from a separate snapshot.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _QUERY = "SELECT id, key, value FROM t"
 
 
 def run(rows: int, runs: int) -> bool:
-    """Print what each read found. Returns whether it was every row once."""
+    """Run the benchmark in a subprocess, print its output, and return whether it passed."""
     with tempfile.TemporaryDirectory(prefix="duckraft-partitions-") as folder:
         done = run_alone(["-m", __name__, str(rows), str(runs)], Path(folder), 1800)
     click.echo(done.stdout, nl=False)
@@ -39,7 +39,7 @@ def run(rows: int, runs: int) -> bool:
 
 @contextmanager
 def _moving(url: str, rows: int) -> Iterator[list[int]]:
-    """Give rows other shard keys while the block runs. The list has a number for each commit."""
+    """Keep updating rows' shard keys while the block runs. Yield a list that gets each commit's row count."""
     over, commits = threading.Event(), []
 
     def move() -> None:
@@ -60,7 +60,7 @@ def _moving(url: str, rows: int) -> Iterator[list[int]]:
 
 
 def _read(parts: Sequence[object], rows: int) -> tuple[int, int, int]:
-    """How many rows Ray reads, how many ids are missing, and how many come more than once."""
+    """Read partitions with Ray, and return the numbers of rows, missing ids and duplicated ids."""
     import ray
 
     def read(numbers):
@@ -79,6 +79,7 @@ def _sent_mb(cluster: Cluster) -> dict[str, float]:
 
 
 def _measure(rows: int, runs: int) -> bool:
+    """Return whether every parallel read sees each row exactly once, while the control run does not."""
     import ray
 
     is_right, took_s = True, []

@@ -1,7 +1,7 @@
-"""pgbench's own TPC-B-like script against `duckraft serve` and PostgreSQL: four changes and a look-up each.
+"""This benchmark runs pgbench's TPC-B-like script, four writes and a read, on `duckraft serve` and PostgreSQL.
 
-Promises: `pgbench -i` itself fills both, both have their files in the system's temporary directory and sync each
-commit, and they take turns.
+`pgbench -i` fills both databases. Both are stored in the system's temporary directory and fsync each commit, and their
+runs alternate.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from tests.proxy import postgresql
 from .server_process import served
 
 MODES = ("simple", "extended", "prepared")
-"""How pgbench sends a statement: as text, with parameters, or prepared once."""
+"""pgbench sends a statement as plain text, with parameters, or as a prepared statement."""
 
 MISSING = (
     "this needs PostgreSQL's server and pgbench: `apt install postgresql`, or"
@@ -36,7 +36,7 @@ _FAILED = re.compile(r"^number of failed transactions: (\d+)", re.MULTILINE)
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """What one run of pgbench gave. rate: transactions a second. took_ms: how long each took."""
+    """This is the result of one pgbench run: transactions per second, failures, and each transaction's latency."""
 
     rate: float
     failed: int
@@ -44,7 +44,7 @@ class Outcome:
 
 
 def run(scale: int, shards: int, clients: int, seconds: int, runs: int, modes: Sequence[str]) -> bool:
-    """Print rates, latencies and failures of both, and the ratio. Returns whether no transaction failed."""
+    """Print both servers' throughput, latency and failures, and return whether no transaction failed."""
     if shutil.which("pgbench") is None or not postgresql.is_installed():
         raise click.ClickException(MISSING)
     with tempfile.TemporaryDirectory(prefix="duckraft-bench-") as folder, ExitStack() as stack:
@@ -71,14 +71,17 @@ def run(scale: int, shards: int, clients: int, seconds: int, runs: int, modes: S
 def transactions(
     address: str, folder: Path, clients: int, seconds: int, options: Sequence[str] = ()
 ) -> Outcome:
-    """Let pgbench work for so long. folder: for its log. Raises RuntimeError if a client gave up."""
+    """Run pgbench for a given time, and return its throughput, failures and latencies.
+
+    Its log is written to `folder`. Raises RuntimeError if a client aborted or no transaction finished.
+    """
     log = folder / "transactions"
     command = ["-c", str(clients), "-T", str(seconds), "-l", "--log-prefix", str(log), *options, address]
     said = pgbench(*command)
     took_ms: list[float] = []
     for file in folder.glob(f"{log.name}.*"):
         times = (line.split()[2] for line in file.read_text().splitlines())
-        took_ms += [int(time) / 1000 for time in times if time.isdecimal()]  # One that failed has no time.
+        took_ms += [int(time) / 1000 for time in times if time.isdecimal()]  # Failures have no latency.
         file.unlink()
     failed = _FAILED.search(said)
     if failed is None or not took_ms:
@@ -87,7 +90,7 @@ def transactions(
 
 
 def rate_of(said: str) -> float:
-    """Transactions a second, by what pgbench printed."""
+    """Parse the transactions per second from pgbench's output."""
     found = _RATE.search(said)
     if found is None:
         raise RuntimeError(f"pgbench says nothing of its speed: {said}")
@@ -95,7 +98,7 @@ def rate_of(said: str) -> float:
 
 
 def pgbench(*arguments: str) -> str:
-    """Run it to its end and return what it printed. Raises RuntimeError if a client gave up."""
+    """Run pgbench to completion and return its output. Raises RuntimeError if it fails."""
     done = subprocess.run(["pgbench", *arguments], capture_output=True, text=True)
     if done.returncode:
         raise RuntimeError(f"pgbench {' '.join(arguments)} ended with {done.returncode}: {done.stderr}")
@@ -103,6 +106,7 @@ def pgbench(*arguments: str) -> str:
 
 
 def _tell(found: Mapping[str, Sequence[Outcome]]) -> bool:
+    """Print each server's median throughput and latency, and return whether no transaction failed."""
     rates = {
         name: statistics.median(outcome.rate for outcome in outcomes) for name, outcomes in found.items()
     }

@@ -1,4 +1,4 @@
-"""Selecting one row by its key: through a session, and by a cached statement of DuckDB on the same rows."""
+"""This benchmark compares point reads through a session with a cached DuckDB statement on the same rows."""
 
 from __future__ import annotations
 
@@ -15,10 +15,7 @@ from .measure import median_and_p99_us, take_turns
 
 
 def run(shards: int, rows: int, iterations: int) -> tuple[float, float]:
-    """Print median and 99th percentile of the time for one row, in µs, and the ratio of the medians.
-
-    Returns the medians in seconds, of plain DuckDB and of a session.
-    """
+    """Print the median and p99 latencies of a point read, and return the median seconds as (DuckDB, duckraft)."""
     plain = duckdb.connect()
     try:
         accounts.fill(plain.execute, accounts.DEFINITION, rows)

@@ -1,4 +1,4 @@
-"""The latency of the statements by primary key that applications send, with psycopg against a server."""
+"""This benchmark measures the latency of typical statements by primary key, sent to a server with psycopg."""
 
 from __future__ import annotations
 

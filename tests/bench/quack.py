@@ -1,6 +1,7 @@
-"""Quack: a real DuckDB 1.5.5 reads and inserts rows, at `duckraft serve` and at DuckDB's own server, in turns.
+"""This benchmark has a DuckDB 1.5.5 client read and insert rows over Quack, on duckraft's and DuckDB's servers.
 
-Both servers have a file on the same disk, and a process of their own. DUCKRAFT_QUACK_PYTHON names the client's Python.
+Their runs alternate. Each server has its own process, and both use the same disk. DUCKRAFT_QUACK_PYTHON names the
+client's Python interpreter.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ _READ_RATIO = 1.5
 
 
 def run(shards: int, rows: int, runs: int) -> bool:
-    """Print the times. Returns whether all rows were right, and reading was as fast as it should be."""
+    """Print the times, and return whether all rows were correct and reads met their latency goal."""
     with tempfile.TemporaryDirectory(prefix="duckraft-bench-") as folder, ExitStack() as stack:
         client = stack.enter_context(RealDuckDB())
         client.attach(_ours(stack, Path(folder) / "sharded", shards, rows), _TOKEN, name="duckraft")
@@ -77,7 +78,7 @@ def _free_port() -> int:
 
 
 def _compare(client: RealDuckDB, what: str, sql: str, runs: int) -> float:
-    """Time a statement for both servers; how many times as long duckraft takes."""
+    """Time a statement on both servers, print the medians, and return duckraft's time divided by DuckDB's."""
     times = take_turns({name: partial(client, sql.format(name)) for name in ("duckraft", "duckdb")}, runs)
     ours, theirs = map(statistics.median, times.values())
     click.echo(

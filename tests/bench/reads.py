@@ -1,4 +1,4 @@
-"""Whether clients that only read notice that the primary changes: they must get their answers, perhaps later."""
+"""This benchmark checks that read-only clients see no errors during failovers, only delays."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from tests.cluster.processes import Cluster
 from tests.cluster.reads import Reads
 
 _CALM_S = 0.5
-"""At most, between two rounds, so that the change comes at any moment."""
+"""Each round begins with a random delay of up to this long, which varies the timing of the failover."""
 _SHOWN = 10
 
 
 def run(rounds: int, *, kills: bool) -> bool:
-    """Let another node be the primary in each round. Returns whether there was no error; else the files stay.
+    """Cause failovers while clients read, and return whether there was no error. After errors, the files are kept.
 
-    kills: the primary is killed, and comes back; else FAILOVER asks for another one.
+    With `kills`, the primary is killed and restarted. Otherwise the FAILOVER statement is used.
     """
     folder = Path(tempfile.mkdtemp(prefix="duckraft-reads-"))
     with Cluster(folder) as cluster:
@@ -50,7 +50,7 @@ def run(rounds: int, *, kills: bool) -> bool:
 
 
 def _round(cluster: Cluster, running: Reads, *, kills: bool) -> str:
-    """Who was the primary."""
+    """Cause one failover, wait until the cluster is healthy, and return the name of the former primary."""
     time.sleep(random.uniform(0, _CALM_S))
     primary = cluster.primary()
     if kills:

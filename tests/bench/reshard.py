@@ -1,6 +1,6 @@
-"""A table gets other layouts on a cluster while eight sessions insert, update and read by key.
+"""This benchmark reshards a table on a cluster while eight sessions insert, update and read by key.
 
-With kills, each round begins the next change and ends a node while it is at a stage that chance has picked.
+With kills, each round starts the next resharding task and kills a node at a random stage of it.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _SETTLED = ("done", "reversible", "reversed", "cancelled", "failed")
 
 
 def changes(rows: int) -> list[str]:
-    """From four shards by hash, and back there."""
+    """Return a cycle of resharding statements that begins and ends with four hash shards."""
     bounds = ", ".join(f"({rows * part // 16})" for part in range(1, 16))
     return [
         "ALTER TABLE ledger SHARDS 16",
@@ -40,7 +40,7 @@ def changes(rows: int) -> list[str]:
 
 
 def run(rows: int, kills: int, groups: int, seed: int, pause_s: float) -> bool:
-    """Print how long each change takes, and the longest wait of a write. Returns whether the goals were reached."""
+    """Print each resharding's duration and the maximum write latency, and return whether the goals were met."""
     with (
         tempfile.TemporaryDirectory(prefix="duckraft-reshard-") as folder,
         Cluster(Path(folder), 3) as cluster,
@@ -58,7 +58,7 @@ def run(rows: int, kills: int, groups: int, seed: int, pause_s: float) -> bool:
 
 
 def report(sessions: ledger.Ledger, wrong: list[str]) -> bool:
-    """Print what the sessions have met. Returns whether nothing was wrong."""
+    """Print the workload's write count, errors and correctness violations; return whether there was no violation."""
     click.echo(f"{len(sessions.writes)} writes acknowledged, {sum(sessions.errors.values())} errors")
     for message, count in sessions.errors.most_common():
         click.echo(f"  {count} × {message}")
@@ -67,14 +67,14 @@ def report(sessions: ledger.Ledger, wrong: list[str]) -> bool:
 
 
 def alone(sessions: ledger.Ledger, duration_s: float = _ALONE_S) -> tuple[float, float]:
-    """Print and give the rate, and the longest wait, while nothing moves."""
+    """Measure, print and return the write throughput and maximum latency while no resharding runs."""
     begun_s = time.monotonic()
     time.sleep(duration_s)
     return told(sessions, "nothing moves", begun_s)
 
 
 def told(sessions: ledger.Ledger, what: str, begun_s: float) -> tuple[float, float]:
-    """Print and give the rate, and the longest wait, since a moment."""
+    """Print and return the write throughput and maximum latency since a given time."""
     rate, longest_s = sessions.since(begun_s)
     taken_s = time.monotonic() - begun_s
     click.echo(f"{what[:44]:44} {taken_s:6.1f} s {rate:6.0f} writes a second, longest wait {longest_s:.2f} s")
@@ -82,13 +82,14 @@ def told(sessions: ledger.Ledger, what: str, begun_s: float) -> tuple[float, flo
 
 
 def _in_turn(cluster: Cluster, sessions: ledger.Ledger) -> bool:
+    """Run each resharding statement under load, and return whether write latency stayed within its goal."""
     time.sleep(_ALONE_S / 2)
     alone(sessions)
     last, longest_s = 0, 0.0
     for sql in changes(sessions.rows):
         begun_s = time.monotonic()
         ((last, *_),) = cluster["n2"].ask(sql.format(last=last), _PATIENCE_S)
-        time.sleep(1)  # Who has waited at the switch is done by then.
+        time.sleep(1)  # Let the writes that waited for the cutover finish.
         longest_s = max(longest_s, told(sessions, sql.format(last=last), begun_s)[1])
     alone(sessions)
     click.echo(f"longest wait of a write: {longest_s:.2f} s (goal: ≤ {WAIT_GOAL_S})")
@@ -96,6 +97,7 @@ def _in_turn(cluster: Cluster, sessions: ledger.Ledger) -> bool:
 
 
 def _with_kills(cluster: Cluster, sessions: ledger.Ledger, kills: int, seed: int) -> bool:
+    """Kill a node during each resharding task, record tasks that fail, and return True."""
     chance, last, waits = random.Random(seed), 0, []
     for number, sql in zip(range(kills), itertools.cycle(changes(sessions.rows)), strict=False):
         primary = cluster.primary()
@@ -126,7 +128,11 @@ def _with_kills(cluster: Cluster, sessions: ledger.Ledger, kills: int, seed: int
 
 
 def _begin(node: Node, sql: str, last: int) -> int:
-    """The task of a change. A busy machine has failovers of its own, behind which it may have begun or not."""
+    """Start or reverse a resharding task, and return its number.
+
+    A busy machine can cause a failover that leaves the outcome unknown. The statement is then retried unless it took
+    effect.
+    """
     is_reverse = "{last}" in sql
     task = last + (not is_reverse)
     while True:
@@ -142,7 +148,7 @@ def _begin(node: Node, sql: str, last: int) -> int:
 
 
 def _reach(node: Node, task: int, states: tuple[str, ...] | None) -> str:
-    """The state of a task once it is one of these; for None, at once."""
+    """Wait until a task is in one of the given states, and return it. If `states` is None, any state will do."""
     ends_s = time.monotonic() + _PATIENCE_S
     while time.monotonic() < ends_s:
         with suppress(Error):
@@ -154,7 +160,7 @@ def _reach(node: Node, task: int, states: tuple[str, ...] | None) -> str:
 
 
 def consistent(rows: int) -> bool:
-    """Print how many rows have another shard than before, and how many were copied."""
+    """Add a fifth shard under consistent hashing, and return whether the share of moved rows meets its goal."""
     with Database.open(None) as database, database.session() as session:
         session.execute(f"CREATE TABLE t {ledger.COLUMNS} SHARD BY CONSISTENT HASH (id) SHARDS 4")
         session.execute(f"INSERT INTO t SELECT i, 0, md5(i::VARCHAR) FROM range({rows}) r(i)")

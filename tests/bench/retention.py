@@ -1,4 +1,4 @@
-"""A table with a TTL under steady inserts: its size on disk over time, and the longest wait of a single-row write."""
+"""This benchmark measures a TTL table's disk size and maximum write latency under steady inserts."""
 
 from __future__ import annotations
 

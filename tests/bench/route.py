@@ -1,4 +1,4 @@
-"""What planning the selection of one row costs, with and without the plan cache."""
+"""This benchmark measures the planning time of a point read, with and without the plan cache."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from .measure import Times, median_and_p99_us
 
 
 def run(shards: int, iterations: int) -> float:
-    """Print median and 99th percentile of the time to plan, in µs. Returns the median for a new literal, in seconds."""
+    """Print the median and p99 planning times, and return the median seconds for a cached plan with a new literal."""
     with Database.open(shards=shards) as database:
         session = database.session()
         accounts.fill(session.execute, f"{accounts.DEFINITION} SHARD BY HASH (id)", 1000)

@@ -1,4 +1,4 @@
-"""`duckraft serve` as a process of its own, and what the system says of its memory and descriptors."""
+"""This module runs `duckraft serve` as a subprocess, and reports its memory use and open file descriptors."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 
 @dataclass(frozen=True, slots=True)
 class Served:
-    """A server that runs. host, port: where it speaks PostgreSQL's protocol, or the one that was asked for."""
+    """This is a running server. It listens at `host` and `port` for the requested protocol, by default PostgreSQL's."""
 
     process_id: int
     host: str
@@ -24,21 +24,21 @@ class Served:
 
     @property
     def address(self) -> str:
-        """As libpq takes it."""
+        """Return the server's libpq connection string."""
         return f"host={self.host} port={self.port} user=bench dbname=bench"
 
     def resident_bytes(self) -> int:
-        """How much memory it has."""
+        """Return the server's resident set size."""
         return int(Path(f"/proc/{self.process_id}/statm").read_text().split()[1]) * _PAGE_BYTES
 
     def descriptors(self) -> int:
-        """How many files and sockets it has open."""
+        """Return the number of the server's open files and sockets."""
         return sum(1 for _ in Path(f"/proc/{self.process_id}/fd").iterdir())
 
 
 @contextmanager
 def served(database: Path, options: Sequence[str] = (), protocol: str = "postgres") -> Iterator[Served]:
-    """Serve a database until the block ends. Raises RuntimeError if it does not start, or does not end well."""
+    """Run a server for a database until the block ends. Raises RuntimeError if it does not start or exit cleanly."""
     program = [sys.executable, "-m", "duckraft.shell", "serve", str(database)]
     process = subprocess.Popen(
         [*program, f"--{protocol}", "127.0.0.1:0", "--lines", "127.0.0.1:0", *options],

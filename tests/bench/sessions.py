@@ -1,4 +1,4 @@
-"""Many sessions at once, each in a thread: how fast they are together, and how long each statement took."""
+"""This module runs many sessions concurrently, one per thread, and measures their throughput and latencies."""
 
 from __future__ import annotations
 
@@ -9,16 +9,16 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 Work = Callable[[], object]
-"""One statement or transaction of one session."""
+"""This function runs one operation of a session: a statement or a transaction."""
 
 
 @dataclass(frozen=True, slots=True)
 class Crowd:
-    """What some sessions did together.
+    """These are the measurements of a concurrent run.
 
-    seconds: from their common start until the last was done. cpu_s: processor time of the whole process meanwhile.
-    ended_s: when each piece of work was done, from the start. took_s: how long each took, in the same order.
-    by_session: how many each session did.
+    `seconds` is the time from the common start until the last session finished, and `cpu_s` the process's CPU time
+    during it. `ended_s` has each operation's completion time since the start, and `took_s` its latency, in the same
+    order. `by_session` counts each session's operations.
     """
 
     seconds: float
@@ -29,12 +29,15 @@ class Crowd:
 
     @property
     def rate(self) -> float:
-        """Pieces of work a second."""
+        """Return the throughput in operations per second."""
         return len(self.took_s) / self.seconds
 
 
 def all_at_once(sessions: Sequence[Work], times: int | None, seconds: float | None = None) -> Crowd:
-    """Let every session do its work so many times, or for so many seconds. Raises what a session raises."""
+    """Repeat each session's operation concurrently, for a count or a duration, and return the measurements.
+
+    A session's exception is raised again.
+    """
     start = threading.Barrier(len(sessions) + 1)
 
     def run(work: Work) -> list[tuple[float, float]]:

@@ -1,7 +1,7 @@
-"""The interactive shell in a terminal: how long until its first prompt, and from a key to its echo.
+"""This benchmark measures the interactive shell's time to its first prompt, and its keystroke latency.
 
-Keys are typed one after the other into a shell on a database with many tables, at first while it still reads their
-names, then with all of them known and the menu open.
+Keys are typed into a shell on a database with many tables: first while it is still loading their names, and then with
+all names loaded and the completion menu open.
 """
 
 from __future__ import annotations
@@ -24,12 +24,12 @@ PROMPT = "duckraft>"
 FIRST_PROMPT_S = 0.6
 ECHO_S = 0.030
 _BETWEEN_KEYS_S = 0.05
-"""A quick typist: some twenty keys a second."""
+"""A fast typist presses about twenty keys per second."""
 _TEXT = "select m.station, avg(m.value) from measurements_4711 m where m.quality > 3"
 
 
 def run(tables: int, runs: int) -> bool:
-    """Print the figures. Returns whether they are as good as they have to be."""
+    """Print the startup time and keystroke latencies, and return whether they meet their goals."""
     with tempfile.TemporaryDirectory() as folder:
         state = Path(folder)
         _first_prompt_s(state)
@@ -57,7 +57,7 @@ def _first_prompt_s(state: Path) -> float:
 
 
 def _wait_for_names(terminal: Terminal) -> None:
-    """Until Tab finds the last table."""
+    """Wait until tab completion offers table names."""
     terminal.send("from measurements_99")
 
     def finds() -> bool:
@@ -70,7 +70,7 @@ def _wait_for_names(terminal: Terminal) -> None:
 
 
 def _echoes_s(terminal: Terminal) -> list[float]:
-    """Type a statement, and drop it. Returns the time until each key was on the screen."""
+    """Type a statement and discard it. Return the seconds that each key took to appear on the screen."""
     times = []
     column, _ = terminal.cursor
 

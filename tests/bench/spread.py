@@ -1,6 +1,6 @@
-"""What it brings, and what it costs, that several nodes read for one query.
+"""This benchmark measures the speedup and the cost of scanning on several nodes for one query.
 
-Each node has one thread, so that two of them on two processors have twice what one has, as two machines would.
+Each node has one thread, so two nodes on two cores have twice the capacity of one, as two machines would.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _QUERIES = {
 
 
 def run(rows: int, nodes: int, runs: int) -> bool:
-    """Print the medians of each query, read by one node and by all. Returns whether the answers were the same."""
+    """Print each query's cost on one node and on all. Return whether the row counts match and no bug was logged."""
     is_right = True
     with (
         tempfile.TemporaryDirectory(prefix="duckraft-spread-") as folder,
@@ -55,7 +55,7 @@ def run(rows: int, nodes: int, runs: int) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class _Cost:
-    """Of one run. busiest_ms: processor time of the node that had most to do."""
+    """This is the cost of one run of a query. `busiest_ms` is the CPU time of the busiest node."""
 
     wall_ms: float
     busiest_ms: float
@@ -78,7 +78,7 @@ def _measured(cluster: Cluster, session: RemoteSession, binding: str, sql: str, 
 
 
 def _worked_ms(cluster: Cluster) -> list[float]:
-    """The processor time that each node has had so far."""
+    """Return the CPU time that each node has used so far."""
     ticks = [
         Path(f"/proc/{node.process_id}/stat").read_text().rpartition(") ")[2].split()[11:13]
         for node in cluster.nodes.values()

@@ -1,4 +1,4 @@
-"""How long the command `duckraft -c 'select 1'` takes from start to exit, beside what of it is Python and DuckDB."""
+"""This benchmark times `duckraft -c 'select 1'` from start to exit, and compares it with Python and DuckDB."""
 
 from __future__ import annotations
 
@@ -14,10 +14,7 @@ from .measure import take_turns
 
 
 def run(runs: int) -> tuple[float, float]:
-    """Print the median wall time of each command in seconds; the files are in the system's page cache.
-
-    Returns those of DuckDB's shell and of ours.
-    """
+    """Print each command's median wall time with a warm page cache; return the seconds as (DuckDB, duckraft)."""
     commands = {
         "duckdb -c 'select 1'": [str(Path(sys.executable).with_name("duckdb")), "-no-init", "-c", "select 1"],
         "duckraft -c 'select 1'": [str(Path(sys.executable).with_name("duckraft")), "-c", "select 1"],

@@ -24,7 +24,10 @@ _WARM_UP_RUNS = 4
 
 
 def trace(session, sql):
-    """Returns the files that this thread runs, and the calls of tokenizers and parsers with exactly this text."""
+    """Run a statement, and return the source files that this thread entered and the parser calls on its text.
+
+    Calls of tokenizers and parsers are counted by function name.
+    """
     files, reads, frames = {}, Counter(), set()
 
     def note(frame, event, _):

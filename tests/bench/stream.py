@@ -1,7 +1,8 @@
-"""Reading a result to its end that is far larger than the memory there is.
+"""This benchmark streams a result that is far larger than the memory limit.
 
-Each reading happens in a fresh process, which tells its own peak; DuckDB's `memory_limit` is part of that.
-As a program it is one reading: `python -m tests.bench.stream DIRECTORY WAY MEMORY_LIMIT SQL`.
+Each read runs in a new process, which reports its own peak memory, including what DuckDB uses.
+
+As a program, it does one read: `python -m tests.bench.stream DIRECTORY WAY MEMORY_LIMIT SQL`.
 """
 
 from __future__ import annotations
@@ -31,12 +32,12 @@ READINGS = (
     ("as it lies", "SELECT * FROM events"),
     ("sorted", "SELECT * FROM events ORDER BY value DESC"),
 )
-"""What is read: a name, and a statement that gives all rows of the table."""
+"""Each entry is a name and a query that returns all rows of the table."""
 
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """What one reading found. total: the sum of the first column."""
+    """These are the measurements of reading one result. `total` is the sum of its first column."""
 
     rows: int
     total: int
@@ -46,7 +47,7 @@ class Reading:
 
 
 def run(rows: int, shards: int, memory_limit: str, most_mb: int) -> bool:
-    """Make the table, read it to the end in several ways, print each; whether all stayed under `most_mb`."""
+    """Create a table, stream it in several ways, and return whether peak memory always stayed under the limit."""
     with tempfile.TemporaryDirectory(prefix="duckraft-stream-") as folder:
         directory = str(Path(folder) / "database")
         with Database.open(directory, shards=shards, memory_limit=memory_limit) as database:
@@ -70,14 +71,14 @@ def run(rows: int, shards: int, memory_limit: str, most_mb: int) -> bool:
 
 
 def read_afresh(*arguments: str) -> Reading:
-    """One reading in a process of its own. arguments: as for this module as a program."""
+    """Stream one result in a new process, given this module's command-line arguments, and return the measurements."""
     command = [sys.executable, "-m", "tests.bench.stream", *arguments]
     done = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True)
     return Reading(**json.loads(done.stdout))
 
 
 def _read(directory: str, way: str, memory_limit: str, sql: str) -> Reading:
-    """Read the answer of a statement to its end. way: `session` or `dbapi`."""
+    """Read a query's whole result through the `session` or the `dbapi` interface, and return the measurements."""
     start = time.perf_counter()
     rows = total = 0
     first_row_s = 0.0

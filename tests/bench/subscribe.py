@@ -1,4 +1,4 @@
-"""SUBSCRIBE under pgbench at full speed: the lag, what capture costs, and whether a consumer rebuilds equal tables."""
+"""This benchmark measures SUBSCRIBE's lag and overhead under pgbench, and checks the consumer's copy of the data."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ TABLES = ("pgbench_accounts", "pgbench_branches", "pgbench_tellers", "pgbench_hi
 
 
 def _apply(tables, transaction):
-    """How many changes it has."""
+    """Apply a transaction's row changes to the consumer's copy of the tables, and return their number."""
     count = 0
     for change in transaction:
         count += 1
@@ -46,7 +46,7 @@ def subscribe(nodes, scale, seconds):
         def run(seconds):
             return rate_of(pgbench("-n", "-c", "8", "-M", "prepared", "-T", str(seconds), address))
 
-        run(10)  # It fills the row cache.
+        run(10)  # Warm up the row cache.
         alone = run(seconds // 3)
         tables, lags_s = {name: Counter() for name in TABLES}, []
         with (
@@ -79,7 +79,7 @@ def subscribe(nodes, scale, seconds):
 
 
 def _catch_up(connection, subscription, tables, lags_s):
-    """Read all transactions so far: each of pgbench's adds a row to its history."""
+    """Apply all transactions committed so far. They can be counted, since each adds a row to pgbench_history."""
     ((count,),) = connection.execute("SELECT count(*) FROM pgbench_history").fetchall()
     count -= tables["pgbench_history"].total()
     while count > 0:

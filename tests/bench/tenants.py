@@ -1,4 +1,4 @@
-"""Dashboards of many tenants on one sorted table of events, beside PostgreSQL with an index on (tenant, time)."""
+"""This benchmark compares multi-tenant dashboards on a sorted table with PostgreSQL's index on (tenant, time)."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from .keyed_table import LAYOUTS, LOAD_ROWS, START, connect, deployed
 
 PARTS = ("throughput", "policy", "growth", "aging", "checkpoint", "overload")
 GOALS, GOAL_BESIDE_SCANS = {"server": 2.0, "groups": 1.5}, 1.5
-"""Of PostgreSQL's queries per second."""
+"""The goals are multiples of PostgreSQL's throughput."""
 CLIENTS, WRITES_PER_S, _WRITERS = 8, 200, 8
 _MEMORY = "4GB"
 _ROUNDS = 3
@@ -44,7 +44,11 @@ QUERIES = (
 
 @dataclass(frozen=True)
 class Events:
-    """The table in one database. rows: of the first 90 days. age: the time of its latest event. on: its placement."""
+    """This is the event table in one database.
+
+    `rows` counts the events of the first 90 days, `age` is the time from the start to the latest event, and `on` is the
+    table's placement clause.
+    """
 
     connect: Callable[[], psycopg.Connection]
     rows: int
@@ -58,7 +62,7 @@ class Events:
                 connection.execute(sql)
 
     def load(self, start, end, step):
-        """Inserts events in the order of time. Of 2,000 tenants, the largest has 475 times the rows of the smallest."""
+        """Insert events in time order. Of 2,000 tenants, the largest has 475 times the rows of the smallest."""
         share = "CAST(i * 2654435761 % 4294967296 AS FLOAT8) / 4294967296"
         created = (
             f"TIMESTAMP '{START}' + i * INTERVAL '{_SPAN // self.rows // timedelta.resolution} microseconds'"
@@ -77,6 +81,7 @@ class Events:
         return connection.execute(sql.format(START + self.age - _MONTH), [tenant], prepare=True).fetchall()
 
     def ask(self, connection):
+        """Run a random dashboard query for a random tenant."""
         self._query(connection, random.choice(QUERIES), random.randrange(self.tenants))
 
     def write(self, connection):
@@ -86,7 +91,7 @@ class Events:
         )
 
     def count_latest(self, connection):
-        """This query needs the latest writes of every shard."""
+        """Run a count that needs the latest writes of every shard."""
         connection.execute(f"SELECT count(*) FROM event WHERE id >= {1 << 62}").fetchall()
 
     def scan(self, connection):
@@ -114,7 +119,7 @@ SCENARIOS = {"alone": [], "beside writes": _WRITES, "beside scans": [(Events.sca
 
 @dataclass
 class Tally:
-    """The latencies of the readers in some runs, and the number of statements of the other sessions."""
+    """This accumulates the readers' latencies over several runs, and the other sessions' statement count."""
 
     seconds: float = 0
     latencies_ms: list[float] = field(default_factory=list)
@@ -134,7 +139,7 @@ class Tally:
 
 @contextmanager
 def _measuring(events, tally, others, readers=_DASHBOARDS):
-    """Has sessions repeat their work, each at its period, for as long as the block runs."""
+    """Run reader and background sessions, each at its own interval, during the block, and record their results."""
     sessions, is_over = readers + others, threading.Event()
 
     def repeat(connection, session):
@@ -160,7 +165,10 @@ def _measuring(events, tally, others, readers=_DASHBOARDS):
 
 
 def _side_by_side(tables, others, seconds):
-    """Returns a tally for each table. They take turns, after a round that warms the caches and builds the key maps."""
+    """Measure the dashboards on each table in alternating rounds, and return the statistics of each.
+
+    An unmeasured first round warms the caches and builds the key maps.
+    """
     tallies = [Tally() for _ in tables]
     for turn in range(1 + _ROUNDS):
         for events, tally in zip(tables, tallies, strict=True):
@@ -171,7 +179,7 @@ def _side_by_side(tables, others, seconds):
 
 @contextmanager
 def _postgresql(rows, tenants):
-    """Like duckraft, it has the whole table in its own cache."""
+    """Start PostgreSQL, and yield its loaded event table. As in duckraft, the whole table fits in the cache."""
     settings = [f"shared_buffers={_MEMORY}", "work_mem=64MB", "max_wal_size=16GB", "jit=off"]
     with running_server(settings) as server:
         events = Events(partial(psycopg.connect, server.address, autocommit=True), rows, tenants)
@@ -254,7 +262,10 @@ def _aging(fresh, seconds):
 
 
 def _checkpoint(layout, events):
-    """Loads a row of 1 kB for every 20 events into the same shards, beside dashboards and point writes."""
+    """Print the read latency during point writes, a bulk load into the same shards, and a checkpoint.
+
+    The load has one row of 1 kB for every 20 events.
+    """
     count, body = events.rows // 20, " || ".join(f"sha256((i * 16 + {at})::TEXT)" for at in range(16))
     readers = [(Events.ask, 0.02), (Events.count_latest, 0.1)]
     events.run(f"CREATE TABLE document (id BIGINT, body TEXT) SHARD BY HASH (id){events.on}")

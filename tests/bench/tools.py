@@ -1,7 +1,7 @@
-"""Django, SQLAlchemy, Alembic, dbt and pandas against `duckraft serve` and PostgreSQL: the runs of their tests, timed.
+"""This benchmark times the Django, SQLAlchemy, Alembic, dbt and pandas tests on `duckraft serve` and PostgreSQL.
 
-Promises: both have their files in the system's temporary directory and sync each commit, they take turns, and each run
-has a new database. A step's time includes starting the tool, where that is a program, and checking what it has done.
+Both servers store their files in the system's temporary directory and fsync each commit. Their runs alternate, each on
+a new database. A step's time includes starting the tool, if it is a program, and checking its results.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from .server_process import served
 
 
 def run(names: Sequence[str], shards: int, runs: int) -> None:
-    """Print the median seconds of each step for both, and their ratio."""
+    """Print each step's median seconds on PostgreSQL and duckraft, and their ratio."""
     if not postgresql.is_installed():
         raise click.ClickException(MISSING)
     with tempfile.TemporaryDirectory(prefix="duckraft-bench-") as folder, ExitStack() as stack:

@@ -1,4 +1,4 @@
-"""The bytes that processes of a cluster have sent to those of other nodes, as the system counts them (`ss`)."""
+"""This module measures the network traffic between a cluster's nodes from the system's counters (`ss`)."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ _CONNECTION = re.compile(
 )
 
 Sent = Mapping[tuple[str, str], int]
-"""By the addresses of the sender and the receiver. What is closed is counted no longer."""
+"""This maps (sender address, receiver address) to the bytes sent. Closed connections are not included."""
 
 
 def sent(node_of: Mapping[int, str]) -> Sent:
-    """Now, between processes of different nodes. node_of: by the ids of their processes."""
+    """Return the bytes sent so far on each open connection between nodes. `node_of` maps process ids to nodes."""
     text = subprocess.run(["ss", "-tinp"], capture_output=True, text=True, check=True).stdout
     found = {(one[1], one[2]): (node_of.get(int(one[3])), int(one[4])) for one in _CONNECTION.finditer(text)}
     return {
@@ -27,11 +27,11 @@ def sent(node_of: Mapping[int, str]) -> Sent:
 
 
 def over_loopback() -> int:
-    """All bytes that the processes of this machine have sent each other so far, by closed connections, too."""
+    """Return the total bytes sent over this machine's loopback interface, including closed connections."""
     lines = Path("/proc/net/dev").read_text().splitlines()
     return next(int(line.split(":")[1].split()[0]) for line in lines if line.strip().startswith("lo:"))
 
 
 def between(before: Sent, after: Sent) -> int:
-    """How many bytes went from node to node meanwhile."""
+    """Return the bytes that nodes sent each other between two samples of the traffic counters."""
     return sum(count - before.get(ends, 0) for ends, count in after.items())

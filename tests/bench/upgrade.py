@@ -1,8 +1,7 @@
-"""A rolling upgrade from an earlier revision, as `docs/upgrading.md` describes it, while a bank's clients use all
-nodes.
+"""This benchmark does a rolling upgrade (`docs/upgrading.md`) while a bank workload uses all nodes.
 
-The nodes find the program by a link, which is then pointed at this revision. A revision without RESTART CLUSTER is
-upgraded by hand. Finally REWRITE converts the tables, still under load.
+The nodes start from an earlier revision through a symbolic link, which is then pointed at this one. A revision without
+RESTART CLUSTER is upgraded node by node. Finally REWRITE converts the tables, still under load.
 """
 
 from __future__ import annotations

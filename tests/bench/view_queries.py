@@ -60,4 +60,4 @@ UNNAMED = {
     "drill_down": f"SELECT {_DAY}, avg(amount) FROM events WHERE country = 'country 3' AND kind = 'cart' GROUP BY 1",
     "overall_p50": "SELECT median(latency_ms) FROM events WHERE created >= current_date - 14",
 }
-"""These get no view of their own."""
+"""These queries get no view of their own."""

@@ -1,4 +1,4 @@
-"""Incremental materialized views: whether they equal their queries under faults, and what they cost and save."""
+"""These benchmarks check incremental materialized views under faults, and measure their cost and speedup."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def random_command(count, changes, nodes, seed):
 
 
 def _play(one, session, changes, progress=lambda: None):
-    """A round to its end, or what is left of it after a kill."""
+    """Run a round of random writes that compares views with their queries, or resume it after a kill."""
     one.create(session)
     for name in one.views:
         one.check(session, name)
@@ -71,6 +71,7 @@ def _play(one, session, changes, progress=lambda: None):
 
 
 def _life(folder, seed, changes, shared):
+    """Open the database and run or resume a round in a child process, sharing its progress counters."""
     one = model.Round(seed, _VIEWS_AT_ONCE)
     one.counts.update(dict(zip(_COUNTED, shared, strict=True)))
     one.random.seed(f"{seed} {shared[0]}")
@@ -133,7 +134,7 @@ def _on_groups(nodes, seeds, changes):
 
 
 def _persist(one, members, changes, killed):
-    """Play a round by any node that answers."""
+    """Run a round through a random node, and retry if the cluster is unavailable."""
     for attempt in itertools.count():
         try:
             url = random.choice(members).place.url_for(PATIENCE_S)
@@ -244,7 +245,7 @@ def _timed(session, sql):
 
 
 def _write(session, table, key):
-    """Eight in ten insert the next event. The others update or delete a recent one."""
+    """Run one random write: 80% insert the next event, and the rest update or delete a recent one."""
     chance, recent = random.random(), key - random.randrange(1, 50_000)
     if chance < 0.8:
         created = time.strftime("%Y-%m-%d %H:%M:%S", time.gmtime(1767225600 + key * 0.15))
@@ -258,7 +259,10 @@ def _write(session, table, key):
 
 @contextmanager
 def _writing(database, first, clients=2, each=10):
-    """A thousand single-row statements a second, so many in each transaction; gives the list of their keys."""
+    """Run 1,000 single-row writes per second during the block, and yield a growing list of their keys.
+
+    Each transaction has `each` statements.
+    """
     starts, written, is_over, began_s = itertools.count(first, each), [], threading.Event(), time.monotonic()
 
     def write():
@@ -321,7 +325,7 @@ def writes(runs):
                     began_s = time.monotonic()
                     work(session, table, first)
                     side.append(count / (time.monotonic() - began_s))
-                    if session is sides[1][0]:  # Else the next side would pay for it.
+                    if session is sides[1][0]:  # Compact now, or the next measurement would pay for it.
                         compacted_s = sum(
                             _timed(session, f"REFRESH MATERIALIZED VIEW {one}") for one in _WRITTEN_VIEWS
                         )

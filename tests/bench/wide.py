@@ -1,4 +1,4 @@
-"""The same rows in few shards and in many: what planning, queries, definitions and opening cost with the number."""
+"""This benchmark measures how the shard count affects planning, queries, DDL and startup, for the same rows."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ QUERIES = {
 
 
 def run(few: int, many: int, rows: int, threads: int, runs: int) -> None:
-    """Print what each thing takes in the database of `few` shards and in that of `many`, and the ratio."""
+    """Print each operation's time with `few` and with `many` shards, and their ratio."""
     with ExitStack() as stack:
         sessions: dict[int, Session] = {}
         click.echo(
@@ -62,7 +62,7 @@ def run(few: int, many: int, rows: int, threads: int, runs: int) -> None:
 
 
 def _fill(place: Path, shards: int, rows: int, threads: int) -> tuple[Database, dict[str, float]]:
-    """A database of this many shards, opened anew after loading, and the seconds that each step took."""
+    """Create, load and reopen a database. Return it with the seconds that each step took."""
     times: dict[str, float] = {}
 
     def timed(name: str, step: Callable[[], object]) -> None:
@@ -107,7 +107,7 @@ def _rows(session: Session, sql: str) -> list[Row]:
 
 
 def _check(sessions: dict[int, Session]) -> None:
-    """Raise AssertionError if the databases do not answer alike."""
+    """Raise AssertionError if the two databases return different results for a query."""
     for name, sql in QUERIES.items():
         answers = [
             [tuple(round(value, 3) if isinstance(value, float) else value for value in row) for row in rows]
@@ -120,7 +120,7 @@ def _check(sessions: dict[int, Session]) -> None:
 def _ratios(
     sessions: dict[int, Session], contenders: Callable[[Session], dict[str, Callable[[], object]]], runs: int
 ) -> dict[str, dict[int, float]]:
-    """The median seconds of each contender on each database, the databases taking turns."""
+    """Time each operation alternately on the databases, and return the median seconds by name and shard count."""
     by_shards = {shards: contenders(session) for shards, session in sessions.items()}
     found: dict[str, dict[int, float]] = {}
     for name in next(iter(by_shards.values())):

@@ -1,6 +1,6 @@
-"""PostgreSQL's protocol, by real clients against `duckraft serve`: point selects, many rows, idle and busy crowds.
+"""This benchmark drives `duckraft serve` with real PostgreSQL clients.
 
-All in one run: what is compared takes turns.
+It measures point reads, large results, and many idle or busy connections. Runs that are compared alternate.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ _POINT_RATIO, _CONSTANT_RATIO, _WIDE_RATIO, _IDLE_BYTES = 0.8, 20.0, 1.5, 100_00
 
 
 def run(runs: int, seconds: float, idle: int, crowd: int, minute: bool) -> bool:
-    """Print what clients get, beside DuckDB alone and PostgreSQL. Returns whether all is as it should be."""
+    """Print the results, compared with plain DuckDB and PostgreSQL, and return whether all goals were met."""
     with tempfile.TemporaryDirectory(prefix="duckraft-bench-") as folder, ExitStack() as stack:
         path = Path(folder)
         _make(path / "sharded")
@@ -66,7 +66,7 @@ def _make(path: Path) -> None:
         session.execute(f"{_MILLION_ROWS} FROM range({_MILLION}) AS numbers (i)")
 
 
-# Lookups: pgbench against threads with cached statements of DuckDB's.
+# Point reads: pgbench compared with threads that run a cached DuckDB statement
 
 
 def _lookups(server: Served, folder: Path, runs: int, seconds: float) -> bool:
@@ -98,14 +98,14 @@ def _lookup(cursor: duckdb.DuckDBPyConnection) -> Callable[[], object]:
 
 
 def _pgbench(server: Served, folder: Path, script: str, seconds: float) -> float:
-    """Transactions a second."""
+    """Run a pgbench script with prepared statements, and return its transactions per second."""
     file = folder / "script.sql"
     file.write_text(script)
     command = ["-n", "-M", "prepared", "-c", str(_CLIENTS), "-T", str(max(1, round(seconds)))]
     return rate_of(pgbench(*command, "-f", str(file), server.address))
 
 
-# Many rows: psql against both servers.
+# Large results: psql against both servers
 
 
 def _many_rows(server: Served, runs: int) -> bool:
@@ -142,12 +142,12 @@ def _psql(address: str, sql: str, *, discard: bool = False) -> str:
     return subprocess.run(command, capture_output=True, text=True, check=True).stdout
 
 
-# Crowds.
+# Many connections
 
 
 def _idle_connections(server: Served, count: int) -> bool:
     with _connections(server, 20):
-        pass  # What the first clients make stays.
+        pass  # Warm up, so that one-time allocations are not counted.
     before = server.resident_bytes()
     with _connections(server, count):
         each = (server.resident_bytes() - before) / count
@@ -166,14 +166,14 @@ def _connections(server: Served, count: int) -> Iterator[list[psycopg.Connection
 
 @dataclass(slots=True)
 class _Client:
-    """One of the crowd: a connection and what was done with it."""
+    """This is one client of the mixed workload, with its count of completed operations."""
 
     connection: psycopg.Connection
     choices: random.Random
     done: int = 0
 
     def work(self) -> None:
-        """One piece of a mixed load. Raises psycopg.Error, and RuntimeError if an answer is wrong."""
+        """Run one random operation of the mixed workload. Raises psycopg.Error, or RuntimeError for a wrong result."""
         key = self.choices.randrange(_ROWS)
         kind = self.choices.random()
         execute = self.connection.execute
@@ -196,10 +196,10 @@ class _Client:
 
 
 def _crowd(server: Served, count: int, seconds: float) -> bool:
-    """Many connections at once, from a few threads, each of which uses its connections in turn."""
+    """Run a mixed workload on many connections, and return whether it had no errors, starvation or leaks."""
     with _connections(server, 20):
         pass
-    _drain(server, count, min(10.0, seconds))  # What threads keep for their next work is no leak.
+    _drain(server, count, min(10.0, seconds))  # Warm up: what threads keep for reuse is not a leak.
     before = _state(server)
     clients, errors = _drain(server, count, seconds)
     after = _settled(server, before)
@@ -213,6 +213,7 @@ def _crowd(server: Served, count: int, seconds: float) -> bool:
 
 
 def _drain(server: Served, count: int, seconds: float) -> tuple[list[_Client], list[str]]:
+    """Run the mixed workload from threads that each cycle through some connections; return (clients, errors)."""
     errors: list[str] = []
     threads = 50
     with ExitStack() as stack:
@@ -241,7 +242,7 @@ def _drain(server: Served, count: int, seconds: float) -> tuple[list[_Client], l
 
 
 def _state(server: Served) -> tuple[int, int, int]:
-    """Descriptors, sessions, bytes of memory."""
+    """Return the server's (open file descriptors, sessions, resident bytes)."""
     with psycopg.connect(server.address, autocommit=True) as connection:
         found = connection.execute("SELECT count(*) FROM duckraft.sessions").fetchone()
         assert found is not None
@@ -249,7 +250,10 @@ def _state(server: Served) -> tuple[int, int, int]:
 
 
 def _settled(server: Served, before: tuple[int, int, int], timeout_s: float = 20.0) -> tuple[int, int, int]:
-    """The state when it is as before but for memory, or when the time is over: connections end a little later."""
+    """Wait until the server's descriptor and session counts are as before, or time out; return its resource usage.
+
+    The server closes connections shortly after its clients do.
+    """
     end = time.monotonic() + timeout_s
     while (now := _state(server))[:2] != before[:2] and time.monotonic() < end:
         time.sleep(0.1)
@@ -257,6 +261,7 @@ def _settled(server: Served, before: tuple[int, int, int], timeout_s: float = 20
 
 
 def _judge(name: str, value: float, bound: float, *, at_least: bool) -> bool:
+    """Print a measurement with its goal, and return whether it meets the goal."""
     fine = value >= bound if at_least else value <= bound
     click.echo(
         f"  {name}: {value:.2f}, {'≥' if at_least else '≤'} {bound:g} wanted{'' if fine else ': NOT SO'}"

@@ -1,4 +1,4 @@
-"""A workload: the statements that create and load tables, and the queries to time on them."""
+"""A workload consists of the statements that create and load tables, and the queries to time on them."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Query:
-    """A query and the values of its positional parameters."""
+    """This is a query with the values of its positional parameters."""
 
     sql: str
     parameters: tuple[object, ...] | None = None
@@ -16,13 +16,13 @@ class Query:
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """A table. create: its CREATE TABLE as plain DuckDB takes it. shard_key: None for a reference table."""
+    """This is a workload's table. `create` is its DDL for plain DuckDB. A reference table has no `shard_key`."""
 
     create: str
     shard_key: str | None
 
     def sharded(self, groups: Sequence[str]) -> str:
-        """Its CREATE TABLE for duckraft, distributed over `groups` if there are any."""
+        """Return the CREATE TABLE for duckraft, distributed over `groups` if there are any."""
         layout = "REFERENCE" if self.shard_key is None else f"SHARD BY HASH ({self.shard_key})"
         placement = f" ON GROUPS ({', '.join(groups)})" if groups else ""
         return f"{self.create} {layout}{placement}"
@@ -30,7 +30,10 @@ class Table:
 
 @dataclass(frozen=True, slots=True)
 class Workload:
-    """name: identifies the data, scale included. setup: what runs after the CREATE TABLEs. queries: by name."""
+    """This is a benchmark's tables and named queries.
+
+    `name` identifies the data, including its scale. The `setup` statements run after the tables are created.
+    """
 
     name: str
     tables: Sequence[Table]

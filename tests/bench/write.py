@@ -1,5 +1,7 @@
-"""Small writes on disk: rows inserted one by one from one session and from many, beside one DuckDB file with as many
-threads; and transactions over two shards beside such on one.
+"""This benchmark measures small durable writes.
+
+It compares single-row inserts from one and from many sessions with a plain DuckDB file, and two-shard transactions with
+single-shard ones.
 """
 
 from __future__ import annotations
@@ -25,9 +27,9 @@ _KEYS = 64
 
 
 def run(shards: int, sessions: int, rows: int, runs: int) -> dict[int, tuple[float, float]]:
-    """Print rates of inserts of one row, and times of transactions, as medians of `runs` in turn.
+    """Print the throughput of single-row inserts and the latency of transactions.
 
-    Returns by the number of sessions the inserts a second, of plain DuckDB and of the shards.
+    Return the median inserts per second as (DuckDB, duckraft), by number of sessions.
     """
     with tempfile.TemporaryDirectory(prefix="duckraft-bench-") as folder:
         plain = duckdb.connect(str(Path(folder) / "one.duckdb"))
@@ -54,7 +56,7 @@ def _inserts(
     rows: int,
     runs: int,
 ) -> tuple[float, float]:
-    """Inserts of one row, each its own transaction. Returns the rates of plain DuckDB and of the shards."""
+    """Time single-row inserts in autocommit mode, and return the inserts per second as (DuckDB, duckraft)."""
 
     def insert(execute: Callable[..., object]) -> Work:
         def work() -> None:
@@ -85,7 +87,7 @@ def _inserts(
 
 
 def _transactions(database: Database, shards: int, rows: int) -> None:
-    """Transactions that change two rows, on one shard and on two."""
+    """Print the latency of transactions that update two rows, on one shard and on two."""
     session = database.session()
     keys = [f"({10**9 + number}, 'somebody', 0)" for number in range(_KEYS * shards)]
     session.execute(f"INSERT INTO account VALUES {', '.join(keys)}")

@@ -1,7 +1,7 @@
-"""A server for real clients: `duckraft serve` in a process of its own, with a database in memory.
+"""This module provides a server for real clients: `duckraft serve` in a subprocess, with an in-memory database.
 
-DUCKRAFT_CLIENTS_AT=host:port has the tests talk to another server, such as PostgreSQL itself (user `ada`, database
-`duckraft`), which shows that they ask for no more than clients get there.
+DUCKRAFT_CLIENTS_AT=host:port points the tests at another server, such as PostgreSQL itself (user `ada`, database
+`duckraft`), to confirm that they expect no more than it provides.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _SERVE = "from duckraft.shell.cli import main; main()"
 
 @pytest.fixture(scope="module")
 def server(request: pytest.FixtureRequest) -> Iterator[Server]:
-    """A server with a new database, for the tests of one client. An indirect parameter adds options."""
+    """Yield a server with a new database for one client's tests. An indirect parameter adds command-line options."""
     elsewhere = os.environ.get("DUCKRAFT_CLIENTS_AT")
     if elsewhere is not None:
         host, _, port = elsewhere.rpartition(":")

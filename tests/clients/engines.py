@@ -1,6 +1,6 @@
-"""The recipes of docs/partitions.md, each run as it stands there, in a network of its own.
+"""This module runs the recipes of docs/partitions.md verbatim, in an isolated network namespace.
 
-Ray and Spark listen on many ports and look for clouds around them. There they find nothing but loopback.
+Ray and Spark listen on many ports and probe for cloud services. In the namespace they find only loopback.
 """
 
 from __future__ import annotations
@@ -14,16 +14,16 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 PYTHON = os.environ.get("DUCKRAFT_ENGINES_PYTHON", sys.executable)
-"""That which has the engines."""
+"""This interpreter has the engines installed."""
 
 _RECIPE = re.compile(r"^### ([^\n]+)\n+```python\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 RECIPES = dict(_RECIPE.findall((ROOT / "docs" / "partitions.md").read_text()))
 
 _ALONE = ("unshare", "--user", "--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc")
-"""Whatever the program leaves running ends with it."""
+"""Any processes that the program leaves running are killed when it exits."""
 _SETTINGS = {
     "RAY_USAGE_STATS_ENABLED": "0",
-    "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0",  # On every system this keeps it to loopback.
+    "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0",  # This restricts Ray to loopback on every system.
     "SPARK_LOCAL_IP": "127.0.0.1",
     "SPARK_LOCAL_HOSTNAME": "localhost",
     "PYSPARK_PYTHON": PYTHON,
@@ -33,19 +33,19 @@ _SETTINGS = {
 
 
 def can_be_alone() -> bool:
-    """Whether this system lets us make a network."""
+    """Return whether this system allows creating a network namespace."""
     has_programs = shutil.which("unshare") and shutil.which("ip")
     return bool(has_programs) and subprocess.run([*_ALONE, "true"], capture_output=True).returncode == 0
 
 
 def has(module: str) -> bool:
-    """Whether an engine is installed."""
+    """Return whether the engines' interpreter can find a module."""
     code = f"import importlib.util, sys; sys.exit(importlib.util.find_spec({module!r}) is None)"
     return subprocess.run([PYTHON, "-c", code], capture_output=True).returncode == 0
 
 
 def run_alone(arguments: list[str], folder: Path, timeout_s: float) -> subprocess.CompletedProcess[str]:
-    """What Python says to these arguments in a new network."""
+    """Run Python with these arguments in a new network namespace, and return the completed process."""
     return subprocess.run(
         [*_ALONE, "sh", "-c", 'ip link set lo up && "$@"', "sh", PYTHON, *arguments],
         cwd=folder,

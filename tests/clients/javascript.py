@@ -1,6 +1,6 @@
-"""Programs in JavaScript that talk to a server: those in `node/`, with the packages that its lock file names.
+"""This module runs the JavaScript clients in `node/`, with the packages of its lock file.
 
-The packages are installed once, by the first test that needs them, and again when the lock file has changed.
+The first test that needs the packages installs them. They are reinstalled when the lock file changes.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _INSTALLATION_TIMEOUT_S = 600
 
 
 def run_javascript(name: str, server: Server) -> str:
-    """What a program prints that is given the server's host and port."""
+    """Run a JavaScript client against a server, assert that it succeeds, and return its output."""
     node = program("node")
     _install()
     done = subprocess.run(
@@ -34,7 +34,7 @@ def run_javascript(name: str, server: Server) -> str:
 
 @cache
 def _install() -> None:
-    """Install the packages, unless another process has; the test is skipped where none can be had."""
+    """Install the npm packages unless they are current. If that fails, treat them as a missing dependency."""
     wanted = hashlib.sha256((_DIRECTORY / "package-lock.json").read_bytes()).hexdigest()
     installed = _DIRECTORY / "node_modules" / ".installed"
     command = [program("npm"), "ci", "--ignore-scripts", "--no-audit", "--no-fund"]

@@ -1,4 +1,4 @@
-"""Programs and packages that the tests of real clients need, and the server that they talk to."""
+"""This module finds and runs the programs and packages that tests of real clients need."""
 
 from __future__ import annotations
 
@@ -21,15 +21,15 @@ USER = "ada"
 DATABASE = "duckraft"
 
 REQUIRED = os.environ.get("DUCKRAFT_REQUIRE_PROGRAMS") == "1"
-"""Whether a program that is missing fails the test that needs it."""
+"""If this is true, a missing program fails the test that needs it, instead of skipping it."""
 
 are_allowed = True
-"""False during a test of the quick tier, which must pass where nothing was installed by hand."""
+"""This is False during a test of the quick tier, which must pass without manually installed programs."""
 
 
 @dataclass(frozen=True)
 class Server:
-    """Where a server speaks PostgreSQL's protocol. lines: the port of duckraft's own; 0: it is not duckraft's."""
+    """This is a server's PostgreSQL address. `lines` is its line protocol port, or 0 if it is not duckraft."""
 
     host: str
     port: int
@@ -37,17 +37,17 @@ class Server:
 
     @property
     def url(self) -> str:
-        """For `duckraft.connect`; the test is skipped where the server is another."""
+        """Return the URL for `duckraft.connect`, or skip the test if the server is not duckraft."""
         if not self.lines:
             pytest.skip("this server does not speak the line protocol")
         return f"duckraft://{self.host}:{self.lines}"
 
     def beside(self, key: str, other: str) -> str:
-        """The clause of a table whose foreign key refers to another one."""
+        """Return the clause that co-locates a table with another one, or "" if the server is not duckraft."""
         return f"SHARD BY HASH ({key}) COLOCATE WITH {other}" if self.lines else ""
 
     def psql(self, *arguments: str, stdin: str | None = None) -> subprocess.CompletedProcess[str]:
-        """What psql says to these arguments: rows without decoration, errors as errors."""
+        """Run psql against the server, stopping at the first error, and return the completed process."""
         command = [program("psql"), "-X", "-v", "ON_ERROR_STOP=1", "-h", self.host, "-p", str(self.port)]
         return subprocess.run(
             [*command, "-U", USER, "-d", DATABASE, *arguments],
@@ -59,14 +59,14 @@ class Server:
         )
 
     def rows(self, sql: str) -> str:
-        """What psql prints for the rows of a query, without decoration."""
+        """Run a query in psql, assert that it succeeds, and return its unaligned output without headers."""
         done = self.psql("-At", "-c", sql)
         assert done.returncode == 0, done.stderr
         return done.stdout
 
 
 class Terminal:
-    """A program in a terminal of its own, until the block ends."""
+    """This context manager runs a program in a pseudo-terminal, and kills it on exit."""
 
     def __init__(self, command: Sequence[str], more: Mapping[str, str] | None = None) -> None:
         self._master, slave = pty.openpty()
@@ -81,21 +81,21 @@ class Terminal:
         os.close(slave)
 
     def send(self, text: str) -> None:
-        """Type this."""
+        """Type text into the terminal."""
         os.write(self._master, text.encode())
 
     def until(self, text: str, timeout_s: float = 60.0) -> str:
-        """What it shows up to this text. Fails if that does not come."""
+        """Read until a text appears, and return the output so far. The test fails on a timeout."""
         seen = self._read("", text, timeout_s)
         assert text in seen, f"{text!r} is not in {seen!r}"
         return seen
 
     def ask(self, text: str, answer: str) -> None:
-        """Type this until its answer comes: an interrupt that was on its way may still have hit it."""
+        """Type text repeatedly until the expected output appears, since a pending interrupt may cancel an attempt."""
         self._again_and_again(lambda: self.send(text), answer, 1.0)
 
     def interrupt(self, text: str) -> None:
-        """Interrupt it until it shows this text: before its statement has begun that has no effect."""
+        """Send SIGINT repeatedly until a text appears, since it has no effect before the statement has begun."""
         self._again_and_again(lambda: self._process.send_signal(signal.SIGINT), text, 0.5)
 
     def _again_and_again(self, act: Callable[[], None], answer: str, wait_s: float) -> None:
@@ -108,7 +108,7 @@ class Terminal:
         pytest.fail(f"{answer!r} is not in {seen!r}")
 
     def _read(self, seen: str, text: str, timeout_s: float) -> str:
-        """What was seen and what it shows now, until this text is in it or the time is up."""
+        """Read output until a text appears or the timeout expires, and return it appended to the earlier output."""
         end = time.monotonic() + timeout_s
         while text not in seen and select.select([self._master], [], [], max(0.0, end - time.monotonic()))[0]:
             seen += os.read(self._master, 65536).decode(errors="replace")
@@ -124,13 +124,13 @@ class Terminal:
 
 
 def environment() -> dict[str, str]:
-    """Of the programs: none of the settings that a user may have for PostgreSQL's."""
+    """Return the environment for client programs, without the user's PostgreSQL settings."""
     found = {name: value for name, value in os.environ.items() if not name.startswith("PG")}
     return {**found, "LC_ALL": "C.UTF-8", "PSQLRC": "/dev/null", "PAGER": "cat"}
 
 
 def program(name: str) -> str:
-    """Its path; the test is skipped where it is missing."""
+    """Return a program's path. If it is missing, skip the test, or fail it if all programs are required."""
     check_allowed(name)
     return shutil.which(name) or missing(name)
 
@@ -142,7 +142,7 @@ def check_allowed(name: str) -> None:
 
 
 def package(name: str) -> ModuleType:
-    """The module; the test is skipped where it is missing."""
+    """Import and return a module. If it is missing, skip the test, or fail it if all programs are required."""
     try:
         return importlib.import_module(name)
     except ImportError:
@@ -150,7 +150,7 @@ def package(name: str) -> ModuleType:
 
 
 def missing(name: str) -> NoReturn:
-    """Skip the test that needs it, or fail where all must be there."""
+    """Skip the test because of a missing dependency, or fail it if DUCKRAFT_REQUIRE_PROGRAMS=1."""
     if REQUIRED:
         pytest.fail(f"{name} is not installed, and DUCKRAFT_REQUIRE_PROGRAMS=1 wants it")
     pytest.skip(f"{name} is not installed")

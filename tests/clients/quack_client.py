@@ -1,7 +1,7 @@
-"""A real DuckDB 1.5.5 with its extension for Quack, in a process of its own.
+"""This module runs a real DuckDB 1.5.5 with its Quack extension in a subprocess.
 
-It needs an environment of its own, with the packages of `quack-requirements.txt`: DUCKRAFT_QUACK_PYTHON names its
-interpreter. DuckDB loads the extensions only since its makers have signed them, and installs none by itself.
+It needs a separate environment with the packages of `quack-requirements.txt`, whose interpreter DUCKRAFT_QUACK_PYTHON
+names. DuckDB loads the extensions only because they are officially signed, and installs none automatically.
 """
 
 from __future__ import annotations
@@ -31,16 +31,16 @@ for line in sys.stdin:
 
 
 class RefusedError(Exception):
-    """What DuckDB has raised."""
+    """DuckDB has raised an error in the subprocess."""
 
 
 def python() -> str:
-    """The interpreter that has the clients; the test is skipped where there is none."""
+    """Return the interpreter that has the Quack client. If there is none, treat it as a missing dependency."""
     return program(os.environ.get("DUCKRAFT_QUACK_PYTHON") or missing("DuckDB 1.5.5 (DUCKRAFT_QUACK_PYTHON)"))
 
 
 class RealDuckDB:
-    """Until the block ends. path: of its database."""
+    """This context manager runs DuckDB on the database `path` in a subprocess, and kills it on exit."""
 
     def __init__(self, path: Path | str = ":memory:") -> None:
         self._process = subprocess.Popen(
@@ -52,7 +52,7 @@ class RealDuckDB:
         )
 
     def __call__(self, sql: str) -> list[tuple[Any, ...]]:
-        """The rows of a statement, with texts for values that JSON lacks. Raises RefusedError."""
+        """Run a statement and return its rows, with text for values that JSON cannot represent. Raises RefusedError."""
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         print(json.dumps(sql), file=self._process.stdin, flush=True)
@@ -62,7 +62,7 @@ class RealDuckDB:
         return [tuple(row) for row in answer["rows"]]
 
     def attach(self, port: int, token: str = "anything", more: str = "", name: str = "x") -> None:
-        """Attach a server of this machine."""
+        """Attach a Quack server that listens on a local port."""
         self(f"ATTACH 'quack:127.0.0.1:{port}' AS {name} (TOKEN '{token}'{more})")
 
     def __enter__(self) -> RealDuckDB:

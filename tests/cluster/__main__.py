@@ -1,6 +1,6 @@
-"""`python -m tests.cluster`: let nodes fail for a while under some workloads, and tell what went wrong.
+"""`python -m tests.cluster` injects node faults while workloads run, and reports what went wrong.
 
-The exit code is 1 if something did; then the directory with data and logs stays.
+If anything did, the exit code is 1 and the directory with data and logs is kept.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from .workloads import WORKLOADS, Stage, run
 
 _SHOWN = 20
 _SECONDS, _ROUND_S = 600.0, 60.0
-"""How long a run takes, and each of its rounds may."""
+"""These are the default duration of a run, and the time allowed for each round."""
 
 
 @click.command()

@@ -255,7 +255,10 @@ class Subscription:
         yield [self._mark(RowKind.COMMIT, head)]
 
     def _transactions(self, decoded: Decoded, count: int) -> Iterator[list[Row]]:
-        """Yield the rows of the first `count` changes, with a commit marker after each change that has rows."""
+        """Yield in batches the changed rows of the first `count` decoded transactions, each with a commit marker.
+
+        A transaction without rows yields nothing.
+        """
         current, head = None, ()
         for fetched in self._fetched(decoded.queries) if decoded.queries else ():
             rows: list[Row] = []
@@ -299,7 +302,7 @@ class Subscription:
     # Termination
 
     def _end_at(self, decoded: Decoded) -> Error | None:
-        """Return the error that ends the subscription at a batch's last change, or None."""
+        """Return the error that ends the subscription if a batch ends in DDL or a loss of privileges, or None."""
         last = decoded.changes[-1]
         if decoded.redefined is not None:
             return self._redefined(decoded.redefined, last.position)

@@ -62,7 +62,7 @@ def check_unlinked(gateway: Gateway, layout: Layout) -> None:
 
 
 def check_kept_keys(gateway: Gateway, wanted: Layout) -> None:
-    """Raise NotSupportedError if resharding only columns and rows would lose foreign or cross-shard unique keys."""
+    """Raise NotSupportedError if a layout that drops constraints would lose foreign or cross-shard unique keys."""
     for one in wanted.tables:
         table = gateway.catalog.listed_table(*one.key)
         if table is None or not wanted.is_bare:

@@ -59,7 +59,7 @@ class Plan:
 
     @property
     def shadows(self) -> tuple[Blueprint, ...]:
-        """Return the definitions of the new tables that resharding fills, without constraints if so requested."""
+        """Return the definitions of the new tables that resharding fills, without constraints if the target is bare."""
         return tuple(one.bare() if self.target.is_bare else one for one in self.blueprints)
 
     @property

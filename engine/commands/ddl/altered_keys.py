@@ -165,7 +165,10 @@ def altered_keys(table: Table, alteration: Alteration) -> tuple[str, AlteredKeys
 
 
 def alter_constraint(context: Context, table: Table, alteration: Alteration) -> bool:
-    """Add, drop or rename a constraint. Returns False if the shards must run the statement. Raises errors.Error."""
+    """Add, drop or rename a constraint in the catalog, and return True. Raises errors.Error.
+
+    Return False if the shards must run the ALTER TABLE instead.
+    """
     match alteration.action:
         case Action.ADD_CONSTRAINT:
             return _add(context, table, alteration.item)

@@ -153,7 +153,7 @@ def declared_blueprint(connection: duck.Connection, table: Table) -> Blueprint:
 
 
 def _names_in_order(connection: duck.Connection, table: Table, columns_sql: str) -> tuple[str, ...]:
-    """Return the given names of the constraints in the order of DuckDB's text, which has the inline keys first."""
+    """Return a table's explicit constraint names in the order of its DDL, where column-level keys come first."""
     left, names = declared_constraints(connection, table), []
     for item in items_of(significant(columns_sql)[:-1]):
         for clause in () if is_table_constraint(item) else unique_keys_in(item):

@@ -90,7 +90,7 @@ def check_types(child: Table, key: ForeignKey, parent: Table, position: int | No
 
 
 def without_keys_to(catalog: Catalog, gone: Iterable[Table]) -> Catalog:
-    """Return the catalog without other tables' foreign keys to the tables in `gone`."""
+    """Return the catalog without the foreign keys by which other tables reference the given dropped tables."""
     names = {table.key for table in gone}
     for table in list(catalog.listed_tables()):
         kept = tuple(key for key in table.foreign_keys if key.parent_key not in names)
@@ -131,7 +131,10 @@ def _with_each_key(
     own_changed: Callable[[ForeignKey], ForeignKey],
     own: Table,
 ) -> Catalog:
-    """Return the catalog with `changed` applied to each foreign key, or `own_changed` to those of `own`."""
+    """Return the catalog with a function applied to each foreign key.
+
+    The keys of the table `own` get `own_changed`, and all others `changed`.
+    """
     for table in list(catalog.listed_tables()):
         change = own_changed if table.key == own.key else changed
         keys = tuple(map(change, table.foreign_keys))

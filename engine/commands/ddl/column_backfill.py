@@ -112,7 +112,7 @@ def _retype(context: Context, table: Table, alteration: Alteration, using: Lexem
 
 
 def _end_of_default(lexemes: list[Lexeme], first: int) -> int:
-    """Return the index just after the expression that begins at `first`."""
+    """Return the index of the token after a column's DEFAULT expression, which begins at token `first`."""
     depth = 0
     for index in range(first, len(lexemes)):
         word = lexemes[index].upper or lexemes[index].text
@@ -123,7 +123,7 @@ def _end_of_default(lexemes: list[Lexeme], first: int) -> int:
 
 
 def _not_null(lexemes: list[Lexeme]) -> list[int]:
-    """Return the indexes of each NOT NULL outside parentheses."""
+    """Return the token index of each NOT NULL outside parentheses."""
     return [
         at for at in outermost(lexemes[:-1]) if (lexemes[at].upper, lexemes[at + 1].upper) == ("NOT", "NULL")
     ]

@@ -181,7 +181,7 @@ def _change(
     statements: dict[int, list[ComposedSql]],
     catalog: Catalog,
 ) -> None:
-    """Run `statements` on the shards, and publish the tables of `catalog`."""
+    """Run index DDL on the shards atomically, publish the given catalog's tables, and refresh their views."""
     before = gateway.catalog.version
     change_shards(
         gateway,

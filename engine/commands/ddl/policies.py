@@ -94,7 +94,7 @@ def create_invoker_view(context: Context, statement: Statement) -> Result | None
 
 
 def change_row_security(context: Context, statement: Statement) -> Result:
-    """Run a statement about a policy, or one that switches row-level security."""
+    """Run CREATE, ALTER or DROP POLICY, or an ALTER that turns row-level security options on or off."""
     parsed = statement.policy if statement.object_kind == "POLICY" else statement.security_switch
     tag = f"{statement.verb} {'POLICY' if isinstance(parsed, PolicyStatement) else parsed.kind}"
 

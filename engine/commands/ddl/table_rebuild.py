@@ -76,7 +76,7 @@ class Rebuilt:
         ]
 
     def keeps(self, index: str) -> bool:
-        """Return whether an index, given as DuckDB's SQL, does not use the dropped column."""
+        """Return whether an index survives the rebuild, because its SQL does not contain the dropped column's name."""
         return self.gone is None or all(folded(one.identifier) != self.gone for one in significant(index))
 
 

@@ -104,7 +104,10 @@ def check_create(gateway: Gateway, connections: SessionConnections, sql: str, pa
 
 
 def should_create(gateway: Gateway, create: CreateTable) -> bool:
-    """Return False if IF NOT EXISTS finds the table. Raises errors.Error if the name is not available."""
+    """Return whether CREATE TABLE must create its table: not if it has IF NOT EXISTS and the table exists.
+
+    Raises errors.Error if the name is not available.
+    """
     schema, name = gateway.schema_and_name(create.name)
     if create.if_not_exists and gateway.catalog.listed_table(schema, name) is not None:
         return False

@@ -63,7 +63,7 @@ def with_types_replaced(
 
 
 def _of_casts(reader: Reader) -> Iterator[int]:
-    """Yield the index at which the type of each cast begins."""
+    """Yield the index of the lexeme at which the target type of each cast begins."""
     for index in range(reader.end):
         if reader.symbol(index) == "::":
             yield index + 1

@@ -105,7 +105,7 @@ def _statements(change: EnumChange) -> list[str]:
 
 
 def _add_table(change: EnumChange, table: Table, steps: _Steps) -> None:
-    """Add the statements that convert a table's columns and replace its defaults and constraints."""
+    """Append to an ALTER TYPE's steps the DDL that converts one table's columns, defaults and constraints."""
     gateway, alter, affected = change.gateway, f"ALTER TABLE {user_table(table)}", change.columns_of(table)
     steps.columns += (f"{alter} {_conversion(change, table, column)}" for column in affected)
     for one in described_columns(gateway, table).insertable:

@@ -88,8 +88,7 @@ class _Files:
         drop_copies(context)
 
     def query(self, sql: str, parameters: Parameters) -> tuple[str, Parameters]:
-        """Return a statement's SQL and parameters, with irregular CSV or JSON files in FROM replaced by clean
-        copies."""
+        """Return a statement's SQL and parameters, with clean copies in place of irregular CSV or JSON files."""
         text = number_parameters(sql)
         edits: list[tuple[int, int, str]] = []
         for source in file_sources(text):

@@ -1,6 +1,6 @@
-"""The report's table in the page of figures.
+"""This module updates the table of benchmark results in the manual.
 
-Promises: only the row that was measured changes, and the sentence about the machine; rows keep the order of `ROWS`.
+Only the measured row and the description of the machine change. Rows keep the order of `ROWS`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _BEGIN, _END = "<!-- Written by `python -m tests.bench report --write`. -->\n", 
 
 
 def machine() -> str:
-    """A sentence about what measures."""
+    """Return a sentence that describes this machine's hardware and software versions."""
     described = Path("/proc/cpuinfo")
     model = re.search(
         r"^model name\s*: (.+)", described.read_text() if described.exists() else "", re.MULTILINE
@@ -34,17 +34,17 @@ def machine() -> str:
 
 
 def line(cells: Sequence[str]) -> str:
-    """A row of a table."""
+    """Format cells as a row of a Markdown table."""
     return f"| {' | '.join(cells)} |"
 
 
 def heading(cells: Sequence[str]) -> str:
-    """The first two lines of a table."""
+    """Return the header and separator lines of a Markdown table."""
     return f"{line(cells)}\n{'|---' * len(cells)}|"
 
 
 def write(page: Path, row: Row, figure: Figure) -> None:
-    """Put a figure into the page, in the place of the one that it has for this row."""
+    """Write one benchmark's result into a page's table, replacing its previous result."""
     head, rest = page.read_text(encoding="utf-8").split(_BEGIN)
     table, tail = rest.split(_END)
     lines = {old.split(" | ")[0].removeprefix("| "): old for old in table.splitlines()}

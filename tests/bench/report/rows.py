@@ -1,8 +1,9 @@
-"""The rows of the report: what each measures, by which benchmark, and its goal.
+"""This module defines the rows of the benchmark report: what each measures, by which benchmark, and its goal.
 
-Promises: a row imports its own benchmark only, so that it runs with an older product that lacks what others need.
-As a program it measures one row with the product that Python finds: `python -m tests.bench.report.rows NAME FILE`. The
-benchmark prints as it always does; the figure goes into the file, as JSON.
+A row imports only its own benchmark, so that it can run on an older duckraft that lacks what other rows need.
+
+As a program, it measures one row with the duckraft that Python finds: `python -m tests.bench.report.rows NAME FILE`.
+The benchmark prints its usual output, and the result is written to the file as JSON.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ _SHARDS = 4
 
 @dataclass(frozen=True, slots=True)
 class Figure:
-    """What was measured. value: the lower the better. worst: of its parts, where it is their mean."""
+    """This is a benchmark result. A lower `value` is better. If it is a mean, `worst` is its highest component."""
 
     value: float
     text: str
@@ -34,9 +35,10 @@ class Figure:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """command: the arguments of `python -m tests.bench` that measure the same.
+    """A `Row` is one benchmark in the report.
 
-    goal, worst: the most that its figure may be; without a goal it only must not get worse. unit: of the goal.
+    `command` holds the equivalent arguments of `python -m tests.bench`. `goal` and `worst` are upper limits for its
+    result, in `unit`. A row without a goal only has to avoid regressions.
     """
 
     what: str
@@ -48,7 +50,7 @@ class Row:
 
     @property
     def goal_text(self) -> str:
-        """For a table."""
+        """Return the goal as the text of a table cell, or "" if there is none."""
         if self.goal is None:
             return ""
         return f"≤ {self.goal} {self.unit}" + (f", none over {self.worst}" if self.worst < math.inf else "")

@@ -1,8 +1,9 @@
-"""The report: the main benchmarks in one run, each beside its goal, and beside what an earlier revision gives.
+"""This module runs the main benchmarks, and compares each with its goal and with an earlier revision.
 
-Promises: both products are measured by today's benchmarks, one right after the other, each in a process of its own. A
-row is printed as soon as it is known; one that fails says why, and the others go on.
-Leaves to others: what is measured (`rows.py`), the page (`page.py`).
+The current benchmarks measure both revisions back to back, each in its own process. A row is printed as soon as it is
+known. If a benchmark fails, its output is shown and the others continue.
+
+`rows.py` defines the measurements, and `page.py` updates the manual.
 """
 
 from __future__ import annotations
@@ -25,14 +26,15 @@ ROOT = Path(__file__).parents[3]
 _IMPORT_ROOT = "tests/_importroot"
 _PRODUCT = ("engine", "proxy", "shell", _IMPORT_ROOT)
 _NOISE = 1.05
-"""A figure counts as worse from so many times the one before."""
+"""A result counts as a regression if it exceeds the earlier one by this factor."""
 _LAST_LINES = 12
 
 
 def run(names: Sequence[str], before: str | None, *, write: bool, verbose: bool) -> bool:
-    """Print the rows of these names as a table in Markdown. Returns whether all could be measured.
+    """Run the named benchmarks, print a Markdown table, and return whether all could be measured.
 
-    before: a revision of git. write: the figures go into the page, too. verbose: show what the benchmarks print.
+    `before` is a git revision to compare with. `write` also updates the manual, and `verbose` shows the benchmarks'
+    output.
     """
     with tempfile.TemporaryDirectory(prefix="duckraft-report-") as place:
         products = (
@@ -54,7 +56,7 @@ def run(names: Sequence[str], before: str | None, *, write: bool, verbose: bool)
 
 
 def verdict(row: Row, now: Figure | None, before: Figure | None) -> str:
-    """Whether a goal is reached, and whether a figure has got worse."""
+    """Return a text that says whether a result has reached or missed its goal, and whether it has regressed."""
     if now is None:
         return ""
     words = []
@@ -66,7 +68,7 @@ def verdict(row: Row, now: Figure | None, before: Figure | None) -> str:
 
 
 def check_out(revision: str, folder: Path) -> Path:
-    """Put the product of a revision into a folder, and return that. Raises click.ClickException."""
+    """Extract duckraft's source at a git revision into a folder, and return it. Raises click.ClickException."""
     command = ["git", "archive", "--end-of-options", revision, *_PRODUCT]
     archive = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
     if archive.returncode:
@@ -76,8 +78,11 @@ def check_out(revision: str, folder: Path) -> Path:
 
 
 def measure(name: str, product: Path, *, verbose: bool) -> Figure | None:
-    """A row's figure with the product in this folder; None if its benchmark fails, whose last words are shown."""
-    # Without its bytecode a product would be compiled at each start.
+    """Run one benchmark in a subprocess against the source in a folder, and return its result.
+
+    If it fails, print the end of its output and return None.
+    """
+    # Without cached bytecode, the source would be compiled at each start.
     environment = {key: value for key, value in os.environ.items() if key != "PYTHONDONTWRITEBYTECODE"}
     environment["PYTHONPATH"] = str(product / _IMPORT_ROOT)
     with tempfile.NamedTemporaryFile(suffix=".json") as file:

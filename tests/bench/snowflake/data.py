@@ -1,7 +1,7 @@
-"""The data of the snowflake schema: made by one plain DuckDB, and copied from there into the sharded database.
+"""This module generates the snowflake schema's data in plain DuckDB, and copies it to the sharded database.
 
-Promises: both have the same rows in the same order. Facts are sharded by their order's number, the stock by its
-product; dimensions are reference tables.
+Both get the same rows in the same order. Sales and refunds are sharded by order number, and stock by product.
+Dimensions are reference tables.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _SHARD_KEYS = {"sales": "sale_order", "refunds": "refund_order", "stock": "stock
 
 
 def generate(plain: duckdb.DuckDBPyConnection, scale: float) -> None:
-    """Make the tables. At scale 1 they have 5 million lines of sales."""
+    """Create and fill the tables. At scale 1 they have 5 million sales rows."""
     plain.execute(f"SET VARIABLE scale = {scale}")
     plain.execute(_text("macros.sql").replace("CREATE MACRO", "CREATE TEMPORARY MACRO"))
     plain.execute(_text("tables.sql"))
@@ -27,7 +27,7 @@ def generate(plain: duckdb.DuckDBPyConnection, scale: float) -> None:
 
 
 def copy(plain: duckdb.DuckDBPyConnection, execute: Callable[[str], object], folder: Path) -> None:
-    """Make the same tables in the sharded database, by way of files in `folder`."""
+    """Copy the tables to the sharded database through Parquet files in `folder`."""
     for table in tables():
         file = quote_string(str(folder / f"{table}.parquet"))
         key = _SHARD_KEYS.get(table.rpartition("_")[2])
@@ -37,12 +37,12 @@ def copy(plain: duckdb.DuckDBPyConnection, execute: Callable[[str], object], fol
 
 
 def tables() -> list[str]:
-    """The names of the 24 tables."""
+    """Return the names of the 24 tables."""
     return re.findall(r"CREATE TABLE (\w+)", _text("tables.sql"))
 
 
 def queries() -> dict[str, str]:
-    """The texts of the queries by their names."""
+    """Return the SQL of each query by name."""
     return dict(re.findall(r"^-- (\w+)\n(.*?);", _text("queries.sql"), re.MULTILINE | re.DOTALL))
 
 

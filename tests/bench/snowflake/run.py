@@ -1,4 +1,4 @@
-"""Analytical queries on a snowflake schema: on the sharded database and on one plain DuckDB file, in turn."""
+"""This benchmark alternates analytical queries on a snowflake schema between duckraft and a plain DuckDB file."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ SCALE = 1.0
 
 
 def run(scale: float, shards: int, threads: int, runs: int, names: Sequence[str]) -> Comparison:
-    """Print a line for each query and the totals. names: of the queries; all if there are none."""
+    """Time the named queries, or all if none is named, on both databases. Print and return the comparison."""
     queries = {name: sql for name, sql in data.queries().items() if name in names or not names}
     with (
         tempfile.TemporaryDirectory(prefix="duckraft-bench-") as place,

@@ -1,7 +1,7 @@
-"""TPC-DS as a workload. Its schema, data and queries are generated at run time and cached; none is in the repository.
+"""This module provides the TPC-DS workload. Its schema, data and queries are generated at run time and cached.
 
-The generator is an extension of DuckDB 1.5.5, which cannot be installed beside our DuckDB. It gets a virtual
-environment of its own.
+The generator is an extension of DuckDB 1.5.5, which cannot be installed together with duckraft's DuckDB, so it gets its
+own virtual environment.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ _SHARD_KEYS = {
 
 
 def workload(scale: float, numbers: Iterable[int] = QUERY_NUMBERS, folder: Path | None = None) -> Workload:
-    """The tables and the given queries. folder: of the generated files; they are generated if it does not exist."""
+    """Return the TPC-DS tables and the given queries, generating their files if `folder` does not exist."""
     folder = (folder or _CACHE / f"tpcds-{scale:g}").resolve()
     if not folder.exists():
         _generate(scale, folder)
@@ -64,7 +64,7 @@ def _generate(scale: float, folder: Path) -> None:
 
 
 def _generator_python() -> Path:
-    """The interpreter of the generator's virtual environment, which is created on first use."""
+    """Return the interpreter of the generator's virtual environment, which is created on first use."""
     environment = _CACHE / "tpcds-generator"
     python, installed = environment / "bin" / "python", environment / "installed"
     if not installed.exists():

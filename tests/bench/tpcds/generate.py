@@ -1,6 +1,6 @@
-"""Writes the tables and the queries of TPC-DS into a directory: `python generate.py SCALE DIRECTORY`.
+"""This script writes the TPC-DS tables and queries into a directory: `python generate.py SCALE DIRECTORY`.
 
-It runs in a virtual environment of its own (`data.py`), so it imports nothing of this project.
+It runs in its own virtual environment (`data.py`), so it imports nothing from this project.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import duckdb
 def main(scale: float, folder: Path) -> None:
     """Write a Parquet file for each table, schema.sql, and q01.sql to q99.sql."""
     extension = next(Path(str(resources.files("duckdb_extension_tpcds"))).rglob("*.duckdb_extension"))
-    # In a file, so that the scale is not limited by memory.
+    # Use a database file, so that the scale is not limited by memory.
     with duckdb.connect(str(folder.with_suffix(".duckdb"))) as connection:
         connection.load_extension(str(extension))
         connection.execute(f"CALL dsdgen(sf = {scale})")

@@ -1,6 +1,6 @@
-"""TPC-H on a cluster of real nodes and on one plain DuckDB file, in turn, on the same processors.
+"""This benchmark alternates TPC-H queries between a real cluster and a plain DuckDB file, on the same CPUs.
 
-The client is connected to a node that is not the primary, and gets its rows by the line protocol.
+The client connects to a replica over the line protocol.
 """
 
 from __future__ import annotations
@@ -21,13 +21,13 @@ from .run import Comparison, measure
 
 _ALL_APPLIED = "SELECT min(coalesce(applied, 0)) = max(position) FROM duckraft.replicas"
 _REPORTS_S = 1.0
-"""By then all nodes have told how far they are."""
+"""All nodes report their replication progress within this time."""
 
 
 def run(
     scale: float, nodes: int, threads: int, runs: int, queries: Sequence[int], check: bool, folder: Path
 ) -> Comparison:
-    """Print a line for each query and the totals."""
+    """Load TPC-H into a cluster and plain DuckDB, time the queries, and print and return the comparison."""
     files = data.generate(scale, folder).resolve()
 
     def program(place: Place) -> Sequence[str]:
@@ -62,9 +62,9 @@ def run(
 
 
 def _wait_for_replicas(primary: Node) -> None:
-    """Return when all nodes have applied the load: until then that takes the processors.
+    """Wait until all replicas have applied the load, which competes for the CPUs until then.
 
-    A query on one of them does not wait for it, since the primary answers for a node that is behind.
+    A query on a replica would not wait for that, since the primary answers for a lagging node.
     """
     deadline = time.monotonic() + 5 * PATIENCE_S
     while time.monotonic() < deadline:

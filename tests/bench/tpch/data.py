@@ -1,6 +1,6 @@
-"""The data of TPC-H: generated once into a folder, then loaded into one plain DuckDB or into the sharded database.
+"""This module generates the TPC-H data once, and loads it into plain DuckDB or the sharded database.
 
-Promises: both have the same tables with the same types and rows; only the sharding clauses of schema.sql differ.
+Both get the same tables, types and rows. Only the sharding clauses of schema.sql differ.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ QUERY_NUMBERS = range(1, 23)
 
 
 def generator() -> Path | None:
-    """The program tpchgen-cli beside this Python or on the search path; None where it is not installed."""
+    """Return the path of tpchgen-cli, in this Python's directory or on PATH, or None if it is not installed."""
     beside = Path(sys.executable).with_name("tpchgen-cli")
     if beside.exists():
         return beside
@@ -32,7 +32,7 @@ def generator() -> Path | None:
 
 
 def default_folder(scale: float) -> Path:
-    """Where the data of a scale is kept from one run to the next."""
+    """Return the folder in which the data of a scale factor is cached between runs."""
     return Path(tempfile.gettempdir()) / "duckraft-bench" / f"tpch-{scale:g}"
 
 
@@ -58,27 +58,27 @@ def generate(scale: float, folder: Path) -> Path:
 
 
 def schema() -> str:
-    """The CREATE TABLE statements with the sharding clauses."""
+    """Return the CREATE TABLE statements with their sharding clauses."""
     return (_HERE / "schema.sql").read_text(encoding="utf-8")
 
 
 def plain_schema() -> str:
-    """The CREATE TABLE statements as plain DuckDB takes them."""
+    """Return the CREATE TABLE statements without sharding clauses, for plain DuckDB."""
     return _SHARDING.sub(");", schema())
 
 
 def tables() -> list[str]:
-    """The names of the eight tables."""
+    """Return the names of the eight tables."""
     return _CREATED.findall(schema())
 
 
 def query(number: int) -> str:
-    """The text of query 1–22 with the validation parameters."""
+    """Return the SQL of a TPC-H query (1–22) with the validation parameters."""
     return (_HERE / f"q{number:02}.sql").read_text(encoding="utf-8")
 
 
 def queries(numbers: Iterable[int]) -> dict[str, str]:
-    """The texts of queries by their names, such as `Q6`."""
+    """Return the SQL of the given queries by name, such as `Q6`."""
     return {f"Q{number}": query(number) for number in numbers}
 
 
@@ -92,10 +92,10 @@ def load(execute: Callable[[str], object], definitions: str, folder: Path) -> No
 
 
 def file(table: str, folder: Path) -> Path:
-    """The Parquet file of `table`."""
+    """Return the path of a table's Parquet file."""
     return folder / f"{table}.parquet"
 
 
 def copy_sql(table: str, folder: Path) -> str:
-    """The statement that fills `table` from its file."""
+    """Return the COPY statement that loads a table from its Parquet file."""
     return f"COPY {table} FROM {quote_string(str(file(table, folder)))} (FORMAT parquet)"

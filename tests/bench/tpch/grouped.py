@@ -1,7 +1,7 @@
-"""TPC-H over groups of nodes beside one plain DuckDB file: what the nodes work, send each other and need.
+"""This benchmark measures the CPU time, traffic and memory of TPC-H on distributed tables, against plain DuckDB.
 
-The client is connected to the first node. Where machines share processors, times say little of what a cluster of real
-ones would take; processor time does: that of the node that has most to do.
+The client connects to the first node. Since the nodes share CPUs, the busiest node's CPU time predicts the latency on
+separate machines better than wall time does.
 """
 
 from __future__ import annotations
@@ -36,10 +36,10 @@ _HEADING = f"{'query':>5} {'DuckDB':>9} {'busiest':>9} {'all':>9} {'sent':>9} {'
 
 @dataclass(frozen=True, slots=True)
 class _Cost:
-    """Of a query: processor seconds of one DuckDB, and of each node.
+    """This is a query's cost: the CPU seconds of plain DuckDB and of each node, and the network traffic.
 
-    sent_bytes: all that went between processes, with headers and heartbeats. asked_bytes: what of it the asked node's
-    own process has sent or got.
+    `sent_bytes` counts all traffic between processes, including headers and heartbeats. `asked_bytes` is the part that
+    the coordinator's process sent or received.
     """
 
     plain_s: float
@@ -61,9 +61,9 @@ def run(
     queries: Sequence[int],
     folder: Path,
 ) -> bool:
-    """Print the costs of each query, means of some runs, and their sums. layout: nodes, groups, nodes of each group.
+    """Print each query's mean cost and the totals, and return whether all results were correct.
 
-    Returns whether all answers were right.
+    `layout` is (nodes, groups, replicas per group).
     """
     files, replicas = data.generate(scale, folder).resolve(), layout[2]
     runs += -runs % math.lcm(replicas, _turns(replicas))
@@ -89,7 +89,7 @@ def run(
 
 
 def _turns(replicas: int) -> int:
-    """After how many queries all nodes of the asked one's group have had their turns: it gets half as many."""
+    """Return the number of queries in one round-robin cycle over a group, where the coordinator gets half a share."""
     return 2 * replicas - 1
 
 
@@ -111,7 +111,7 @@ def _measure(
         fault = difference(expected, sharded_answer(session.execute, sql), ordering(sql, expected.names))
         wrong += fault is not None
         ask = partial(sharded_answer, session.execute, sql)
-        for _ in range(_turns(replicas) - 1):  # All have planned it then, and have its pages.
+        for _ in range(_turns(replicas) - 1):  # Warm up the plans and pages of every replica.
             ask()
         costs.append(_cost(cluster, idle, runs, partial(plain_answer, plain, sql), ask))
         click.echo(f"{number:>5} {costs[-1]}" + (f"  WRONG: {fault}" if fault else ""))
@@ -135,12 +135,12 @@ def _cost(
     ask_plain: Callable[[], object],
     ask: Callable[[], object],
 ) -> _Cost:
-    """The mean cost of a query. idle: what nodes take without any, which does not count."""
+    """Measure a query's mean CPU time and traffic, subtracting the nodes' CPU use when idle."""
     sides = {process: "others" for name in cluster.nodes for process in processes(cluster, name)}
     sides[processes(cluster, _ASKED)[0]] = _ASKED
     traffic, everything = sent(sides), over_loopback()
     plain_s, nodes_s = 0.0, dict.fromkeys(cluster.nodes, 0.0)
-    for _ in range(runs):  # In turns: the machine's speed changes from one second to the next.
+    for _ in range(runs):  # Alternate, since the machine's speed varies from second to second.
         began_s = time.process_time()
         ask_plain()
         plain_s += time.process_time() - began_s

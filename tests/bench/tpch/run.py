@@ -1,4 +1,4 @@
-"""TPC-H on the sharded database and on one plain DuckDB file, in turn, in one process with as many threads."""
+"""This benchmark alternates TPC-H between duckraft and a plain DuckDB file, in one process with equal threads."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ from . import data
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """How queries did. medians_s: of plain DuckDB and of the sharded database, by the name of the query.
+    """This compares query times. `medians_s` maps each query's name to its (DuckDB, duckraft) median seconds.
 
-    agreed: whether all answers were the same; True if they were not compared.
+    `agreed` says whether all results were equal, and is True if they were not compared.
     """
 
     medians_s: Mapping[str, tuple[float, float]]
@@ -33,17 +33,17 @@ class Comparison:
 
     @property
     def ratios(self) -> dict[str, float]:
-        """The time of each query, in times of plain DuckDB's."""
+        """Return each query's time divided by plain DuckDB's."""
         return {name: many / one for name, (one, many) in self.medians_s.items()}
 
     @property
     def mean(self) -> float:
-        """The geometric mean of the ratios."""
+        """Return the geometric mean of the queries' time ratios."""
         return statistics.geometric_mean(self.ratios.values())
 
     @property
     def totals_s(self) -> tuple[float, float]:
-        """For all queries, of plain DuckDB and of the sharded database."""
+        """Return the sums of the median query times as (DuckDB, duckraft)."""
         one, many = (math.fsum(side) for side in zip(*self.medians_s.values(), strict=True))
         return one, many
 
@@ -51,7 +51,7 @@ class Comparison:
 def run(
     scale: float, shards: int, threads: int, runs: int, queries: Sequence[int], check: bool, folder: Path
 ) -> Comparison:
-    """Print a line for each query and the totals."""
+    """Load TPC-H into duckraft and plain DuckDB, time the queries, and print and return the comparison."""
     files = data.generate(scale, folder)
     with tempfile.TemporaryDirectory(prefix="duckraft-bench-") as place:
         plain = duckdb.connect(str(Path(place) / "one.duckdb"), config={"threads": threads})
@@ -68,13 +68,13 @@ def run(
 
 
 def plain_answer(connection: duckdb.DuckDBPyConnection, sql: str) -> Answer:
-    """Plain DuckDB's answer."""
+    """Run a query in plain DuckDB, and return its column names and rows."""
     rows = connection.execute(sql).fetchall()
     return Answer(tuple(column[0] for column in connection.description or ()), tuple(rows))
 
 
 def sharded_answer(execute: Callable[[str], Result], sql: str) -> Answer:
-    """The sharded database's answer."""
+    """Run a query in duckraft, and return its column names and rows."""
     result = execute(sql)
     return Answer(tuple(column.name for column in result.columns), tuple(result.fetchall()))
 
@@ -95,7 +95,10 @@ def measure(
     queries: Mapping[str, str],
     check: bool,
 ) -> Comparison:
-    """Print a line for each query and the totals. execute: on the sharded database. queries: texts by name."""
+    """Time queries alternately in plain DuckDB and duckraft, and print and return the comparison.
+
+    `execute` runs SQL in duckraft, and `queries` maps names to SQL. With `check`, the results are compared too.
+    """
     medians: dict[str, tuple[float, float]] = {}
     agreed = True
     width = max(len(name) for name in ("query", *queries))

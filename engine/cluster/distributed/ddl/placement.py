@@ -82,9 +82,10 @@ def named_groups(context: Context, clause: ShardClause) -> tuple[str, ...]:
 def parts_in(
     strategy: Strategy, groups: Sequence[str], others: Iterable[DistributedTable]
 ) -> tuple[str, ...]:
-    """Assign each part of a strategy to a group, like the first compatible table in `others`, or by round robin.
+    """Return the group for each partition of a sharding strategy: as for a compatible table, or by round robin.
 
-    `others` is empty if an ON clause has named the groups, because their order then determines the assignment.
+    `others` holds the tables to match. It is empty if an ON clause has named the groups, because their order then
+    determines the assignment.
     """
     for one in others:
         if set(one.groups) == set(groups) and strategy.key and are_alike(one.table.strategy, strategy):
@@ -95,7 +96,7 @@ def parts_in(
 def _colocated_groups(
     context: Context, clause: ShardClause, name: tuple[str, ...], *, is_placed: bool
 ) -> tuple[str, ...]:
-    """Return the groups of the table `name`. If `is_placed`, they must match the ON clause."""
+    """Return the groups of a COLOCATE WITH table. Raises ProgrammingError if an ON clause names other ones."""
     other = context.gateway.find_grouped(name)
     theirs = () if other is None else tuple(groups_of(other))
     is_there = other is not None or context.gateway.find_table(name) is not None

@@ -30,7 +30,10 @@ from ...forwarding.fed_statements import ALL_ROWS, SplitStatement, collated_rest
 
 
 def run_fed(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run a statement whose query reads distributed tables but whose target is not distributed. Raises errors.Error."""
+    """Run INSERT, CREATE TABLE AS or COPY TO by buffering its distributed query's rows and then writing them.
+
+    Raises errors.Error.
+    """
     is_copy = statement.kind is StatementKind.COPY_TO
     fed = _copy(statement, parameters) if is_copy else split_off_query(context, statement, parameters)
     if fed is None:

@@ -67,7 +67,7 @@ def end_prepared_groups(context: Context, sessions: GroupSessions, name: str, *,
 
 
 def _before_end(context: Context, sessions: GroupSessions, transaction: Transaction) -> Task[None]:
-    """Get ready to commit or prepare: persist sequences, release read-only groups, and stop cancellation."""
+    """Get ready to commit or prepare: persist sequences, release read-only groups, and disable cancellation."""
     if sessions.changed and context.gateway.catalog.sequences and is_primary(context):
         yield BLOCKING
         context.gateway.sequences.settle()  # Make the values durable before they are visible.

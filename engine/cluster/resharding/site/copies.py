@@ -1,7 +1,7 @@
-"""This module reads rows from a site's tables and writes them to its shadows, in pieces for one cell each.
+"""This module reads rows from a site's tables and writes them to its shadows, in batches by destination shard.
 
-A piece preserves every value exactly. Writes are logged as values and never use DuckDB's hash function, which may
-differ between versions. `routes.py` selects the rows, and `requests.py` validates the requests.
+A batch (`Piece`) preserves every value exactly. Writes are logged as values and never use DuckDB's hash function, which
+may differ between versions. `routes.py` selects the rows, and `requests.py` validates the requests.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _BATCH_ROWS = 122_880
 
 
 class Piece(NamedTuple):
-    """A `Piece` holds rows of one leg's table for one cell. `format` and `data` are as in `Rows`."""
+    """A `Piece` holds rows of table number `leg` for the destination `cell`. `format` and `data` are as in `Rows`."""
 
     leg: int
     cell: int

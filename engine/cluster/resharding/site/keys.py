@@ -96,7 +96,10 @@ def _firsts(literals: Sequence[Sequence[str]]) -> str:
 
 
 def _condition(table: Table, literals: Sequence[Sequence[str]], firsts: str) -> str:
-    """Return the condition for these keys. `firsts` is a list or query of the first key column's values."""
+    """Return an SQL condition for the rows with these shard keys.
+
+    `firsts` is a list or query of the first key column's values.
+    """
     key = table.strategy.key
     columns = [
         kind.comparable_sql(quote_identifier(column.name))
