@@ -33,7 +33,7 @@ class FetchMethods(ABC):
 
     @abstractmethod
     def _rows(self) -> Result:
-        """Return the result from which to fetch some rows. Raises errors.Error if there is none."""
+        """Return the result for a partial fetch, such as `fetchone`. Raises errors.Error if there is none."""
 
     def _rest(self, *, as_arrow: bool) -> Result:
         """Return the result from which to fetch all remaining rows. A relation runs only now, in the wanted format."""

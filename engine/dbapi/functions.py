@@ -40,8 +40,7 @@ class Functions:
         self.owners: dict[str, duck.Connection] = {}
         """This maps each folded name to the connection that created the function. Closing that removes the function."""
         self.with_effects: set[str] = set()
-        """These are the folded names of functions with side effects, and of anything ever defined or prepared on one.
-        """
+        """These are the folded names of functions with side effects, and of objects ever defined or prepared on one."""
 
     def create(
         self,

@@ -78,7 +78,7 @@ class Partition:
         self.group = group
         self.node = node
         self.schema = schema
-        self._roads = sources  # Pickles of earlier releases fix this name.
+        self._roads = sources  # Pickles of earlier releases depend on this name.
         self._connection = connection
         """This connection's session holds the rows, so it must not be garbage-collected while the partition exists."""
 

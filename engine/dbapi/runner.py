@@ -212,8 +212,10 @@ class Runner:
         return Result((), "", rowcount=count)
 
     def _adjust_transaction(self, sql: str) -> None:
-        """With `autocommit` off, begin a transaction for a statement, or commit an implicit read-only one before
-        DDL."""
+        """Begin an implicit transaction for a query or write, or commit an implicit read-only one before DDL.
+
+        This is called only with `autocommit` off.
+        """
         kind = classify(sql).kind
         if not self.session.in_transaction:
             if kind in _READS or kind in _WRITES:

@@ -84,7 +84,7 @@ def _check(context: Context, statement: Statement) -> None:
 
 
 def _answer_node(context: Context) -> Result | None:
-    """Carry out the request of another node, or return None if it runs like a client's statement."""
+    """Execute another node's request and return its result, or None if it runs like a client's statement."""
     match context.request:
         case Call(data):
             # Imported lazily: few databases are replication groups.

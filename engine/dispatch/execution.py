@@ -95,7 +95,7 @@ def _control_transaction(context: Context, statement: Statement, parameters: Par
 
 
 def _invalidate_names(context: Context) -> None:
-    """Invalidate all sessions' cached name resolutions and plans, after DDL or the end of its transaction.
+    """Invalidate all sessions' cached name resolutions and plans, after DDL or the end of a transaction with DDL.
 
     An object outside the catalog may have been created, dropped or rolled back.
     """

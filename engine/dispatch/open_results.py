@@ -28,7 +28,7 @@ class OpenResults:
         return None if latest is None else latest()
 
     def aside(self) -> list[Result]:
-        """Return the results that have connections of their own and still have rows to give."""
+        """Return the session's earlier results that were detached to their own connections and have unread rows."""
         found = (result() for result in self._aside)
         return [result for result in found if result is not None and result.streaming]
 

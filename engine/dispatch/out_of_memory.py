@@ -23,9 +23,9 @@ _REPEATABLE = ROW_WRITES | {StatementKind.QUERY}
 
 
 def may_retry(context: Context, statement: Statement, error: Error) -> bool:
-    """Return whether to retry a statement that ran out of memory, first pausing if others may free some.
+    """Return whether to retry a statement that ran out of memory.
 
-    Raises errors.Error.
+    If concurrent statements may free some, this pauses first. Raises errors.Error.
     """
     if error.sqlstate != OUT_OF_MEMORY or isinstance(error, QueryCanceledError):
         return False

@@ -98,8 +98,10 @@ class Reconnection:
         )
 
     def explain(self, running: Running, error: Exception) -> Exception:
-        """Return the error for a statement during which DuckDB went down: its own, "outcome unknown" or the
-        outage's."""
+        """Return the error to report for a statement during which DuckDB went down.
+
+        That is the statement's own error, "outcome unknown", or the error that describes the outage.
+        """
         if self._context.connections.transactions.explicit is None:  # Otherwise its transaction is aborted.
             if isinstance(error, Error) and not error.is_undone:
                 return error

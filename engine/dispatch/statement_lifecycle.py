@@ -1,4 +1,4 @@
-"""This part of `Session` makes a statement cancelable and monitored, and runs cached plans within that frame."""
+"""This part of `Session` makes each statement cancelable and monitored, including those that run a cached plan."""
 
 from __future__ import annotations
 

@@ -23,7 +23,7 @@ from ..types import Parameters
 def join_transaction(
     proceed: Handler, context: Context, statement: Statement, parameters: Parameters
 ) -> Result:
-    """Run a statement in the session's transaction, and abort that if the statement or reading its result fails.
+    """Run a statement in the session's transaction, which is marked as failed if the statement or its result fails.
 
     The transaction's snapshot is taken or checked first.
     """
@@ -49,7 +49,10 @@ def join_transaction(
 
 
 def abort_for(context: Context, statement: Statement, error: BaseException) -> Error | None:
-    """Abort the open transaction, since a statement has failed. Return a clearer error if there is one."""
+    """Mark the open transaction as failed after a statement's error, and return a clearer error or None.
+
+    The transaction is also rolled back, unless a savepoint can still recover it.
+    """
     _abort(context, error)
     return _explain(context, statement, error)
 

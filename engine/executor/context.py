@@ -213,8 +213,10 @@ class Context:
             self.group_sessions.give_up()
 
     def _on_read_lock(self, transaction: Transaction, resource: Resource, table: Table | None) -> None:
-        """Make a read lock revocable if requested, or if the user may not write the table (for the catalog, any
-        table)."""
+        """Mark a read lock as revocable if the session's settings ask for that, or if the user may not write the table.
+
+        For a lock on the catalog, the latter means that the user may write no table.
+        """
         may_write = self.gateway.access.may_write(self.client, None if table is None else table.key)
         if not may_write or self.own_settings.get(REVOCABLE_READS) == "on":
             revoke = partial(self.limits.revoke, transaction)

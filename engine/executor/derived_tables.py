@@ -89,7 +89,7 @@ def check_owns(context: Context, key: tuple[str, str], kind: str = "materialized
 
 
 def owner_of(gateway: Gateway, table: Table, options: TableOptions) -> Client:
-    """Return the client with whose privileges a table's options, such as its TTL, are carried out."""
+    """Return the client with whose privileges a table's background jobs, such as its TTL, run."""
     name = gateway.catalog.access.owners.get((RELATION, *table.key), "")
     if not name and options.is_trusted:
         return Client()

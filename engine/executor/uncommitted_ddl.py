@@ -279,7 +279,7 @@ def used_names(context: Context, statement: Statement, names: Iterable[str]) -> 
     if found and not any(one.kind == "function" and _TAKES_NAMES.match(one.name[-1]) for one in found):
         text = " ".join(part for one in found for part in one.name)
     elif context.connections.is_subscriber and statement.kind in ROW_WRITES:
-        # The name of a column must not hold up a whole mirror.
+        # A column name must not block the whole subscription.
         text = " ".join(part for one in statement.references.names for part in one.name)
     text = with_foreign_texts(context, text)
     if "histogram" in text.lower() and "getvariable" in text.lower():

@@ -51,8 +51,8 @@ _QUALIFIED = regex(r"""((?:"[^"]*")+)\.((?:"[^"]*")+)|'[^']*'|(?:"[^"]*")+""")
 class Reach:
     """A `Reach` describes the indirect effects of a write to one table.
 
-    `uses` includes the objects reached through foreign keys and triggers. `has_steps` says whether statements follow
-    that only the primary can run.
+    `uses` includes the objects reached through foreign keys and triggers. `has_steps` says whether the write may fire
+    triggers or SET DEFAULT actions, which only the primary can run.
     """
 
     uses: Uses

@@ -1,6 +1,6 @@
-"""A bank whose clients transfer money through every node by PostgreSQL's protocol, and note every wait and error.
+"""This bank workload transfers money through every node over PostgreSQL's protocol, and records latency and errors.
 
-A transfer changes two accounts and logs itself, in one transaction. Nothing is retried. An auditor sums the accounts.
+A transfer updates two accounts and logs itself, in one transaction. Nothing is retried. An auditor sums the accounts.
 """
 
 from __future__ import annotations
@@ -30,7 +30,10 @@ _DISCONNECTED = ("57P01", "disconnected")
 
 @dataclass
 class Observed:
-    """What clients have seen in some time. errors: by node and SQLSTATE, with one message each in `messages`."""
+    """This is what the clients saw in one period.
+
+    `errors` and a sample in `messages` are keyed by node and SQLSTATE.
+    """
 
     transfers: int = 0
     longest_s: float = 0.0
@@ -39,12 +42,12 @@ class Observed:
     messages: dict = field(default_factory=dict)
 
     def without_disconnects(self):
-        """The errors that no node's own stop explains."""
+        """Return the error counts without the disconnects and shutdown errors that stopping a node causes."""
         return Counter({key: count for key, count in self.errors.items() if key[1] not in _DISCONNECTED})
 
 
 class Bank:
-    """A context manager. pause_s: of each client, on average."""
+    """A `Bank` creates its tables, and runs its clients as a context manager. `pause_s` is their mean think time."""
 
     def __init__(self, cluster, pause_s=PAUSE_S):
         self._pause_s = pause_s
@@ -54,7 +57,7 @@ class Bank:
         self._observed = Observed()
         self._stop = threading.Event()
         self.served_s = dict.fromkeys(cluster.nodes, 0.0)
-        """By node: when the last transfer began that it has acknowledged."""
+        """This maps each node to the start time of the last transfer that it acknowledged."""
         for sql in (
             "CREATE TABLE account (id INT PRIMARY KEY, balance BIGINT) SHARD BY HASH (id)",
             "CREATE TABLE transfer (id BIGINT PRIMARY KEY, source INT, target INT) SHARD BY HASH (id)",
@@ -88,13 +91,13 @@ class Bank:
         wait_for(lambda: all(self.served_s[name] > now_s for name in nodes or self.served_s))
 
     def take(self):
-        """What was observed since the last call, once the transfers that are under way have ended."""
+        """Wait for the transfers in flight, and return and reset the statistics since the last call."""
         self.wait_for_transfers()
         observed, self._observed = self._observed, Observed()
         return observed
 
     def wrong(self):
-        """What any node has lost or got wrong. The clients must have stopped."""
+        """Return a message for each node with lost transfers or wrong balances. The clients must have stopped."""
         found = []
         for node in self._cluster.nodes.values():
             if lost := set(self._acknowledged) - {id_ for (id_,) in node.ask("SELECT id FROM transfer")}:
@@ -104,6 +107,7 @@ class Bank:
         return found
 
     def _use(self, nodes, work, pause_s):
+        """Repeat `work` until the bank stops, reconnecting to the next node whenever the connection is lost."""
         for node in itertools.cycle(nodes):
             host, port = node.place.postgres.split(":")
             try:

@@ -1,4 +1,4 @@
-"""What Linux tells of processes in /proc: their children, their files, and where they listen."""
+"""This module reads the children, open files and listening ports of processes from Linux's /proc."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ _LOOPBACK, _LISTENS = "0100007F", "0A"
 
 
 def children(process_id: int) -> list[int]:
-    """The processes that one has started, and not waited for yet."""
+    """Return the PIDs of a process's children, including those that have exited but are not yet reaped."""
     found: list[int] = []
-    with suppress(OSError):  # It has ended.
+    with suppress(OSError):  # The process has exited.
         for thread in Path(f"/proc/{process_id}/task").iterdir():
             with suppress(OSError):
                 found += map(int, (thread / "children").read_text().split())
@@ -20,22 +20,22 @@ def children(process_id: int) -> list[int]:
 
 
 def name_of(process_id: int) -> str:
-    """What `ps` calls a process; empty if it has ended."""
+    """Return a process's name as `ps` shows it, or "" if it has exited."""
     with suppress(OSError):
         return Path(f"/proc/{process_id}/comm").read_text().strip()
     return ""
 
 
 def opened(process_id: int) -> Iterator[str]:
-    """The paths of a process's files, and the names of its sockets."""
-    with suppress(OSError):  # It has ended.
+    """Yield the paths of a process's open files, and the names of its sockets."""
+    with suppress(OSError):  # The process has exited.
         for descriptor in Path(f"/proc/{process_id}/fd").iterdir():
             with suppress(OSError):
                 yield str(descriptor.readlink())
 
 
 def listeners(processes: Iterable[int]) -> dict[int, int]:
-    """A port of 127.0.0.1 at which each of these processes listens, for those that do."""
+    """Map each of these processes that listens on 127.0.0.1 to one of its ports."""
     sockets = map(str.split, Path("/proc/net/tcp").read_text().splitlines())
     ports = {
         f"socket:[{fields[9]}]": int(fields[1].partition(":")[2], 16)

@@ -1,6 +1,6 @@
-"""Clients of nodes that fail: sessions that connect again, and say of each statement what is known of its outcome.
+"""These client sessions reconnect after node failures, and report whether each statement's outcome is known.
 
-They are a `Store` of `tests.isolation`, so that its workloads run on a cluster as on an embedded database.
+They implement the `Store` of `tests.isolation`, so that its workloads run on a cluster as on an embedded database.
 """
 
 from __future__ import annotations
@@ -17,16 +17,18 @@ from tests.isolation.clients import Execute
 from tests.isolation.history import Level
 
 _PAUSE_S = 0.01
-"""Between two attempts to connect."""
+"""This is the pause between two connection attempts."""
 
 LOST = frozenset({"08001", "08006", "08007", "40003", "53100", "57P01", "57P03"})
-"""What a client is told when nodes fail: not reached, lost, outcome unknown, disk full, shutting down, no primary."""
+"""Node failures cause these SQLSTATEs: unreachable, connection lost, outcome unknown, disk full, shutdown, no primary.
+"""
 
 
 class Roaming:
-    """A session at one of several nodes; when its connection is lost, the next one is at the next of them.
+    """This session connects to one of several nodes, and to the next one after it loses its connection.
 
-    wait_s: how long to look for a node that answers, before a TimeoutError; 0 for one attempt, and its error.
+    `wait_s` limits the search for a reachable node, which then raises TimeoutError. With 0, the error of the first
+    attempt is raised.
     """
 
     def __init__(self, urls: Sequence[str], wait_s: float) -> None:
@@ -36,13 +38,14 @@ class Roaming:
         self._session: RemoteSession | None = None
 
     def execute(self, sql: str, parameters: Parameters = None) -> list[Row]:
-        """Run one statement. Raises errors.Error; a transaction whose connection is lost is over.
+        """Run one statement and return its rows. Raises errors.Error.
 
-        `outcome_known` is right even then: what was not committed by a COMMIT that was under way, is undone.
+        A lost connection ends the transaction. `outcome_known` is accurate even then: the transaction was rolled back,
+        unless its COMMIT was in flight.
         """
         is_rollback = sql == "ROLLBACK"
         if is_rollback and (self._session is None or not self._session.in_transaction):
-            return []  # It went with its connection, or never began.
+            return []  # The transaction ended with its connection, or never began.
         session = self.session()
         was_in_transaction = session.in_transaction
         try:
@@ -58,11 +61,11 @@ class Roaming:
             raise
 
     def session(self) -> RemoteSession:
-        """The present one; a new one if there is none. Raises OperationalError, TimeoutError."""
+        """Return the current session, connecting if there is none. Raises OperationalError or TimeoutError."""
         return self._session or self._connect()
 
     def close(self) -> None:
-        """Hang up. The next statement connects again."""
+        """Disconnect. The next statement reconnects."""
         if self._database is not None:
             self._database.close()
         self._database = self._session = None
@@ -80,13 +83,13 @@ class Roaming:
                     raise
                 if (
                     time.monotonic() > deadline
-                ):  # No error of the database, which a workload would try again for ever.
+                ):  # A workload would retry a database error forever.
                     raise TimeoutError(f"no node has answered for {self._wait_s:g} s") from error
             time.sleep(_PAUSE_S)
 
 
 class Remote:
-    """The nodes at these URLs, as a `Store`. Its sessions begin at one after the other."""
+    """This `Store` connects to the nodes at the given URLs, and assigns new sessions to them round robin."""
 
     def __init__(self, urls: Sequence[str], wait_s: float) -> None:
         self._urls = urls
@@ -94,22 +97,22 @@ class Remote:
         self._sessions: list[Roaming] = []
 
     def connect(self) -> Execute:
-        """A new session."""
+        """Create a reconnecting session, and return its `execute` method."""
         first = len(self._sessions) % len(self._urls)
         session = Roaming([*self._urls[first:], *self._urls[:first]], self._wait_s)
         self._sessions.append(session)
         return session.execute
 
     def begin(self, level: Level) -> str:
-        """`BEGIN ISOLATION LEVEL …`."""
+        """Return the BEGIN statement for an isolation level."""
         return f"BEGIN ISOLATION LEVEL {level.sql}"
 
     def retryable(self, level: Level) -> frozenset[str]:
-        """Deadlocks and serialization failures, of which one is the loss of the primary; and `LOST`."""
+        """Return the SQLSTATEs to retry: node failures, deadlocks and serialization failures, as after a failover."""
         return LOST | {"40001", "40P01"}
 
     def has_savepoints(self, level: Level) -> bool:
-        """All but those on a snapshot."""
+        """Return whether workloads may use savepoints at this isolation level: at all but REPEATABLE READ."""
         return level is not Level.REPEATABLE_READ
 
     def close(self) -> None:

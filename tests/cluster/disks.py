@@ -1,7 +1,7 @@
-"""Small disks for nodes, which can be filled: for each a file system in memory, in a mount namespace of its own.
+"""This module gives nodes small disks that a test can fill. Each is a tmpfs in its own mount namespace.
 
-Promises: a disk outlives the processes that use it, until `close`; no rights are needed but to make user namespaces.
-Leaves to others: who fills them when (`trouble.py`).
+A disk outlives the processes that use it, until `close`. The only privilege needed is to create user namespaces.
+`trouble.py` decides when to fill a disk.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _BLOCKS = (1 << 20, 1 << 12, 1)
 
 
 def can_mount() -> bool:
-    """Whether this system lets us."""
+    """Return whether this system allows the user and mount namespaces that a small disk needs."""
     return (
         shutil.which("unshare") is not None
         and not subprocess.run([*_UNSHARE, "true"], check=False).returncode
@@ -26,7 +26,7 @@ def can_mount() -> bool:
 
 
 class Disk:
-    """Mounted at a folder, which is made, for those who are started `inside`. size: as `mount` takes it."""
+    """A `Disk` is a tmpfs of `size`, mounted on `folder` for the commands that are wrapped with `inside`."""
 
     def __init__(self, folder: Path, size: str = SIZE) -> None:
         folder.mkdir(exist_ok=True)
@@ -35,16 +35,16 @@ class Disk:
         assert self._keeper.stdout is not None
         assert self._keeper.stdout.readline(), "no file system was mounted"
         self.seen_from_here = Path(f"/proc/{self._keeper.pid}/root{folder.absolute()}")
-        """Where this process finds the folder."""
+        """The test process reaches the mounted folder through this path."""
         self._filler = self.seen_from_here / "filler"
 
     def inside(self, command: Sequence[str]) -> list[str]:
-        """The same command, for a process that sees the disk."""
+        """Return the command wrapped in `nsenter`, so that it runs in the disk's mount namespace."""
         target = ("--target", str(self._keeper.pid), "--user", "--mount", "--preserve-credentials")
         return ["nsenter", *target, *command]
 
     def fill(self) -> None:
-        """To the last byte."""
+        """Fill the disk to the last byte with a filler file."""
         with self._filler.open("ab", buffering=0) as file:
             for size in _BLOCKS:
                 try:
@@ -54,9 +54,9 @@ class Disk:
                     continue
 
     def free(self) -> None:
-        """Let there be room again."""
+        """Delete the filler file to free the disk's space."""
         self._filler.unlink(missing_ok=True)
 
     def close(self) -> None:
-        """The file system is gone with the last process that sees it."""
+        """Stop the process that holds the mount. The file system disappears with the last process that uses it."""
         self._keeper.communicate()

@@ -1,8 +1,7 @@
-"""The groups of a cluster of real nodes: which processes they have, which is the primary, and when they are whole.
+"""This module creates a test cluster's replication groups, and finds their processes and primaries.
 
-Promises: where the cluster has relays, one stands before each process of a group once the groups are whole, so that a
-node which is cut off is so in its groups, too, as a member and as a guest.
-Leaves to others: faults (`trouble.py`).
+If the cluster has relays, every group process has one by the time the groups are healthy. A partitioned node is
+therefore also cut off from the groups, both as a member and as a client. `trouble.py` injects the faults.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ _WHOLE = (
 
 
 def places(nodes: Sequence[str], count: int, replicas: int) -> dict[str, list[str]]:
-    """The nodes of groups g1, g2, …, whose first ones are evenly apart."""
+    """Map the groups g1, g2, … to their nodes, spacing the groups' first nodes evenly."""
     return {
         f"g{number + 1}": [nodes[(number * len(nodes) // count + at) % len(nodes)] for at in range(replicas)]
         for number in range(count)
@@ -40,34 +39,37 @@ def places(nodes: Sequence[str], count: int, replicas: int) -> dict[str, list[st
 
 
 class Groups:
-    """Makes so many, perhaps none, in a healthy cluster. nodes: of each, by its name."""
+    """This creates `count` replication groups, possibly none, in a healthy cluster. `nodes` maps each to its nodes."""
 
     def __init__(self, cluster: Cluster, count: int = 0) -> None:
         self._cluster = cluster
         self.nodes = places(list(cluster.nodes), count, min(REPLICAS, len(cluster.nodes)))
         self._ids: dict[str, str] = {}
         self._ports: dict[int, int] = {}
-        """Of the processes that listen."""
+        """This maps the PID of each listening group process to its port."""
         self._relayed: set[int] = set()
         for name, nodes in self.nodes.items():
             self._create(name, nodes)
         self.primaries()
 
     def spread(self, definition: str) -> str:
-        """A CREATE TABLE, for a table that is over all groups."""
+        """Return a CREATE TABLE with a clause that distributes the table over all groups, if there are any."""
         return f"{definition} ON GROUPS ({', '.join(self.nodes)})" if self.nodes else definition
 
     def process(self, group: str, node: Node) -> int:
-        """The process of a group beside a node. The groups must be whole."""
+        """Return the PID of a group's process on a node. The groups must be healthy."""
         return _processes(node)[self._ids[group]]
 
     def primaries(self) -> dict[str, Node]:
-        """Beside which node the primary of each group runs, as soon as all are whole. Raises TimeoutError."""
+        """Wait until each group has a primary and all its replicas, and map it to that primary's node.
+
+        Raises TimeoutError.
+        """
         return self._until(self._primaries)
 
     def _create(self, name: str, nodes: Sequence[str]) -> None:
         first = self._cluster[nodes[0]]
-        with ThreadPoolExecutor(1) as beside:  # The statement waits for processes that wait for their relays.
+        with ThreadPoolExecutor(1) as beside:  # The statement waits for processes that need their relays.
             made = beside.submit(first.ask, f"CREATE REPLICATION GROUP {name} ON NODES ({', '.join(nodes)})")
             self._until(lambda: made.done() or None)
             try:
@@ -75,7 +77,7 @@ class Groups:
             except Error as error:
                 if (
                     error.sqlstate != _THERE_ALREADY
-                ):  # It was sent again, since the group took long to be complete.
+                ):  # The statement was retried, because the group was slow to form.
                     raise
         (self._ids[name],) = self._until(lambda: _processes(first).keys() - self._ids.values() or None)
 
@@ -91,7 +93,7 @@ class Groups:
             time.sleep(_LOOK_S)
 
     def _look(self) -> None:
-        """Find new processes. Each tells others the host of its node's relay, with a port of its own."""
+        """Find new group processes and give each a relay. Each advertises its node's relay host with its own port."""
         beside = {
             one: name
             for name, node in self._cluster.nodes.items()
@@ -110,7 +112,7 @@ class Groups:
         if not self.nodes:
             return {}
         if len(self._ports) < sum(map(len, self.nodes.values())):
-            return None  # One that was killed a moment ago still counts as present.
+            return None  # A process that was just killed still counts as present.
         with suppress(Error):
             whole = dict(self._cluster["n1"].ask(_WHOLE, _ANSWER_S))
             if whole.keys() == self.nodes.keys():
@@ -119,7 +121,7 @@ class Groups:
 
 
 def _processes(node: Node) -> dict[str, int]:
-    """Those of a node's groups that have opened their files, by the ids of the groups."""
+    """Map group IDs to the PIDs of a node's group processes that have opened their files."""
     return {
         found[1]: process
         for process in node.group_processes()

@@ -1,11 +1,11 @@
-"""The scripts of Hermitage (`tests/isolation/hermitage`), played again and again on a cluster whose nodes fail.
+"""This module repeatedly runs the Hermitage scripts (`tests/isolation/hermitage`) on a cluster whose nodes fail.
 
-Nobody can tell there whether a statement waits for a lock or for a primary. So each is awaited up to the first that
-another session can be in the way of; from then on, the next one is sent after a moment. If one was only slow, the
-sessions take other turns than the script meant, in which its anomaly is as forbidden.
+A client cannot tell there whether a statement waits for a lock or for a primary. Statements are therefore awaited only
+up to the first that another session can block. Each later one is sent after a short timeout. If a statement was merely
+slow, the sessions interleave differently than the script intends, but its anomaly is forbidden all the same.
 
-Promises: all scripts have their turn at all levels, also at those that allow the anomaly: that it is seen there shows
-that it would be elsewhere.
+Every script runs at every isolation level, including those that allow its anomaly. Observing the anomaly there shows
+that it would be detected at the other levels too.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ _SKIPPED = "not sent"
 
 
 class Plays:
-    """At the nodes with these URLs, which have the table. wrong: a text for each thing that is."""
+    """This runs the scripts on the nodes at these URLs, which must have the table. `wrong` lists the violations."""
 
     def __init__(self, urls: Sequence[str], seed: int) -> None:
         self._urls = urls
@@ -57,7 +57,7 @@ class Plays:
         )
 
     def play_until(self, over: threading.Event) -> None:
-        """One after the other. Raises errors.Error for what no fault explains."""
+        """Run scripts in random order until the event is set. Raises errors.Error if no fault explains an error."""
         turns = list(product(self._scripts, Level))
         while True:
             self._random.shuffle(turns)
@@ -67,7 +67,8 @@ class Plays:
                 self.play(name, level)
 
     def play(self, name: str, level: Level) -> None:
-        """One script, by the name of its file."""
+        """Run the named Hermitage script at an isolation level, and record unexpected errors and forbidden anomalies.
+        """
         events = self._events(self._scripts[name], level)
         self._played[name, level] += 1
         errors = {one.outcome.removeprefix("ERROR ") for one in events if one.outcome.startswith("ERROR ")}
@@ -104,7 +105,7 @@ class Plays:
 
 
 def may_wait(steps: Sequence[Step]) -> bool:
-    """Whether another session can be in the way of the last of these steps: one of the two changes something."""
+    """Return whether an earlier step of another session may block the last step, because one of the two writes."""
     *before, last = steps
     return _uses_rows(last) and any(
         step.session != last.session and _uses_rows(step) and (_changes(step) or _changes(last))
@@ -121,7 +122,7 @@ def _uses_rows(step: Step) -> bool:
 
 
 class _Actor:
-    """A session of a script. events: to which it adds what it gets."""
+    """This is one session of a script. It appends the outcome of each statement to `events`."""
 
     def __init__(self, session: Roaming, level: Level, events: list[Event]) -> None:
         self._session = session
@@ -130,7 +131,7 @@ class _Actor:
         self._has_failed = False
 
     def take(self, step: Step) -> None:
-        """Send a statement, unless one has failed: it might run outside of the transaction."""
+        """Run a step and record its outcome. After an error, skip it, since it might run outside the transaction."""
         sql = f"BEGIN ISOLATION LEVEL {self._level.sql}" if step.sql == "BEGIN" else step.sql
         outcome = _SKIPPED if self._has_failed else self._outcome(sql)
         self._events.append(Event(step.session, sql, outcome))
@@ -145,7 +146,7 @@ class _Actor:
 
 
 def _put_rows_back(execute: Execute) -> None:
-    """Serializable, so that it comes after a transaction of the last play whose end nobody has heard."""
+    """Reset the table's rows, at SERIALIZABLE so that this follows any in-doubt transaction of the last script."""
 
     def work() -> None:
         execute("DELETE FROM item")

@@ -1,7 +1,7 @@
-"""Clients that insert numbers all the time, each at a node of its own, and remember what they were told of each.
+"""These clients continuously insert numbers, each through a fixed node, and record the outcome of every insert.
 
-What was acknowledged must be there afterwards, on every node; what was refused must not. A client inserts one number
-after the other, so what it was told is an array, and a run may last for hours.
+Acknowledged rows must exist afterwards on every node, and rejected ones must not. A client inserts consecutive numbers,
+so its outcomes fit in an array, and a run may last for hours.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _SHOWN = 5
 
 
 class Told(IntEnum):
-    """What a client knows of an insert."""
+    """This is the outcome of an insert, as far as its client knows."""
 
     ACKNOWLEDGED = 0
     REFUSED = 1
@@ -38,14 +38,14 @@ class Told(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Audit:
-    """lost: how many acknowledged inserts are not there. wrong: a line for each kind of thing that is."""
+    """An `Audit` counts the acknowledged inserts that were `lost`, and has a message for each kind of violation."""
 
     lost: int
     wrong: tuple[str, ...]
 
 
 class Client:
-    """A thread that inserts. told, sent_s, ended_s: of each number from 0, what became of it, and when."""
+    """A `Client` inserts 0, 1, … in a thread. `told`, `sent_s` and `ended_s` have each insert's outcome and times."""
 
     def __init__(
         self, number: int, node: str, url: str, table: str, pause_s: float, over: threading.Event
@@ -66,7 +66,7 @@ class Client:
         return f"client {self.number} at {self.node}"
 
     def describe(self, numbers: Sequence[int]) -> str:
-        """Some of its numbers, with the moments at which it was told of them."""
+        """Format the first few of these inserted numbers, each with the time at which its insert returned."""
         known = len(self.ended_s)
         return ", ".join(f"{n} at {self.ended_s[n]:.3f} s" if n < known else str(n) for n in numbers[:_SHOWN])
 
@@ -77,7 +77,7 @@ class Client:
                 told = attempt(partial(self._session.execute, self._sql, [self.number, len(self.told)]))
                 self.ended_s.append(time.monotonic())
                 self.told.append(told)
-                # The server that a client cannot reach is not helped by more attempts.
+                # Back off after an error, since rapid retries do not help an unreachable server.
                 self._over.wait(self._pause_s if told is Told.ACKNOWLEDGED else 0.01)
         except BaseException as error:
             self.error = error
@@ -86,7 +86,7 @@ class Client:
 
 
 def attempt(insert: Callable[[], object]) -> Told:
-    """What a client knows after an insert. Raises the errors that no fault explains."""
+    """Run an insert and return whether it was acknowledged, refused or left in doubt. Reraise unexpected errors."""
     try:
         insert()
     except Error as error:
@@ -97,10 +97,10 @@ def attempt(insert: Callable[[], object]) -> Told:
 
 
 class Inserts:
-    """Clients at all nodes, as a context manager that starts and stops them.
+    """This context manager starts and stops inserting clients on all nodes.
 
-    urls: of the nodes, by name. clients: at each. pause_s: of a client after each insert. written: the query of
-    what is in their table.
+    `urls` maps node names to URLs, `clients` is the number per node, and `pause_s` the pause after each insert.
+    `written` is the query that reads their table.
     """
 
     def __init__(
@@ -122,9 +122,9 @@ class Inserts:
         self.stop()
 
     def stop(self) -> None:
-        """Let each client end what it is about.
+        """Stop the clients after their current inserts.
 
-        Raises what a client did not expect, and TimeoutError if one gets no answer.
+        Raises a client's unexpected error, or TimeoutError if one gets no response.
         """
         self._over.set()
         for client in self.clients:
@@ -135,13 +135,13 @@ class Inserts:
                 raise client.error
 
     def mark(self) -> dict[int, int]:
-        """For each client, the number that it sends next."""
+        """Map each client to the number that it will insert next."""
         return {client.number: len(client.sent_s) for client in self.clients}
 
     def first_acknowledged(self, mark: Mapping[int, int], nodes: Collection[str], timeout_s: float) -> float:
-        """When the first insert was acknowledged that was sent after `mark` and through one of these nodes.
+        """Wait until one of these nodes acknowledges an insert sent after `mark`, and return when the first did.
 
-        Waits for it. Raises TimeoutError.
+        Raises TimeoutError.
         """
         deadline = time.monotonic() + timeout_s
         begin = dict(mark)
@@ -163,7 +163,7 @@ class Inserts:
         raise TimeoutError(f"no insert was acknowledged in {timeout_s:g} s")
 
     def longest_wait_s(self, begin_s: float, end_s: float) -> float:
-        """The longest time that an insert took, of those that were under way in this time; only after `stop`."""
+        """Return the highest latency of the inserts that overlap a time interval. Call it only after `stop`."""
         return max(
             (
                 ended_s - sent_s
@@ -175,7 +175,7 @@ class Inserts:
         )
 
     def errors(self, begin_s: float, end_s: float) -> int:
-        """How many inserts ended in this time, and were not acknowledged; only after `stop`."""
+        """Count the inserts that ended unacknowledged within a time interval. Call it only after `stop`."""
         return sum(
             told != Told.ACKNOWLEDGED and begin_s <= ended_s <= end_s
             for client in self.clients
@@ -183,14 +183,14 @@ class Inserts:
         )
 
     def count(self, told: Told) -> int:
-        """How many inserts ended so."""
+        """Return the number of inserts with this outcome."""
         return sum(client.told.count(told) for client in self.clients)
 
     def __str__(self) -> str:
         return ", ".join(f"{self.count(told)} {told.name.lower()}" for told in Told)
 
     def audit(self, written: Iterable[Row]) -> Audit:
-        """Compare the rows of the table on one node with what clients were told; only after `stop`."""
+        """Check one node's rows for lost, duplicate, refused and never-sent inserts. Call it only after `stop`."""
         rows: dict[int, set[int]] = {client.number: set() for client in self.clients}
         count = 0
         for number, n in written:

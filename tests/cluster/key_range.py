@@ -1,6 +1,6 @@
-"""Clients that read, update and insert the rows of a range of keys at an easy pace, and know what each must hold.
+"""These clients read, update and insert rows in a key range at a low rate, and track each row's expected value.
 
-The table has the even keys at first, each with 0. A client has keys of its own, so it knows what a read must give.
+The table starts with the even keys, each with the value 0. Clients use disjoint keys, so each can verify its reads.
 """
 
 from __future__ import annotations
@@ -19,15 +19,15 @@ COLUMNS = "ledger (k BIGINT PRIMARY KEY, v BIGINT)"
 
 
 def fill(node: Node, rows: int) -> None:
-    """Give the table its first rows."""
+    """Insert the table's initial rows: even keys with the value 0."""
     node.ask(f"INSERT INTO ledger SELECT 2 * i, 0 FROM range({rows}) r(i)")
 
 
 class KeyRange:
-    """A client for each URL, as a context manager that starts and stops them.
+    """This context manager starts and stops one client for each URL.
 
-    keys: those that they use, from an even one on. pause_s: of each after a statement. statements: how many have
-    succeeded. longest_write_s: how long one has waited. wrong: errors, and reads that gave something else.
+    `keys` is their key range, which starts at an even key, and `pause_s` the pause between statements. `statements`
+    counts the successes, `longest_write_s` is the highest write latency, and `wrong` lists errors and incorrect reads.
     """
 
     def __init__(self, urls: Sequence[str], keys: range, pause_s: float) -> None:
@@ -53,7 +53,10 @@ class KeyRange:
             thread.join(PATIENCE_S)
 
     def audit(self, node: Node, rows: int) -> list[str]:
-        """What is wrong, once the clients have stopped. rows: as the table was filled."""
+        """Return the stopped clients' errors and any differences from the expected table.
+
+        `rows` is its initial size.
+        """
         expected = dict.fromkeys(range(0, 2 * rows, 2), 0) | self._values
         found = node.ask("SELECT k, v FROM ledger")
         differing = sorted(set(found) ^ set(expected.items()))

@@ -1,6 +1,6 @@
-"""Sessions that insert, update and read by key, and know what the table must have: what they were told is done.
+"""These sessions insert, update and read by key, and track the acknowledged writes that the table must contain.
 
-Each has keys of its own. After a write whose outcome nobody knows, it reads the row, and believes either state.
+Sessions use disjoint keys. After a write with an unknown outcome, a session reads the row and accepts either state.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _LOAD_ROWS = 250_000
 
 
 def load(node: Node, clause: str, rows: int, payload_bytes: int = 32) -> None:
-    """Make the table `ledger`, with so many rows that nobody has written yet."""
+    """Create the table `ledger`, and load `rows` rows with version 0."""
     node.ask(f"CREATE TABLE ledger {COLUMNS} {clause}")
     payload = " || ".join(f"md5((i + {part})::VARCHAR)" for part in range(payload_bytes // 32))
     step = _LOAD_ROWS * 32 // payload_bytes
@@ -35,7 +35,7 @@ def load(node: Node, clause: str, rows: int, payload_bytes: int = 32) -> None:
 
 @dataclass(frozen=True)
 class Write:
-    """ended_s: by `time.monotonic`. waited_s: from its first try until it was done."""
+    """A `Write` has its completion time by `time.monotonic`, and its latency including retries."""
 
     ended_s: float
     waited_s: float
@@ -43,10 +43,11 @@ class Write:
 
 @dataclass
 class Ledger:
-    """rows: how many `load` has made. pause_s: of each session, between two writes.
+    """A `Ledger` runs the sessions as a context manager, on a table in which `load` has created `rows` rows.
 
-    in_transactions: whether half of them read their row again between BEGIN and COMMIT. versions: of the keys that were
-    written. errors: by SQLSTATE and message.
+    `pause_s` is each session's pause between writes. With `in_transactions`, half of the sessions write and reread
+    their row between BEGIN and COMMIT. `versions` maps each written key to its version, and `errors` counts errors by
+    SQLSTATE and message.
     """
 
     urls: Sequence[str]
@@ -72,12 +73,12 @@ class Ledger:
             thread.join()
 
     def since(self, begun_s: float) -> tuple[float, float]:
-        """The writes a second since a moment, and the longest wait among them."""
+        """Return the writes per second since a given time, and their highest latency."""
         waits = [write.waited_s for write in list(self.writes) if write.ended_s >= begun_s]
         return len(waits) / (time.monotonic() - begun_s), max(waits, default=float("inf"))
 
     def check(self, node: Node) -> list[str]:
-        """All that was wrong, and is, once the sessions have ended."""
+        """Return the violations that the sessions saw, and those in the final table. The sessions must have ended."""
         written = node.ask("SELECT id, version FROM ledger WHERE version > 0 ORDER BY id", 600)
         lost = set(self.versions.items()).symmetric_difference(written)
         counted = "count(*), count(DISTINCT id), count(*) FILTER (left(payload, 32) <> md5(id::VARCHAR))"
@@ -133,7 +134,7 @@ class Ledger:
 
 
 class _Client:
-    """One session, which goes to the next node when it has lost its own."""
+    """This is one session, which moves to the next node when it loses its connection."""
 
     def __init__(self, ledger: Ledger, number: int) -> None:
         self.last = number
@@ -143,7 +144,7 @@ class _Client:
         self._database = self._session = None
 
     def run(self, sql: str, parameters: list) -> tuple[int, list] | None:
-        """The count and the rows of a statement; None after an error."""
+        """Run a statement and return its row count and rows, or record its error and return None."""
         try:
             if self._session is None:
                 self._database = connect_remote(self._ledger.urls[self._turn % len(self._ledger.urls)])
@@ -159,7 +160,10 @@ class _Client:
             return None
 
     def transact(self, sql: str, parameters: list) -> tuple[int, list] | None:
-        """As `run`, for a write of the ledger in a transaction of its own."""
+        """Run a write in its own transaction and read it back.
+
+        Return its row count and rows, or None after an error.
+        """
         key, version = parameters[:2] if sql.startswith("INSERT") else reversed(parameters)
         done = self.run("BEGIN", []) and self.run(sql, parameters)
         seen = done and self.run("SELECT version FROM ledger WHERE id = ?", [key])
@@ -168,6 +172,7 @@ class _Client:
         return done if self.run("COMMIT" if seen else "ROLLBACK", []) and seen else None
 
     def version(self, key: int) -> int | None:
+        """Read a key's version, or None if it has no row, retrying after errors. Raises TimeoutError."""
         ends_s = time.monotonic() + PATIENCE_S
         while (done := self.run("SELECT version FROM ledger WHERE id = ?", [key])) is None:
             if time.monotonic() > ends_s:

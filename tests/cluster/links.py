@@ -1,13 +1,13 @@
-"""TCP relays that do to connections what networks do: hold them up, slow them down, end them.
+"""These TCP relays inject network faults: they stall, slow down and reset connections.
 
-Each relay stands before one listener, a node's for other nodes or one for clients, and whoever connects is given the
-relay's address. A fault is for what goes one way between two names, so a node may be heard and not hear. `before` and
-`after` have something done at an exact place in a stream, such as a kill before the second COMMIT arrives.
+Each relay proxies one listener, for peers or for clients, who are given the relay's address. A fault applies to one
+direction between two named endpoints, so partitions can be asymmetric. `before` and `after` run an action at an exact
+position in a stream, such as a kill before the second COMMIT arrives.
 
-Promises: when a method has returned, what it says holds for every byte that has not left its relay; bytes arrive in
-order, once and whole, or their connection ends, as with TCP. What is held up arrives when the fault is over, as what
-TCP has sent again and again does.
-Unlike in a network, who connects while all is held up is connected, and hears nothing.
+Once a method returns, its effect applies to every byte that has not left its relay. As with TCP, bytes arrive intact,
+in order and once, or their connection ends. Stalled bytes arrive when the fault ends, like TCP retransmissions.
+
+Unlike on a real network, connecting succeeds during a partition, but no data arrives.
 """
 
 from __future__ import annotations
@@ -24,29 +24,29 @@ from typing import TypeAlias, TypeVar
 from .ways import ANY, Action, Fault, Trigger, Way, Ways
 
 CLIENT = "client"
-"""Who connects and is none of the nodes."""
+"""This is the name of any connecting peer that is not a node."""
 
 NameOf: TypeAlias = Callable[[bytes], str]
-"""Gets what comes first on a connection."""
+"""This callback names the connecting peer, given the first bytes of its connection."""
 
 _T = TypeVar("_T")
 _Piece: TypeAlias = tuple[float, bytes | None]
-"""When it is to arrive, and what: b"" for the end of the stream, None for a connection that was reset."""
+"""This pairs a delivery time with data, which is b"" at the end of the stream and None for a connection reset."""
 
 _READ_BYTES = 1 << 16
 _WAITING_MAX = 64
-"""Pieces that wait in one direction of a connection. Then its sender has to wait, too."""
+"""At most this many chunks are queued in each direction of a connection. After that, the sender blocks."""
 _REMEMBERED_BYTES = 256
-"""Of what has gone a way: the longest match that is found although it came in pieces."""
+"""This many sent bytes are retained per direction, which limits the length of a match that spans chunks."""
 _DEADLINE_S = 30.0
 _ACCEPT_ROUNDS = 5
-"""Of the loop, in which a connection that was accepted gets a task that has begun: only that closes it."""
+"""An accepted connection's task starts within this many event loop iterations. Only that task can close it."""
 _AT_ONCE = struct.pack("ii", 1, 0)
-"""For SO_LINGER: closing resets the connection."""
+"""With this SO_LINGER value, closing resets the connection."""
 
 
 class Links:
-    """The relays of a test, in a thread of their own. Any thread, and any action, may call its methods."""
+    """`Links` runs a test's relays in its own thread. Any thread, and any triggered action, may call its methods."""
 
     def __init__(self) -> None:
         self.ways = Ways()
@@ -54,15 +54,16 @@ class Links:
         self._tasks: set[asyncio.Task[None]] = set()
         self._servers: list[asyncio.Server] = []
         self._changed = asyncio.Event()
-        """Set, and replaced, when faults change."""
+        """This event is set and replaced whenever the faults change."""
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever, name="links")
         self._thread.start()
 
     def relay(self, name: str, address: str, at: str = "127.0.0.1:0", name_of: NameOf | None = None) -> str:
-        """A new relay before the listener at `address`, which is that of `name`. Returns where it listens.
+        """Start a TCP relay to the listener of `name` at `address`, and return the relay's address.
 
-        at: where it is to; port 0 for any. name_of: tells who has connected; without it, that is CLIENT.
+        `at` is the address to bind, with port 0 for any. `name_of` identifies a connecting peer, which is otherwise
+        CLIENT.
         """
         host, _, port = address.rpartition(":")
         own_host, _, own_port = at.rpartition(":")
@@ -77,20 +78,23 @@ class Links:
         return self._run(listen())
 
     def set_fault(self, source: str, target: str, fault: Fault) -> None:
-        """Have this befall all that goes from one to the other; either may be ANY. Of several the worst counts."""
+        """Apply a fault to all traffic from `source` to `target`.
+
+        Either may be ANY, and the worst matching fault wins.
+        """
         self._call(lambda: self._set({Way(source, target): fault}))
 
     def cut(self, one: str, other: str = ANY) -> None:
-        """Let nothing more arrive, either way. Nobody is told: they can only wait in vain."""
+        """Partition two endpoints by silently stalling their traffic in both directions."""
         way, held = Way(one, other), Fault(is_held=True)
         self._call(lambda: self._set({way: held, way.back: held}))
 
     def heal(self) -> None:
-        """End all faults. What was held up arrives."""
+        """End all network faults, so that stalled data is delivered."""
         self._call(lambda: self._set({}))
 
     def hang_up(self, one: str, other: str = ANY) -> None:
-        """Reset all connections between the two. New ones can be made."""
+        """Reset all connections between two endpoints. New connections are still accepted."""
         between = Way(one, other)
 
         def reset() -> None:
@@ -103,20 +107,24 @@ class Links:
     def after(
         self, match: bytes, count: int, action: Action, source: str = ANY, target: str = ANY
     ) -> threading.Event:
-        """Do something when these bytes have gone from one to the other so many times, before anything follows them.
+        """Schedule an action for right after a byte pattern has passed from `source` to `target` `count` times.
 
-        Returns an event that is set when it is done. A match is at most 256 bytes of one connection.
+        No later bytes pass first. Return an event that is set once the action has run. The pattern has at most 256
+        bytes, and must occur within one connection.
         """
         return self._add(Trigger(Way(source, target), match, count, action, lets_through=True))
 
     def before(
         self, match: bytes, count: int, action: Action, source: str = ANY, target: str = ANY
     ) -> threading.Event:
-        """Like `after`, but the last match has not arrived yet when it happens; its first part may have."""
+        """Schedule an action for just before a byte pattern is fully delivered for the `count`th time.
+
+        A prefix of it may have arrived. Return an event that is set once the action has run.
+        """
         return self._add(Trigger(Way(source, target), match, count, action, lets_through=False))
 
     def close(self) -> None:
-        """End all connections, and the thread. Closing twice is fine."""
+        """Close all relays and connections, and stop the thread. This is idempotent."""
         if self._loop.is_closed():
             return
 
@@ -132,7 +140,7 @@ class Links:
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
-            await asyncio.sleep(0)  # Sockets are closed one round after their transports were aborted.
+            await asyncio.sleep(0)  # Sockets close one loop iteration after their transports are aborted.
 
         self._run(end())
         self._loop.call_soon_threadsafe(self._loop.stop)
@@ -146,7 +154,7 @@ class Links:
         self.close()
 
     async def until_free(self, way: Way) -> None:
-        """Return when nothing is held up on this way."""
+        """Wait until no fault stalls the traffic in this direction."""
         while self.ways.is_held(way):
             await self._changed.wait()
 
@@ -154,8 +162,8 @@ class Links:
         return asyncio.run_coroutine_threadsafe(work, self._loop).result(_DEADLINE_S)
 
     def _call(self, function: Callable[[], None]) -> None:
-        """Run it in the thread of the relays, and wait for that."""
-        if threading.current_thread() is self._thread:  # An action does it.
+        """Run a function in the relays' thread, and wait for it."""
+        if threading.current_thread() is self._thread:  # The caller is a triggered action.
             function()
             return
 
@@ -165,7 +173,7 @@ class Links:
         self._run(call())
 
     def _set(self, faults: dict[Way, Fault]) -> None:
-        """Add faults; end all if there are none to add."""
+        """Add network faults, or clear all of them if none are given."""
         self.ways.faults = {**self.ways.faults, **faults} if faults else {}
         self._changed.set()
         self._changed = asyncio.Event()
@@ -198,7 +206,7 @@ class Links:
         reader: asyncio.StreamReader,
         writer: asyncio.StreamWriter,
     ) -> None:
-        """Give a new connection the listener that it is for, until it ends."""
+        """Identify the peer of an accepted connection, and relay it to its listener until it ends."""
         with closing(writer):
             first, source = b"", CLIENT
             if name_of is not None:
@@ -216,7 +224,7 @@ class Links:
 
 
 class _Connection:
-    """Two connections, of which each gets what comes from the other. way: from who has connected to the listener."""
+    """This forwards data between two sockets. `way` is the direction from the connecting peer to the listener."""
 
     def __init__(
         self, links: Links, way: Way, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
@@ -227,9 +235,9 @@ class _Connection:
         self._writers = [writer]
 
     async def run(self, host: str, port: int, first: bytes) -> None:
-        """Connect to the listener, and carry bytes until both directions have ended or one of them fails.
+        """Connect to the listener, and forward bytes until both directions have ended or one of them fails.
 
-        first: what was read already of who has connected.
+        `first` has the bytes that were already read from the connecting peer.
         """
         try:
             await self._links.until_free(self.way)
@@ -240,27 +248,27 @@ class _Connection:
                     (self.way, self._reader, writer),
                     (self.way.back, reader, self._writers[0]),
                 ):
-                    target.transport.set_write_buffer_limits(0)  # What the relay has sent, it no longer has.
+                    target.transport.set_write_buffer_limits(0)  # Sent bytes must not stay buffered here.
                     waiting: asyncio.Queue[_Piece] = asyncio.Queue(_WAITING_MAX)
                     if first and source is self._reader:
                         waiting.put_nowait((self._now() + self._links.ways.delay_s(way), first))
                     group.create_task(self._take(way, source, waiting))
                     group.create_task(self._give(way, waiting, target))
         except* OSError:
-            self.reset()  # So that who is still there hears of it.
+            self.reset()  # This notifies the remaining peer.
         finally:
             for writer in self._writers:
                 writer.close()
 
     def reset(self) -> None:
-        """End both connections at once, and lose what is under way."""
+        """Reset both sockets immediately, discarding the data in flight."""
         for writer in self._writers:
             if not writer.is_closing():
                 writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _AT_ONCE)
                 writer.transport.abort()
 
     async def _take(self, way: Way, source: asyncio.StreamReader, waiting: asyncio.Queue[_Piece]) -> None:
-        """Read all that comes, and note when it is to arrive."""
+        """Read a stream to its end, and queue each chunk with its delivery time."""
         data: bytes | None = b"more"
         while data:
             try:
@@ -270,7 +278,7 @@ class _Connection:
             await waiting.put((self._now() + self._links.ways.delay_s(way), data))
 
     async def _give(self, way: Way, waiting: asyncio.Queue[_Piece], target: asyncio.StreamWriter) -> None:
-        """Write what waits when its time has come. Raises OSError if the connection is broken on either side."""
+        """Write queued chunks when due, applying faults and triggers. Raises OSError if either side is broken."""
         sent = b""
         while True:
             due, data = await waiting.get()
@@ -292,7 +300,7 @@ class _Connection:
                 try:
                     await target.drain()
                 except OSError:
-                    await self._links.until_free(way.back)  # Only so can the sender hear of it.
+                    await self._links.until_free(way.back)  # The error reaches the sender that way.
                     raise
                 if speed := self._links.ways.bytes_per_s(way):
                     await asyncio.sleep(size / speed)

@@ -1,7 +1,8 @@
-"""This is an application that writes and migrates its PostgreSQL tables, and a reader that checks their mirrors.
+"""This module has an application that writes and migrates PostgreSQL tables, and a reader that checks their mirrors.
 
-Each of its transactions also stores, in the table `ledger`, a query of the table that it has changed and its result.
-A reader that runs this query beside the ledger must get that result, or a warning that the table is stale.
+Each transaction also stores, in the table `ledger`, a query of the table that it has changed and that query's result. A
+reader that runs the query and reads the ledger in one statement must get that result, or a warning that the table is
+stale.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ import psycopg
 from . import mirror
 
 _TABLES = 4
-LIVE_TABLES = _TABLES + 1  # With the ledger.
+LIVE_TABLES = _TABLES + 1  # This includes the ledger.
 _COLUMNS = (
     "SELECT attname FROM pg_attribute WHERE attrelid = %s::regclass AND attname LIKE 'v%%' ORDER BY attnum"
 )
@@ -58,7 +59,7 @@ _OF_PARTITIONS = (
 
 
 class Application:
-    """It keeps its state in the publisher, so a transaction that a crash has lost does no harm."""
+    """The application stores its state in the publisher, so a transaction that is lost in a crash does no harm."""
 
     def __init__(self, address, seed):
         self._address, self._random, self._number = address, random.Random(seed), _TABLES
@@ -75,7 +76,8 @@ class Application:
             connection.execute("CREATE PUBLICATION p FOR ALL TABLES WITH (publish_via_partition_root)")
 
     def run(self, migrations, pause_s, is_over):
-        """Migrates about once per `pause_s`, among 40 writes a second."""
+        """Run about 40 writes a second and one migration per `pause_s`, until `migrations` are done or it is stopped.
+        """
         while self.migrations < migrations and not is_over.wait(0.1):
             with suppress(psycopg.OperationalError), psycopg.connect(self._address) as connection:
                 while self.migrations < migrations and not is_over.wait(0.025):
@@ -104,6 +106,7 @@ class Application:
 
 
 def _read(node, is_over):
+    """Check the mirrored tables against the ledger until stopped, and count the right, wrong and stale reads."""
     host, _, port = node.place.postgres.rpartition(":")
     readings, warnings = Counter(), []
     while not is_over.wait(0.1):
@@ -123,7 +126,10 @@ def _read(node, is_over):
 
 
 def trial(operator, server, migrations, *, pause_s, kill_every_s, seed=1):
-    """Returns the numbers of events and readings, and of tables by the result of VERIFY SUBSCRIPTION."""
+    """Run migrations on a mirrored PostgreSQL while alternately killing a node and the publisher.
+
+    Return the counts of events and reads, and the counts of tables by their result in VERIFY SUBSCRIPTION.
+    """
     application, first, is_over = Application(server.address, seed), operator.cluster["n1"], threading.Event()
     mirror.subscribe(first, server.address)
     counts, pick = Counter(), random.Random(seed).choice

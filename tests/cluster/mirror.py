@@ -1,4 +1,4 @@
-"""pgbench on a real PostgreSQL, mirrored into real nodes, for tests and benchmarks."""
+"""This module runs pgbench on a real PostgreSQL that is mirrored into real nodes, for tests and benchmarks."""
 
 from __future__ import annotations
 
@@ -44,13 +44,13 @@ def subscribe(node, address):
 
 
 def wait(node, timeout_s=10 * PATIENCE_S):
-    """Return when subscription `s` has all that is committed now."""
+    """Wait until subscription `s` has applied everything that the publisher has committed so far."""
     with connect_remote(node.place.url_for(PATIENCE_S)) as database:
         return Subscriptions(database.session).wait("s", timeout_s)
 
 
 def differing_tables(node, address, tables=TABLES):
-    """Those whose count or checksum of all rows is not the publisher's, once the mirror has caught up."""
+    """Wait for the mirror to catch up, and return the tables whose count or checksum differs from the publisher's."""
     wait(node)
     found = []
     for name, columns in tables.items():
@@ -63,6 +63,7 @@ def differing_tables(node, address, tables=TABLES):
 
 @contextmanager
 def _repeating(step):
+    """Call `step` repeatedly in a background thread while the block runs."""
     is_over = threading.Event()
 
     def run():
@@ -79,7 +80,7 @@ def _repeating(step):
 
 
 def running_pgbench(address, *options):
-    """While the block runs, so does pgbench: again, if it loses its server."""
+    """Return a context manager that keeps pgbench running, and restarts it if it loses its server."""
     command = [program("pgbench"), "-n", "-c", "8", "-M", "prepared", "-T", "3600", *options, address]
 
     def run(is_over):
@@ -95,20 +96,20 @@ def running_pgbench(address, *options):
 
 @dataclass
 class Readings:
-    """sums: of the four tables, each time. lags_s: the age of the newest transfer when a query had returned it."""
+    """This has samples of the four tables' `sums`, and in `lags_s` the age of the newest transfer at each read."""
 
     sums: list = field(default_factory=list)
     lags_s: list = field(default_factory=list)
 
     @property
     def unequal(self):
-        """An empty history has no sum, while the balances have 0."""
+        """Return the samples in which the four sums differ. The NULL sum of an empty history counts as 0."""
         return [row for row in self.sums if len({one or 0 for one in row}) > 1]
 
 
 @contextmanager
 def reading(node, pause_s=0.4):
-    """The `Readings` of a client of a node, which goes on after any error."""
+    """Sample a node's replication lag and balance sums during the block, ignoring errors. Yield the `Readings`."""
     readings = Readings()
 
     def read(is_over):

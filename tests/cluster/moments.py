@@ -1,9 +1,10 @@
-"""`python -m tests.cluster.moments`: the bank works while primaries are killed; then random moments are restored.
+"""`python -m tests.cluster.moments` tests point-in-time recovery of a bank workload whose primaries are killed.
 
-Each must have all the money, balances that are just what its ledger says, every transfer that was acknowledged before
-the moment, and none that began behind it. For a while the store is away, during a failover. In the end all nodes are
-killed, and the latest moment tells how much that has cost.
-The exit code is 1 if something was wrong; then the directory with data, logs and archive stays.
+Each randomly chosen restore point must have all the money, balances that match its ledger, every transfer that was
+acknowledged before it, and none that began after it. The archive is unavailable during one failover. Finally all nodes
+are killed, and the latest restore point shows how much was lost.
+
+The exit code is 1 if a check fails. The directory with the data, logs and archive is then preserved.
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ _NEAR_US = 5_000
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """As the options of the command. pause_s: between two base backups, and two steps of the store's absence."""
+    """These are the command's options. `pause_s` separates base backups, and the steps of the archive outage."""
 
     moments: int
     rounds: int = 0
@@ -58,13 +59,13 @@ class Settings:
 
 @dataclass(slots=True)
 class Transfers:
-    """By their numbers, when they began and when they were acknowledged, by this machine's clock."""
+    """This maps transfer numbers to their start and acknowledgment times, by this machine's clock."""
 
     began_us: dict[int, int] = field(default_factory=dict)
     acknowledged_us: dict[int, int] = field(default_factory=dict)
 
     def wrong_in(self, restored: Path, time_us: int) -> Iterator[str]:
-        """What is wrong with the books of a moment, a line each."""
+        """Yield a message for each violated invariant of the bank in a database that was restored to `time_us`."""
         with closing(duckdb.connect()) as books:
 
             def execute(sql: str, parameters: Parameters = None) -> list[Row]:
@@ -82,7 +83,7 @@ class Transfers:
 
 
 def _rows_of(restored: Path, table: str) -> list[Row]:
-    """Those that the database has or, if there are groups, all of these."""
+    """Return a table's rows from a restored database, or from all of its replication groups if it has any."""
     rows: list[Row] = []
     for place in list(restored.glob("groups/*")) or [restored]:
         with Database.open(place, threads=1) as database, database.session() as session:
@@ -91,7 +92,7 @@ def _rows_of(restored: Path, table: str) -> list[Row]:
 
 
 def with_files(place: Place) -> list[str]:
-    """A node whose clients may name directories."""
+    """Return the arguments that start a node with `--allow-files`, so that its clients may name directories."""
     return [*node(place), "--allow-files"]
 
 
@@ -126,12 +127,15 @@ def _transfer(urls: list[str], numbers: Iterator[int], transfers: Transfers, ove
 def _back_up(urls: list[str], over: threading.Event, pause_s: float) -> None:
     with closing(Roaming(urls, 0)) as session:
         while not over.wait(pause_s):
-            with suppress(Error):  # Such as while there is no primary, or no store.
+            with suppress(Error):  # The primary or the archive may be unavailable.
                 session.execute("BACKUP")
 
 
 def _fail_over_without_store(cluster: Cluster, archive: Path, settings: Settings, tell: Tell) -> None:
-    """What the primary has not sent is on its disk, and with the others."""
+    """Kill the primary while the archive is unavailable, and then bring both back.
+
+    Its unarchived WAL then exists only on its own disk and on the replicas.
+    """
     away = archive.rename(archive.with_name("away"))
     try:
         if settings.load_mb:
@@ -151,7 +155,10 @@ def _fail_over_without_store(cluster: Cluster, archive: Path, settings: Settings
 
 
 def work(folder: Path, settings: Settings, tell: Tell) -> tuple[Transfers, int, list[str]]:
-    """Fill `folder/archive`. Gives what was done, from when on, and what nodes have logged that must not be."""
+    """Run the bank with faults while archiving to `folder/archive`.
+
+    Return the transfers, the workload's start time, and the internal errors that the nodes have logged.
+    """
     transfers, over, archive = Transfers(), threading.Event(), folder / "archive"
     with Cluster(folder, 3, with_files) as cluster, ThreadPoolExecutor(_TELLERS + 1) as pool:
         groups = Groups(cluster, settings.groups)
@@ -181,7 +188,7 @@ def work(folder: Path, settings: Settings, tell: Tell) -> tuple[Transfers, int, 
 
 
 def _wait_for_archive(cluster: Cluster, transfers: Transfers) -> None:
-    """Return when the bank works again, and the archive has caught up with it."""
+    """Wait until transfers succeed again, and the archive has caught up with them."""
     count = len(transfers.acknowledged_us)
     until(lambda: len(transfers.acknowledged_us) > count + _TELLERS)
     query = f"SELECT archived_until >= make_timestamptz({now_us()}) FROM duckraft.archive"
@@ -189,7 +196,7 @@ def _wait_for_archive(cluster: Cluster, transfers: Transfers) -> None:
 
 
 def run(folder: Path, settings: Settings, tell: Tell) -> list[str]:
-    """All of it, in an empty directory. Gives what is wrong."""
+    """Run the workload in an empty directory, restore random points in time, and return the violations found."""
     transfers, first_us, wrong = work(folder, settings, tell)
     copy, rng = folder / "restored", random.Random(settings.seed)
 
@@ -205,7 +212,7 @@ def run(folder: Path, settings: Settings, tell: Tell) -> list[str]:
     acknowledged = transfers.acknowledged_us.values()
     tell(f"{len(acknowledged)} transfers acknowledged in {(max(acknowledged) - first_us) / 1e6:.0f} s")
     tell(f"all nodes were killed: the last {max(max(acknowledged) - last_us, 0) / 1e6:.1f} s are lost")
-    # Every other moment is near a commit: an even choice takes many from times without a primary.
+    # Every other restore point is near a commit, since a uniform choice often hits times without a primary.
     near = [
         at_us - rng.randrange(_NEAR_US) for at_us in acknowledged if first_us + _NEAR_US < at_us <= last_us
     ]

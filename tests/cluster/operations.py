@@ -1,4 +1,4 @@
-"""Routine operations on a cluster of real nodes, for tests and benchmarks that watch what its clients notice."""
+"""This module runs routine operations on a real cluster, for tests and benchmarks of their impact on clients."""
 
 from __future__ import annotations
 
@@ -14,17 +14,17 @@ from .processes import PATIENCE_S, Cluster, node
 
 IN_SHARDS = ("ddl-noted", "ddl-applied")
 DDL_STEPS = ("ddl-recorded", *IN_SHARDS, "ddl-forwarded", "ddl-concluding")
-"""Crash points. Those that are not IN_SHARDS are reached only for distributed tables."""
+"""These are the crash points of DDL. Those that are not in `IN_SHARDS` are reached only for distributed tables."""
 _COMPLETE = "SELECT primary_node IS NOT NULL AND len(present_nodes) = len(nodes) FROM duckraft.groups"
 
 
 def wait_for(holds, step_s=0.2):
-    """Seldom, where each look is a connection and a query."""
+    """Poll a condition until it holds, or fail on timeout. Polling is slow, since a check may connect and query."""
     assert until(holds, PATIENCE_S, step_s), "waited in vain"
 
 
 class Operator:
-    """Of a running cluster. armed: the directory of its crash points."""
+    """An `Operator` administers a running cluster. `armed` is the directory whose files enable its crash points."""
 
     def __init__(self, cluster, armed):
         self.cluster = cluster
@@ -35,17 +35,18 @@ class Operator:
         return self.cluster["n1"].ask(sql)
 
     def form_groups(self, replicas=3):
-        """Return when the nodes have formed them."""
+        """Set the number of replicas, and wait until the nodes have formed healthy replication groups."""
         self.ask(f"SET CLUSTER replicas = {replicas}")
         wait_for(lambda: self.ask(_COMPLETE))
         self.wait_until_complete()
 
     def wait_until_complete(self):
+        """Wait until all nodes are up, and every replication group has a primary and all its replicas."""
         self.cluster.wait_until_healthy()
         wait_for(lambda: (False,) not in self.ask(_COMPLETE))
 
     def fail_over(self, turn):
-        """Have a primary hand over: the metadata group's and those of the other groups, in turn."""
+        """Force a planned failover. `turn` selects the metadata group or one of the other groups, in rotation."""
         primaries = self.ask("SELECT primary_node FROM duckraft.groups ORDER BY group_name")
         if not (at := turn % (len(primaries) + 1)):
             self.ask("FAILOVER")
@@ -55,7 +56,7 @@ class Operator:
         self.ask(f"RESUME NODE {name}")
 
     def restart(self):
-        """A rolling restart, to its end."""
+        """Run a rolling restart, wait until it is complete, and return the nodes in restart order."""
         log = self.cluster["n1"].place.log
         starts = log.read_text().count("postgres")
         order = [name for (name,) in self.ask("RESTART CLUSTER")]
@@ -64,7 +65,7 @@ class Operator:
         return order
 
     def terms(self):
-        """How many primaries have taken over so far, as the nodes have logged it."""
+        """Return how many times a node has become a primary in any group, according to the logs."""
         lines = (
             line for one in self.cluster.nodes.values() for line in one.place.log.read_text().splitlines()
         )
@@ -77,7 +78,10 @@ class Operator:
         )
 
     def kill_during_ddl(self, step, bank):
-        """Have DDL kill whoever reaches a step; the seconds until all other nodes take transfers again."""
+        """Run DDL that kills the process which reaches a crash point, and then restore the cluster.
+
+        Return the seconds until all nodes but the former primary accepted transfers again.
+        """
         self._changes += 1
         name = f"i{self._changes}"
         create, drop = (
@@ -106,7 +110,7 @@ class Operator:
         return took_s
 
     def kill_primary(self, bank):
-        """SIGKILL; the seconds until all other nodes take transfers again."""
+        """Kill and later restart the primary. Return the seconds until all other nodes accepted transfers again."""
         primary = self.cluster.primary()
         killed_s = time.monotonic()
         primary.kill()
@@ -119,7 +123,10 @@ class Operator:
 
 @contextmanager
 def operated(folder, nodes, program=node, *, crashes=True, detached=False, **options):
-    """An `Operator` of a new cluster, which has groups if it has more than three nodes. crashes: at crash points."""
+    """Start a cluster and yield its `Operator`.
+
+    A cluster of more than three nodes forms replication groups. `crashes` enables crash points.
+    """
     armed = folder / "armed"
     armed.mkdir()
     cluster = Cluster(folder, nodes, program, **options)

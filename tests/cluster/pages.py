@@ -1,4 +1,4 @@
-"""Nodes that show their pages to browsers."""
+"""This module starts nodes that serve the web dashboard."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from .processes import Place, node
 
 
 class Pages:
-    """The program of a cluster's nodes, each with a page at a port of its own."""
+    """This `Program` starts each node of a cluster with a dashboard on its own port."""
 
     def __init__(self) -> None:
         self._ports: dict[str, int] = {}
@@ -20,5 +20,5 @@ class Pages:
         return [*node(place), "--http", f"127.0.0.1:{self._ports[place.name]}"]
 
     def url(self, name: str) -> str:
-        """Where the page of a node is."""
+        """Return the URL of a node's dashboard."""
         return f"http://127.0.0.1:{self._ports[name]}"

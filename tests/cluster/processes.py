@@ -1,9 +1,10 @@
-"""Real nodes: processes on free ports of the loopback, with a directory each, that can be killed, paused and cut off.
+"""This module runs real nodes, which a test can kill, pause and partition, as processes on free loopback ports.
 
-Promises: a node has the same ports in all its lives, so that clients can come back to it; whatever happens, all its
-processes have ended when the block ends, and no others were touched.
-Leaves to others: what faults are for (`trouble.py`), relays (`links.py`), small disks (`disks.py`), sessions
-(`clients.py`), groups (`groups.py`).
+A node has its own directory, and keeps its ports across restarts so that clients can reconnect. All its processes have
+exited when the cluster's block ends, whatever happens, and no other process is touched.
+
+See `trouble.py` for fault injection, `links.py` for relays, `disks.py` for small disks, `clients.py` for sessions and
+`groups.py` for replication groups.
 """
 
 from __future__ import annotations
@@ -38,19 +39,19 @@ from .links import CLIENT, Links
 from .zygote import ForkedNode, wait_until_stopped
 
 PATIENCE_S = 120.0
-"""How long anything may take that must come, on a machine that has other things to do."""
+"""This is the timeout for anything that must eventually happen, even on a busy machine."""
 _RELAYS = "127.0.0.2"
-"""The host of all relays: that of a group's process has the same port as the process."""
+"""All relays listen on this host, so that the relay of a group's process can use the same port as the process."""
 _POLL_S, _LOOK_S = 0.05, 2.0
-"""Between two looks at the members, and how long a node may take to answer one."""
+"""These are the interval between membership polls, and the timeout of one poll."""
 _UNDONE = ("57P03", "40001")
-"""What a statement ends with that has done nothing, since there was no primary or it was lost."""
+"""These SQLSTATEs mean that a statement had no effect, because there was no primary or it was lost."""
 _SHARDS, _THREADS, _MEMORY = "4", "1", "900MB"
 
 _BUG = re.compile(
     r"^Traceback .*\n(?:(?: .*)?\n)*(.*)|^.*(?:Traceback|invariant broken|XX000).*", re.MULTILINE
 )
-"""Over several lines, or in one."""
+"""This matches a multi-line traceback, or a single log line with an internal error."""
 
 _MEMBERS = "SELECT node, role, status FROM duckraft.nodes"
 _WITHOUT_CLUSTER = "local"
@@ -58,10 +59,10 @@ _WITHOUT_CLUSTER = "local"
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """Where a node lives. All addresses are HOST:PORT.
+    """This has a node's name, files and addresses, which are all HOST:PORT.
 
-    listen: for other nodes. advertise: where these are to reach it, which may be a relay. join: the advertised address
-    of a node that founds the cluster; empty for that one itself.
+    The node accepts peers on `listen`. They connect to `advertise`, which may be a relay. `join` is the advertised
+    address of the node that bootstraps the cluster, and is empty for that node itself.
     """
 
     name: str
@@ -75,37 +76,37 @@ class Place:
 
     @property
     def log(self) -> Path:
-        """What all its lives have written."""
+        """Return the path of the node's log file, which accumulates across restarts."""
         return self.folder.with_suffix(".log")
 
     @property
     def url(self) -> str:
-        """For `connect_remote`, by clients that go to another node if this one does not answer."""
+        """Return the node's URL with a short connect timeout, for clients that can fail over to another node."""
         return self.url_for(2.0)
 
     def url_for(self, patience_s: float) -> str:
-        """The same for clients that wait for so long."""
+        """Return the node's URL for `connect_remote`, with the given connect timeout."""
         return f"duckraft://test@{self.lines}?sslmode=disable&connect_timeout={patience_s:g}"
 
 
 Program: TypeAlias = Callable[[Place], Sequence[str]]
-"""The arguments of `duckraft` that run a node in its place."""
+"""A `Program` returns the `duckraft` arguments that start a node with the given files and addresses."""
 
 
 def node(place: Place) -> Sequence[str]:
-    """A node of a cluster."""
+    """Return the `duckraft` arguments that start a cluster node."""
     join = ["--join", place.join] if place.join else []
     between = ["--listen", place.listen, "--advertise", place.advertise, "--secret-file", str(place.secret)]
     return ["start", "--name", place.name, "--data", str(place.folder), *between, *join, *_for_clients(place)]
 
 
 def over_etcd(url: str) -> Program:
-    """Nodes whose coordination store is in the etcd that is there."""
+    """Return a `Program` for nodes that use the etcd at this URL as their coordination store."""
     return lambda place: [*node(place), "--etcd", url]
 
 
 def alone(place: Place) -> Sequence[str]:
-    """A server without a cluster."""
+    """Return the `duckraft` arguments that start a standalone server."""
     return ["serve", str(place.folder), *_for_clients(place)]
 
 
@@ -122,7 +123,7 @@ def _for_clients(place: Place) -> list[str]:
 
 
 class Node:
-    """A place, and the process that lives there now. disk: a small one for its data alone, if it has one."""
+    """A `Node` controls the process of one node. `disk` is an optional small disk for its data."""
 
     def __init__(self, place: Place, program: Program, disk: Disk | None = None) -> None:
         self.place = place
@@ -130,35 +131,35 @@ class Node:
         self._arguments = list(program(place))
         self._process: subprocess.Popen[bytes] | ForkedNode | None = None
         self.is_detached = False
-        """Whether it has a session of its own, as a service does. Linux divides the processors among sessions."""
+        """If set, the process gets its own session, as a service does. Linux divides CPU time among sessions."""
         self.environment: dict[str, str] = {}
-        """Beside that of this process."""
+        """These variables are added to the test process's environment."""
 
     @property
     def name(self) -> str:
-        """As the cluster calls it."""
+        """Return the node's name in the cluster."""
         return self.place.name
 
     @property
     def process_id(self) -> int | None:
-        """None while it does not run."""
+        """Return the node's PID, or None while it is stopped."""
         return None if self._process is None else self._process.pid
 
     @property
     def has_ended(self) -> bool:
-        """Whether its process has, by itself."""
+        """Return whether the node's process has exited by itself."""
         return self._running().poll() is not None
 
     def group_processes(self) -> list[int]:
-        """Those that it runs for its groups."""
+        """Return the PIDs of the child processes that the node runs for its replication groups."""
         process = self.process_id
         return [] if process is None else [one for one in children(process) if name_of(one) != SERVER_NAME]
 
     def start(self) -> None:
-        """Begin a life. It may take a while until the node answers."""
+        """Start the node's process, without waiting until it accepts connections."""
         assert self._process is None, f"{self.name} runs"
         environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path), **self.environment}
-        # Else each life of each process would begin by compiling all of the program.
+        # Otherwise every process would compile the whole program on each start.
         environment.pop("PYTHONDONTWRITEBYTECODE", None)
         if (
             "PYTEST_CURRENT_TEST" in environment
@@ -182,16 +183,16 @@ class Node:
             )
 
     def kill(self) -> None:
-        """SIGKILL. When it returns, the process is gone, whatever state it was in. Those of its groups follow it."""
+        """Send SIGKILL to the node and wait until it is gone. Its group processes then exit by themselves."""
         if self._process is not None:
             orphans = self.group_processes()
             self._process.kill()
             self._process.wait()
             self._process = None
-            _signal(orphans, signal.SIGCONT)  # One that is paused would never notice.
+            _signal(orphans, signal.SIGCONT)  # A paused group process would never notice.
 
     def pause(self) -> None:
-        """SIGSTOP. When it returns, no thread of the process runs, and those of its groups have the signal."""
+        """Send SIGSTOP to the node, wait until all its threads have stopped, and then signal its group processes."""
         process = self._running()
         process.send_signal(signal.SIGSTOP)
         if isinstance(process, ForkedNode):
@@ -201,12 +202,12 @@ class Node:
         _signal(self.group_processes(), signal.SIGSTOP)
 
     def resume(self) -> None:
-        """SIGCONT, to the processes of its groups, too."""
+        """Send SIGCONT to the node and its group processes."""
         _signal(self.group_processes(), signal.SIGCONT)
         self._running().send_signal(signal.SIGCONT)
 
     def stop(self) -> int:
-        """SIGTERM. Returns the exit code."""
+        """Send SIGTERM to the node, wait until it exits, and return its exit code."""
         process = self._running()
         process.terminate()
         code = process.wait(PATIENCE_S)
@@ -214,9 +215,10 @@ class Node:
         return code
 
     def ask(self, sql: str, patience_s: float = PATIENCE_S) -> list[Row]:
-        """The rows of a statement, by a connection of its own. Raises errors.Error.
+        """Run a statement on a new connection and return its rows. Raises errors.Error.
 
-        patience_s: for connecting, and for a primary if there is none. A busy machine may hold nodes up for seconds.
+        `patience_s` limits connecting, and retrying while there is no primary. A busy machine may stall nodes for
+        seconds.
         """
         ends_at = time.monotonic() + patience_s
         while True:
@@ -242,11 +244,12 @@ class Node:
 
 
 class Cluster:
-    """Nodes n1, n2, … in a directory, as a context manager that starts them and waits until they serve.
+    """This context manager starts the nodes n1, n2, … in a directory, and waits until they are healthy.
 
-    links: relays between the nodes, if `relayed`; nodes go by their names there. small_disks: which can be filled.
-    failure_timeout: the cluster's from its beginning, for a machine that has much else to do.
-    ports: three for each node, to restart a cluster in a directory that it has used before; free ones if not given.
+    - With `relayed`, `links` has relays between the nodes, which it knows by their names.
+    - `small_disks` gives each node a disk that can be filled.
+    - `failure_timeout` sets that cluster setting from the start, for a busy machine.
+    - `ports` has three ports per node, to restart a cluster in its old directory. The default is free ports.
     """
 
     def __init__(
@@ -268,15 +271,15 @@ class Cluster:
         self._program, self._disk_size, self._failure_timeout = program, disk_size, failure_timeout
         self.links = self._resources.enter_context(Links()) if relayed else None
         self._names: dict[str, str] = {}
-        """Of the nodes, by the ids with which they greet. A guest has that of its node."""
+        """This maps handshake IDs to node names. A node uses its own ID when it connects to a group as a client."""
         self.nodes: dict[str, Node] = {}
         self._folder, self._small_disks = folder, small_disks
         self._add(size, ports)
 
     def _add(self, count: int, fixed_ports: Sequence[int] = ()) -> list[Node]:
-        """So many more nodes, which do not run yet."""
+        """Add `count` nodes without starting them, and return them."""
         secret = self._folder / "secret"
-        ports = iter(fixed_ports or free_ports(3 * count))  # At once: two calls may give the same one.
+        ports = iter(fixed_ports or free_ports(3 * count))  # Separate calls could repeat a port.
         for number in range(len(self.nodes) + 1, len(self.nodes) + count + 1):
             name = f"n{number}"
             listen, postgres, lines = (f"127.0.0.1:{next(ports)}" for _ in range(3))
@@ -290,7 +293,7 @@ class Cluster:
         return list(self.nodes.values())[-count:]
 
     def grow(self, count: int, timeout_s: float = PATIENCE_S) -> None:
-        """Start so many more nodes, and wait until they serve. Raises TimeoutError."""
+        """Start `count` more nodes, and wait until the cluster is healthy. Raises TimeoutError."""
         for each in self._add(count):
             self._resources.callback(each.kill)
             each.start()
@@ -318,13 +321,13 @@ class Cluster:
         return self.nodes[name]
 
     def relay(self, name: str, address: str, port: int = 0) -> str:
-        """Where others reach a listener of a node: at a new relay with this port, if the cluster has relays."""
+        """Return the address for peers of a node's listener: that of a new relay, if the cluster uses relays."""
         if self.links is None:
             return address
         return self.links.relay(name, address, f"{_RELAYS}:{port}", self._name_of)
 
     def replace(self, name: str) -> None:
-        """End a node with all that it has, and start an empty one in its place."""
+        """Kill a node, delete its data, and start an empty node with the same name and addresses."""
         old = self.nodes[name]
         old.kill()
         disk = None
@@ -339,15 +342,15 @@ class Cluster:
         self.nodes[name].start()
 
     def primary(self, timeout_s: float = PATIENCE_S) -> Node:
-        """The node that all who run call the primary. Raises TimeoutError."""
+        """Wait until the responding nodes report exactly one primary, and return it. Raises TimeoutError."""
         return self.nodes[self._agreed(timeout_s)]
 
     def wait_until_healthy(self, timeout_s: float = PATIENCE_S) -> None:
-        """Return when all nodes run, know each other to be up and agree on the primary. Raises TimeoutError."""
+        """Wait until all nodes run, see each other as up and agree on the primary. Raises TimeoutError."""
         self._agreed(timeout_s, everybody=True)
 
     def bugs(self) -> list[str]:
-        """What nodes have logged that must never happen, whatever came of it; each once."""
+        """Return each distinct traceback and internal error in the nodes' logs, with its node and count."""
         return [
             f"{name}: {count} × {bug}"
             for name, each in self.nodes.items()
@@ -355,7 +358,7 @@ class Cluster:
         ]
 
     def _agreed(self, timeout_s: float, *, everybody: bool = False) -> str:
-        """The primary, once all say the same. everybody: and all nodes are up."""
+        """Wait until the nodes report exactly one primary, and return its name. With `everybody`, all must be up."""
         deadline = time.monotonic() + timeout_s
         while True:
             told = {name: self._members(each) for name, each in self.nodes.items()}
@@ -379,7 +382,7 @@ class Cluster:
             time.sleep(_POLL_S)
 
     def _members(self, asked: Node) -> dict[str, tuple[str, str]] | None:
-        """Role and status of each member, as this node tells; None if it tells nothing."""
+        """Return each member's role and status as this node reports them, or None if it does not respond."""
         asked.check()
         if asked.process_id is None:
             return None
@@ -392,7 +395,10 @@ class Cluster:
         }
 
     def _name_of(self, first: bytes) -> str:
-        """Which node greets so: as itself, as the process of a group beside it, or as a guest in one."""
+        """Return the name of the node that sent a handshake, also from a group process or as a group's client.
+
+        An unknown sender is CLIENT.
+        """
         hello = json.loads(first[HEADER_BYTES:])
         name = node_of_member(hello["name"]) or hello["name"]
         if name in self.nodes:
@@ -401,7 +407,7 @@ class Cluster:
 
 
 def find_bugs(log: str) -> list[str]:
-    """Tracebacks in a log, each by its last line, and internal errors."""
+    """Return the last line of each traceback in a log, and the lines that report internal errors."""
     return [found[1] or found[0] for found in _BUG.finditer(log)]
 
 

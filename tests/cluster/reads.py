@@ -1,7 +1,7 @@
-"""Clients that only read, by parameters and in the ways of several drivers, while nodes change their offices and die.
+"""These clients run parameterized reads through several drivers, while nodes fail over and are killed.
 
-Each is at a node of its own. It may lose its connection when that node is killed: then it asks again, at the next node
-of its list that takes it, until its own is back. Any other error is one, and so is a wrong answer.
+Each client has a home node. It may lose its connection when that node is killed. It then retries on the next node that
+accepts it, until its own is back. Any other error counts as a failure, and so does a wrong result.
 """
 
 from __future__ import annotations
@@ -28,25 +28,25 @@ FILL = f"INSERT INTO reading SELECT k, k * k FROM range({KEYS}) AS r (k)"
 _ONE = "SELECT v FROM reading WHERE k = {}"
 _MANY = "SELECT count(*), max(v) FROM reading WHERE k <= {}"
 _PAUSE_S = 0.05
-"""Of each client after a read, so that the nodes hear each other on a busy machine, too."""
+"""Each client pauses this long after a read, so that the nodes stay in contact even on a busy machine."""
 _CONNECT_S = 2
-"""How long a client tries one node."""
+"""This is psycopg's connect timeout for each node."""
 
 
 class Reader(Protocol):
-    """A connection to one node."""
+    """A `Reader` is one driver's connection to a node."""
 
     def read(self, query: str, key: int) -> Sequence[Any]:
-        """The only row of a query with one parameter, for which there is a `{}`."""
+        """Run a query whose `{}` stands for the parameter `key`, and return its only row."""
         ...
 
     def close(self) -> None:
-        """Hang up."""
+        """Close the connection."""
         ...
 
 
 class Psycopg:
-    """Parse, Bind, Describe, Execute and Sync in one go; with `prepare`, Parse only once."""
+    """This driver sends Parse, Bind, Describe, Execute and Sync together. With `prepare`, it parses only once."""
 
     def __init__(self, place: Place, *, prepare: bool) -> None:
         host, port = place.postgres.split(":")
@@ -56,22 +56,22 @@ class Psycopg:
         self._prepare = prepare
 
     def read(self, query: str, key: int) -> Sequence[Any]:
-        """The only row of a query."""
+        """Run a query with `key` as its parameter, and return its only row."""
         row = self._connection.execute(query.format("%s"), [key], prepare=self._prepare).fetchone()
         assert row is not None
         return row
 
     def close(self) -> None:
-        """Hang up."""
+        """Close the connection."""
         self._connection.close()
 
 
 class Pg8000:
-    """Parse, Describe and Sync; then Bind, Execute and Sync."""
+    """This driver sends Parse, Describe and Sync, and then Bind, Execute and Sync."""
 
     def __init__(self, place: Place) -> None:
         host, port = place.postgres.split(":")
-        # The driver closes no socket on which the server hangs up before the log-in.
+        # The driver leaks its socket if the server disconnects before login.
         connected = socket.create_connection((host, int(port)), PATIENCE_S)
         try:
             self._connection = pg8000.native.Connection("test", sock=connected, ssl_context=False)
@@ -80,28 +80,28 @@ class Pg8000:
             raise
 
     def read(self, query: str, key: int) -> Sequence[Any]:
-        """The only row of a query."""
+        """Run a query with `key` as its parameter, and return its only row."""
         row: Sequence[Any] = self._connection.run(query.format(":key"), key=key)[0]
         return row
 
     def close(self) -> None:
-        """Hang up."""
+        """Close the connection."""
         self._connection.close()
 
 
 class Lines:
-    """The line protocol."""
+    """This reader uses duckraft's line protocol."""
 
     def __init__(self, place: Place) -> None:
         self._database = connect_remote(place.url)
         self._session = self._database.session()
 
     def read(self, query: str, key: int) -> Sequence[Any]:
-        """The only row of a query."""
+        """Run a query with `key` as its parameter, and return its only row."""
         return self._session.execute(query.format("?"), [key]).fetchall()[0]
 
     def close(self) -> None:
-        """Hang up."""
+        """Close the connection."""
         self._database.close()
 
 
@@ -111,13 +111,13 @@ WAYS: Mapping[str, Callable[[Place], Reader]] = {
     "pg8000": Pg8000,
     "lines": Lines,
 }
-"""How clients read."""
+"""This maps each driver's name to a function that connects with it."""
 
 _ERRORS = (Error, psycopg.Error, pg8000.native.Error, OSError)
 
 
 class Client:
-    """A thread that reads. home: the index of its node in `places`. kills: how often each node was killed."""
+    """A `Client` reads in a thread. `home` is its node's index in `places`, and `kills` counts each node's kills."""
 
     def __init__(
         self, way: str, places: Sequence[Place], home: int, kills: Mapping[str, int], over: threading.Event
@@ -133,11 +133,11 @@ class Client:
         self._place = places[home]
         self._kills_before = 0
         self._is_away = False
-        """Whether it is at another node for as long as its own is not there."""
+        """This is true while the client uses another node because its home node is down."""
         self.thread = threading.Thread(target=self._work, name=f"{way} at {self._place.name}")
 
     def go_home(self) -> None:
-        """Its own node is back."""
+        """Make the client reconnect to its home node before its next read."""
         self._is_away = False
 
     def _work(self) -> None:
@@ -152,7 +152,7 @@ class Client:
         self._hang_up()
 
     def _read(self, query: str, key: int) -> None:
-        """Ask until there is an answer, or an error that counts."""
+        """Run one read, retrying if its node was killed, and record any other error or a wrong result."""
         expected = [key * key] if query is _ONE else [key + 1, key * key]
         while True:
             try:
@@ -170,7 +170,7 @@ class Client:
             return
 
     def _connected(self) -> Reader:
-        """The connection that is there, or one to the first node that takes it. Raises what the last one says."""
+        """Return the open connection, or connect to the first node that accepts. Raises the last node's error."""
         if self._reader is not None and self._place is not self._places[0] and not self._is_away:
             self._hang_up()
         if self._reader is not None:
@@ -198,7 +198,7 @@ class Client:
 
 
 class Reads:
-    """One client of each way at each node, as a context manager that starts and stops them."""
+    """This context manager starts and stops one reading client for each driver on each node."""
 
     def __init__(self, places: Sequence[Place]) -> None:
         self._over = threading.Event()
@@ -219,22 +219,22 @@ class Reads:
             assert not client.thread.is_alive(), f"{client.thread.name} gets no answer"
 
     def expect_kill(self, node: str) -> None:
-        """The node is killed next: whoever is connected to it may lose that connection."""
+        """Announce that a node is about to be killed, so that its lost connections do not count as errors."""
         self._kills[node] += 1
 
     def all_are_back(self) -> None:
-        """All nodes are there: each client goes to its own."""
+        """Send every client back to its home node, once all nodes are up again."""
         for client in self.clients:
             client.go_home()
 
     def count(self) -> int:
-        """How often they have read."""
+        """Return the total number of reads by all clients."""
         return sum(client.reads for client in self.clients)
 
     def errors(self) -> Counter[str]:
-        """What went wrong, and how often."""
+        """Return how often each error or wrong result has occurred, over all clients."""
         return sum((client.errors for client in self.clients), Counter())
 
     def longest_s(self) -> float:
-        """How long a read has taken at most."""
+        """Return the highest read latency of any client, in seconds."""
         return max(client.longest_s for client in self.clients)

@@ -1,6 +1,6 @@
-"""What befalls nodes: they are killed, paused or cut off, and come back.
+"""This module injects and heals node faults: kills, pauses, network partitions and full disks.
 
-`Trouble` does so all the time, while a workload runs.
+`Trouble` does so continuously while a workload runs.
 """
 
 from __future__ import annotations
@@ -22,17 +22,18 @@ Tell: TypeAlias = Callable[[str], None]
 
 _CALM_S = 1.0
 _TROUBLE_S = 3.0
-"""At most, between two faults and during one."""
+"""These are the longest interval between two faults, and the longest duration of one."""
 _PRIMARY = 0.6
-"""How often a primary is aimed at: that of the cluster, or of a group."""
+"""This fraction of the faults targets a primary, of the cluster or of a replication group."""
 _ALONE = 0.5
-"""How often that of a group is struck without the node beside which it runs."""
+"""This fraction of the kills and pauses of a group's primary hits only its process, and not its node."""
 
 
 class Fault(StrEnum):
-    """KILL: SIGKILL. PAUSE: SIGSTOP. CUT: no other node hears it or is heard; its clients reach it all the same.
+    """A `Fault` is a kind of node failure.
 
-    FILL: its disk is full.
+    KILL sends SIGKILL, and PAUSE sends SIGSTOP. CUT partitions the node from its peers, but not from its clients. FILL
+    fills its disk.
     """
 
     KILL = "kill"
@@ -42,13 +43,13 @@ class Fault(StrEnum):
 
 
 OF_A_PROCESS = (Fault.KILL, Fault.PAUSE)
-"""What can befall the process of a group alone. Whatever befalls a node befalls those of its groups, too."""
+"""These faults can target a single group process. A fault of a node always affects its group processes too."""
 
 
 def strike(cluster: Cluster, node: Node, fault: Fault, process: int | None = None) -> None:
-    """Begin a fault. It is in force when this returns. CUT needs a cluster that is `relayed`, FILL `small_disks`.
+    """Inject a fault into a node, or only into its group process with the PID `process`.
 
-    process: of one of the node's groups, if it is to befall that alone.
+    The fault is in effect on return. CUT needs a cluster that is `relayed`, and FILL one with `small_disks`.
     """
     match fault:
         case _ if process is not None:
@@ -66,10 +67,10 @@ def strike(cluster: Cluster, node: Node, fault: Fault, process: int | None = Non
 
 
 def mend(cluster: Cluster, node: Node, fault: Fault, process: int | None = None) -> None:
-    """End a fault. The node may need a while to come back."""
+    """Heal an injected fault, without waiting for the node to recover."""
     match fault:
         case Fault.KILL if process is not None:
-            pass  # Its node starts it again.
+            pass  # The node restarts its group process.
         case Fault.KILL:
             node.start()
         case Fault.PAUSE:
@@ -83,10 +84,10 @@ def mend(cluster: Cluster, node: Node, fault: Fault, process: int | None = None)
 
 
 class Trouble:
-    """One fault after the other, as a context manager: when the block ends, all nodes are there and healthy.
+    """This context manager injects one fault after another. When its block ends, all nodes are up and healthy.
 
-    A round is a fault that was struck and mended. rounds: after how many it sets `over`; None for no end. Whoever else
-    sets that ends it, too. tell: told of each round.
+    A round injects and heals one fault, and is reported to `tell`. The event `over` is set after `rounds` rounds,
+    unless that is None. Another thread may set it to stop earlier.
     """
 
     def __init__(
@@ -124,7 +125,7 @@ class Trouble:
 
     @property
     def count(self) -> int:
-        """How many rounds there have been."""
+        """Return the number of faults that have been injected and healed."""
         return self._mended.total()
 
     def _work(self) -> None:
@@ -151,7 +152,7 @@ class Trouble:
         self._tell(f"{self.count:4}  {time.monotonic() - began_s:4.1f} s  {fault} {whom}")
 
     def _aim(self, fault: Fault) -> tuple[Node, int | None, str]:
-        """Whom to strike: a node, the process of one of its groups if it is that alone, and who that is in words."""
+        """Choose a fault's target. Return the node, a group process's PID or None for all, and a description."""
         if self._random.random() > _PRIMARY:
             node = self._random.choice(list(self._cluster.nodes.values()))
             return node, None, node.name

@@ -1,6 +1,6 @@
-"""What befalls the bytes that go from one name to another: faults, and actions at an exact place in a stream.
+"""This module models network faults, and actions at exact stream positions, between named endpoints.
 
-No socket, no clock and no thread; `links.py` has them.
+It uses no sockets, clocks or threads. Those are in `links.py`.
 """
 
 from __future__ import annotations
@@ -13,29 +13,29 @@ from typing import TypeAlias
 ANY = "*"
 
 Action: TypeAlias = Callable[[str, str], object]
-"""What is to happen at a place in a stream, which goes from one name to another."""
+"""An `Action` runs at a position in a stream, and gets the names of its source and target."""
 
 
 @dataclass(frozen=True, slots=True)
 class Way:
-    """From one name to another; either may be ANY."""
+    """This is the direction from one named endpoint to another. Either may be ANY."""
 
     source: str
     target: str
 
     def includes(self, other: Way) -> bool:
-        """Whether what holds for this way holds for the other one."""
+        """Return whether this direction matches another, with ANY as a wildcard."""
         return self.source in (ANY, other.source) and self.target in (ANY, other.target)
 
     @property
     def back(self) -> Way:
-        """The opposite way."""
+        """Return the opposite direction."""
         return Way(self.target, self.source)
 
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """is_held: nothing arrives. delay_s: how much later it does. bytes_per_s: how much, at most; 0 for any amount."""
+    """A `Fault` stalls traffic (`is_held`), delays it (`delay_s`), or limits it to `bytes_per_s` unless that is 0."""
 
     is_held: bool = False
     delay_s: float = 0.0
@@ -44,9 +44,9 @@ class Fault:
 
 @dataclass(slots=True, eq=False)
 class Trigger:
-    """An action that waits for its place: the last of `left` matches.
+    """A `Trigger` runs an action at the last of `left` more matches of a byte pattern.
 
-    lets_through: it acts behind the match, not before it. done: set when it has acted.
+    With `lets_through` it runs after that match is delivered, and otherwise before. `done` is set once it has run.
     """
 
     way: Way
@@ -57,9 +57,9 @@ class Trigger:
     done: threading.Event = field(default_factory=threading.Event)
 
     def place(self, sent: bytes, data: bytes) -> int | None:
-        """Before which byte of `data` something is to be done for the next match that ends in it.
+        """Return the offset in `data` at which to count the next pattern match that ends in it, or None.
 
-        None if there is no match. sent: what went before `data`.
+        `sent` has the bytes that preceded `data`.
         """
         overlap = min(len(sent), len(self.match) - 1)
         found = (sent[len(sent) - overlap :] + data).find(self.match)
@@ -70,26 +70,29 @@ class Trigger:
 
 
 class Ways:
-    """All faults and triggers there are."""
+    """This holds all active network faults and triggers."""
 
     def __init__(self) -> None:
         self.faults: dict[Way, Fault] = {}
         self.triggers: list[Trigger] = []
 
     def is_held(self, way: Way) -> bool:
-        """Whether nothing may arrive."""
+        """Return whether a fault stalls all traffic in this direction."""
         return any(fault.is_held for fault in self._on(way))
 
     def delay_s(self, way: Way) -> float:
-        """How much later bytes arrive that come now."""
+        """Return the latency that faults currently add in this direction, in seconds."""
         return max((fault.delay_s for fault in self._on(way)), default=0.0)
 
     def bytes_per_s(self, way: Way) -> float:
-        """How many may arrive; 0 for any number."""
+        """Return the bandwidth limit in this direction, or 0 for none."""
         return min((fault.bytes_per_s for fault in self._on(way) if fault.bytes_per_s), default=0.0)
 
     def next_place(self, way: Way, sent: bytes, data: bytes) -> tuple[int, list[Trigger]]:
-        """How much of `data` can go before a match counts, and for whom. sent: what went this way right before."""
+        """Return how many bytes of `data` can be sent before the next pattern match, and the triggers that match.
+
+        `sent` has the bytes that preceded `data`.
+        """
         places = [
             (place, trigger)
             for trigger in self.triggers
@@ -99,7 +102,7 @@ class Ways:
         return first, [trigger for place, trigger in places if place == first]
 
     def count(self, trigger: Trigger, way: Way) -> None:
-        """A match has come to its place: act if it is the one that was waited for."""
+        """Count a match of a trigger's pattern. If it is the last one, remove the trigger and run its action."""
         trigger.left -= 1
         if not trigger.left:
             self.triggers.remove(trigger)

@@ -1,7 +1,7 @@
-"""What runs on a cluster while its nodes fail, and what must hold of it then.
+"""This module defines the workloads that run on a cluster while its nodes fail, and their invariants.
 
-Several workloads can run at the same time, under the same faults: each has tables of its own, which are over all groups
-if there are any.
+Several can run concurrently under the same faults. Each has its own tables, which are distributed over all replication
+groups if there are any.
 """
 
 from __future__ import annotations
@@ -33,14 +33,14 @@ _ACCOUNTS = 32
 _KEY_SESSIONS = 4
 _LOADED_ROWS, _LOAD_PAUSE_S = 150_000, 0.5
 _TRANSACTIONS_PER_S = 400
-"""More than a cluster makes of such that wait for each other: the time ends them."""
+"""A cluster cannot reach this rate with contending transactions, so the time limit ends the workload."""
 
 
 @dataclass(frozen=True, slots=True)
 class Stage:
-    """Where workloads run. seconds: for how long at most. seed: of their choices.
+    """This is the environment of the workloads, with their time limit in `seconds` and their random `seed`.
 
-    has_foreign_keys: whether the tables of the bank and the lists get some.
+    `has_foreign_keys` adds foreign keys to the tables of the bank and list workloads.
     """
 
     cluster: Cluster
@@ -51,22 +51,22 @@ class Stage:
 
     @property
     def urls(self) -> dict[str, str]:
-        """Of the nodes, by name."""
+        """Return the nodes' URLs by name."""
         return {name: node.place.url for name, node in self.cluster.nodes.items()}
 
     def make(self, sql: str) -> list[Row]:
-        """Run a statement that makes a table, or its first rows."""
+        """Run a setup statement on n1 and return its rows. A new table is distributed over the groups, if any."""
         return self.cluster["n1"].ask(self.groups.spread(sql) if sql.startswith("CREATE TABLE") else sql)
 
 
 Audit: TypeAlias = Callable[[], tuple[str, list[str]]]
-"""Called when the cluster is healthy again: what was done in a line, and a line for each thing that is wrong."""
+"""An `Audit` runs once the cluster is healthy again, and returns a summary line and a list of violations."""
 Work: TypeAlias = Callable[[threading.Event], Audit]
-"""Goes on until the event is set."""
+"""This function runs a workload until the event is set, and returns its `Audit`."""
 
 
 def run(stage: Stage, names: Iterable[str], trouble: Trouble, tell: Tell) -> list[str]:
-    """Run these workloads until the time or the trouble is over, or one of them fails. Returns what is wrong."""
+    """Run the named workloads until time is up, the faults are over or one fails, and return the violations."""
     works = {name: WORKLOADS[name](stage) for name in names}
     with ThreadPoolExecutor(len(works)) as pool, trouble:
         running = {name: pool.submit(work, trouble.over) for name, work in works.items()}
@@ -83,7 +83,7 @@ def run(stage: Stage, names: Iterable[str], trouble: Trouble, tell: Tell) -> lis
 
 
 def _inserts(stage: Stage) -> Work:
-    """Single inserts: what was acknowledged is there, on every node; what was refused is not."""
+    """Set up the single-row insert workload: every node must have all acknowledged rows, and no refused ones."""
     stage.make(inserts.TABLE)
 
     def work(over: threading.Event) -> Audit:
@@ -98,12 +98,12 @@ def _inserts(stage: Stage) -> Work:
 
 
 def audits(cluster: Cluster, stopped: Inserts) -> dict[str, inserts.Audit]:
-    """What each node of a healthy cluster has of the inserts."""
+    """Check each node of a healthy cluster against the recorded insert outcomes, and return the audits by node."""
     return {name: stopped.audit(node.ask(stopped.written)) for name, node in cluster.nodes.items()}
 
 
 def _loads(stage: Stage) -> Work:
-    """Bulk loads, large enough to be streamed and prepared by reference: each is there whole or not at all."""
+    """Set up the workload of bulk loads, large enough to be streamed and prepared by reference. Each must be atomic."""
     stage.make("CREATE TABLE loaded (n BIGINT, id BIGINT, pad VARCHAR) SHARD BY HASH (id)")
     sql = f"INSERT INTO loaded SELECT ?, range, md5(range::VARCHAR) FROM range({_LOADED_ROWS})"
     told: list[Told] = []
@@ -130,7 +130,7 @@ def _loads(stage: Stage) -> Work:
 
 
 def _bank(stage: Stage) -> Work:
-    """Transfers of money: no sum is ever wrong, and the books are right at every node in the end."""
+    """Set up the money transfer workload: every sum read must be right, and so must each node's final balances."""
     bank.make_accounts(stage.make, _ACCOUNTS)
     if stage.has_foreign_keys:
         for column in ("source", "target"):
@@ -157,7 +157,7 @@ def _bank(stage: Stage) -> Work:
 
 
 def _lists(stage: Stage) -> Work:
-    """Appends and reads in serializable transactions, whose history must be serializable, in real time too."""
+    """Set up the list-append workload, whose history of SERIALIZABLE transactions must be strictly serializable."""
     count = int(stage.seconds * _TRANSACTIONS_PER_S)
     settings = runner.Settings(Level.SERIALIZABLE, transactions=count, sessions=6, seed=stage.seed)
     runner.make_lists(stage.make, settings)
@@ -186,7 +186,7 @@ def _lists(stage: Stage) -> Work:
 
 
 def _keys(stage: Stage) -> Work:
-    """Writes that race for unique values and parent rows: no query ever sees a duplicate or an orphan."""
+    """Set up the workload that races for unique values and parent rows. No query may see a duplicate or an orphan."""
     for table, clause in keys.TABLES.items():
         stage.make(f"CREATE TABLE {table} {clause if clause == 'REFERENCE' else ''}")
     for sql in keys.ROWS:
@@ -226,7 +226,7 @@ def _keys(stage: Stage) -> Work:
 
 
 def _hermitage(stage: Stage) -> Work:
-    """Scripts of two or three sessions: none shows an anomaly that its level forbids."""
+    """Set up the workload of Hermitage scripts, none of which may show an anomaly that its isolation level forbids."""
     stage.make(hermitage.TABLE)
     plays = hermitage.Plays(list(stage.urls.values()), stage.seed)
 
@@ -245,4 +245,4 @@ WORKLOADS: Mapping[str, Callable[[Stage], Work]] = {
     "keys": _keys,
     "hermitage": _hermitage,
 }
-"""Each makes its tables."""
+"""This maps each workload's name to a function that creates its tables and returns its `Work`."""

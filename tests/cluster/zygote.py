@@ -1,7 +1,7 @@
-"""Starts the nodes of tests by forking a process that has imported duckraft, which saves two seconds of CPU time each.
+"""This module forks test nodes from a process that has imported duckraft, which saves two CPU seconds per node.
 
-The zygote is the nodes' parent, so it waits for them on request. It has no threads, and ends with its standard input.
-Benchmarks start real programs, and so do the tests of the shell and of small disks.
+The zygote is the nodes' parent, so it reaps them on request. It has no threads, and exits when its standard input
+closes. Benchmarks start real programs instead, as do the tests of the shell and of small disks.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _lock = threading.Lock()
 
 
 class ForkedNode:
-    """A process of `python -m duckraft.shell`, with the methods of `subprocess.Popen` that a `Node` uses."""
+    """This is a forked `python -m duckraft.shell`, with the methods of `subprocess.Popen` that a `Node` uses."""
 
     def __init__(self, arguments, log, environment, *, is_detached):
         self.pid = _request("start", arguments, str(log), environment, is_detached)
@@ -59,7 +59,7 @@ class ForkedNode:
         _request("stopped", self.pid)
 
     def send_signal(self, number):
-        if self.poll() is None:  # Its id is not given away before the zygote has waited for it.
+        if self.poll() is None:  # The PID cannot be reused until the zygote has reaped the process.
             os.kill(self.pid, number)
 
     def terminate(self):
@@ -70,7 +70,7 @@ class ForkedNode:
 
 
 def wait_until_stopped(child):
-    """Returns when a child of this process has stopped or ended."""
+    """Wait until a child of this process has stopped or exited, without reaping it."""
     os.waitid(os.P_PID, child, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
 
@@ -92,7 +92,7 @@ def _request(*request):
 
 
 def _serve():
-    """Answers requests. Returns True in a new node, and False at the end of the input."""
+    """Serve requests to fork and poll nodes. Return True in a forked node, and False at the end of the input."""
     codes = {}
     for line in sys.stdin:
         match json.loads(line):
@@ -123,7 +123,7 @@ def _become_node(arguments, log, environment, is_detached):
     os.environ.update(environment)
     importlib.reload(sys.modules["duckraft.engine.crashpoints"])  # It reads the environment as it loads.
     sys.argv[1:] = arguments
-    sys.orig_argv = [sys.executable, "-m", "duckraft.shell", *arguments]  # What RESTART runs.
+    sys.orig_argv = [sys.executable, "-m", "duckraft.shell", *arguments]  # RESTART runs this command.
 
 
 def _main():
@@ -132,7 +132,7 @@ def _main():
         importlib.import_module(name)
     importlib.import_module("duckraft.proxy.node.process").preload()
     if _serve():
-        importlib.import_module("duckraft.shell.__main__").main()  # It turns the collector on again.
+        importlib.import_module("duckraft.shell.__main__").main()  # This re-enables garbage collection.
 
 
 if __name__ == "__main__":

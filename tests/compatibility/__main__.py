@@ -1,4 +1,4 @@
-"""`python -m tests.compatibility`: how many files in the manner of DuckDB's own tests run whole."""
+"""`python -m tests.compatibility` reports how many SQL files in the style of DuckDB's own tests pass."""
 
 from __future__ import annotations
 

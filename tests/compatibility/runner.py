@@ -1,16 +1,17 @@
-"""One file of statements on one plain DuckDB and on a sharded database, each by its client for Python.
+"""This module runs a file of statements on plain DuckDB and on a sharded database, through their Python clients.
 
-A line is what one call of `execute` gets; a line that begins with a blank goes on with the one before. Besides:
+Each line is passed to one `execute` call, and an indented line continues the previous one. There are also:
 
     # a comment
     error: statement      it must fail
-    ok: statement         it must run; what it gives may differ, as plans and sizes do
-    other: statement      on a second connection; `other error:` if it must fail there
-    restart               both databases are closed, and opened again
+    ok: statement         it must succeed, but its result may differ, as plans and sizes do
+    other: statement      it runs on a second connection; use `other error:` if it must fail there
+    restart               both databases are closed and reopened
 
-`{dir}` is an empty directory, one for each side.
-Promises: a file runs whole if each line fails on both sides or on neither, and gives the same columns, types and rows,
-or changes as many. A file of which plain DuckDB does not do what it says is a fault of the file, and no result.
+`{dir}` stands for an empty directory, one for each database.
+
+A file passes if each line fails on both databases, or gives the same columns, types and rows or the same affected row
+count. If plain DuckDB does not behave as the file says, the file itself is invalid.
 """
 
 from __future__ import annotations
@@ -41,12 +42,12 @@ _SAYS_NOTHING = ("Success", "Count")
 
 
 class BadFileError(Exception):
-    """Plain DuckDB does not do what a file says."""
+    """Plain DuckDB does not behave as a test file expects."""
 
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """number: from 1. wanted: `error`, `ok`, or nothing for the same answer."""
+    """A `Line` is a statement with its 1-based line `number`. `wanted` is `error`, `ok`, or "" for equal results."""
 
     number: int
     sql: str
@@ -55,7 +56,7 @@ class Line:
 
 
 def lines_of(text: str) -> Iterator[Line]:
-    """The statements of a file."""
+    """Parse a test file, and yield its statements with their expected outcomes."""
     for found in re.finditer(r"^[^#\s].*(?:\n .*)*", text, re.MULTILINE):
         marks = _MARKS.match(found[0])
         sql = found[0] if marks is None else found[0][marks.end() :]
@@ -64,7 +65,7 @@ def lines_of(text: str) -> Iterator[Line]:
 
 
 class _Side:
-    """A database with two connections. connect: opens it. duplicate: gives the second one."""
+    """This is one of the compared databases. `connect` opens its first connection, and `duplicate` the second."""
 
     def __init__(self, folder: Path, connect: Callable[[], Any], duplicate: Callable[[Any], Any]) -> None:
         folder.mkdir(parents=True)
@@ -99,19 +100,20 @@ class _Side:
 
 
 def restarts(path: Path) -> bool:
-    """Whether a file needs a database on disk."""
+    """Return whether a test file has a `restart` line, and so needs a database on disk."""
     return RESTART in path.read_text().splitlines()
 
 
 def first_difference(
     path: Path, folder: Path, shards: int = 3, database: Database | None = None
 ) -> str | None:
-    """What keeps a file from running whole; None if nothing does. Raises BadFileError.
+    """Run a test file on DuckDB and duckraft, and describe their first difference, or return None if it passes.
 
-    folder: an empty one. database: an empty one, for a file that does not restart; None for a new one.
+    `folder` must be empty. `database` is an empty one to reuse for a file that does not restart, or None for a new one.
+    Raises BadFileError.
     """
     lines, lasts = list(lines_of(path.read_text())), restarts(path)
-    # DuckDB calls a database as its file is called.
+    # DuckDB names a database after its file.
     file, directory = (str(folder / "memory.db"), folder / "data") if lasts else (":memory:", None)
     plain = _Side(
         folder / "plain", lambda: duckdb.connect(file, config={"threads": 2}), lambda one: one.cursor()

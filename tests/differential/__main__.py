@@ -1,8 +1,9 @@
-"""`python -m tests.differential`: hunt for wrong answers with generated statements, or run the whole curated corpus.
+"""`python -m tests.differential` looks for wrong results with generated statements, or runs the curated corpus.
 
-Each seed makes a schema, its data and some hundred statements. A mismatch is printed with its seed and the shrunk
-statement; `--seed S --seconds 0` runs one seed alone. The exit code is 1 if there was a mismatch.
-With `--scripts` each seed makes a script instead, of constraints, of definitions inside transactions or of triggers.
+Each seed generates a schema, its data and a few hundred statements. A mismatch is printed with its seed and the shrunk
+statement; `--seed S --seconds 0` runs a single seed. The exit code is 1 if there was a mismatch.
+
+With `--scripts`, each seed instead generates a script that tests constraints, transactional DDL or triggers.
 """
 
 from __future__ import annotations
@@ -73,7 +74,7 @@ def main(
 def run_seeds(
     seconds: float, seed: int, workers: int, run: Callable[[int], tuple[Tally, list[str]]]
 ) -> Tally:
-    """Hunt seed after seed until the time is over; what is found is printed at once."""
+    """Test consecutive seeds until time is up, printing mismatches as they occur, and return the total counts."""
     begun = time.monotonic()
     total, seeds = Tally(), 0
     try:
@@ -93,13 +94,13 @@ def run_seeds(
 def _rounds(
     seed: int, workers: int, end: float, run: Callable[[int], tuple[Tally, list[str]]]
 ) -> Iterator[tuple[Tally, list[str]]]:
-    """What each seed gave, until the time is over."""
+    """Run consecutive seeds in `workers` processes until the deadline, and yield each one's counts and mismatches."""
     if workers == 1:
         for current in itertools.count(seed):
             yield run(current)
             if time.monotonic() >= end:
                 return
-    # Spawned, not forked: DuckDB has threads.
+    # Forking is unsafe, because DuckDB has threads.
     with ProcessPoolExecutor(workers, mp_context=get_context("spawn")) as pool:
         seeds = itertools.count(seed)
         running = {pool.submit(run, next(seeds)) for _ in range(workers)}
@@ -112,7 +113,7 @@ def _rounds(
 
 
 def run_corpus() -> tuple[int, int]:
-    """All curated queries on all layouts. Returns the numbers of (query, database) pairs and of mismatches."""
+    """Run all curated queries on all layouts, and return the numbers of comparisons and of mismatches."""
     compared = wrong = 0
     with closing(connect_plain()) as plain:
         load_plain(plain)
@@ -128,5 +129,5 @@ def run_corpus() -> tuple[int, int]:
     return compared, wrong
 
 
-if __name__ == "__main__":  # Not in the processes that are spawned.
+if __name__ == "__main__":  # Spawned workers import this module too.
     main()

@@ -1,8 +1,8 @@
-"""The curated data set and the curated queries on it.
+"""This module has the curated data set, and reads the curated queries on it.
 
-A file of queries is SQL text; each statement ends with a semicolon at the end of a line. Comments that start with
-`-- parameters:` give the values for the statement below them, as a Python literal. Where a statement ends in an ORDER
-BY of its own, that order leaves nothing open but the order of equal rows.
+In a query file, each statement ends with a semicolon at the end of a line. A comment that starts with `-- parameters:`
+gives the values for the statement below it, as a Python literal. A top-level ORDER BY must determine the order of all
+rows that are not equal.
 """
 
 from __future__ import annotations
@@ -86,7 +86,7 @@ TABLES = (
 )
 
 BEFORE = ("CREATE SCHEMA archive",)
-"""Statements that come before the tables."""
+"""These statements run before the tables are created."""
 
 DATA = (
     "INSERT INTO customers SELECT CASE WHEN i = 38 THEN NULL WHEN i = 39 THEN -7 ELSE i END, "
@@ -129,7 +129,7 @@ AFTER = (
 
 
 def load_plain(connection: duckdb.DuckDBPyConnection, *, backwards: bool = False) -> None:
-    """Make and fill the tables. backwards: with the rows of each table in the opposite order."""
+    """Create and fill the corpus tables in plain DuckDB. `backwards` stores each table's rows in reverse order."""
     for sql in (*BEFORE, *map(create_plain, TABLES), *DATA):
         connection.execute(sql)
     if backwards:
@@ -145,9 +145,9 @@ def load_plain(connection: duckdb.DuckDBPyConnection, *, backwards: bool = False
 def load_sharded(
     layout: str, shards: int, database: Database | None = None, *, is_there: bool = False
 ) -> Sharded:
-    """A sharded database with the tables, for the caller to close. database: None for a new one.
+    """Return a sharded database with the corpus tables, which the caller must close.
 
-    is_there: it has the tables already.
+    If `database` is None, a new one is created. `is_there` means that it already has the tables.
     """
     sharded = Sharded(f"{layout}, {shards} shards", shards, database=database)
     if not is_there:
@@ -156,12 +156,12 @@ def load_sharded(
 
 
 def setup(layout: str, shards: int) -> list[str]:
-    """The statements that create and fill the tables in duckraft."""
+    """Return the statements that create and fill the corpus tables in duckraft."""
     return [*BEFORE, *create_statements(TABLES, layout, shards), *DATA, *AFTER]
 
 
 def statements(theme: str) -> Iterator[Statement]:
-    """The statements of one file of queries."""
+    """Yield the statements of a query file, each with its parameters and whether its result is ordered."""
     import sqlglot
     from sqlglot.errors import SqlglotError
 
@@ -178,11 +178,11 @@ def statements(theme: str) -> Iterator[Statement]:
 
 
 def script(name: str) -> list[str]:
-    """The statements of a script, to be run in this order."""
+    """Return the statements of the named script file, in execution order."""
     parts = _END.split((SCRIPTS / f"{name}.sql").read_text() + "\n")
     return [sql for part in parts if (sql := _COMMENT.sub("", part).strip())]
 
 
 def themes() -> list[str]:
-    """The names of the files of queries."""
+    """Return the sorted names of the query files, without their extension."""
     return sorted(path.stem for path in QUERIES.glob("*.sql"))

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from ...catalog.model import Table
 
 _SLOT_PREFIX = f"core_{uuid.uuid4().hex}_"
-"""No user can write this, and so reach a core without the privilege to."""
+"""The prefix is random, so that no user can name a core and bypass the privilege checks."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -39,7 +39,8 @@ def maintain(gateway: Gateway, session: PrimarySession, key: Key) -> int:
         try:
             count += _build(gateway, session, key, slot)
         except ProgrammingError:
-            if _missing(gateway, key, slot) is not None:  # Otherwise another session was faster.
+            # Otherwise another session has built it in the meantime.
+            if _missing(gateway, key, slot) is not None:
                 raise
     return count
 

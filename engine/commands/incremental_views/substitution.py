@@ -171,7 +171,8 @@ class Substitution:
             return False
         if (transaction := transactions.explicit) is None:
             return True
-        if transaction.isolation is Isolation.SERIALIZABLE:  # Locks on deltas would keep no writer out.
+        # Locks on the delta tables would block no writer.
+        if transaction.isolation is Isolation.SERIALIZABLE:
             return False
         has_snapshot = not transaction.isolation.has_statement_snapshots or transactions.snapshots.is_held
         if (

@@ -19,11 +19,11 @@ from ...types import Column, Parameters, Row
 Node = dict[str, Any]
 
 CLOCK_VALUES = frozenset({"current_date", "current_time", "current_timestamp", "localtime", "localtimestamp"})
-"""The parser takes these for columns."""
+"""DuckDB's parser treats these names as column references."""
 SET_FUNCTIONS = frozenset({"unnest", "generate_subscripts", "regexp_split_to_table"})
 
 _MAX_DEPTH = 250
-"""DuckDB reads no deeper JSON."""
+"""DuckDB cannot deserialize JSON that is nested more deeply."""
 _INSIGNIFICANT = frozenset({"alias", "query_location", "query_location_length", "qualified_name"})
 _CASELESS = frozenset({"function_name", "type_name"})
 _NOT_ROW_WISE = {
@@ -62,12 +62,12 @@ class Parser:
         return self._parsed[sql]
 
     def expression(self, sql: str) -> Node:
-        """Parse an expression."""
+        """Parse an SQL expression, and return its syntax tree."""
         node: Node = self.query(f"SELECT {sql}")["select_list"][0]
         return node
 
     def relation(self, sql: str) -> Node:
-        """Parse what follows FROM."""
+        """Parse the SQL of a FROM item, and return its syntax tree."""
         node: Node = self.query(f"FROM {sql}")["from_table"]
         return node
 

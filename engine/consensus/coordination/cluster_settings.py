@@ -91,10 +91,10 @@ def setting_named(name: str) -> Setting:
 
 
 def checked(values: Mapping[str, str], name: str, value: str | None) -> str:
-    """Validate a new value (None for the default) against the current `values`, and return its normalized text.
+    """Validate a cluster setting's new value (None for the default), and return its normalized text.
 
-    Raises ProgrammingError: 42704 for an unknown setting, and 22023 for a value that is invalid or conflicts with
-    another.
+    `values` has the current settings. Raises ProgrammingError: 42704 for an unknown setting, and 22023 for a value that
+    is invalid or conflicts with another.
     """
     setting = setting_named(name)
     text = setting.default if value is None else setting.checked(value)

@@ -126,7 +126,7 @@ class Gateway:
         except _NoAnswerError:
             return False
         except RefusedError:
-            pass  # That is an answer, too.
+            pass  # A refusal also shows that the endpoint is up.
         return True
 
     def stream(self, path: str, body: Mapping[str, Any], begin_s: float) -> Stream:

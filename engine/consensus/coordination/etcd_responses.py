@@ -60,7 +60,7 @@ class Stream:
         self.heard_s = time.monotonic()
         self._connection = connection
         try:
-            # This end point is of no use for a stream while it has no leader.
+            # Ask the endpoint to reject the stream while it has no leader.
             needs_leader = {"Grpc-Metadata-hasleader": "true"}
             connection.sock.settimeout(begin_s)
             # A network can drop an idle connection silently.

@@ -16,10 +16,10 @@ from functools import partial
 def new_groups(
     alone: Sequence[str], zones: Mapping[str, str], groups: Iterable[Sequence[str]], replicas: int
 ) -> list[tuple[str, ...]]:
-    """Return the nodes of new groups, chosen so that every node in `alone` belongs to one.
+    """Return the nodes of new replication groups, chosen so that every node in `alone` belongs to one.
 
-    `zones` maps each eligible node to its zone, which is empty if unknown. `groups` lists the nodes of the existing
-    groups. Each new group has `replicas` nodes.
+    `alone` lists the nodes without a group. `zones` maps each eligible node to its zone, which is empty if unknown.
+    `groups` lists the nodes of the existing groups. Each new group has `replicas` nodes.
     """
     known = Counter(zone for zone in zones.values() if zone)
     is_any_as_good = max(known.values(), default=0) <= 1 or len(set(zones.values())) == 1

@@ -110,7 +110,7 @@ class Leases:
 
     @classmethod
     def from_fields(cls, fields: list[Any], keys: Iterable[tuple[bytes, int]]) -> Leases:
-        """Rebuild the leases from `fields`. `keys` pairs each leased key with its lease ID."""
+        """Rebuild the leases from a snapshot's JSON values. `keys` pairs each leased key with its lease ID."""
         leases = cls()
         leases.clock_ms, leases._keeper, leases._tick, leases._last, held = fields
         leases._held = {lease: _LeaseState(ttl_ms, ends_ms) for lease, ttl_ms, ends_ms in held}

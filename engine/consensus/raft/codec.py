@@ -126,7 +126,7 @@ def decode_entry(data: bytes, at: int = 0) -> tuple[Entry, int]:
 
 
 def _varying_body(message: Message) -> tuple[int, list[bytes]]:
-    """Return a message's kind number and body. The body stays in parts so that it is copied only once."""
+    """Return a variable-length message's kind number and body, in parts so that it is copied only once."""
     match message:
         case Append(_, _, _, previous_index, previous_term, commit, entries):
             parts = [_APPEND.pack(previous_index, previous_term, commit, len(entries))]

@@ -166,7 +166,7 @@ class Raft:
     def shows(self, index: int | None) -> None:
         """Cap the commit index that this server announces as the leader at the last index its own readers see.
 
-        With None, commits may become visible on other servers first.
+        An `index` of None removes the cap, so that commits may become visible on other servers first.
         """
         self._state.shown = index
 

@@ -182,7 +182,7 @@ class Driver:
         self._writes_since_s: float | None = None
         """This is the start time of the disk write in progress, if any."""
         self._has_written = threading.Event()
-        """This event wakes the pulse thread, which sleeps while there are no disk writes."""
+        """This event wakes the thread that ticks during disk writes, which sleeps while there are none."""
         self._closed = threading.Event()
         self._status = self._present_status()
         self._id = id_

@@ -154,7 +154,7 @@ class State:
         return ticks + int(self.rng.random() * ticks) + (HESITATION * ticks if self.hesitates else 0)
 
     def append(self, kind: EntryKind, data: bytes) -> Entry:
-        """Add an entry of this term to the log."""
+        """Append an entry of the current term to the in-memory Raft log, and return it."""
         entry = Entry(self.log.last_index + 1, self.term, kind, data)
         self.log.append((entry,))
         return entry

@@ -112,7 +112,7 @@ class Query:
         return replace(self, is_distinct=True, written="")
 
     def cut(self, limit: int | None, offset: int) -> Query:
-        """Return the query with a limit and offset applied on top of its existing ones."""
+        """Return the query with a LIMIT and OFFSET applied on top of its existing ones."""
         if self.limit is not None:
             left = max(self.limit - offset, 0)
             limit = left if limit is None else min(limit, left)

@@ -125,8 +125,10 @@ class Resolver:
         return known
 
     def _with_values(self, sql: str) -> Translation | None:
-        """Rewrite SQL so that name expressions, as in `nextval('a' || 'b')`, become literals, or return None if
-        none."""
+        """Return SQL with computed object names, as in `nextval('a' || 'b')`, evaluated to literals.
+
+        Return None if there is nothing to evaluate.
+        """
         if is_default_path(self._context.search_path or SearchPath()) or _TAKES_NAMES.search(sql) is None:
             return None
         lexemes = significant(sql)

@@ -142,7 +142,7 @@ def run_conflict(
 def check_repeated(
     connections: SessionConnections, gateway: Gateway, table: Table, parts: InsertParts, rows: str
 ) -> None:
-    """Report input rows that would update the same row. `rows` is a relation with the complete input rows.
+    """Report an upsert's input rows that would update the same row. `rows` is a relation with all input rows.
 
     The first one wins, with a notice. In PostgreSQL's dialect this is a DataError (21000).
     """

@@ -87,8 +87,9 @@ class Event:
         return f"SELECT {self.returning}\nFROM (SELECT * FROM {rows}) AS {quote_identifier(self.alias)}"
 
     def validation_sql(self, rows: str) -> str:
-        """Return a DELETE on `rows` with which DuckDB rejects expressions that are valid in a query but not in
-        RETURNING.
+        """Return a DELETE … RETURNING on the table `rows`, with which DuckDB can validate the write's RETURNING list.
+
+        Some expressions are valid in a query but not in RETURNING.
         """
         return f"DELETE FROM {rows} AS {quote_identifier(self.alias)} RETURNING {self.returning}"
 

@@ -47,8 +47,7 @@ class Identity:
 
     @property
     def staged(self) -> list[tuple[str, str]]:
-        """Return (name, type) for the staging table's columns that locate a row: its old values, and maybe its
-        rowid."""
+        """Return (name, type) for each staging column that locates a row: its old values, and its rowid if used."""
         old = [(old_name(column.name), column.type) for column in self.columns]
         return [*old, (SEEN, "BIGINT")] if self.by_number else old
 

@@ -139,7 +139,7 @@ def _load(
     is_batch = locked is not None and locked.is_batch
     connections.transactions.overlay_own_writes(f"{parts.prefix} {parts.body}")
     columns = insertable_columns(gateway, table)
-    # A producer repeats one text. Unless stars take its columns from elsewhere, one check of it is enough.
+    # A loading client repeats the same SQL. One validation is enough, unless a star makes its columns vary.
     checked, is_repeatable = gateway.shared(_CheckedLoads), is_batch and _has_fixed_columns(parts)
     if is_repeatable and (job := checked.get(table, sql)) is not None:
         with at_position(None):

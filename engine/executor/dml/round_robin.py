@@ -26,8 +26,7 @@ MOST_ROWS = 16
 
 
 class RoundRobin:
-    """`RoundRobin` counts the rows that small inserts have sent to each shard of each table since the database
-    opened."""
+    """`RoundRobin` counts, in memory, the rows that small inserts have sent to each shard of each table."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway

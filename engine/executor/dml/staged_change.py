@@ -140,7 +140,7 @@ class _Applier:
         self._change = change
 
     def leave(self, shard: int) -> None:
-        """Delete the rows that move to another shard."""
+        """Delete from a shard the rows that an UPDATE of the shard key moves to another shard."""
         change = self._change
         own = f"{SHARD} = {shard} AND {PLACE} <> {shard}"
         old = change.identity.staged

@@ -1,10 +1,13 @@
-"""Random schemas, data, queries and changes from a seed, for hunting wrong answers.
+"""This package generates random schemas, data, queries and DML from a seed, to find wrong results.
 
-Promises: the same seed gives the same schema, data and statements. What a statement gives is fixed by what DuckDB
-promises, but for the order of rows: ties in an order are broken wherever they would show, sums are over values that add
-up the same in any order, and no expression fails for some rows only. From the bottom up: `values` (constants), `schema`
-(tables, views, macros), `scope` (what a statement can name), `expressions`, `conditions` (with subqueries),
-`aggregates`, `windows`, `relations` (FROM clauses), `selects`, `shapes`, `naming` and `mistakes` (other
-statements), `statements` (which of them comes next); `changes` and `between` stand beside them.
-Leaves to others: how tables are placed (`layouts.py`), what is compared (`harness.py`).
+The same seed gives the same schema, data and statements. DuckDB's guarantees determine each result, apart from its row
+order: ties in a sort are broken wherever they would show, sums do not depend on the order of their values, and no
+expression fails for only some rows.
+
+From the bottom up, the modules are `values` (constants), `schema` (tables, views, macros), `scope` (the visible names),
+`expressions`, `conditions` (with subqueries), `aggregates`, `windows`, `relations` (FROM clauses), `selects`, `shapes`,
+`identifiers` and `mistakes` (other statements), and `statements` (which picks the next one). `changes` and `between.py`
+generate DML.
+
+`layouts.py` decides how tables are sharded, and `harness.py` compares the results.
 """

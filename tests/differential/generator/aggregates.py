@@ -1,6 +1,6 @@
-"""Calls of aggregate functions: plain, DISTINCT, with FILTER, ordered.
+"""This module generates aggregate calls: plain, DISTINCT, filtered and ordered.
 
-Values that depend on the order of summing are rounded, so that comparing or grouping by them is safe.
+Values that depend on the order of summation are rounded, so that comparing or grouping by them is safe.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from .expressions import fill
 from .schema import Column
 from .scope import Maker
 
-# (template, kind of the value; None: that of the column). {order} stands for names that put the rows in order.
+# Each pair is a template and its result type, or None for the column's type. {order} stands for the sort columns.
 _PLAIN: tuple[tuple[str, str | None], ...] = (
     ("count(*)", "int"),
     ("count(*)", "int"),
@@ -57,15 +57,15 @@ _ORDERED: tuple[tuple[str, str | None], ...] = (
     ("array_agg({any} ORDER BY {any}, {order})", "other"),
 )
 _WRAPPED = ("round(", "list_sort(")
-"""Templates that start with these are no calls of an aggregate that a FILTER can follow."""
+"""Templates with these prefixes wrap their aggregate in another call, so FILTER cannot follow them."""
 
 
 def aggregate(
     maker: Maker, columns: Sequence[Column], order: Sequence[str], *, nested: bool = True
 ) -> tuple[str, str]:
-    """A call over these columns, and the kind of its value: `other` where it is none of the kinds.
+    """Return a random aggregate call over these columns, and its type, or `other` if the generator lacks that type.
 
-    order: names that put the rows in order. nested: subqueries may be part of a FILTER.
+    `order` has the columns that sort the rows deterministically. `nested` allows subqueries in a FILTER.
     """
     template, kind = maker.choose(_ORDERED if order and maker.chance(0.2) else _PLAIN)
     if kind == "one text":

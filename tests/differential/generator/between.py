@@ -1,6 +1,6 @@
-"""Changes that come between queries, so that what is remembered of the data must be kept up to date.
+"""This module generates DML to run between queries, so that anything cached about the data must be refreshed.
 
-Unlike those of `changes`, they leave `id` unique in every table, on which the order of rows in queries relies.
+Unlike that of `changes`, it keeps `id` unique in every table, which the queries' row order relies on.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ _FIRST_NEW_ID = 1_000_000
 
 
 class BetweenMaker:
-    """Random changes on one schema."""
+    """This generates random DML for one schema, keeping `id` unique."""
 
     def __init__(self, schema: Schema, random: Random) -> None:
         self._schema = schema
@@ -23,7 +23,7 @@ class BetweenMaker:
         self._next_id = _FIRST_NEW_ID
 
     def change(self) -> str:
-        """One statement."""
+        """Return a random INSERT, UPDATE or DELETE."""
         name = self._random.choice([spec.name for spec in self._schema.tables])
         columns = self._schema.columns[name]
         where = condition(Maker(self._schema, self._random), columns, nested=False)
@@ -45,7 +45,7 @@ class BetweenMaker:
         return f"INSERT INTO {name} VALUES {', '.join(rows)}"
 
     def _copy(self, name: str, columns: tuple[Column, ...]) -> str:
-        """A few rows of the table once more."""
+        """Return an INSERT that copies a few of a table's rows under new ids."""
         listed = ", ".join(column.name for column in columns[1:])
         first = self._new_ids(5)
         return (

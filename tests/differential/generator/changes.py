@@ -1,7 +1,7 @@
-"""Random changes of data on a generated schema: by key and not, on one table and across several.
+"""This module generates random DML for a generated schema: by key or not, and on one table or several.
 
-Promises: which rows a change leaves is fixed, whatever order rows are read in: where a row may be found twice, both
-would leave the same, or the statement is an error.
+A statement's effect does not depend on the scan order. If a row can match twice, both matches have the same effect, or
+the statement fails.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _LISTED = "id, k, j, a, b, x"
 
 
 class ChangeMaker:
-    """Random changes on one schema. keyed: whether `id` is the tables' primary key."""
+    """This generates random DML for one schema. `keyed` says whether `id` is the tables' primary key."""
 
     def __init__(self, schema: Schema, random: Random, *, keyed: bool = False) -> None:
         self.schema = schema
@@ -26,7 +26,7 @@ class ChangeMaker:
         self.keyed = keyed
 
     def change(self) -> str:
-        """One statement."""
+        """Return a random INSERT, UPDATE, DELETE or MERGE."""
         name = self._table()
         forms = [
             (self._insert, 0.2),
@@ -79,7 +79,7 @@ class ChangeMaker:
         return f"DELETE FROM {name} WHERE {self._where(name)}{self._returning()}"
 
     def _update_from(self, name: str) -> str:
-        """A join of the target with rows that are unique by what they are joined by."""
+        """Return an UPDATE … FROM whose source is unique on the join column."""
         source, by = self._unique_source(name)
         sets = self.random.choice(
             ("a = s.a", "b = t.b || s.b", "a = t.a + s.a, x = s.x", "b = s.b, a = DEFAULT")
@@ -112,7 +112,7 @@ class ChangeMaker:
         return f"{with_clause}UPDATE {name} SET a = {value} WHERE {where}{self._returning()}"
 
     def _move(self, name: str) -> str:
-        """Another shard key, for those tables of which it is one."""
+        """Return an UPDATE of `k`, which moves rows between shards if that is the table's shard key."""
         kind = self.schema.columns[name][1].kind
         value = self.random.choice(("j", literal(self.random, kind), "k", "NULL", "DEFAULT"))
         if value == "j" and self.schema.columns[name][2].kind != kind:
@@ -131,7 +131,7 @@ class ChangeMaker:
     def _merge(self, name: str) -> str:
         source, by = self._unique_source(name)
         if self.random.random() < 0.1:
-            source = self._like(name)  # May hit a row twice, which is an error.
+            source = self._like(name)  # This may match a row twice, which is an error.
         on = f"ON t.{by} = s.{by}" if self.random.random() < 0.7 else f"USING ({by})"
         clauses = []
         if self.random.random() < 0.8:
@@ -181,7 +181,7 @@ class ChangeMaker:
         return f"{verb or 'INSERT INTO'} {name} ({listed}) {query}{tail}"
 
     def _unique_source(self, name: str) -> tuple[str, str]:
-        """A subquery of one row for each value of a column that `name` has too, and this column."""
+        """Return a subquery that is unique on a column which the named table also has, and that column's name."""
         source = self._like(name)
         by = self.random.choice(("k", "k", "id", "a"))
         others = [column for column in ("k", "a", "b", "x") if column != by]
@@ -189,7 +189,7 @@ class ChangeMaker:
         return f"(SELECT {by}, {values} FROM {source} GROUP BY {by})", by
 
     def _like(self, name: str) -> str:
-        """A table whose shard key has the same kind."""
+        """Return a random table whose shard key has the same type as that of the named table."""
         return self.random.choice(
             [
                 table.name

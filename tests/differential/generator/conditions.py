@@ -1,4 +1,4 @@
-"""Conditions, and the subqueries in them and beside them: correlated or not, nested, of every form."""
+"""This module generates conditions and subqueries of every form, including correlated and nested ones."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from .scope import Maker, Relation
 _COMPARISONS = ("=", "=", "=", "<>", "<", "<=", ">", ">=", "IS NOT DISTINCT FROM", "IS DISTINCT FROM")
 _QUANTIFIED = ("= ANY", "<> ANY", "< ANY", ">= ANY", "= ALL", "<> ALL", "> ALL", "<= ALL")
 DEEPEST = 2
-"""How deep subqueries go."""
+"""This is the maximum nesting depth of subqueries."""
 
 
 def condition(maker: Maker, columns: Sequence[Column], *, nested: bool = True) -> str:
-    """A condition on these columns. nested: subqueries may be part of it."""
+    """Return a random SQL condition on these columns. `nested` allows subqueries in it."""
     form = maker.random.random()
     if form < 0.08:
         return f"NOT ({condition(maker, columns, nested=nested)})"
@@ -33,7 +33,7 @@ def condition(maker: Maker, columns: Sequence[Column], *, nested: bool = True) -
 
 
 def comparison(maker: Maker, column: Column, columns: Sequence[Column]) -> str:
-    """A comparison of a column with constants or with another column."""
+    """Return a random comparison of a column with constants or with another column."""
     name, form = column.name, maker.random.random()
     if form < 0.1:
         return f"{name} IS {maker.choose(('', 'NOT '))}NULL"
@@ -51,7 +51,7 @@ def comparison(maker: Maker, column: Column, columns: Sequence[Column]) -> str:
 
 
 def key_condition(maker: Maker, key: Column, columns: Sequence[Column]) -> str:
-    """What a condition on a shard key may look like; some can be told to need few shards, some cannot."""
+    """Return a random condition on a shard key, which may or may not allow shard pruning."""
     name = key.name
     one, other = _constant(maker, key), _constant(maker, key)
     beside = maker.choose([column.name for column in columns if column.kind == key.kind])
@@ -91,7 +91,7 @@ def key_condition(maker: Maker, key: Column, columns: Sequence[Column]) -> str:
 
 
 def _constant(maker: Maker, column: Column) -> str:
-    """A constant that can be compared with a column: of its type, as text, as a number of another type, or NULL."""
+    """Return a constant to compare with a column: of its type, a string, a number of another type, or NULL."""
     form = maker.random.random()
     if form < 0.04:
         return "NULL"
@@ -108,7 +108,7 @@ def _constant(maker: Maker, column: Column) -> str:
 
 
 def table(maker: Maker) -> Relation:
-    """A table, a view or a common table expression, under a new name."""
+    """Return a random table, view or CTE under a new alias."""
     alias = maker.alias()
     if maker.named and maker.chance(0.5):
         name, listed = maker.choose(maker.named)
@@ -127,7 +127,7 @@ def table(maker: Maker) -> Relation:
 def equated(
     maker: Maker, ones: Sequence[Column], others: Sequence[Column], *, operator: str = "="
 ) -> str | None:
-    """Two columns of one kind compared, mostly keys; None if there are none."""
+    """Return a comparison of same-typed columns from two lists, preferring shard keys, or None without such a pair."""
     pairs = [(one, other) for one in ones for other in others if one.kind == other.kind]
     keys = [pair for pair in pairs if all(column.name.endswith(".k") for column in pair)]
     if not pairs:
@@ -137,7 +137,7 @@ def equated(
 
 
 def inner(maker: Maker, outer: Sequence[Column], *, linked: float = 0.6) -> tuple[Relation, str]:
-    """What a subquery reads: a relation, and its WHERE clause, which names outer columns in this share of the cases."""
+    """Return a subquery's FROM relation and WHERE clause. `linked` is the probability that it is correlated."""
     relation = table(maker)
     if maker.chance(0.15):
         more = table(maker)
@@ -157,7 +157,7 @@ def inner(maker: Maker, outer: Sequence[Column], *, linked: float = 0.6) -> tupl
 
 
 def subquery_condition(maker: Maker, columns: Sequence[Column]) -> str:
-    """EXISTS, IN, ANY, ALL, or a comparison with a scalar subquery."""
+    """Return a random condition with EXISTS, IN, ANY, ALL, or a comparison with a scalar subquery."""
     maker.depth += 1
     relation, where = inner(maker, columns)
     one = maker.choose(columns)
@@ -199,7 +199,7 @@ def subquery_condition(maker: Maker, columns: Sequence[Column]) -> str:
 
 
 def scalar_subquery(maker: Maker, columns: Sequence[Column]) -> tuple[str, str]:
-    """A subquery in brackets that gives one value, and the kind of the value."""
+    """Return the SQL of a random scalar subquery, and its result type."""
     maker.depth += 1
     relation, where = inner(maker, columns)
     one = maker.choose(relation.columns)

@@ -1,8 +1,8 @@
-"""Scalar expressions of every kind, from templates.
+"""This module generates scalar expressions of every type from templates.
 
-A template is text with `{kind}` where an expression of this kind goes. `{any}` is some column, `{one}` too, and
-`{same}` is an expression of the kind that `{one}` has. No template fails for any value, and none lets values that are
-equal but look different show (−0.0, or 30 days and a month).
+In a template, `{kind}` stands for an expression of that type. `{any}` and `{one}` stand for any column, and `{same}`
+for an expression with the type of `{one}`. No template fails for any value, or exposes a difference between equal
+values, such as 0.0 and −0.0, or 30 days and a month.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ SHORT = {
     "bool": "BOOLEAN",
     "uuid": "UUID",
 }
-"""Names of kinds in templates, where they differ."""
+"""This maps the type abbreviations in templates to SQL types."""
 
 TEMPLATES: dict[str, tuple[str, ...]] = {
     "int": (
@@ -221,12 +221,12 @@ _DEPTH = 2
 
 @cache
 def _parts(template: str) -> tuple[str, ...]:
-    """Text and names of holes by turns."""
+    """Split a template into alternating literal text and placeholder names."""
     return tuple(_HOLE.split(template))
 
 
 def fill(maker: Maker, columns: Sequence[Column], template: str, depth: int = _DEPTH) -> str:
-    """The template with an expression in each hole."""
+    """Return a template with each placeholder replaced by a random expression."""
     parts = list(_parts(template))
     chosen: Column | None = None
     for number in range(1, len(parts), 2):
@@ -242,7 +242,7 @@ def fill(maker: Maker, columns: Sequence[Column], template: str, depth: int = _D
 
 
 def expression(maker: Maker, columns: Sequence[Column], kind: str, depth: int = _DEPTH) -> str:
-    """An expression of a kind: a column, a constant, or one from a template, which is put in brackets."""
+    """Return a random expression of a type: a column, a constant, or a filled template in parentheses."""
     form = maker.random.random()
     templates = TEMPLATES.get(kind)
     if templates is not None and depth > 0 and form < 0.45:
@@ -254,7 +254,7 @@ def expression(maker: Maker, columns: Sequence[Column], kind: str, depth: int = 
 
 
 def some_expression(maker: Maker, columns: Sequence[Column]) -> tuple[str, str]:
-    """An expression of a kind that the columns suggest, and its kind."""
+    """Return a random expression and its type, which is usually that of one of the columns."""
     kind = maker.choose(columns).kind if maker.chance(0.7) else maker.choose(list(TEMPLATES))
     kind = "int" if kind == "id" else kind
     return expression(maker, columns, kind), kind

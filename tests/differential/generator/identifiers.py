@@ -1,7 +1,7 @@
-"""Statements in which it is hard to tell what a name means.
+"""This module generates queries whose names are hard to resolve.
 
-Aliases that are the names of other tables or columns, common table expressions that hide tables, columns that are
-named without their table or merged by USING, names in other letters, and comments that look like names.
+They have aliases named like other tables or columns, CTEs that shadow tables, columns that are unqualified or merged by
+USING, names in another case, and comments that look like names.
 """
 
 from __future__ import annotations
@@ -17,35 +17,35 @@ _JOINS = ("JOIN", "LEFT JOIN", "RIGHT JOIN", "FULL JOIN")
 
 
 def hard_to_name(maker: Maker) -> str:
-    """One statement."""
+    """Return a random query whose names are hard to resolve."""
     return maker.choose(_FORMS)(maker)
 
 
 def _tables(maker: Maker) -> tuple[str, str]:
-    """The names of two different tables."""
+    """Return the names of two different random tables."""
     one, other = maker.random.sample([spec.name for spec in maker.schema.tables], 2)
     return one, other
 
 
 def _bare(maker: Maker, table: str) -> Sequence[Column]:
-    """The columns of a table as they are called without it."""
+    """Return a table's columns with unqualified names."""
     return maker.schema.columns[table]
 
 
 def _called(columns: Sequence[Column], qualifier: str) -> list[Column]:
-    """The columns under the name of a relation."""
+    """Return the columns with their names qualified by a relation's name."""
     return [Column(f"{qualifier}.{column.name}", column.kind) for column in columns]
 
 
 def _condition(maker: Maker, columns: Sequence[Column], key: Column) -> str:
-    """Mostly about the key."""
+    """Return a random condition without subqueries on other tables, usually on the key."""
     if maker.chance(0.6):
         return key_condition(maker, key, columns)
     return condition(maker, columns, nested=False)
 
 
 def _without_table(maker: Maker) -> str:
-    """Columns named by themselves, some results called like other columns."""
+    """Return a query with unqualified columns, whose aliases may shadow other columns."""
     table, _ = _tables(maker)
     columns = _bare(maker, table)
     where = _condition(maker, columns, columns[1])
@@ -67,7 +67,7 @@ def _without_table(maker: Maker) -> str:
 
 
 def _swapped(maker: Maker) -> str:
-    """Two tables, each under the name of the other."""
+    """Return a join of two tables, each aliased with the other's name."""
     one, other = _tables(maker)
     ones, others = _called(_bare(maker, one), other), _called(_bare(maker, other), one)
     both = [*ones, *others]
@@ -79,7 +79,7 @@ def _swapped(maker: Maker) -> str:
 
 
 def _own_names(maker: Maker) -> str:
-    """Tables without aliases, with or without their schema, in other letters or quoted."""
+    """Return a join of unaliased tables, whose names may be qualified, quoted or in another case."""
     one, other = _tables(maker)
     ones, others = _called(_bare(maker, one), one), _called(_bare(maker, other), other)
     on = f"{one}.k = {other}.k" if ones[1].kind == others[1].kind else f"{one}.a = {other}.a"
@@ -97,7 +97,7 @@ def _own_names(maker: Maker) -> str:
 
 
 def _hidden(maker: Maker) -> str:
-    """A common table expression that is called like a table, and may read the table that it hides."""
+    """Return a query with a CTE that shadows a table, and may read that table."""
     one, other = _tables(maker)
     read = maker.choose((one, other))
     columns = _bare(maker, read)
@@ -118,7 +118,7 @@ def _hidden(maker: Maker) -> str:
 
 
 def _alias_of_column(maker: Maker) -> str:
-    """A relation that is called like a column, or whose columns have other names."""
+    """Return a query whose table is aliased like a column, or has its columns renamed."""
     table, _ = _tables(maker)
     columns = _bare(maker, table)
     if maker.chance(0.5):
@@ -135,7 +135,7 @@ def _alias_of_column(maker: Maker) -> str:
 
 
 def _merged(maker: Maker) -> str:
-    """Columns that USING or NATURAL merges, named without a table."""
+    """Return a join that refers to columns merged by USING or NATURAL without qualifying them."""
     one, other = _tables(maker)
     columns = _bare(maker, one)
     key = columns[1]
@@ -157,7 +157,7 @@ def _merged(maker: Maker) -> str:
 
 
 def _same_alias_inside(maker: Maker) -> str:
-    """A subquery whose relation is called like the one outside."""
+    """Return a query whose subquery reuses an alias or column name of the outer query."""
     one, other = _tables(maker)
     columns = _called(_bare(maker, one), "r")
     inside = _called(_bare(maker, other), "r")

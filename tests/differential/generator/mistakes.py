@@ -1,6 +1,6 @@
-"""Statements with a mistake in them: they must fail as they do on plain DuckDB, or be what they are there.
+"""This module generates erroneous statements, which must fail or succeed just as they do on plain DuckDB.
 
-A mistake is one that is found before any row is read, or one that no row escapes.
+Each error is either detected before any row is read, or raised for every row.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from .scope import Maker
 
 
 def mistaken(maker: Maker) -> str:
-    """One statement."""
+    """Return a random query that probably has a syntax, binding or runtime error."""
     relation = table(maker)
     one, other = maker.choose(relation.columns).name, maker.choose(relation.columns).name
     alias = one.split(".", maxsplit=1)[0]
