@@ -101,7 +101,7 @@ class GatewayBinder:
         self._aliases: dict[str, str] | None = None
 
     def _ask(self) -> duck.Connection:
-        """Return the connection. Raises QueryCanceledError if the statement being planned must stop."""
+        """Return the session's DuckDB connection. Raises QueryCanceledError if its statement was canceled."""
         interruption.check()
         return self._connection()
 
@@ -113,7 +113,7 @@ class GatewayBinder:
 
     @contextmanager
     def given(self, parameters: Parameters) -> Iterator[GatewayBinder]:
-        """Bind with the values, and thus the types, of a statement's parameters while the block runs."""
+        """Use the values and types of a statement's parameters for all queries that the block binds."""
         self._parameters, self._estimate = parameters, None
         try:
             yield self

@@ -1,4 +1,4 @@
-"""Marks key columns in the DESCRIBE of a query or a view.
+"""This module marks key columns in the DESCRIBE of a query or a view.
 
 DuckDB traces each column to its table, but finds no key on a bare shard. So the statement is first bound against empty
 temporary tables with the declared definitions. If that fails, it runs as it is, and reports its own error.

@@ -1,4 +1,4 @@
-"""Describes the keys and indexes of the catalog for the lists in `user_catalog.py`, and for dumps.
+"""This module describes the catalog's keys and indexes for the catalog functions in `user_catalog.py`, and for dumps.
 
 The description is JSON in the comment of the table's view at the gateway, which nothing else reads. So it appears and
 disappears with the view, on every node.

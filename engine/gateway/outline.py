@@ -284,7 +284,7 @@ def triggers(gateway: Gateway) -> list[Definition]:
 def _make(
     connection: duck.Connection, definitions: list[Definition]
 ) -> tuple[list[Definition], list[Definition]]:
-    """Run CREATE statements, retrying failed ones while there is progress, at last without their foreign keys.
+    """Run CREATE statements, retrying failed ones while there is progress, and finally without their foreign keys.
 
     Return those that succeeded, in order, and the views that never did. Raises errors.Error for any other failure.
     """

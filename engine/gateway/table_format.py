@@ -1,4 +1,4 @@
-"""Decides whether new tables get bare shards, or DuckDB's keys and indexes as in earlier releases.
+"""This module decides whether new tables get bare shards, or DuckDB's keys and indexes as in earlier releases.
 
 A node of an earlier release can neither read catalog format 15 nor enforce its keys. So a cluster, and each replication
 group, creates legacy tables until all its nodes have reported that format.
@@ -18,7 +18,7 @@ class NodeFormats:
 
     def __init__(self, _gateway: Gateway) -> None:
         self.reported: Callable[[], Mapping[str, int | None]] = dict
-        """Returns the formats by node name, with None for a node that this process has never heard from."""
+        """This returns the formats by node name, with None for a node that has never reported to this process."""
 
 
 def outdated_nodes(gateway: Gateway) -> list[str]:

@@ -1,10 +1,11 @@
-"""One statement on one plain DuckDB and on a sharded database, and what differs.
+"""This module runs a statement on plain DuckDB and on a sharded database, and reports any difference.
 
-Promises: names, types and every value of the rows count; the order of the rows counts where the caller says that it is
-fixed; floating-point values may differ by 1e-9 of their size, since they depend on the order of summing, and NaN equals
-NaN. A statement must fail on both or on neither, with SQLSTATEs of one class; the messages may differ. Each plan that
-a statement can have is run, and a routed one twice, so that a remembered shape is run too.
-Leaves to others: which statements, on which data (`corpus.py`, `generator`), placed how (`layouts.py`).
+Column names, types and all values are compared, and row order if the caller says that it is deterministic. Floats have
+a relative tolerance of 1e-9, since they depend on the order of summation, and NaN equals NaN. A statement must fail on
+both sides or on neither, with SQLSTATEs of the same class. The messages may differ. Each possible plan of a statement
+is run, and a routed one twice, to test the cached route too.
+
+`corpus.py` and `generator` supply the statements and data, and `layouts.py` the sharding.
 """
 
 from __future__ import annotations
@@ -34,7 +35,10 @@ MESSAGE_LENGTH = 400
 
 @dataclass(frozen=True, slots=True)
 class Way:
-    """What a session is allowed when it runs a query. None: everything. joins: what its statistics favor."""
+    """This restricts how a session plans and runs a query.
+
+    `tiers` are the allowed plan tiers, or None for all. `joins` is the join strategy that its statistics favor.
+    """
 
     tiers: frozenset[Tier] | None = None
     joins: MoveKind | None = None
@@ -57,7 +61,10 @@ Row = tuple[Any, ...]
 
 @dataclass(frozen=True, slots=True)
 class Statement:
-    """What to run. ordered: the rows come in one order only, but for rows that are equal. before: runs before it."""
+    """A `Statement` is SQL to run on both databases, after the statements in `before`.
+
+    `ordered` means that its row order is deterministic, apart from identical rows.
+    """
 
     sql: str
     parameters: Parameters = None
@@ -67,7 +74,7 @@ class Statement:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What a statement gave: (name, type) of each column, and the rows in order."""
+    """This is the result of a successful statement: the (name, type) of each column, and the rows in order."""
 
     columns: tuple[tuple[str, str], ...]
     rows: tuple[Row, ...]
@@ -81,7 +88,10 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """A statement that raised. sqlstate: "" if not known. crashed: by an exception that no statement should raise."""
+    """A `Failure` describes a statement's error.
+
+    `sqlstate` is "" if unknown. `crashed` marks an exception that no statement should raise.
+    """
 
     message: str
     sqlstate: str = ""
@@ -96,7 +106,10 @@ Outcome = Answer | Failure
 
 @dataclass(frozen=True, slots=True)
 class Mismatch:
-    """A statement that a sharded database answered otherwise. place: layout and shard count. way: one of WAYS."""
+    """A `Mismatch` records a statement whose outcome on a sharded database differs from DuckDB's.
+
+    `place` names the layout and shard count, and `way` is a key of `WAYS`.
+    """
 
     statement: Statement
     place: str
@@ -117,12 +130,12 @@ class Mismatch:
 
 
 def connect_plain(*, threads: int = 2) -> duckdb.DuckDBPyConnection:
-    """The oracle: a new plain DuckDB in memory, with as many threads as a sharded database under test."""
+    """Open the oracle: a plain in-memory DuckDB with as many threads as the sharded database under test."""
     return duckdb.connect(":memory:", config={"threads": threads})
 
 
 def ask_plain(connection: duckdb.DuckDBPyConnection, statement: Statement) -> Outcome:
-    """What plain DuckDB says."""
+    """Run a statement on plain DuckDB, and return its rows or its error."""
     try:
         for sql in statement.before:
             connection.execute(sql)
@@ -139,9 +152,9 @@ def ask_plain(connection: duckdb.DuckDBPyConnection, statement: Statement) -> Ou
 
 
 def finds_rows_twice(outcome: Outcome) -> bool:
-    """Whether duckraft has refused a MERGE in which several rows match one row of the target.
+    """Return whether duckraft has rejected a MERGE in which several source rows match one target row.
 
-    DuckDB 2.0.1 takes any of them, so that there is no one answer to compare with.
+    DuckDB 2.0.1 picks any of them, so there is no single result to compare with.
     """
     return (
         isinstance(outcome, Failure) and "cannot affect the same target row more than once" in outcome.message
@@ -149,7 +162,7 @@ def finds_rows_twice(outcome: Outcome) -> bool:
 
 
 def ask_sharded(session: Session, statement: Statement) -> Outcome:
-    """What duckraft says, with the tiers that the session allows."""
+    """Run a statement in a duckraft session, and return its rows or its error."""
     try:
         for sql in statement.before:
             session.execute(sql).close()
@@ -161,21 +174,21 @@ def ask_sharded(session: Session, statement: Statement) -> Outcome:
         return Failure(str(error), error.sqlstate)
     except (
         Exception
-    ) as error:  # Whatever else comes out is a fault, and the other statements shall still run.
+    ) as error:  # Any other exception is a bug, but the remaining statements should still run.
         return Failure(f"{type(error).__name__}: {_first_line(error)}", crashed=True)
     return Answer(tuple((column.name, column.type) for column in result.columns), tuple(rows))
 
 
 def _first_line(error: Exception) -> str:
-    """The message without the stack that DuckDB adds to its own faults."""
+    """Return the start of an error's first line, without the stack trace of DuckDB's internal errors."""
     return str(error).split("\n", maxsplit=1)[0][:MESSAGE_LENGTH]
 
 
 def difference(expected: Outcome, got: Outcome, *, ordered: bool = False) -> str | None:
-    """What differs first, in a line; None if nothing does."""
+    """Describe the first difference between two outcomes in one line, or return None if they match."""
     if isinstance(expected, Failure) or isinstance(got, Failure):
         if isinstance(expected, Failure) and expected.crashed:
-            return None  # A fault of DuckDB's own, which another plan may have or not.
+            return None  # This is a DuckDB bug, which another plan may or may not hit.
         if isinstance(got, Failure) and got.crashed:
             return "a crash"
         if isinstance(expected, Failure) and isinstance(got, Failure):
@@ -202,6 +215,7 @@ def difference(expected: Outcome, got: Outcome, *, ordered: bool = False) -> str
 
 
 def _same(left: object, right: object) -> bool:
+    """Return whether two values have the same type and are equal, within the tolerance for floats."""
     if type(left) is not type(right):
         return False
     if isinstance(left, float) and isinstance(right, float):
@@ -216,7 +230,7 @@ def _same(left: object, right: object) -> bool:
 
 
 def _sort_key(row: Row) -> tuple[list[str], list[float]]:
-    """Floating-point values last: rows that differ in nothing else come in an order that small errors keep."""
+    """Return a sort key for a row that compares floats last, so that rounding errors do not reorder rows."""
     exact: list[str] = []
     floats: list[float] = []
     for value in _flat(row):
@@ -240,10 +254,10 @@ def _flat(value: object) -> Iterator[object]:
 
 
 class Sharded:
-    """A sharded database under test.
+    """This class wraps a sharded database under test.
 
-    place: how its tables are laid out, for messages. answers: those compared. changes: those made in the transaction
-    that is open, which is begun again with them when a statement has ended it; None outside of one.
+    `place` describes its layout for messages, and `answers` counts the compared results. `changes` has the writes of
+    the open transaction, which are replayed in a new one after an error. It is None outside a transaction.
     """
 
     def __init__(
@@ -255,9 +269,9 @@ class Sharded:
         streams: bool = False,
         database: Database | None = None,
     ) -> None:
-        """streams: fragments are to be streamed, as from other nodes, with every way of joining by turns.
+        """Open a session on `database`, or on a new in-memory database if that is None.
 
-        database: None for a new one in memory.
+        With `streams`, fragments are also streamed as if from other nodes, with each join strategy in turn.
         """
         self.place = place
         self.answers = 0
@@ -268,7 +282,7 @@ class Sharded:
         self._streams = streams
 
     def close(self) -> None:
-        """Give up the database."""
+        """Close the database."""
         self.database.close()
 
     def run(self, statements: Iterable[str]) -> None:
@@ -277,19 +291,19 @@ class Sharded:
             self.session.execute(sql).close()
 
     def begin(self) -> None:
-        """Run all that follows in one transaction."""
+        """Begin a transaction in which all following statements run."""
         self.changes = []
         self.run(["BEGIN"])
 
     def change(self, statement: Statement) -> Outcome:
-        """Change the data, and what comes of it."""
+        """Run a write and return its outcome. In a transaction, a successful write is recorded for replay."""
         got = self._ask(statement)
         if self.changes is not None and isinstance(got, Answer):
             self.changes.append(statement)
         return got
 
     def mismatches(self, statement: Statement, expected: Outcome) -> Iterator[Mismatch]:
-        """Where a query is answered otherwise than `expected`, for every different plan that it can have here."""
+        """Run a query with each of its possible plans, and yield a `Mismatch` for each unexpected outcome."""
         for way in self._ways(statement):
             found = self.compare(statement, expected, way)
             if found is not None:
@@ -297,7 +311,7 @@ class Sharded:
         self._allow(ANY_WAY)
 
     def compare(self, statement: Statement, expected: Outcome, way: str) -> Mismatch | None:
-        """Where a query is answered otherwise than `expected` in one way."""
+        """Run a query in one planning mode, and return a `Mismatch`, or None if the outcome is as expected."""
         self._allow(way)
         self.answers += 1
         with favoring(WAYS[way].joins) if WAYS[way].joins else nullcontext():
@@ -310,14 +324,14 @@ class Sharded:
         return Mismatch(statement, self.place, way, told, expected, got, found)
 
     def _ask(self, statement: Statement) -> Outcome:
-        """What duckraft says; an error ends the transaction."""
+        """Run a statement and return its outcome. After an error, restart any transaction and replay its writes."""
         got = ask_sharded(self.session, statement)
         if self.changes is not None and isinstance(got, Failure):
             self.run(["ROLLBACK", "BEGIN", *(change.sql for change in self.changes)])
         return got
 
     def _ways(self, statement: Statement) -> Iterator[str]:
-        """Ways that lead to different plans; a routed statement is run again as a known shape."""
+        """Yield the modes that give a query different plans. A routed query is repeated, to use its cached route."""
         self._allow(ANY_WAY)
         plan = self._plan(statement)
         yield ANY_WAY
@@ -329,7 +343,8 @@ class Sharded:
             yield next(self._streamed)
             return
         if plan.tier is Tier.GATHER and "; " not in plan.reason:
-            return  # Otherwise the text was rewritten before it was found that nothing of it can be pushed.
+            # With "; ", the SQL was rewritten before the planner found that nothing can be pushed down.
+            return
         if plan.tier is Tier.ROUTE:
             self._allow("split")
             without_route = self._plan(statement)
@@ -338,13 +353,14 @@ class Sharded:
         yield "gather"
 
     def _allow(self, way: str) -> None:
+        """Set the session's allowed plan tiers and binding to those of a named mode."""
         context, allowed = self.session.context, WAYS[way]
         context.allowed_tiers = allowed.tiers
         context.binding = allowed.binding
 
     def _plan(self, statement: Statement) -> Plan | None:
-        """The plan of a statement, or None if planning it fails."""
+        """Return the plan of a statement, or None if planning fails."""
         try:
             return self.session.plan(statement.sql, statement.parameters)
-        except Exception:  # Running it raises the same, and is judged.
+        except Exception:  # Running the statement raises the same error, which is compared then.
             return None

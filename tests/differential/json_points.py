@@ -68,6 +68,7 @@ def document(pick, depth=3):
 
 
 def _filled(pick, template, is_plain):
+    """Fill a template with fixed or random values, and return its SQL and parameters."""
     parameters = []
 
     def fill(found):
@@ -103,7 +104,10 @@ def point_runs():
 
 
 def _outcome(session, start, sql, parameters):
-    """Return the result and the stored text, and whether the statement took the fast path."""
+    """Run SQL on a table reset to one document, and return its outcome and whether it took the fast path.
+
+    The outcome of a write includes the table's rows afterwards.
+    """
     with point_runs() as verbs:
         try:
             session.execute(
@@ -119,7 +123,10 @@ def _outcome(session, start, sql, parameters):
 
 
 def compare(database, dialect, templates, runs, seed=0):
-    """Return how often each template took the fast path. Raises AssertionError at a difference."""
+    """Run each template with the fast path on and off, and return how often each took the fast path.
+
+    Raises AssertionError if the outcomes differ.
+    """
     pick, taken, fast, slow = random.Random(seed), Counter(), database.session(), database.session()
     for session in (fast, slow):
         session.execute(f"SET dialect = '{dialect}'")

@@ -1,4 +1,4 @@
-"""How the tables of a data set are placed on shards: one clause per table, for each strategy and mixtures of them."""
+"""This module builds the sharding clauses for a data set's tables, for each strategy and for mixtures of them."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from dataclasses import dataclass
 STRATEGIES = ("hash", "consistent", "range", "directory", "evenly", "reference")
 
 LAYOUTS = (*STRATEGIES, "mixed", "mirrored")
-"""A strategy is that of all tables; in `mixed` and `mirrored` neighbours differ, each in the other direction."""
+"""A layout gives all tables one strategy, except that `mixed` and `mirrored` rotate them from different starts."""
 
 SHARD_COUNTS = (1, 3, 8)
 
@@ -17,11 +17,11 @@ _MIXTURE = ("hash", "reference", "range", "evenly", "directory", "consistent")
 
 @dataclass(frozen=True, slots=True)
 class TableSpec:
-    """A table of a data set.
+    """A `TableSpec` describes a table of a data set, as SQL text.
 
-    name, columns: as SQL text. key: the columns it is sharded by, as SQL text, with commas. cuts: values of the key in
-    ascending order, as SQL text, of which bounds of ranges and entries of directories are made. has_ranges: whether the
-    key's type can be sharded by range; hash stands in where it cannot.
+    `key` has the comma-separated shard key columns. `cuts` has key values in ascending order, for range bounds and
+    directory entries. If `has_ranges` is false, the key's type does not support range sharding, and hash is used
+    instead.
     """
 
     name: str
@@ -32,7 +32,7 @@ class TableSpec:
 
 
 def clause(spec: TableSpec, strategy: str, shards: int) -> str:
-    """The clause that places a table of this many shards by a strategy."""
+    """Return the SHARD BY or REFERENCE clause for a table, given a strategy and a shard count."""
     match strategy:
         case "hash":
             return f"SHARD BY HASH ({spec.key}) SHARDS {shards}"
@@ -44,7 +44,7 @@ def clause(spec: TableSpec, strategy: str, shards: int) -> str:
             bounds = [f"VALUES LESS THAN ({cut})" for cut in _spaced(spec.cuts, shards - 1)]
             return f"SHARD BY RANGE ({spec.key}) ({', '.join([*bounds, 'MAXVALUE'])})"
         case "directory":
-            # A directory takes one column: the first of several.
+            # A directory supports only one column, so use the first.
             values = dict.fromkeys(cut.split(",")[0] for cut in spec.cuts)
             held: dict[int, list[str]] = {}
             for number, value in enumerate(values):
@@ -60,7 +60,7 @@ def clause(spec: TableSpec, strategy: str, shards: int) -> str:
 
 
 def create_statements(specs: Sequence[TableSpec], layout: str, shards: int) -> list[str]:
-    """CREATE TABLE for each table, as duckraft takes it."""
+    """Return each table's CREATE TABLE with the sharding clause of a layout."""
     made: list[str] = []
     for number, spec in enumerate(specs):
         strategy = {
@@ -72,11 +72,11 @@ def create_statements(specs: Sequence[TableSpec], layout: str, shards: int) -> l
 
 
 def create_plain(spec: TableSpec) -> str:
-    """CREATE TABLE as plain DuckDB takes it."""
+    """Return a table's CREATE TABLE without a sharding clause, for plain DuckDB."""
     return f"CREATE TABLE {spec.name} ({spec.columns})"
 
 
 def _spaced(cuts: Sequence[str], count: int) -> list[str]:
-    """As many of the cuts as asked for, or all of them, spaced evenly."""
+    """Return `count` evenly spaced values of a sequence, or all of them if there are fewer."""
     count = min(count, len(cuts))
     return [cuts[(number * len(cuts)) // count] for number in range(count)] if count else []

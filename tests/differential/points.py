@@ -1,7 +1,7 @@
-"""Seeded point statements with the fast path on and off: results, errors and table contents must be equal.
+"""This runs seeded point statements with the fast path on and off, and compares results, errors and tables.
 
-Scans, bulk changes, DDL, savepoints, rollbacks, evictions and crashes come between them. In every other round, each
-cache hit is compared with DuckDB; the remaining rounds also use the session's cached plans.
+They are interleaved with scans, bulk writes, DDL, savepoints, rollbacks, evictions and crashes. In every other round,
+each cache hit is compared with DuckDB; the remaining rounds also use the session's cached plans.
 
 python -m tests.differential.points --statements 100000
 """
@@ -51,7 +51,7 @@ _VALUES = {
     "j": (['{"a": [1, 2.5]}', "null"], ["{", "NaN", '"\\ud800"', "1e999"]),
     "bin": ([b"", b"\0\xff"], ["abc"]),
 }
-"""By column: usual values, and those at or beyond the limits."""
+"""This maps each column to its typical values, and to values at or beyond its type's limits."""
 _KEYS = {"k": [*range(8), -1, 1023, 1024, 5000], "name": ["a", "A", "né"]}
 _TABLES = {
     "plain": (
@@ -73,7 +73,7 @@ _TABLES = {
     "child": ("k INT PRIMARY KEY, v INT REFERENCES parent, s VARCHAR UNIQUE", "k", "v s"),
     "keyless": ("k INT, s VARCHAR CHECK (s IS NULL OR s NOT IN ('B', 'C'))", "k", "s"),
 }
-"""The definition, the key, and the other columns that statements use."""
+"""This maps each table to its column definitions, its key, and the other columns that statements use."""
 _SETUP = (
     "CREATE TABLE parent (k INT PRIMARY KEY)",
     "INSERT INTO parent VALUES (0), (1), (7), (100)",
@@ -88,11 +88,11 @@ _DDL = (
     "ALTER TABLE typed DROP COLUMN more",
 )
 _ROUND = 1000
-"""After so many statements come a crash, DDL, and other shapes."""
+"""Each round has this many statements, with new templates, one DDL statement and a final crash."""
 
 
 def _template(pick):
-    """A point statement with `{column}` for each value, and whether these are parameters."""
+    """Generate a point statement with `{column}` for each value, and return it with whether to bind parameters."""
     table = pick.choice(list(_TABLES))
     key, others = (names.split() for names in _TABLES[table][1:])
     some, one = pick.sample(others, pick.randint(1, min(3, len(others)))), pick.choice(others)
@@ -133,6 +133,7 @@ def _template(pick):
 
 
 def _filled(pick, template, has_parameters):
+    """Fill a template with random values, and return its SQL and parameters."""
     parameters = []
 
     class Values:
@@ -154,6 +155,7 @@ def _filled(pick, template, has_parameters):
 
 
 def _other(pick, state):
+    """Generate a transaction command, scan or bulk write that suits the session's transaction state."""
     if state == "failed":
         return pick.choice(["ROLLBACK", "ROLLBACK TO s"])
     table = pick.choice(list(_TABLES))
@@ -203,7 +205,10 @@ def _round(pick, fast, slow, first, count):
 
 
 def compare(seed, count):
-    """Run so many point statements, and return how many took the fast path. Raises AssertionError at a difference."""
+    """Compare `count` point statements with the fast path on and off, and return how many took it.
+
+    Raises AssertionError if the outcomes differ.
+    """
     pick, taken = random.Random(seed), []
 
     def counted(run, *arguments):

@@ -1,8 +1,8 @@
-"""Rounds of generated statements: one schema, one plain database, a few sharded ones, many statements.
+"""This module fuzzes queries in rounds, each with one schema, one plain database and a few sharded ones.
 
-A statement is compared on one of the sharded databases, by turns, on every tier that it qualifies for. One that is
-answered otherwise is shrunk. A second plain database, whose rows were inserted the other way round, tells whether the
-answer is fixed at all: if the two plain ones disagree, it is the generator's fault.
+The sharded databases take turns, and each statement is compared on every plan tier that it qualifies for. A mismatch is
+minimized. A second plain database, with its rows inserted in reverse, shows whether the result is deterministic at all.
+If the two plain databases disagree, the generator is at fault.
 """
 
 from __future__ import annotations
@@ -36,15 +36,15 @@ from .shrinker import shrink
 STATEMENTS_PER_SCHEMA = 1000
 PLACES_PER_SCHEMA = 3
 THREADS = 1
-"""Of each database. The tables are so small that more of them only get in each other's way."""
+"""Each database has this many threads. The tables are so small that more would only contend."""
 _SHARD_COUNTS = (1, 2, 3, 3, 3, 8)
 STREAMED_SHARE = 0.25
-"""Of the places, where fragments are streamed too."""
+"""This fraction of the sharded databases also streams its fragments."""
 SHAPES_BETWEEN_CHANGES = 25
 CHANGES_OF_A_TRANSACTION = 10
-"""With which a transaction begins, so that it has written on several shards."""
+"""A transaction begins with this many writes, so that it has written on several shards."""
 MOST_ROWS = 4000
-"""A statement with more rows is not compared: that would take the time of many others."""
+"""A larger result is not compared, because it would take as long as many other statements."""
 
 _OWN_ORDER = re.compile(
     r" ORDER BY (ALL[A-Z ]*?|[0-9][0-9A-Z, ]*?)( (?:LIMIT|OFFSET) [^)]*(?:\(SELECT 2\))?)?$"
@@ -53,10 +53,11 @@ _OWN_ORDER = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class Tried:
-    """What became of one generated statement.
+    """This is the outcome of comparing one generated statement.
 
-    failed: plain DuckDB refuses it. compared: answers of duckraft that were compared. mismatch: its shrunk form, if it
-    was answered otherwise. undefined: the plain answer is not fixed, so the mismatch says nothing.
+    `failed` means that plain DuckDB rejects it. `compared` counts the duckraft results that were compared, and
+    `mismatch` is the minimized difference, if any. `undefined` means that DuckDB's result is nondeterministic, so the
+    mismatch proves nothing.
     """
 
     statement: Statement
@@ -68,10 +69,10 @@ class Tried:
 
 @dataclass(frozen=True, slots=True)
 class Tally:
-    """Counts of statements.
+    """A `Tally` counts the outcomes of a fuzzing run.
 
-    statements: generated, and run on plain DuckDB. failed: those of them that plain DuckDB refuses, with an error to be
-    compared. too_large: not compared, for the number of rows. answers: of duckraft that were compared, errors too.
+    `statements` were generated and run on the reference, which rejected `failed` of them. `too_large` were skipped for
+    their row count. `answers` counts the duckraft results that were compared, including errors.
     """
 
     statements: int = 0
@@ -82,7 +83,7 @@ class Tally:
     undefined: int = 0
 
     def with_one(self, tried: Tried) -> Tally:
-        """These and one more."""
+        """Return these counts with one more statement's outcome added."""
         return self + Tally(
             1,
             int(tried.failed),
@@ -103,7 +104,7 @@ class Tally:
 
 
 class Round:
-    """The databases of one seed. places: the sharded ones."""
+    """A `Round` holds the databases of one seed. `places` are the sharded ones."""
 
     def __init__(
         self,
@@ -112,9 +113,10 @@ class Round:
         *,
         in_transaction: bool = False,
     ) -> None:
-        """places: layouts with their shard counts; by default some that the seed chooses.
+        """Generate the seed's schema, and load it into a plain database and the sharded ones.
 
-        in_transaction: the tables are changed, and then read, in one transaction that never ends.
+        `places` has (layout, shard count) pairs, and is random by default. With `in_transaction`, the tables are
+        written and then read in one transaction that never ends.
         """
         self.seed = seed
         self.random = Random(seed)
@@ -141,11 +143,14 @@ class Round:
         self._first_changes = CHANGES_OF_A_TRANSACTION if in_transaction else 0
 
     def close(self) -> None:
-        """Give up the databases."""
+        """Close all databases."""
         self._closing.close()
 
     def statements(self, count: int) -> Iterator[Tried]:
-        """As many random statements, each of them compared, and a change now and then; fewer if a change goes wrong."""
+        """Compare about `count` random queries and occasional writes, and yield their outcomes.
+
+        A mismatch in a write ends the round early.
+        """
         made = turn = 0
         while made < count:
             if made < self._first_changes or turn % SHAPES_BETWEEN_CHANGES == SHAPES_BETWEEN_CHANGES - 1:
@@ -163,7 +168,7 @@ class Round:
             turn += 1
 
     def _change(self) -> Tried:
-        """Change all databases. Only whether the change is possible is compared: queries will show what it did."""
+        """Run a random write on all databases, and compare only whether it succeeds. Later queries check its effect."""
         statement = Statement(self._changes.change())
         self._plain.execute("BEGIN")
         expected = ask_plain(self._plain, statement)
@@ -187,7 +192,10 @@ class Round:
         return Tried(statement, failed, len(self.places))
 
     def attempt(self, statement: Statement, place: Sharded, *, again: bool = False) -> Tried:
-        """Compare one statement in one place. again: its shape was there before, so it is run in one way only."""
+        """Compare a statement on one sharded database, minimize any mismatch, and return the outcome.
+
+        `again` means that its shape has run before, so only the default plan is tested.
+        """
         expected = ask_plain(self._plain, statement)
         if isinstance(expected, Answer) and len(expected.rows) > MOST_ROWS:
             return Tried(statement)
@@ -203,7 +211,7 @@ class Round:
         return Tried(statement, failed, compared, self._also_wrong(shrunk, place, found) or found)
 
     def _also_wrong(self, statement: Statement, place: Sharded, like: Mismatch) -> Mismatch | None:
-        """Where a statement is answered wrongly in the same way as another one."""
+        """Return a statement's mismatch if it is deterministic and of the same kind as `like`, and otherwise None."""
         expected = ask_plain(self._plain, statement)
         found = _first_mismatch(place, statement, expected)
         if found is None or _way(found) != _way(like) or not self._is_fixed(statement, expected):
@@ -211,7 +219,7 @@ class Round:
         return found
 
     def _is_fixed(self, statement: Statement, expected: Outcome) -> bool:
-        """Whether plain DuckDB gives the same answer if it has the rows in another order."""
+        """Return whether plain DuckDB gives the same result when the tables' rows are in reverse order."""
         if self._turned is None:
             self._turned = self._closing.enter_context(closing(load_plain(self.schema, backwards=True)))
             for sql in self._done:
@@ -221,7 +229,7 @@ class Round:
 
 
 def load_plain(schema: Schema, *, backwards: bool = False) -> duckdb.DuckDBPyConnection:
-    """A plain database with a schema. backwards: with the rows of each table in the opposite order."""
+    """Open a plain DuckDB with a schema and its rows. `backwards` reverses the row order of each table."""
     plain = connect_plain(threads=THREADS)
     for sql in (BEFORE, *map(create_plain, schema.tables), *schema.inserts):
         plain.execute(sql)
@@ -237,7 +245,7 @@ def load_plain(schema: Schema, *, backwards: bool = False) -> duckdb.DuckDBPyCon
 
 
 def is_ordered(statement: Statement, expected: Outcome) -> bool:
-    """Whether a statement ends in an order by all columns of its answer."""
+    """Return whether a statement ends with an ORDER BY of all its result columns."""
     found = _OWN_ORDER.search(statement.sql)
     if found is None or not isinstance(expected, Answer):
         return False
@@ -246,7 +254,7 @@ def is_ordered(statement: Statement, expected: Outcome) -> bool:
 
 
 def _way(mismatch: Mismatch) -> tuple[str, bool]:
-    """In which way an answer is wrong, without its values."""
+    """Return the category of a mismatch without its values, and whether DuckDB ran the statement successfully."""
     difference = mismatch.difference
     rows = " instead of " in difference and not difference.startswith("error ")
     return "other rows" if rows else difference, isinstance(mismatch.expected, Answer)
@@ -268,14 +276,14 @@ def hunt(
     places: Sequence[tuple[str, int]] | None = None,
     in_transaction: bool = False,
 ) -> tuple[Tally, list[str]]:
-    """Compare the statements of one seed; each finding as text. places, in_transaction: as `Round` has them.
+    """Generate and compare the statements of one seed, and return the counts and a report for each mismatch.
 
-    A schema that cannot be loaded is a finding too.
+    A schema that fails to load is reported too. `Round` describes `places` and `in_transaction`.
     """
     tally, texts = Tally(), []
     try:
         databases = Round(seed, places, in_transaction=in_transaction)
-    except Exception as error:  # The other seeds shall still run.
+    except Exception as error:  # The other seeds should still run.
         return Tally(wrong=1), [f"seed {seed}: loading fails with {type(error).__name__}: {error}"]
     with closing(databases):
         for tried in databases.statements(statements):

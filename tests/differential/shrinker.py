@@ -1,7 +1,7 @@
-"""A failing statement made smaller, by leaving out or replacing parts of its text.
+"""This module minimizes a failing statement by removing or replacing parts of its text.
 
-No grammar: the text is cut into lexemes, and what stands in brackets, between commas, between clauses or on a side of
-AND is left out. A text that makes no sense fails on both databases alike, so it is not taken for a failing one.
+It uses no grammar. It splits the text into lexemes, and removes bracketed groups, list items, clauses and operands of
+AND. An invalid text fails alike on both databases, and so does not count as a mismatch.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ MOST_TRIES = 600
 
 
 def shrink(statement: Statement, fails: Callable[[Statement], bool]) -> Statement:
-    """A smaller statement that still fails, if leaving out parts leads to one."""
+    """Return the smallest variant of a statement found for which `fails` is true, or else the statement itself."""
     tries = 0
     found = True
     while found and tries < MOST_TRIES:
@@ -48,14 +48,14 @@ def shrink(statement: Statement, fails: Callable[[Statement], bool]) -> Statemen
 def _needed(
     statement: Statement, text: str
 ) -> Mapping[str, object] | list[object] | tuple[object, ...] | None:
-    """The named parameters that the text still has; others stay as they are."""
+    """Return the named parameters that the text still uses. Positional parameters are all kept."""
     if isinstance(statement.parameters, Mapping):
         return {name: value for name, value in statement.parameters.items() if f"${name}" in text}
     return list(statement.parameters) if statement.parameters is not None else None
 
 
 def candidates(sql: str) -> Iterator[str]:
-    """Texts with something less, the largest parts first."""
+    """Yield shorter variants of the SQL, each with one part removed or replaced, the largest parts first."""
     lexemes = _LEXEME.findall(sql)
     seen: set[str] = {sql}
     for start, end, instead in sorted(_spans(lexemes), key=lambda span: span[0] - span[1]):
@@ -69,7 +69,7 @@ def candidates(sql: str) -> Iterator[str]:
 
 
 def _spans(lexemes: list[str]) -> Iterator[tuple[int, int, tuple[str, ...]]]:
-    """(first lexeme, behind the last, texts that may stand in their place) of each part that may be left out."""
+    """Yield (start, exclusive end, replacement texts) for each range of lexemes that may be removed."""
     closing = _closing(lexemes)
     for start, lexeme in enumerate(lexemes):
         if lexeme in "([{" and start in closing:
@@ -91,7 +91,7 @@ def _spans(lexemes: list[str]) -> Iterator[tuple[int, int, tuple[str, ...]]]:
 def _first_of_list(
     lexemes: list[str], closing: dict[int, int], start: int
 ) -> Iterator[tuple[int, int, tuple[str, ...]]]:
-    """The first item of a list, with its comma."""
+    """Yield the span of the first item of the list after `start`, including its comma."""
     for end in _ends(lexemes, closing, start, (",",)):
         if end < len(lexemes) and lexemes[end] == ",":
             yield start + 1, end + 1, (" ",)
@@ -99,7 +99,7 @@ def _first_of_list(
 
 
 def _closing(lexemes: list[str]) -> dict[int, int]:
-    """The place of the closing bracket for that of each opening one."""
+    """Map the index of each opening bracket to that of its closing bracket."""
     opened: list[int] = []
     found: dict[int, int] = {}
     for place, lexeme in enumerate(lexemes):
@@ -113,7 +113,7 @@ def _closing(lexemes: list[str]) -> dict[int, int]:
 def _ends(
     lexemes: list[str], closing: dict[int, int], start: int, marks: tuple[str, ...] = ()
 ) -> Iterator[int]:
-    """Where a part that starts here may end: before the next clauses at its level, or where its level ends."""
+    """Yield the indexes at which a part may end: at the next clauses of its nesting level, or that level's end."""
     place, found = start + 1, 0
     while place < len(lexemes) and found < 4:
         lexeme = lexemes[place]

@@ -1,4 +1,4 @@
-"""Seeded DML on one DuckDB, on an embedded database and on two groups: results and table contents must be equal.
+"""This runs seeded DML on plain DuckDB, an embedded database and two groups, and compares results and tables.
 
 python -m tests.differential.writes --statements 20000
 """
@@ -25,7 +25,7 @@ _TABLES = {
 
 
 def statement(pick):
-    """A table, DML on it whose outcome does not depend on the order of rows, and its parameters."""
+    """Generate DML whose outcome does not depend on row order, and return its table, SQL and parameters."""
     table, other = pick.choice(list(_TABLES)), pick.choice(list(_TABLES))
     parameters = {f"p{at}": pick.randrange(30) for at in range(3)}
 
@@ -80,7 +80,10 @@ def _outcome(session, sql, parameters=None):
 
 
 def compare(seed, count):
-    """Run so many statements, and return how many violated a constraint. Raises AssertionError at a difference."""
+    """Compare `count` random writes with plain DuckDB, and return how many violated a constraint.
+
+    Raises AssertionError if the outcomes differ.
+    """
     pick, violations = random.Random(seed), 0
     with (
         duckdb.connect() as plain,

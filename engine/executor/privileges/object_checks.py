@@ -291,7 +291,9 @@ class ObjectChecker:
         return True
 
     def _is_own_or_system(self, folded: Name, right: TablePrivilege) -> bool:
-        """Return whether a relation is temporary or a system relation, and if so, check the access to it."""
+        """Return whether a relation is in the `temp` database or is a system relation, and if so, check the access to
+        it.
+        """
         *qualifiers, last = folded
         if qualifiers[:1] == ["temp"]:
             self._check_temporary(last)

@@ -45,7 +45,7 @@ def explain(checker: Checker, statement: Statement) -> None:
 
 
 def show_catalog(checker: Checker, statement: Statement) -> None:
-    """Check the privileges for a SHOW of a list, as a query of the system table behind it."""
+    """Check the privileges for a SHOW that lists catalog objects, as a query of the underlying system table."""
     shown = parse_shown_list(statement)
     head = f"FROM {shown.relation}\n"
     query = f"{head}{statement.text[shown.rest_start :]}\n"

@@ -1,4 +1,4 @@
-"""This module takes a query from its text, through its plan, to a streaming result."""
+"""This module plans a query, starts it, and returns its streaming result."""
 
 from __future__ import annotations
 
@@ -537,7 +537,7 @@ def _run_attached(
 def _run_on_shard(
     context: Context, plan: Plan, shard: int, sql: str, parameters: Parameters, filters: Filters
 ) -> Result:
-    """Run the user's own text on one shard."""
+    """Start the user's unmodified SQL on one shard, and return its streaming result."""
     connection = context.connections.snapshots.on_shard(shard, filters)
     if len(shards_read(context, plan, sql)) < 2:
         return stream(context, connection, sql, parameters)

@@ -114,9 +114,9 @@ class MarkedSnapshots:
     # On the coordinating node
 
     def in_turn(self, mark: str, work: Callable[[], None], put: Callable[[], None], timeout_s: float) -> None:
-        """Append a marker to the log with `put`, and run `work` when this node applies it. Raises errors.Error.
+        """Append a marker to the Raft log with `put`, and wait until this node applies it and has run `work` there.
 
-        After an error, `work` is not running and will not start.
+        Raises errors.Error. After an error, `work` is not running and will not start.
         """
         turn = self._turns[mark] = _MarkerCallback(work)
         try:
@@ -222,10 +222,7 @@ class MarkedSnapshots:
                     found.connections[number].close()
 
     def _snapshots(self, mark: str) -> _Snapshots:
-        """Return the record of the snapshots for a Raft log marker.
-
-        A new one is created, and expires unless claimed.
-        """
+        """Return the record of a Raft log marker's snapshots. A missing one is created, and expires unless claimed."""
         with self._lock:
             found = self._marks.get(mark)
             if found is None:

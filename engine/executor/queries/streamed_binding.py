@@ -183,10 +183,7 @@ class Streams:
         return plan.merge_sql(lambda fragment: bound[fragment.name])
 
     def _substitute(self, copy: Fragment, relation: str) -> None:
-        """Shadow a distributed table with a temporary view of its fetched rows.
-
-        Columns that were not fetched are NULL.
-        """
+        """Shadow a distributed table with a temporary view of its fetched rows. Columns not fetched are NULL."""
         table = copy.routes[0].table
         copied = {column.name for column in self._forms[copy.name].columns}
         columns = ", ".join(

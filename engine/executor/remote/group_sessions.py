@@ -451,9 +451,9 @@ class GroupSessions:
                 there.roll_back()
 
     def drop(self, group: str, table: str) -> None:
-        """Drop a temporary table in a group, and again after an open transaction, which might restore it.
+        """Drop a temporary table in a group, and again after any open transaction, whose rollback would restore it.
 
-        Never raises.
+        This never raises.
         """
         if (remote := self._sessions.get(group)) is None:
             return
@@ -483,12 +483,12 @@ class GroupSessions:
             remote.cancel()
 
     def give_up(self) -> None:
-        """Abort the transaction and free its locks in the groups, after it was ended externally while idle."""
+        """Roll back the transaction in the groups by closing their connections, after it was ended while idle."""
         for group in self.begun:
             self._sessions[group].connection.close()
 
     def close(self) -> None:
-        """Close all remote sessions, which aborts their open transactions."""
+        """Close all remote sessions, which rolls back their open transactions."""
         self._is_closed = True
         self._context.connections.on_interrupt.discard(self.stop)
         for other in (*self._spare, *self._at.values()):

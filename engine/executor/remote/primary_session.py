@@ -214,7 +214,7 @@ class PrimaryConnection:
             remote.cancel()
 
     def give_up(self) -> None:
-        """Abort the transaction and free its locks on the primary, after it was ended externally while idle."""
+        """Roll back the transaction on the primary by closing the connection, after it was ended while idle."""
         if self.transaction is not None and self._remote is not None:
             self._remote.connection.close()
 

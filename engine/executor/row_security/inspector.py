@@ -93,10 +93,7 @@ class Inspector:
         return self._gateway.catalog.version == self._catalog.version
 
     def trace(self, statement: Statement) -> Trace:
-        """Check the role's privileges for a statement, and return the relations and functions it uses.
-
-        This is cached.
-        """
+        """Check the role's privileges for a statement, and return the relations and functions it uses (cached)."""
         trace = self.cached(shape_of(statement.text), self._trace, statement)
         self._ctes |= trace.ctes
         return trace
@@ -111,8 +108,7 @@ class Inspector:
         return trace
 
     def body_trace(self, role: str, query: str) -> Trace:
-        """Check the privileges of `role` for the body of a view, macro or policy, and return the objects that it
-        uses."""
+        """Check the privileges of `role` for a view's, macro's or policy's body, and return the objects it uses."""
         trace = self.cached((role, query), self._body_trace, role, query)
         self._ctes |= trace.ctes
         if trace.protected:

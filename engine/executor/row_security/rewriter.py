@@ -101,8 +101,10 @@ class Rewriter:
         return found
 
     def visible(self, table: Object, trace: Trace, command: str) -> list[Condition]:
-        """Return the policy conditions for the rows that an UPDATE or DELETE may touch, with SELECT's if it reads
-        them."""
+        """Return the policy conditions for the rows that an UPDATE or DELETE may touch.
+
+        If the statement reads those rows, the conditions of the SELECT policies are included.
+        """
         role = self._inspector.role
         read = self.conditions(role, table, "SELECT") if table in trace.inspected else []
         return self.conditions(role, table, command) + read

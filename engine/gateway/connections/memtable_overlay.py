@@ -1,7 +1,8 @@
-"""Shows a query the committed writes that a checkpoint or a compaction step keeps out of DuckDB.
+"""This module lets a query see the committed writes that a checkpoint or a compaction step keeps out of DuckDB.
 
-The writes are copied into temporary tables, and a temporary view hides the gateway's view of each written table. It has
-the stored rows without those that were changed, the updated rows, and the new ones. Filters still reach the scans.
+The writes are copied into temporary tables, and a temporary view shadows the gateway's view of each written table. It
+has the stored rows without those that were changed, the updated rows, and the new ones. Filters still reach the scans.
+
 All of this is created inside the DuckDB transaction of the query's snapshot, which must end with ROLLBACK.
 """
 
@@ -102,7 +103,7 @@ def _after_changes(connection: duck.Connection, stored: str, names: Sequence[str
 def _create(connection: duck.Connection, query: str, parameters: Parameters = None) -> str:
     """Store a query's rows in a temporary table, and return its name.
 
-    The name is random, so that the user's query cannot read the table past the privileges.
+    The name is random, so that the user's query cannot bypass privileges by reading the table.
     """
     name = f'temp.main."{ROWS_PREFIX}{os.urandom(12).hex()}"'
     duck.execute(connection, f"CREATE TEMP TABLE {name} AS {query}", parameters)

@@ -103,8 +103,7 @@ class Overlay:
         return sql, parameters_in(sql, parameters)
 
     def over_views(self, text: str, parameters: Parameters) -> tuple[str, Parameters]:
-        """Make the transaction's writes visible in the views that the SQL reads, and return both arguments
-        unchanged."""
+        """Make the transaction's writes visible in the views that SQL reads, and return the SQL and its parameters."""
         self.overlay_tables(text)
         return text, parameters
 

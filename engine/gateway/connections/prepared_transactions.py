@@ -229,7 +229,7 @@ class TransactionPreparer:
 
 
 def _is_undone(error: BaseException, keeping: Transaction | None) -> bool:
-    """Return whether it is certain that a commit has not happened, and never will."""
+    """Return whether a commit that raised an error has certainly not taken effect, and never will."""
     if isinstance(error, Error) and not error.is_undone:
         return False
     return keeping is None or keeping.state is State.ENDED

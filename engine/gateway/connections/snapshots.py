@@ -302,8 +302,7 @@ class SessionSnapshots:
 
     @contextmanager
     def _overlaying(self, numbers: Collection[int], filters: Filters) -> Iterator[int]:
-        """Begin a snapshot with an overlay of unflushed writes, and yield its commit number while commits are
-        paused."""
+        """Begin a snapshot that overlays unflushed writes, and yield its commit number while commits are paused."""
         self._admit(numbers)
         reader = self._connections.gateway
         with self._shared.frozen(numbers, filters, waits=False) as (commits, unflushed):

@@ -1,11 +1,12 @@
-"""Table locks, which keep DDL and the users of the same tables apart.
+"""This module defines the table locks, which keep DDL and the users of the same tables apart.
 
 A transaction locks a table or view in INTENTION SHARED mode to read it and in INTENTION EXCLUSIVE mode to write it. DDL
-locks what it changes in EXCLUSIVE mode, and what must only keep its rows in SHARED mode. All of them also share the
-catalog lock, which is taken exclusively for the few changes that can affect any table. The locks last until the
+locks what it changes in EXCLUSIVE mode, and tables whose rows must not change in SHARED mode. All of them also share
+the catalog lock, which is taken exclusively for the few changes that can affect any table. The locks last until the
 transaction ends. A READ COMMITTED query takes none.
 
 A snapshot may be older than DDL on a table that its transaction had not locked yet. That table is refused with 40001.
+
 Which tables a statement uses is decided in `executor/used_tables.py`, and for DDL in `commands/ddl/lock_scope.py`.
 """
 
@@ -42,8 +43,7 @@ class Uses:
 
     @cached_property
     def locks(self) -> list[Lock]:
-        """Return the intention locks on the catalog and on the statement's tables, in the order that all sessions
-        use."""
+        """Return the intention locks on the catalog and on the statement's tables, in the global lock order."""
         modes = dict.fromkeys(self.read, Mode.INTENTION_SHARED)
         modes |= dict.fromkeys(self.written, Mode.INTENTION_EXCLUSIVE)
         return _in_order(Mode.INTENTION_EXCLUSIVE, modes)
@@ -67,8 +67,7 @@ class DdlScope:
 
     @property
     def locks(self) -> list[Lock]:
-        """Return the catalog lock and the exclusive or shared table locks of DDL, in the order that all sessions
-        use."""
+        """Return the catalog lock and the exclusive or shared table locks of DDL, in the global lock order."""
         modes = dict.fromkeys(self.frozen, Mode.SHARED) | dict.fromkeys(self.changed, Mode.EXCLUSIVE)
         return _in_order(Mode.EXCLUSIVE if self.is_global else Mode.INTENTION_EXCLUSIVE, modes)
 

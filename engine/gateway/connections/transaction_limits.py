@@ -101,7 +101,10 @@ class TransactionLimits:
             self._calls.release()
 
     def end(self, transaction: Transaction, error: QueryCanceledError) -> None:
-        """Abort a transaction with this error, if it is still open. May be called from any thread."""
+        """Fail an open transaction with an error, cancel its statement, and roll it back once its session is idle.
+
+        Any thread may call this.
+        """
         if not transaction.is_open:
             return
         if transaction.failure is None:
@@ -112,7 +115,7 @@ class TransactionLimits:
         self._undo(transaction)
 
     def revoke(self, transaction: Transaction) -> None:
-        """End a transaction whose revocable read locks have kept a writer waiting. May be called from any thread."""
+        """Roll back a transaction (40001) whose revocable read locks have kept a writer waiting, from any thread."""
         error = QueryCanceledError(
             "transaction aborted: its reads blocked a write or a schema change for too long",
             sqlstate="40001",
@@ -124,7 +127,10 @@ class TransactionLimits:
         self.end(transaction, error)
 
     def _time(self, transaction: Transaction | None) -> None:
-        """Set the timer that ends a transaction `transaction_timeout` after its start. None only cancels the timer."""
+        """Replace the timer that rolls a transaction back `transaction_timeout` after its start.
+
+        If there is no transaction or no timeout, the old timer is only canceled.
+        """
         if self._whole is not None:
             watchdog.forget(self._whole)
             self._whole = None
@@ -136,7 +142,7 @@ class TransactionLimits:
             watchdog.watch(self._whole, self._begun_at + self.transaction_timeout_s)
 
     def _idle_too_long(self, timer: _Timer) -> None:
-        """Abort the transaction, unless its session has been active since the timer was set."""
+        """Roll back the open transaction when its idle timer expires, unless the session has been active since."""
         if not self._calls.acquire(blocking=False):
             return
         try:
@@ -175,7 +181,10 @@ class TransactionLimits:
         watchdog.watch(_Timer(lambda _: self._undo(transaction)), time.monotonic() + _AGAIN_S)
 
     def _fail(self) -> None:
-        """Roll the open transaction back. The caller holds `_calls`."""
+        """Roll back the open transaction, leave it in the failed state, and call `on_end`.
+
+        The caller holds `_calls`.
+        """
         with suppress(Error):  # If a shard could not roll back, the next statement detects that.
             self._transactions.fail()
         self._on_end()

@@ -33,7 +33,7 @@ class SessionWriteSets:
         self._caches: dict[int, tuple[object, RowCache]] = {}
 
     def continues_run(self, rows: int) -> bool:
-        """Count inserted rows, and return whether enough have come in a row to resume buffering them in memory."""
+        """Count inserted rows, and return whether enough consecutive inserts have run to resume buffering them."""
         self._inserts += rows
         return self._inserts > _RUN
 

@@ -199,8 +199,7 @@ class RowChange:
 
 @dataclass(frozen=True, slots=True)
 class TableKeys:
-    """These are a table's global unique keys, its foreign keys (`parents`), and those that reference it
-    (`children`)."""
+    """These are a table's global unique keys, and the foreign keys from it (`parents`) and to it (`children`)."""
 
     uniques: tuple[BoundUniqueKey, ...] = ()
     parents: tuple[BoundForeignKey, ...] = ()

@@ -102,8 +102,7 @@ class LocalBatch:
         )
 
     def _select(self, shard: str) -> str:
-        """Return a select list of each row's shard, the hashes of its shard key's parts, and its unique keys'
-        hashes."""
+        """Return a select list of each row's shard, and the hashes of its shard key columns and unique keys."""
         parts = map(part_hash_sql, self._types, map(quote_identifier, self._table.shard_key))
         return ", ".join([shard, *parts, *(key.row_hash for key in self._unique)])
 
@@ -168,7 +167,7 @@ class LocalBatch:
             own.snapshots.start_statement(table.homes)
 
     def _lock_table(self) -> None:
-        """Lock all rows instead of the keys."""
+        """Lock a load's whole table exclusively on all its shards, in place of its intention locks and keys."""
         own, transaction = self._transactions, self._transactions.open()
         self._keys.clear()
         for number in self._table.homes:  # Otherwise two loads that do this would wait for each other.

@@ -121,8 +121,7 @@ class Participant(Protocol):
         """Run DML on one shard with a gateway query's rows as its input, or no rows for None, and return its result."""
 
     def prepare_load(self, table: Table) -> None:
-        """Read what a bulk load needs from the session's connection, such as settings, before its query occupies
-        that."""
+        """Read the settings and other state that a bulk load needs, before its query occupies the connection."""
 
     def loader(self, write: Write, chunk_bytes: int) -> AbstractContextManager[Loader]:
         """Yield a function that bulk-loads Arrow batches into one shard, and returns their row count.

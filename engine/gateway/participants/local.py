@@ -238,8 +238,7 @@ class LocalParticipant:
         ShardCapture.finish(captures, self._transactions)
 
     def _runs(self, table: Table, rows: Iterator[pa.RecordBatch]) -> Iterable[Iterator[pa.RecordBatch]]:
-        """Split a load's batches into one stream per INSERT: several for a sorted table, to bound memory, or else
-        one."""
+        """Split a load's batches into one stream per INSERT. Only a sorted table gets several, to bound memory."""
         if not table.sort_key or (limit_bytes := self._transactions.shared.memory.limit_bytes) is None:
             return [rows]
         return portions(rows, limit_bytes // (_SORT_SHARE * len(table.placements)))
@@ -366,8 +365,7 @@ class LocalParticipant:
     def scan(
         self, table: Table, scans: Scans, parameters: Parameters = None, *, flushes: bool = True
     ) -> list[Row]:
-        """Return the rows of these per-shard scans, including the transaction's writes, using key indexes if
-        possible."""
+        """Return the rows of per-shard scans, including the transaction's writes, by key indexes if possible."""
         if scans and self._altering is None:
             own, stores = self._transactions, self._transactions.shared.stores
             maps = [stores[table.placements[shard]].key_maps for shard in scans]

@@ -158,7 +158,7 @@ class _Part:
     def _rows(self, keys: Sequence[Key] | None) -> list[LockedRows]:
         """Return the lock requests for these shard keys.
 
-        None, or a key whose shard is unknown, locks the whole table.
+        The whole table is locked if `keys` is None, or if a key's shard is unknown.
         """
         table, whole = self._table, LockedRows(self._table, self._table.homes)
         if keys is None:

@@ -80,8 +80,7 @@ class ShardStatement:
             raise
 
     def check(self, writer: ShardWriter, rows: int) -> None:
-        """Raise IntegrityError if the statement, which has written `rows` rows, has duplicated a per-shard unique
-        key."""
+        """Raise IntegrityError if the statement has duplicated a per-shard unique key. `rows` is its row count."""
         table = self._table
         if not rows or not (keys := table.local_keys):
             return

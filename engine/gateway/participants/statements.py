@@ -19,7 +19,10 @@ def run_whole(
     *,
     returning: bool,
 ) -> Result:
-    """Run DML on one of the session's connections. `verb` begins the command tag. Raises errors.Error."""
+    """Run DML on one of the session's connections, and return its row count and any RETURNING rows as a result.
+
+    `verb` begins the command tag. Raises errors.Error.
+    """
     if not returning:
         execute_whole(connection, text, parameters)
         return counted(connection, verb)

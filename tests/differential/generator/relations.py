@@ -1,4 +1,4 @@
-"""FROM clauses: tables, joins of every kind and nesting, and everything else that stands in a FROM."""
+"""This module generates random FROM clauses: tables, joins of every kind and nesting, and other row sources."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from .values import sql_type
 _JOINS = ("JOIN", "JOIN", "JOIN", "INNER JOIN", "LEFT JOIN", "LEFT JOIN", "RIGHT JOIN", "FULL JOIN")
 _HALF_JOINS = ("SEMI JOIN", "ANTI JOIN")
 _PRODUCTS = 1
-"""How many products of whole relations a statement may have: they grow fast."""
+"""A statement may have at most this many cross products, because their results grow fast."""
 
 
 def from_clause(maker: Maker, joins: int) -> Relation:
-    """A relation, joined with this many others."""
+    """Generate a random FROM clause with this many joins."""
     left = source(maker)
     for _ in range(joins):
         left = join(maker, left)
@@ -26,14 +26,14 @@ def from_clause(maker: Maker, joins: int) -> Relation:
 
 
 def source(maker: Maker) -> Relation:
-    """One relation: mostly a table."""
+    """Generate a random item of a FROM clause, which is usually a table."""
     if maker.chance(0.78) or maker.depth >= DEEPEST:
         return table(maker)
     return maker.choose(_SOURCES)(maker)
 
 
 def join(maker: Maker, left: Relation) -> Relation:
-    """A relation with one more at its right."""
+    """Return a relation joined to one more random relation on its right."""
     form = maker.random.random()
     if form < 0.08:
         return _lateral(maker, left)
@@ -57,9 +57,9 @@ def join(maker: Maker, left: Relation) -> Relation:
 
 
 def same_key(left: Relation, right: Relation) -> bool:
-    """Whether each has exactly one column that is called k, and both are of one kind.
+    """Return whether both relations have exactly one column named k, and these are of the same kind.
 
-    Between kinds, joining may fail for a value, or not, if nothing is joined in the end.
+    A join of different kinds may or may not fail on a value, depending on whether any rows reach it.
     """
     ones, others = (
         [column for column in side.columns if column.name.endswith(".k")] for side in (left, right)
@@ -68,6 +68,7 @@ def same_key(left: Relation, right: Relation) -> bool:
 
 
 def _on(maker: Maker, left: Relation, right: Relation) -> Relation:
+    """Join two relations with a random join type and ON condition."""
     operator = "=" if maker.chance(0.92) else "IS NOT DISTINCT FROM"
     link = equated(maker, left.columns, right.columns, operator=operator)
     if link is None and maker.products >= _PRODUCTS:
@@ -84,11 +85,12 @@ def _on(maker: Maker, left: Relation, right: Relation) -> Relation:
 
 
 def _both(text: str, left: Relation, right: Relation) -> Relation:
+    """Return a relation with this SQL, and the columns and sort keys of both sides of a join."""
     return Relation(text, (*left.columns, *right.columns), (*left.order, *right.order))
 
 
 def _asof(maker: Maker, left: Relation) -> Relation:
-    """Ordered by the right table's `id`, so that one row only is the nearest."""
+    """Add an ASOF join on the right table's unique `id`, so that there are no ties, or else an ordinary join."""
     right = table(maker)
     numbers = of_kind(left.columns, "int")
     link = equated(maker, left.columns, right.columns)
@@ -100,7 +102,7 @@ def _asof(maker: Maker, left: Relation) -> Relation:
 
 
 def _lateral(maker: Maker, left: Relation) -> Relation:
-    """A subquery that names columns at its left."""
+    """Join a relation to a random LATERAL subquery that may reference its columns."""
     maker.depth += 1
     alias = maker.alias()
     if maker.chance(0.35):
@@ -133,14 +135,14 @@ def _unnested(maker: Maker, left: Relation) -> Relation:
 
 
 def _listed(alias: str, items: list[tuple[str, str]]) -> tuple[str, tuple[Column, ...]]:
-    """The items of a SELECT as c1, c2, …, and the columns they make under an alias; those of no kind are left out."""
+    """Return a select list that names the items c1, c2, …, and the resulting columns under an alias."""
     text = ", ".join(f"{item} AS c{number}" for number, (item, _) in enumerate(items, start=1))
     columns = [Column(f"{alias}.c{number}", kind) for number, (_, kind) in enumerate(items, start=1)]
     return text, tuple(columns)
 
 
 def _derived(maker: Maker) -> Relation:
-    """Rows of a relation, fewer or twice, under the same names."""
+    """Generate a subquery that filters, limits or duplicates a table's rows, and keeps its column names."""
     relation = table(maker)
     alias = maker.alias()
     bare = [Column(column.name.split(".")[1], column.kind) for column in relation.columns]
@@ -165,7 +167,7 @@ def _derived(maker: Maker) -> Relation:
 
 
 def _grouped(maker: Maker) -> Relation:
-    """Groups of a relation."""
+    """Generate a subquery that aggregates a table, grouped by up to two columns."""
     relation = table(maker)
     alias = maker.alias()
     groups = maker.random.sample(relation.columns, maker.choose((0, 1, 1, 2)))
@@ -207,7 +209,7 @@ def _function(maker: Maker) -> Relation:
 
 
 def _sample(maker: Maker) -> Relation:
-    """Samples that leave nothing to chance: none or all of the rows."""
+    """Generate a table with a deterministic TABLESAMPLE, which selects either no rows or all of them."""
     relation = table(maker)
     if maker.chance(0.3):
         method, repeat = maker.choose(("100%", "1000 ROWS", "0 ROWS")), ""
@@ -220,7 +222,7 @@ def _sample(maker: Maker) -> Relation:
 
 
 def _positional(maker: Maker) -> Relation:
-    """Two ordered relations side by side."""
+    """Generate a POSITIONAL JOIN of two sorted subqueries."""
     sides = []
     for _ in range(2):
         relation, alias = table(maker), maker.alias()

@@ -1,4 +1,4 @@
-"""Random tables with their rows, and views and macros over them."""
+"""This module generates random tables with their rows, and views and macros over them."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from tests.differential.layouts import TableSpec
 from .values import EXTRA_KINDS, KEY_POOLS, NULL_SHARE, cuts, literal, sql_type
 
 BEFORE = "CREATE TYPE mood AS ENUM ('sad', 'ok', 'Happy')"
-"""The statement that comes before the tables."""
+"""This statement must run before the tables are created."""
 
 TABLES = 4
 LARGE_SHARE = 0.08
-"""Of the schemas, whose tables have `COPIES` times as many rows."""
+"""In this fraction of the schemas, the tables have `COPIES` times as many rows."""
 COPIES = 250
 _ROWS = (0, 1, 5, 9, 14, 14, 20, 20, 27)
 _RANGE_KINDS = tuple(kind for kind in KEY_POOLS if kind != "mood")
@@ -24,7 +24,7 @@ _STANDING = (("a", "int"), ("b", "VARCHAR"), ("x", "num"))
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """A column as a statement names it. kind: see `values`."""
+    """A `Column` has the name by which a statement references it, and its kind as defined in `values.py`."""
 
     name: str
     kind: str
@@ -32,10 +32,10 @@ class Column:
 
 @dataclass(frozen=True, slots=True)
 class Schema:
-    """Tables and views with their columns, and the statements that fill and make them.
+    """A `Schema` has tables and views with their columns, and the statements that fill and create them.
 
-    inserts: fill the tables. definitions: the views and macros, which come after. A view's first columns are those that
-    put its rows in order. is_large: the tables have some thousands of rows, too many to join them at will.
+    `inserts` fill the tables, and `definitions` then create the views and macros. A view's first columns determine the
+    order of its rows. `is_large` means that the tables have thousands of rows, too many for arbitrary joins.
     """
 
     tables: tuple[TableSpec, ...]
@@ -47,7 +47,7 @@ class Schema:
 
 
 def make_schema(random: Random) -> Schema:
-    """Four tables; mostly with keys of one kind, so that they can be joined on them, and the same further columns."""
+    """Generate a schema of four tables with the same non-key columns, whose keys usually have one joinable type."""
     main = random.choice(list(KEY_POOLS))
     extras = [(f"y{number}", kind) for number, kind in enumerate(random.sample(EXTRA_KINDS, 3))]
     tables: list[TableSpec] = []
@@ -85,7 +85,7 @@ def _table(random: Random, name: str, columns: tuple[Column, ...], *, composite:
 
 
 def _rows(random: Random, columns: Sequence[Column]) -> list[str]:
-    """Rows of VALUES. Often, most of them have the same key."""
+    """Generate the rows of a VALUES list. They are often skewed, so that most have the same key."""
     skewed = literal(random, columns[1].kind) if random.random() < 0.25 else None
     rows = []
     for number in range(random.choice(_ROWS)):
@@ -98,19 +98,19 @@ def _rows(random: Random, columns: Sequence[Column]) -> list[str]:
 
 
 def random_row(random: Random, columns: Sequence[Column]) -> str:
-    """A row of VALUES for the columns of a table."""
+    """Generate one row of a VALUES list for these columns."""
     return f"({', '.join(value(random, column.kind) for column in columns)})"
 
 
 def value(random: Random, kind: str) -> str:
-    """A constant of a kind, or NULL."""
+    """Return a random SQL literal of this kind, or sometimes NULL."""
     return "NULL" if random.random() < NULL_SHARE else literal(random, kind)
 
 
 def _definitions(
     columns: dict[str, tuple[Column, ...]],
 ) -> tuple[dict[str, tuple[Column, ...]], tuple[str, ...]]:
-    """Two views and three macros."""
+    """Return the columns of the schema's two views, and the DDL for those views and three macros."""
     key = columns["t0"][1].kind
     views = {
         "v0": (Column("id", "id"), *(column for column in columns["t0"][1:] if column.kind != "num")),

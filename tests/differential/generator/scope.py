@@ -1,4 +1,4 @@
-"""What a statement in the making can name, and its random choices."""
+"""This module tracks the names in scope while a statement is generated, and makes its random choices."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ MOST_PARAMETERS = 6
 
 @dataclass(frozen=True, slots=True)
 class Relation:
-    """Something that FROM can name.
+    """A `Relation` is an item of a FROM clause.
 
-    sql: its text, with alias. columns: as the statement names them. order: names that put its rows in an order, in
-    which only equal rows are tied.
+    `sql` includes its alias, and `columns` have the names that the statement uses. `order` lists sort keys under which
+    only identical rows tie.
     """
 
     sql: str
@@ -29,11 +29,12 @@ class Relation:
 
 @dataclass(slots=True)
 class Maker:
-    """A statement in the making.
+    """This class holds the state for generating one random statement.
 
-    depth: how many subqueries deep the text is now. named: common table expressions that FROM may name,
-    with their columns. parameters: the kinds of the parameters so far, by name; None if constants are written out.
-    only_sent: parameters are only of kinds that can be sent to the database.
+    - `depth` is the current subquery nesting depth.
+    - `named` has the CTEs that FROM may reference, with their columns.
+    - `parameters` maps the parameters so far to their kinds, or is None if all constants are literals.
+    - `only_sent` restricts parameters to the kinds that can be bound as Python values.
     """
 
     schema: Schema
@@ -46,20 +47,20 @@ class Maker:
     only_sent: bool = True
 
     def chance(self, share: float) -> bool:
-        """True in this share of the cases."""
+        """Return True with the given probability."""
         return self.random.random() < share
 
     def choose(self, values: Sequence[_T]) -> _T:
-        """One of them."""
+        """Return a random element of a sequence."""
         return self.random.choice(values)
 
     def alias(self) -> str:
-        """A new name for a relation."""
+        """Return an unused alias for a relation."""
         self.aliases += 1
         return f"r{self.aliases}"
 
     def constant(self, kind: str) -> str:
-        """A constant of a kind, now and then as a parameter; NULL for what is none of the kinds."""
+        """Return a random literal of this kind, or a new parameter if those are enabled. An unknown kind gives NULL."""
         if kind not in TYPES:
             return "NULL"
         text = literal(self.random, kind)
@@ -75,7 +76,7 @@ class Maker:
 
 
 def of_kind(columns: Sequence[Column], kind: str) -> list[str]:
-    """The names of the columns of a kind; an `id` is an `int` too."""
+    """Return the names of the columns of this kind. An `id` column also counts as `int`."""
     if kind == "int":
         return [column.name for column in columns if column.kind in ("int", "id")]
     return [column.name for column in columns if column.kind == kind]

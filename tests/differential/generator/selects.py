@@ -1,4 +1,4 @@
-"""SELECT statements: rows, groups, windows, set operations, common table expressions, recursion."""
+"""This module generates SELECT statements: projections, aggregations, windows, set operations and CTEs."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ _SET_WORDS = ("UNION", "UNION ALL", "UNION ALL", "INTERSECT", "INTERSECT ALL", "
 
 @dataclass(slots=True)
 class Select:
-    """One SELECT by its clauses.
+    """A `Select` holds the clauses of one SELECT.
 
-    items: (text, kind) of the result's columns. order: decides which rows DISTINCT ON keeps.
+    `items` has the (SQL, kind) of each result column. `order` decides which rows DISTINCT ON keeps.
     """
 
     items: list[tuple[str, str]]
@@ -36,7 +36,7 @@ class Select:
     order: str = ""
 
     def sql(self) -> str:
-        """Its text."""
+        """Return the SELECT as SQL text."""
         parts = [f"SELECT {self.distinct}{', '.join(text for text, _ in self.items)} FROM {self.source}"]
         clauses = (
             ("WHERE", self.where),
@@ -50,7 +50,7 @@ class Select:
 
 
 def select(maker: Maker, joins: Sequence[int] = (0, 0, 0, 1, 1, 1, 2, 2, 3)) -> Select:
-    """Rows or groups of one or more relations."""
+    """Generate a projection, aggregation or window query. Its number of joins is chosen from `joins`."""
     relation = from_clause(maker, maker.choose(joins))
     form = maker.random.random()
     if form < 0.4:
@@ -65,7 +65,7 @@ def select(maker: Maker, joins: Sequence[int] = (0, 0, 0, 1, 1, 1, 2, 2, 3)) -> 
 
 
 def ordered(maker: Maker, text: str, count: int) -> str:
-    """A query, often in the order of all of its columns, with or without a limit. count: its columns."""
+    """Return a query, half of the time with an ORDER BY of all its `count` columns and perhaps a LIMIT."""
     if maker.chance(0.5):
         return text
     if maker.chance(0.4):
@@ -122,7 +122,10 @@ def _groups(maker: Maker, relation: Relation) -> Select:
 
 
 def _grouping(maker: Maker, texts: list[str], items: list[tuple[str, str]], count: int) -> str:
-    """A GROUP BY clause over these texts, which are the first `count` items."""
+    """Generate a GROUP BY list of these expressions, which are the first `count` select items.
+
+    A GROUPING() call may be appended to `items`.
+    """
     form = maker.random.random()
     listed = ", ".join(texts)
     if form < 0.6:
@@ -169,7 +172,7 @@ def _windowed(maker: Maker, relation: Relation) -> Select:
 
 
 def of_kinds(maker: Maker, kinds: Sequence[str]) -> str:
-    """A SELECT of columns c1, c2, … of these kinds."""
+    """Generate a SELECT whose columns c1, c2, … have these kinds."""
     relation = from_clause(maker, maker.choose((0, 0, 0, 1, 1, 2)))
     count = maker.choose((0, 0, 1, 1))
     where = " AND ".join(condition(maker, relation.columns) for _ in range(count))
@@ -183,7 +186,7 @@ def of_kinds(maker: Maker, kinds: Sequence[str]) -> str:
 
 
 def kinds_of_schema(maker: Maker, count: int) -> list[str]:
-    """Kinds of columns of the tables, often that of the key first."""
+    """Choose `count` column kinds that occur in the schema. The first is usually that of the key."""
     listed = maker.schema.columns["t0"]
     kinds = [listed[1].kind if maker.chance(0.6) else maker.choose(listed).kind]
     kinds += [maker.choose(listed).kind for _ in range(count - 1)]
@@ -191,7 +194,7 @@ def kinds_of_schema(maker: Maker, count: int) -> list[str]:
 
 
 def set_operation(maker: Maker) -> tuple[str, int]:
-    """Two or three SELECTs of the same kinds, and the number of columns."""
+    """Generate a set operation of two or three SELECTs, and return its SQL and number of columns."""
     kinds = kinds_of_schema(maker, maker.random.randint(1, 3))
     text = of_kinds(maker, kinds)
     for _ in range(maker.choose((1, 1, 1, 2))):
@@ -206,7 +209,7 @@ def set_operation(maker: Maker) -> tuple[str, int]:
 
 
 def with_clause(maker: Maker) -> str:
-    """A WITH clause; what it defines can then be named."""
+    """Generate a WITH clause, and make its CTEs available to later FROM clauses."""
     made = []
     for number in range(maker.choose((1, 1, 2))):
         kinds = kinds_of_schema(maker, 3)
@@ -222,7 +225,7 @@ def with_clause(maker: Maker) -> str:
 
 
 def _grouped_of_kinds(maker: Maker, kinds: list[str]) -> str:
-    """Groups; the kinds of the aggregates are put in place of those asked for."""
+    """Generate a GROUP BY query of three columns, and overwrite `kinds` with their actual kinds."""
     relation = from_clause(maker, maker.choose((0, 1)))
     group = maker.choose(relation.columns)
     kinds[:] = ["int" if group.kind == "id" else group.kind, "int", "int"]
@@ -231,7 +234,7 @@ def _grouped_of_kinds(maker: Maker, kinds: list[str]) -> str:
 
 
 def recursive(maker: Maker) -> tuple[str, int]:
-    """A recursive query: keys reached from some rows, with the number of steps."""
+    """Generate a recursive query for the keys reachable from some rows, and return its SQL and number of columns."""
     first, second = table(maker), table(maker)
     start = condition(maker, first.columns, nested=False)
     steps = maker.random.randint(1, 3)

@@ -1,4 +1,4 @@
-"""Statements of a form of their own: PIVOT, UNPIVOT, stars, samples, unnested lists, keys looked up."""
+"""This module generates special statement forms: PIVOT, UNPIVOT, stars, samples, UNNEST and key lookups."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ _PIVOTED = ("sum(a)", "count(*)", "max(b)", "min(x)", "sum(x)", "list(a ORDER BY
 
 
 def shape(maker: Maker) -> str:
-    """One statement."""
+    """Generate a statement of a randomly chosen special form, such as PIVOT or a star expression."""
     return maker.choose(_SHAPES)(maker)
 
 
 def lookup(maker: Maker) -> str:
-    """Rows of one key, or of a few."""
+    """Generate a query that filters one table by one or a few keys."""
     relation = table(maker)
     names = [column.name for column in relation.columns]
     key = relation.columns[1 if len(relation.columns) > 3 else 0]
@@ -33,7 +33,7 @@ def lookup(maker: Maker) -> str:
 
 
 def _bare_table(maker: Maker) -> tuple[str, Sequence[Column]]:
-    """The name of a table and its columns as it calls them."""
+    """Choose a table, and return its name and its unqualified columns."""
     name = maker.choose([spec.name for spec in maker.schema.tables])
     return name, maker.schema.columns[name]
 
@@ -113,7 +113,7 @@ def _joined_star(maker: Maker) -> str:
 
 
 def _counted(maker: Maker) -> str:
-    """How many rows a limit or a sample lets through, whichever they are."""
+    """Generate a query that counts the rows of a LIMIT or a sample, since the rows themselves may vary."""
     relation = table(maker)
     size = maker.random.randint(0, 12)
     rows = f"SELECT * FROM {relation.sql}"
@@ -159,7 +159,7 @@ def _named_windows(maker: Maker) -> str:
 
 
 def _ordered_by_subquery(maker: Maker) -> str:
-    """A LIMIT whose rows a subquery decides on."""
+    """Generate a query with a LIMIT that is sorted by a scalar subquery."""
     relation = table(maker)
     scalar, _ = scalar_subquery(maker, relation.columns)
     names = ", ".join(column.name for column in relation.columns[:3])

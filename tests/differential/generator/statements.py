@@ -1,4 +1,4 @@
-"""Which statement comes next."""
+"""This module chooses the form of each generated statement, and how its constants are passed."""
 
 from __future__ import annotations
 
@@ -17,25 +17,28 @@ from .shapes import lookup, shape
 from .values import literal, parameter_value
 
 SIMPLE_SHARE = 0.3
-"""Of the statements. They take a quarter of the time of the others, and show most faults of routing and pushing."""
+"""This fraction of the statements is simple.
+
+They take a quarter of the time of the others, and reveal most bugs in routing and pushdown.
+"""
 
 FILLED_SHARE = 0.35
-"""Of the statements: they come several times in one shape, with other constants."""
+"""This fraction of the statements is repeated with different literals."""
 TIMES_FILLED = 6
 SENT_SHARE = 0.06
-"""Of the statements, whose constants are sent as parameters."""
+"""This fraction of the statements has its constants bound as parameters."""
 TIMES_SENT = 3
 
 _PARAMETER = re.compile(r"\$(p\d+)")
 
 
 def statement(schema: Schema, random: Random) -> Statement:
-    """A random statement on a schema."""
+    """Generate one random statement for a schema."""
     return statements(schema, random)[0]
 
 
 def statements(schema: Schema, random: Random) -> list[Statement]:
-    """A random statement on a schema, and perhaps others of the same shape."""
+    """Generate a random statement for a schema, perhaps with variants that differ only in their constants."""
     maker = Maker(schema, random)
     if maker.chance(SENT_SHARE):
         maker.parameters = {}
@@ -52,7 +55,7 @@ def statements(schema: Schema, random: Random) -> list[Statement]:
 
 
 def _filled(maker: Maker, text: str) -> str:
-    """The text with constants where it has parameters."""
+    """Replace each parameter in the SQL with a random literal of its kind."""
     kinds = maker.parameters or {}
     return _PARAMETER.sub(lambda found: literal(maker.random, kinds[found.group(1)]), text)
 
@@ -80,7 +83,7 @@ def _text(maker: Maker) -> str:
 
 
 def _simple(maker: Maker) -> str:
-    """A statement without subqueries, of one or two relations."""
+    """Generate a statement on one or two relations, without subqueries."""
     form = maker.random.random()
     if form < 0.2:
         return lookup(maker)
@@ -92,7 +95,10 @@ def _simple(maker: Maker) -> str:
 
 
 def _sent(maker: Maker, text: str, form: float) -> Statement:
-    """The statement with values for its parameters, by name, by number or by place, or prepared; `form` chooses."""
+    """Return a statement with random parameter values: named, numbered, positional, or passed to EXECUTE.
+
+    `form` is a number between 0 and 1 that selects the style.
+    """
     kinds = maker.parameters or {}
     names = _PARAMETER.findall(text)
     listed = list(dict.fromkeys(names))

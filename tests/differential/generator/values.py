@@ -1,6 +1,6 @@
-"""Constants of every type that generated statements use.
+"""This module provides the literals of every type that generated statements use.
 
-A *kind* is a DuckDB type, or one of three that say more: `int` and `num` are INTEGER and DECIMAL(9,2) columns of small
+A *kind* is a DuckDB type, or one of three refinements: `int` and `num` are INTEGER and DECIMAL(9,2) columns of small
 values, which arithmetic may use without overflow, and `id` is an INTEGER column whose values are unique in its table.
 """
 
@@ -11,7 +11,7 @@ from decimal import Decimal
 from random import Random
 from typing import Any
 
-# Ascending, as ranges need them.
+# Each pool is in ascending order, as range bounds must be.
 KEY_POOLS: dict[str, tuple[str, ...]] = {
     "INTEGER": ("-2147483648", "-5", "-1", "0", "1", "2", "3", "5", "7", "10", "100", "2147483647"),
     "SMALLINT": ("-32768", "-2", "0", "1", "2", "3", "300", "32767"),
@@ -144,32 +144,35 @@ OTHER_POOLS: dict[str, tuple[str, ...]] = {
 POOLS = KEY_POOLS | OTHER_POOLS
 
 EXTRA_KINDS = tuple(kind for kind in POOLS if kind not in ("int", "num"))
-"""Kinds that a column beside the standing ones may have."""
+"""A table's additional columns, after those that every schema has, may be of these kinds."""
 
 TYPES = {kind: kind for kind in POOLS} | {"int": "INTEGER", "num": "DECIMAL(9,2)", "id": "INTEGER"}
-"""The DuckDB type of each kind."""
+"""This maps each kind to its DuckDB type."""
 
 NULL_SHARE = 0.15
 
 
 def sql_type(kind: str) -> str:
-    """The DuckDB type of a kind."""
+    """Return the DuckDB type of a kind."""
     return TYPES[kind]
 
 
 def literal(random: Random, kind: str) -> str:
-    """A constant of a kind, never NULL."""
+    """Return a random SQL literal of this kind, never NULL."""
     return random.choice(POOLS["int" if kind == "id" else kind])
 
 
 def cuts(kind: str) -> tuple[str, ...]:
-    """The values that a shard clause can name: Python has no infinite dates and gives the first and last for them."""
+    """Return the literals of a kind that can serve as range bounds or directory values in a SHARD BY clause.
+
+    NaN, -0.0 and infinities are excluded, as are the extreme dates, by which Python represents infinite ones.
+    """
     unnamed = ("nan", "inf", "-0.0", "0001-01-01", "9999-12-31")
     return tuple(value for value in KEY_POOLS[kind] if not any(part in value for part in unnamed))
 
 
 def parameter_value(literal: str, kind: str) -> Any:
-    """The Python value that stands for a constant as a parameter; None where there is none: NULL is sent."""
+    """Convert an SQL literal to the Python value to bind for it, or to None (NULL) if there is none."""
     text = literal.removeprefix("DATE ").removeprefix("TIMESTAMP ").strip("'")
     if "infinity" in text:
         return None

@@ -1,6 +1,6 @@
-"""Calls of window functions, with every form of frame.
+"""This module generates window function calls with every form of frame.
 
-Where rows may be tied in the order of a window, only what is the same for all of them is asked for.
+If rows may tie in a window's order, only functions whose result does not depend on the order of peers are used.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ _BY_FRAME = (
 
 
 def window(maker: Maker, columns: Sequence[Column], order: Sequence[str]) -> str:
-    """A call with its OVER clause. order: names that put the rows in order."""
+    """Generate a window function call with its OVER clause. `order` lists sort keys that order the rows totally."""
     form = maker.random.random()
     if form < 0.2 or not order:
         return _over(maker, columns, maker.choose(_SETS), _partition(maker, columns))
@@ -69,7 +69,7 @@ def window(maker: Maker, columns: Sequence[Column], order: Sequence[str]) -> str
 
 
 def total(maker: Maker, columns: Sequence[Column], order: Sequence[str]) -> str:
-    """Terms of an ORDER BY that tie only equal rows."""
+    """Generate an ORDER BY list under which only identical rows tie."""
     terms = [f"{name}{maker.choose(_DIRECTIONS)}" for name in order]
     return ", ".join([_terms(maker, columns), *terms] if maker.chance(0.5) else terms)
 
@@ -93,7 +93,7 @@ def _over(maker: Maker, columns: Sequence[Column], call: str, over: str) -> str:
 
 
 def _bounds(maker: Maker, offset: str) -> str:
-    """Bounds that are in the right order."""
+    """Generate window frame bounds whose start is not after their end."""
     starts = ("UNBOUNDED PRECEDING", f"{offset} PRECEDING", "CURRENT ROW")
     ends = ("CURRENT ROW", f"{offset} FOLLOWING", "UNBOUNDED FOLLOWING")
     if maker.chance(0.15):
@@ -102,7 +102,7 @@ def _bounds(maker: Maker, offset: str) -> str:
 
 
 def _peers_frame(maker: Maker) -> str:
-    """A frame that has all rows that are tied, or none of them."""
+    """Generate a GROUPS, RANGE or default frame, whose bounds never separate peer rows."""
     if maker.chance(0.3):
         return ""
     if maker.chance(0.5):
@@ -122,7 +122,7 @@ def _rows_frame(maker: Maker) -> str:
 
 
 def _ranged(maker: Maker, columns: Sequence[Column]) -> str:
-    """A frame by distance from the value of the one term of the order."""
+    """Generate a window function call with a RANGE frame whose offsets apply to a single sort key."""
     numbers, dates = of_kind(columns, "int"), of_kind(columns, "DATE")
     if numbers and not (dates and maker.chance(0.3)):
         name, offset = maker.choose(numbers), maker.choose("123")

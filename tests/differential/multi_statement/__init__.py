@@ -1,4 +1,5 @@
-"""Hunts with scripts: changes, definitions and transactions step by step, and all rows and definitions after each.
+"""This package fuzzes scripts of DML, DDL and transactions, comparing all rows and the schema after the steps.
 
-`keys.py` and `definitions.py` make the steps, `references.py` says what must come of them, `comparison.py` compares.
+`keys.py` and `definitions.py` generate the steps, `references.py` gives their expected outcomes, and `comparison.py`
+compares them.
 """

@@ -1,6 +1,6 @@
-"""A script on duckraft and on its reference: what each step gives, and the rows and definitions that it leaves.
+"""This module runs a script on duckraft and on a reference database, and compares results, rows and schemas.
 
-Promises: a script that differs is shrunk, by leaving steps out. Errors must be of one class.
+Errors must have the same SQLSTATE class. A failing script is minimized by removing steps.
 """
 
 from __future__ import annotations
@@ -31,15 +31,15 @@ THEMES: dict[str, tuple[type[Maker], type[Reference]]] = {
 }
 STEPS = 80
 _CHANGES = ("INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE", "WITH", "SELECT", "BEGIN", "SAVEPOINT")
-"""How steps begin that leave definitions alone."""
+"""Steps that begin with these keywords do not change the schema."""
 _MOST_TRIES = 80
 
 
 class Pair:
-    """duckraft and a reference, both empty at first.
+    """A `Pair` runs steps on duckraft and on a reference database, both initially empty.
 
-    on_disk: whether a crash can happen to it. looks_always: False to look at the tables only where a transaction ends:
-    who looks has rows brought to the shards that would else wait in memory.
+    `on_disk` enables simulated crashes. If `looks_always` is false, tables are compared only when a transaction ends,
+    because reading them flushes rows that would otherwise stay in memory.
     """
 
     def __init__(self, theme: str, *, on_disk: bool, looks_always: bool) -> None:
@@ -58,14 +58,14 @@ class Pair:
         return None if self._folder is None else Path(self._folder.name) / str(self._crashes)
 
     def close(self) -> None:
-        """Give up both."""
+        """Close both databases, and remove their files."""
         self.reference.close()
         self._database.close()
         if self._folder is not None:
             self._folder.cleanup()
 
     def take(self, step: Step) -> str | None:
-        """Run a step on both: what differs, if anything does."""
+        """Run a step on both databases, and describe the first difference in outcome or state, or return None."""
         if step == CRASH:
             return self._crash()
         expected = self.reference.run(step.sql)
@@ -83,7 +83,7 @@ class Pair:
         return self.look(at_definitions=not step.sql.startswith(_CHANGES))
 
     def look(self, *, at_definitions: bool = True) -> str | None:
-        """What differs in the rows of the tables, or in the definitions."""
+        """Compare all rows of both databases, and optionally their schemas. Describe a difference, or return None."""
         queries = [(f"SELECT * FROM {table}",) * 2 for table in self.reference.tables()]
         queries += self.reference.definitions() if at_definitions else []
         found = (self._compare(ours, Answer((), self.reference.rows(theirs))) for ours, theirs in queries)
@@ -96,6 +96,7 @@ class Pair:
         return None if found is None else f"{found}\n  in {sql}\n  reference: {expected}\n  duckraft:  {got}"
 
     def _crash(self) -> str | None:
+        """Simulate a crash, if possible, by reopening a copy of duckraft's files, and describe any difference."""
         before = self._path()
         if before is None or self.reference.savepoints is not None or self.reference.has_broken_views():
             return None
@@ -111,12 +112,15 @@ def _is_query_with(sql: str) -> bool:
 
 
 def _bare(outcome: Outcome) -> Outcome:
-    """Without the columns, which SQLite tells otherwise; those of tables are among the definitions."""
+    """Return an outcome without its column metadata, which differs in SQLite. Schemas are compared separately."""
     return replace(outcome, columns=()) if isinstance(outcome, Answer) else outcome
 
 
 def hunt(seed: int, *, themes: Sequence[str] = tuple(THEMES), steps: int = STEPS) -> tuple[Tally, list[str]]:
-    """Compare the script of one seed, which chooses among the themes; what it finds as text."""
+    """Generate and compare the script of one seed, and return the counts and a minimized report of any mismatch.
+
+    The seed also selects the theme.
+    """
     theme = themes[seed % len(themes)]
     random = Random(f"{theme} {seed}")
     on_disk, looks_always = random.random() < 0.25, random.random() < 0.75
@@ -140,7 +144,7 @@ def hunt(seed: int, *, themes: Sequence[str] = tuple(THEMES), steps: int = STEPS
 
     must_look = (
         looks_always and attempt(script, looks_always=False) is None
-    )  # Looking takes most of the time.
+    )  # Comparing the tables takes most of the time.
     script, found = shrink(script, found, partial(attempt, looks_always=must_look))
     listed = "".join(f"\n    {step};" for step in script)
     return tally + Tally(wrong=1), [f"{theme}, seed {seed}: {found}\n  script:{listed}"]
@@ -152,17 +156,20 @@ def _first_difference(pair: Pair, script: Iterator[Step]) -> str | None:
 
 
 def _kind(found: str) -> list[str]:
-    """Which errors each side has."""
+    """Return each side's SQLSTATE or crash from a mismatch report, to recognize the same failure again."""
     return re.findall(r"^  \w+: +(?:error \w*|crash)", found, re.MULTILINE)
 
 
 def shrink(
     script: list[Step], found: str, attempt: Callable[[list[Step]], str | None]
 ) -> tuple[list[Step], str]:
-    """A shorter script that still differs, and how. attempt: tells that of one."""
+    """Remove steps from a failing script while it still fails, and return it with its mismatch report.
+
+    `attempt` runs a script, and returns that report or None.
+    """
     size, tries = max(len(script) // 2, 1), 0
     while size and tries < _MOST_TRIES:
-        end = len(script) - 1  # The last step has shown it.
+        end = len(script) - 1  # Keep the last step, which revealed the difference.
         while end > 0 and tries < _MOST_TRIES:
             start, tries = max(end - size, 0), tries + 1
             shorter = script[:start] + script[end:]

@@ -1,8 +1,11 @@
-"""Steps about definitions inside transactions, triggers, and changes inside WITH.
+"""This module generates steps that test transactional DDL, triggers and data-modifying CTEs.
 
-Left out: values of sequences, which no ROLLBACK takes back; a second trigger FOR EACH ROW for one event, and triggers
-on a table that such a one changes: with both DuckDB 2.0.1 may run a body several times for a row. And a WITH
-that reads a transition table: it finds none there, or that of another trigger in the chain.
+It omits these cases:
+
+- Sequence values, which ROLLBACK does not restore.
+- A second FOR EACH ROW trigger for one event, and triggers on a table that a row trigger writes. In both cases, DuckDB
+  2.0.1 may run a body several times for one row.
+- A CTE that reads a transition table. It finds either none, or that of another trigger in the chain.
 """
 
 from __future__ import annotations
@@ -17,10 +20,13 @@ _EVENTS = ("INSERT", "UPDATE", "DELETE")
 
 
 class DefinitionMaker(Maker):
-    """For plain DuckDB as the reference. Each table begins with its shard key and two columns that stay."""
+    """This class generates steps to compare with plain DuckDB.
+
+    Each table begins with its shard key and two columns that are never dropped.
+    """
 
     WEIGHTS = (8, 1, 1, 6, 4)
-    """Of changes, changes inside WITH, triggers, definitions of tables, and other definitions."""
+    """These are the relative frequencies of DML, data-modifying CTEs, triggers, table DDL and other DDL."""
 
     def statement(self) -> Step:
         if len(self.tables) < 2 or self.chance(0.3 - 0.07 * len(self.tables)):
@@ -47,7 +53,7 @@ class DefinitionMaker(Maker):
         return self.condition(("id", "a", "b"))
 
     def _change(self, table: str, *, is_plain: bool = False) -> str:
-        """is_plain: one that may stand in a WITH, without RETURNING."""
+        """Generate DML on a table. With `is_plain`, it is valid inside a CTE and has no RETURNING."""
         choice = self.random.choice
         other = choice(sorted(self.tables))
         rows = ", ".join(
@@ -89,7 +95,7 @@ class DefinitionMaker(Maker):
             f"{first} SELECT *, (SELECT count(*) FROM {table}) FROM one",
             f"{first} INSERT INTO {other} (id, a, b) SELECT id + 100, a, b FROM one",
         ]
-        # Where one WITH has two changes whose triggers meet, DuckDB drops a firing: it is no reference then.
+        # DuckDB skips a firing if the triggers of two writes in one WITH interact, so it is no oracle then.
         if not self.reference.rows("FROM duckdb_triggers()"):
             forms.append(
                 f"{first}, two AS (DELETE FROM {other} WHERE a IN (SELECT a FROM one)) SELECT * FROM two"
@@ -101,7 +107,7 @@ class DefinitionMaker(Maker):
         there = self.reference.rows("SELECT trigger_name, table_name FROM duckdb_triggers() ORDER BY ALL")
         if self.chance(0.04 * len(there)):
             return "DROP TRIGGER {} ON {}".format(*choice(there))
-        # Mostly in one direction, in which there are no circles.
+        # Usually write a later table, so that the triggers form no cycle.
         later = [name for name in sorted(self.tables) if name > table]
         target, event = choice(later if later and self.chance(0.9) else sorted(self.tables)), choice(_EVENTS)
         insert, verb = f"INSERT INTO {target} (id, a, b)", choice(("CREATE", "CREATE OR REPLACE"))
@@ -177,6 +183,6 @@ _DROPPED = tuple(
 
 
 class TriggerMaker(DefinitionMaker):
-    """The same, with more triggers and fewer other definitions."""
+    """This generator produces more triggers and less other DDL than its base class."""
 
     WEIGHTS = (14, 2, 6, 1, 0)

@@ -1,4 +1,4 @@
-"""What the makers of steps share: transactions around the steps, and where tables lie."""
+"""This module has the base class of step generators, which adds transaction control and chooses the sharding."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from tests.differential.layouts import STRATEGIES, TableSpec, clause
 from .references import Reference, Step
 
 CRASH = Step("-- a crash")
-"""duckraft goes on from its files as they are."""
+"""This step reopens duckraft from its files as they are, without a clean shutdown."""
 VALUES = 12
-"""Keys and values are below this, so that they meet."""
+"""Keys and values are below this bound, so that they often collide."""
 
 _LEVELS = ("", "", " ISOLATION LEVEL REPEATABLE READ", " ISOLATION LEVEL SERIALIZABLE")
 
 
 class Maker:
-    """Makes the next step of a script, by what the reference has by then."""
+    """This class generates the steps of a script from the current state of the reference database."""
 
     def __init__(self, random: Random, reference: Reference) -> None:
         self.random = random
@@ -28,7 +28,7 @@ class Maker:
         self._numbers = 0
 
     def step(self) -> Step:
-        """The next one."""
+        """Generate the next step: transaction control, a crash or another statement."""
         random, savepoints = self.random, self.reference.savepoints
         if self.reference.has_failed:
             if savepoints and self.chance(0.85):
@@ -55,24 +55,24 @@ class Maker:
         return self.statement()
 
     def statement(self) -> Step:
-        """A step that neither begins nor ends anything."""
+        """Generate a query, DML or DDL step, as opposed to transaction control."""
         raise NotImplementedError
 
     def chance(self, share: float) -> bool:
-        """True so often."""
+        """Return True with the given probability."""
         return self.random.random() < share
 
     def name(self, prefix: str) -> str:
-        """One that nothing has had."""
+        """Return a name with this prefix that has not been used before."""
         self._numbers += 1
         return f"{prefix}{self._numbers}"
 
     def value(self, nulls: float = 0.0) -> str:
-        """A small number, or so often NULL."""
+        """Return a small random integer as SQL, or NULL with the probability `nulls`."""
         return "NULL" if self.chance(nulls) else str(self.random.randrange(VALUES))
 
     def condition(self, columns: Sequence[str]) -> str:
-        """One on a column."""
+        """Generate a predicate on one of these columns."""
         column = self.random.choice(columns)
         return self.random.choice(
             (
@@ -85,6 +85,6 @@ class Maker:
         )
 
     def placement(self, keys: Sequence[str]) -> str:
-        """The clause that shards a table by one of these columns, or does not."""
+        """Generate a random sharding clause, which uses one of these columns if its strategy needs a key."""
         spec = TableSpec("", "", self.random.choice(keys), ("3", "6", "9"))
         return clause(spec, self.random.choice(("hash", *STRATEGIES)), self.random.choice((1, 2, 3, 3)))

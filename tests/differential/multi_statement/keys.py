@@ -1,7 +1,7 @@
-"""Steps about constraints over shards: unique keys and indexes without the shard key, foreign keys of every action.
+"""This module generates steps that test cross-shard unique keys and indexes, and foreign keys with every action.
 
-Left out is what depends on the order in which rows change: keys that pass from row to row in one statement, RESTRICT
-beside other ways to the same row, several rows for one ON CONFLICT.
+It omits what depends on the order in which rows change: keys that pass between rows in one statement, RESTRICT together
+with other foreign key paths to the same row, and multi-row ON CONFLICT.
 """
 
 from __future__ import annotations
@@ -12,13 +12,13 @@ from .generator import VALUES, Maker
 from .references import Step
 
 _COLUMNS = ("id", "u", "v", "p", "q")
-"""A primary key, a unique one, a value, and two that may refer to others."""
+"""These are a primary key, a unique column, a plain value, and two columns that may be foreign keys."""
 _ACTIONS = ("NO ACTION", "CASCADE", "CASCADE", "SET NULL", "SET DEFAULT")
 _MOST_TABLES = 4
 
 
 class KeyMaker(Maker):
-    """For SQLite as the reference."""
+    """This class generates steps on tables with unique and foreign keys, to compare with SQLite."""
 
     def statement(self) -> Step:
         if len(self.tables) < 2 or (len(self.tables) < _MOST_TABLES and self.chance(0.08)):
@@ -48,7 +48,7 @@ class KeyMaker(Maker):
         return f" REFERENCES {choice(parents)} ({choice(('id', 'id', 'u'))}) {actions}{deferred}"
 
     def _referred(self, table: str, column: str) -> str:
-        """A value for a column, most often one that its parent has."""
+        """Return a random SQL value for a column. For a foreign key, it usually exists in the parent."""
         keys = self.reference.rows(
             f"""SELECT "table", "to" FROM pragma_foreign_key_list('{table}') WHERE "from" = '{column}'"""
         )
@@ -76,7 +76,7 @@ class KeyMaker(Maker):
         return f"INSERT INTO {table} ({', '.join(_COLUMNS)}) VALUES {', '.join(rows)}{conflict}"
 
     def _new(self, table: str, column: str) -> str:
-        """A value that the column most often has not."""
+        """Return a random SQL value that is usually not yet in the column."""
         taken = {value for (value,) in self.reference.rows(f"SELECT {column} FROM {table}")}
         free = [value for value in range(2 * VALUES) if value not in taken]
         return str(self.random.choice(free[:VALUES])) if free and self.chance(0.8) else self.value()
@@ -118,6 +118,6 @@ class KeyMaker(Maker):
             *[f"DROP TABLE {table}"] * (not children),
         ]
         if self.reference.rows("PRAGMA foreign_key_check"):
-            # While a deferred key is broken, PostgreSQL refuses to take anything from its tables, and so does duckraft.
+            # Like PostgreSQL, duckraft refuses to drop or rename while a deferred key is violated.
             steps = [step for step in steps if not re.search("RENAME|DROP (COLUMN|TABLE)", step)]
         return self.random.choice(steps)

@@ -1,9 +1,10 @@
-"""What must come of the steps of a script: by one plain DuckDB or, for constraints, by SQLite.
+"""This module computes the expected outcomes of a script's steps, with plain DuckDB or, for constraints, SQLite.
 
-DuckDB is no reference for foreign keys: it has no actions and no DEFERRABLE, and refuses to update a row that others
-refer to, or to delete children and parent in one transaction. SQLite has all that as PostgreSQL has.
-Both behave as duckraft is meant to where an error happens in a transaction: it takes nothing more but its end, or the
-way back to a savepoint.
+DuckDB is no oracle for foreign keys: it has no actions and no DEFERRABLE, and refuses to update a referenced row, or to
+delete children and their parent in one transaction. SQLite supports all of that as PostgreSQL does.
+
+Both emulate duckraft's intended behavior after an error in a transaction: only ending it or rolling back to a savepoint
+is accepted.
 """
 
 from __future__ import annotations
@@ -23,13 +24,15 @@ _LIMITS = (
     "UNIQUE constraint that depends on it",
     "UNIQUE or PRIMARY KEY constraint specified",
 )
-"""In errors by which DuckDB refuses what PostgreSQL and duckraft may take: ALTERs of what others depend on, and a
-change in the WITH of one that fires triggers."""
+"""These messages mark statements that DuckDB rejects but PostgreSQL and duckraft may accept.
+
+They are ALTERs of objects with dependents, and data-modifying CTEs in a statement that fires triggers.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """A statement. placement: what duckraft is told behind it, of a CREATE TABLE."""
+    """A `Step` is one statement. `placement` is the sharding clause of a CREATE TABLE, which only duckraft gets."""
 
     sql: str
     placement: str = ""
@@ -39,14 +42,17 @@ class Step:
 
 
 class Reference:
-    """One session. savepoints: the names of those that it has; None outside of a transaction."""
+    """A `Reference` is one session on the oracle database.
+
+    `savepoints` has the names of its savepoints, or is None outside a transaction.
+    """
 
     def __init__(self) -> None:
         self.savepoints: list[str] | None = None
         self.has_failed = False
 
     def run(self, sql: str) -> Outcome | None:
-        """What comes of a statement; None, and nothing has happened, if this is no reference for it."""
+        """Run a statement and return its outcome, or None, without any effect, if this database is no oracle for it."""
         verb, *words = sql.split()
         if verb in ("BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE"):
             return self._transact(verb, words[-1] if words and verb != "BEGIN" else "")
@@ -55,11 +61,12 @@ class Reference:
         return outcome
 
     def _transact(self, verb: str, name: str) -> Outcome | None:
+        """Run a transaction or savepoint command and return its outcome, or None if it is invalid in this state."""
         names = self.savepoints
         if (names is None) != (verb == "BEGIN") or (
             name and (name in (names or ())) == (verb == "SAVEPOINT")
         ):
-            return None  # What shrinking has left without its counterpart.
+            return None  # Shrinking has removed the step that this one pairs with.
         if names is None:
             self.savepoints = []
         elif not name:
@@ -75,43 +82,46 @@ class Reference:
         return self._control(verb, name)
 
     def rows(self, sql: str) -> tuple[Row, ...]:
-        """Those of a query that does not fail."""
+        """Return the rows of a query that must succeed."""
         outcome = self._ask(sql)
         assert isinstance(outcome, Answer), outcome
         return outcome.rows
 
     def tables(self) -> dict[str, list[str]]:
-        """The names of the columns of each table."""
+        """Return the column names of each table, by table name."""
         found: dict[str, list[str]] = {}
         for table, column in self.rows(self._COLUMNS):
             found.setdefault(table, []).append(column)
         return found
 
     def has_broken_views(self) -> bool:
-        """Whether a view reads what is gone. duckraft lists such a one only until the database is opened again."""
+        """Return whether a view references a dropped object. duckraft lists such a view only until it is reopened."""
         return False
 
     _COLUMNS = ""
-    """A query for the names of tables and their columns."""
+    """This query returns (table name, column name) pairs."""
 
     def definitions(self) -> list[tuple[str, str]]:
-        """Queries that list definitions: each as duckraft takes it, and as this does."""
+        """Return pairs of equivalent queries that list the schema: one for duckraft, and one for this database."""
         raise NotImplementedError
 
     def close(self) -> None:
-        """Give up the database."""
+        """Close the database."""
         raise NotImplementedError
 
     def _ask(self, sql: str) -> Outcome | None:
         raise NotImplementedError
 
     def _control(self, verb: str, name: str) -> Outcome:
-        """Begin or end the transaction or, with a name, a savepoint."""
+        """Begin or end the transaction or, if a name is given, a savepoint."""
         raise NotImplementedError
 
 
 class PlainDuckDB(Reference):
-    """It has no savepoints, and refuses much inside a transaction. So it is in none: it goes back by beginning anew."""
+    """This oracle runs DuckDB in autocommit, because it has no savepoints and rejects much inside a transaction.
+
+    It rolls back by replaying the earlier statements on a new database.
+    """
 
     _COLUMNS = (
         "SELECT table_name, column_name FROM duckdb_columns() JOIN (SELECT table_oid FROM duckdb_tables()) USING"
@@ -146,7 +156,7 @@ class PlainDuckDB(Reference):
         if isinstance(outcome, Failure):
             if outcome.crashed:
                 self._go_back(len(self._done))
-            # Its ON CONFLICT is a MERGE inside, unless the table has triggers for INSERT.
+            # DuckDB implements ON CONFLICT as a MERGE, unless the table has INSERT triggers.
             is_upsert = "MERGE INTO is not" in outcome.message and "ON CONFLICT" in sql + self._bodies()
             is_limit = is_upsert or any(limit in outcome.message for limit in _LIMITS)
             return None if outcome.crashed or is_limit else outcome
@@ -169,6 +179,7 @@ class PlainDuckDB(Reference):
         return any(isinstance(self._ask(f"SELECT * FROM {name}"), Failure) for (name,) in views)
 
     def _go_back(self, count: int) -> None:
+        """Roll back by replaying the first `count` successful statements on a new database."""
         self._connection.close()
         self._connection = connect_plain(threads=1)
         del self._done[count:]
@@ -177,7 +188,7 @@ class PlainDuckDB(Reference):
 
 
 class SQLite(Reference):
-    """It checks unique keys row by row, so steps must not rely on the order of rows."""
+    """This oracle uses SQLite, which checks unique keys row by row, so steps must not depend on row order."""
 
     _COLUMNS = (
         "SELECT t.name, c.name FROM sqlite_master t, pragma_table_info(t.name) c WHERE t.type = 'table'"
@@ -210,17 +221,18 @@ class SQLite(Reference):
     def _ask(self, sql: str) -> Outcome | None:
         parents = set(re.findall(r"REFERENCES (\w+)", sql))
         if parents and not parents <= {*self.tables(), sql.split()[2]}:
-            return None  # It would take a key to a table that is not there.
+            return None  # SQLite would accept a foreign key to a missing table.
         try:
             return Answer((), tuple(self._connection.execute(sql)))
         except sqlite3.IntegrityError as error:
             return Failure(str(error), "23000")
         except sqlite3.OperationalError:
-            return None  # It looks at definitions later than others, and calls all such errors alike.
+            # SQLite validates DDL later than other databases, and has one class for all such errors.
+            return None
 
     def _control(self, verb: str, name: str) -> Outcome:
         outcome = self._ask(f"{verb}{' TO' * bool(name and verb == 'ROLLBACK')} {name}")
         assert outcome is not None
-        if isinstance(outcome, Failure):  # A deferred key, after which SQLite leaves the transaction open.
+        if isinstance(outcome, Failure):  # A deferred key has failed, and SQLite leaves the transaction open.
             self._connection.execute("ROLLBACK")
         return outcome

@@ -1,4 +1,4 @@
-"""A database with a few users, and sessions of theirs that come from elsewhere."""
+"""These fixtures provide a database with a few users, and remote client sessions for them."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ As = Callable[[str], Session]
 
 
 def made() -> Database:
-    """A database in memory with users."""
+    """Open an in-memory database with the test users, tables and grants."""
     database = Database.open(shards=2, threads=2)
     with database.session() as session:
         for statement in SETUP.split(";"):
@@ -44,33 +44,33 @@ def made() -> Database:
 
 @pytest.fixture
 def database() -> Iterator[Database]:
-    """A database in memory with users."""
+    """Yield a new in-memory database with the test users."""
     with made() as database:
         yield database
 
 
 @pytest.fixture(scope="module")
 def unchanged() -> Iterator[Database]:
-    """One for tests that must not change it."""
+    """Yield a database that a module's tests share, and must not modify."""
     with made() as database:
         yield database
 
 
 @pytest.fixture
 def bob(unchanged: Database) -> Iterator[Session]:
-    """A session there of somebody who may do little."""
+    """Yield a session on the shared database for bob, a user with few privileges."""
     with unchanged.session(Client("bob", "postgres", "203.0.113.9:1", "test")) as session:
         yield session
 
 
 @pytest.fixture
 def as_user(database: Database) -> As:
-    """A new session of a user, as a server would open it."""
+    """Return a function that opens a session for a user, as a server would."""
     return lambda user: database.session(Client(user, "postgres", "203.0.113.9:1", "test"))
 
 
 def refused(session: Session, sql: str, parameters: list[object] | None = None) -> str:
-    """The SQLSTATE with which a statement fails; empty if it does not."""
+    """Run a statement, and return the SQLSTATE of its error, or "" if it succeeds."""
     try:
         session.execute(sql, parameters).fetchall()
     except Error as error:

@@ -1,4 +1,4 @@
-"""A database that is a node of a cluster."""
+"""This fixture makes the test database a node of a fake cluster."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A cluster of three nodes that exists only as values, for tests of what tells of a cluster and changes it."""
+"""This module fakes a three-node cluster in memory, for tests of the commands that inspect or change a cluster."""
 
 from __future__ import annotations
 
@@ -37,10 +37,10 @@ def _node(number: int) -> NodeState:
 
 
 class FakeCluster:
-    """It is asked at `n1`, the primary; `n2` leads the store.
+    """This fake cluster is seen from `n1`, the primary. `n2` leads the coordination store.
 
-    told: what it was told to do. settings: those that were set. sums: what `checksums` gives.
-    elsewhere, measured: what other nodes tell of themselves.
+    `told` records the repair requests, and `settings` the values that were set. `sums` is the result of `checksums`.
+    `elsewhere` and `measured` are the rows and metrics that other nodes report.
     """
 
     node = "n1"
@@ -156,10 +156,12 @@ class FakeCluster:
 
 
 class FakeGroups:
-    """The groups of such a cluster, which are complete as soon as they are noted.
+    """This class fakes a cluster's replication groups, which are available as soon as they are recorded.
 
-    released: who has left one. lost: those that have no primary. answers: of each, by the beginning of a statement.
-    absent: nodes that are not there for them. asked: the statements that they got.
+    - `released` records the nodes that have left a group.
+    - `lost` has the groups without a primary, and `absent` the nodes that are down.
+    - `answers` has each group's canned results by statement prefix.
+    - `asked` records the statements that the groups have received.
     """
 
     def __init__(self, cluster: FakeCluster) -> None:

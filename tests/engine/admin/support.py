@@ -1,4 +1,4 @@
-"""What tests of the parts share."""
+"""This module has the helpers that the tests of the admin package share."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ import pytest
 from duckraft.engine.errors import Error
 
 COLUMNS = {"k": "BIGINT", "day": "DATE", "country": "VARCHAR"}
-"""Of the tables that they make."""
+"""The test tables have these columns and types."""
 
 
 def sqlstate_of(call: Callable[[], object]) -> str:
-    """The SQLSTATE of the error that a call raises."""
+    """Return the SQLSTATE of the error that a call must raise."""
     with pytest.raises(Error) as caught:
         call()
     return caught.value.sqlstate

@@ -1,4 +1,4 @@
-"""Databases with an archive, and what comes back of them."""
+"""This module creates databases with an archive, and restores and compares them."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def archiver_of(database: Database) -> Archiver:
 
 
 def open_archived(path: Path, *statements: str, shards: int = 2) -> Database:
-    """A new database in `path / "database"`, which begins to archive into `path / "archive"` behind the statements."""
+    """Create a database in `path / "database"`, run the statements, and then start archiving to `path / "archive"`."""
     database = Database.open(path / "database", shards=shards, threads=1)
     with database.session() as session:
         for sql in statements:
@@ -30,7 +30,7 @@ def open_archived(path: Path, *statements: str, shards: int = 2) -> Database:
 
 @contextmanager
 def restored(path: Path, target: Target = LATEST, timeline: str | None = None) -> Iterator[Session]:
-    """A session in what `path / "archive"` has for a target."""
+    """Restore `path / "archive"` to a recovery target, and yield a session on that temporary database."""
     copy = path / "restored"
     restore(
         *choose_base_backup(Objects.open(str(path / "archive")), target, timeline), copy, target, threads=1
@@ -47,7 +47,7 @@ def rows(session: Session, sql: str) -> list[tuple]:
 
 
 def contents(session: Session) -> dict[str, object]:
-    """All definitions, and a digest of the rows of each table."""
+    """Return a database's definitions and roles, and each table's columns, placements and row digest."""
     catalog = session.database.catalog
     found: dict[str, object] = {"definitions": catalog.definitions, "roles": catalog.access.roles}
     for table in catalog.ready_tables():
@@ -60,7 +60,7 @@ def contents(session: Session) -> dict[str, object]:
 
 @contextmanager
 def store_away(path: Path) -> Iterator[None]:
-    """While the disk of `path / "archive"` is not mounted."""
+    """Make `path / "archive"` unavailable during the block, as if its disk were unmounted."""
     (path / "archive").rename(path / "away")
     try:
         yield
@@ -73,7 +73,7 @@ def files_in(path: Path) -> dict[Path, bytes]:
 
 
 def roll_back(path: Path, files: dict[Path, bytes]) -> None:
-    """As a file system goes back to a snapshot: the directories stay what they are."""
+    """Restore a directory's files to saved contents, like a file system snapshot. Directories are left as they are."""
     for file in files_in(path):
         file.unlink()
     for file, content in files.items():

@@ -1,4 +1,4 @@
-"""A database with an archive, for tests of the statements about it."""
+"""This module provides a database with an archive, for tests of the SQL commands that use the archive."""
 
 from __future__ import annotations
 
@@ -19,40 +19,40 @@ from duckraft.engine.types import Row
 
 @dataclass(frozen=True)
 class Archived:
-    """session: of the program that embeds the database. location: of the archive."""
+    """This bundles a database, a session of its embedding program, and the location of its archive."""
 
     database: Database
     session: Session
     location: Path
 
     def run(self, *statements: str) -> list[Row]:
-        """The rows of the last."""
+        """Run statements in order, and return the rows of the last."""
         return [self.session.execute(sql).fetchall() for sql in statements][-1]
 
     def user(self, name: str) -> Session:
-        """A session of a remote client."""
+        """Open a session for a user as a remote client."""
         return self.database.session(Client(user=name, protocol="postgres"))
 
     def told(self) -> list[str]:
-        """The notices since the last call."""
+        """Return the messages of the session's notices since the last call."""
         return [notice.message for notice in self.session.take_notices()]
 
 
 @contextmanager
 def archived_in(folder: Path) -> Iterator[Archived]:
-    """A new one, with its first base backup."""
+    """Yield a new database with an archive that has its first base backup."""
     with Database.open(folder / "data", shards=2, threads=2) as database:
         database.backups.configure(str(folder / "archive"))
         yield Archived(database, database.session(), folder / "archive")
 
 
 def now() -> str:
-    """This moment, as a statement names it."""
+    """Return the current time as an SQL string literal."""
     return f"'{datetime.now(UTC)}'"
 
 
 def error_of(session: Session, sql: str) -> Error:
-    """What a statement fails with."""
+    """Return the error that a statement must raise."""
     with pytest.raises(Error) as caught:
         session.execute(sql).fetchall()
     return caught.value

@@ -65,8 +65,10 @@ class Difference:
             self._relations = [self._gathering.relation(table, self._queries, is_kept=True)]
 
     def finish(self, rows: int) -> None:
-        """Read the table's key values again after the statement has changed `rows` rows, to compare with the old
-        ones."""
+        """Read the table's key values after the statement, to compare them with the old ones.
+
+        `rows` is its row count.
+        """
         if self._before is None:
             self._relations.append(self._gathering.relation(self._table, self._queries))
         elif self.newer is not None:

@@ -176,7 +176,7 @@ def _insert(plan: PointPlan, compiler: Compiler, listed: Sequence[exp.Expr] | No
 
 
 def _value(plan: PointPlan, compiler: Compiler, at: int, node: exp.Expr | None) -> Evaluate:
-    """Compile the new value of a column, or its default if `node` is None."""
+    """Compile the value that an INSERT or UPDATE gives a column. DEFAULT, or a `node` of None, gives its default."""
     kind = plan.table.layout.fields[at][1]
     is_word = isinstance(node, exp.Var) or (
         isinstance(node, exp.Column) and not node.table and not node.this.quoted

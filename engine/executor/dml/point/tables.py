@@ -140,7 +140,8 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
 def scope_of(
     columns: tuple[Column, ...], *qualifiers: str, first: int = 0
 ) -> dict[tuple[str, str], tuple[int, str]]:
-    """Map each (qualifier, column name) to the column's type and its position in a row, counted from `first`."""
+    """Map each folded (qualifier, column name) to the column's position in a row, counted from `first`, and its type.
+    """
     return {
         (folded(qualifier), folded(one.name)): (at, type_name(one.type))
         for at, one in enumerate(columns, first)

@@ -1,4 +1,4 @@
-"""A source and its standby, which does not rest long."""
+"""This fixture provides a source database and a standby with short polling intervals."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A source with an archive, its standby, and what tests ask of both."""
+"""This module provides a source database with an archive, its standby, and helpers to compare them."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from duckraft.engine.types import Row
 
 PATIENCE_S = 60.0
 DEADLY = SAVED, DEFINED, PROMOTED = "standby-saved", "standby-defined", "standby-promoted"
-"""The crash points of a standby."""
+"""These are the crash points of a standby."""
 
 
 class Pair:
-    """The standby is there from `follow` on."""
+    """A `Pair` is a source database and its standby, which exists once `follow` has been called."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -36,19 +36,19 @@ class Pair:
 
     @property
     def standby(self) -> Database:
-        """It is opened if it is not."""
+        """Return the standby database, opening it if necessary."""
         if self._standby is None or self._standby.closed:
             self._standby = Database.open(self.path, threads=1)
         return self._standby
 
     def follow(self, *statements: str) -> None:
-        """Run statements at the source, back it up, and make the standby."""
+        """Run statements on the source, back it up, and create the standby."""
         run(self.source, *statements)
         self.archiver.configure(location=str(self.archive))
         make_standby(str(self.archive), self.path, threads=1)
 
     def change(self, *statements: str) -> None:
-        """Run statements at the source, and wait until the standby has all."""
+        """Run statements on the source, and wait until the standby has applied them."""
         run(self.source, *statements)
         until_us = self.archiver.flush().until_us
         self.wait_for(lambda status: status.as_of_us >= until_us)
@@ -69,14 +69,14 @@ class Pair:
 
 
 def run(database: Database, *statements: str) -> list[Row]:
-    """The rows of the last one, all run in one session."""
+    """Run statements in one session, and return the rows of the last."""
     with database.session() as session:
         found = [session.execute(sql).fetchall() for sql in statements]
     return found[-1] if found else []
 
 
 def contents(database: Database) -> tuple[object, ...]:
-    """The checksums of its rows, and its catalog but for what a standby has of its own."""
+    """Return a database's row checksums, and its catalog without the fields that differ on a standby."""
     with database.gateway.write_lock, ChecksumSnapshot(database.gateway) as moment:
         own = {"database_id": "", "position": 0, "archive": ArchiveSettings(), "standby": None}
         return moment.checksums(), replace(database.catalog, **own)

@@ -1,4 +1,4 @@
-"""All kinds of changes that a source makes, in a random order, among the transfers of a bank."""
+"""This module generates every kind of change for a standby's source, shuffled and mixed with bank transfers."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ _Step = Callable[[random.Random, int], list[str]]
 
 
 def moves(chance: random.Random) -> list[str]:
+    """Return the two UPDATEs that transfer a random amount between two accounts."""
     giver, taker = chance.sample(range(ACCOUNTS), 2)
     amount = chance.randint(1, 9)
     return [
@@ -110,7 +111,7 @@ _STEPS: tuple[_Step, ...] = (
 
 
 def statements(seed: int, rounds: int = 1) -> list[list[str]]:
-    """Steps, each for one session. Every round has every kind."""
+    """Generate lists of statements, each to run in one session. Every round has every kind of change."""
     chance = random.Random(seed)
     kinds = [kind for _ in range(rounds) for kind in chance.sample(_STEPS, len(_STEPS))]
     return [[*kind(chance, number), *transfers(chance, number)] for number, kind in enumerate(kinds, 1)]

@@ -1,4 +1,4 @@
-"""One PostgreSQL for each file, and a database in it for each test."""
+"""These fixtures start one PostgreSQL server per test module, and create a database in it for each test."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A database in a real PostgreSQL that publishes, and a comparison of its tables with their mirrors."""
+"""This module drives a publishing database in a real PostgreSQL, and compares its tables with their mirrors."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ BOTH_VERSIONS = pytest.mark.parametrize("postgresql", [False, True], ids=["insta
 
 
 class Publisher:
-    """address: as libpq takes it."""
+    """A `Publisher` runs SQL in a PostgreSQL database. `address` is its libpq connection string."""
 
     def __init__(self, address):
         self.address = address
@@ -26,7 +26,7 @@ class Publisher:
         return psycopg.connect(self.address, autocommit=True)
 
     def run(self, sql):
-        """Several statements are one transaction; the rows of the first."""
+        """Run one or more statements as one transaction, and return the rows of the first."""
         with self.connect() as connection:
             cursor = connection.execute(sql)
             return cursor.fetchall() if cursor.description else []
@@ -41,7 +41,7 @@ class Publisher:
 
 
 class Mirror:
-    """Subscription `s` of a database, to publication `p`."""
+    """A `Mirror` manages a database's subscription `s` to the publication `p`."""
 
     def __init__(self, publisher, database):
         self.publisher, self.database, self.session = publisher, database, database.session()
@@ -51,7 +51,7 @@ class Mirror:
         return self.session.execute(sql).fetchall()
 
     def subscribe(self, setup="", published="ALL TABLES", options=""):
-        """setup: what the publisher runs first."""
+        """Run the SQL `setup` on the publisher, and then create the publication and the subscription."""
         self.publisher.run(f"{setup}; CREATE PUBLICATION p FOR {published}")
         self.rows(
             f"CREATE SUBSCRIPTION s CONNECTION {quote_string(self.publisher.address)} PUBLICATION p {options}"
@@ -64,19 +64,19 @@ class Mirror:
         return self.subscriptions.status("s")
 
     def stopped(self):
-        """Its status, once an error has stopped it."""
+        """Wait until an error has stopped the subscription, and return its status."""
         assert until(lambda: self.status().state == "stopped", PATIENCE_S, 0.05), self.status()
         return self.status()
 
     def failing(self):
-        """Returns its status, once a table cannot be copied."""
+        """Wait until the subscription streams but reports a failed table copy, and return its status."""
         assert until(lambda: self.status().error and self.status().state == "streaming", PATIENCE_S, 0.05), (
             self.status()
         )
         return self.status()
 
     def check(self, *queries):
-        """Once it has caught up, these tables or queries have the same rows on both sides."""
+        """Wait for the mirror to catch up, and assert that these tables or queries have the same rows on both sides."""
         self.wait()
         for query in queries:
             sql = query if " " in query else f"SELECT * FROM {query}"

@@ -1,4 +1,4 @@
-"""What the tests of subscriptions share: a database with an archive, and its changes in few words."""
+"""This module gives the change stream tests a database with an archive, and a compact form of its changes."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from duckraft.engine.dbapi.connection import Connection
 
 @contextmanager
 def archived(folder: Path, *statements: str) -> Iterator[Connection]:
-    """A connection to a new database, whose archive begins behind some statements."""
+    """Yield a connection to a new database that has run these statements and then started archiving."""
     with duckraft.connect(folder / "data", shards=2, threads=2) as connection:
         run(connection, *statements)
         connection.execute(f"SET GLOBAL archive = '{folder / 'archive'}'")
@@ -20,28 +20,28 @@ def archived(folder: Path, *statements: str) -> Iterator[Connection]:
 
 
 def run(connection: Connection, *statements: str) -> None:
-    """One after the other."""
+    """Run statements in order."""
     for sql in statements:
         connection.execute(sql)
 
 
 def now(connection: Connection, *captured: str) -> str:
-    """The position behind all that is committed. captured: tables whose rows are logged from there on."""
+    """Return the stream position after all commits so far, and start logging the rows of the `captured` tables."""
     tables = f" OF {', '.join(captured)}" if captured else ""
     return connection.execute(f"SUBSCRIBE POSITION{tables}").fetchall()[0][0]
 
 
 def told(connection: Connection, after: str, *tables: str) -> list[list[tuple]]:
-    """The transactions since a position that have changes: of each its kind and its old and new values."""
+    """Return the non-empty transactions after a position, each as a list of its changes' kinds and rows."""
     with connection.subscribe(*tables, after=after, until_now=True) as subscription:
         return [changes for one in subscription if (changes := [brief(change) for change in one])]
 
 
 def brief(change) -> tuple:
-    """Such as `("update", (1, "a"), (1, "b"))`."""
+    """Return a change as a tuple of its kind and rows, such as `("update", (1, "a"), (1, "b"))`."""
     return (change.kind, *(tuple(row.values()) for row in (change.old, change.new) if row is not None))
 
 
 def copies(connection: Connection) -> list[Path]:
-    """Those that subscriptions have made of the database."""
+    """Return the paths of the scratch copies that subscriptions have made of the database."""
     return list(connection.database.gateway.scratch.path.glob("subscription-*"))

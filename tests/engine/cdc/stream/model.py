@@ -1,4 +1,4 @@
-"""Random changes, and a subscriber who is cut off again and again: it must see the states that the tables had.
+"""This checks that a subscriber that keeps disconnecting sees every state that random writes give the tables.
 
 python -m tests.engine.cdc.stream.model FIRST_SEED COUNT
 """
@@ -23,11 +23,11 @@ from tests.replay.workload import Workload, definitions
 State = dict[str, Counter]
 
 _NEGATIVE_ZERO = re.compile(r"-0\.0\b")
-"""DuckDB's UPDATE may leave 0.0 where this was to be written, and on a copy it may not."""
+"""DuckDB's UPDATE may leave 0.0 in place of -0.0, and may behave differently on a copy."""
 
 
 def check(seed: int, folder: Path, steps: int = 60, *, is_captured: bool = False) -> int:
-    """One round. Returns how many states were compared."""
+    """Run one seed's writes, assert that a subscriber sees the same table states, and return how many there were."""
     random = Random(seed)
     workload = Workload(random, random.choice((1, 2, 3)))
     names = [table.name for table in workload.tables]
@@ -58,7 +58,7 @@ def check(seed: int, folder: Path, steps: int = 60, *, is_captured: bool = False
 
 
 def _step(random: Random, workload: Workload) -> list:
-    """What commits once, or not at all."""
+    """Generate a list of statements that commits at most once."""
 
     def some() -> list:
         return [workload.change() for _ in range(random.randint(1, 2))]
@@ -104,7 +104,10 @@ def _image(values) -> str:
 
 
 def _follow(session: Session, names: list[str], position: str, random: Random) -> list[State]:
-    """The states behind all transactions, as a subscriber has them who keeps only what was told whole."""
+    """Rebuild and return the tables' state after each transaction from the change stream, reconnecting at random.
+
+    A partly received transaction is discarded.
+    """
     seen: list[State] = []
     snapshot = " WITH SNAPSHOT"
     while True:

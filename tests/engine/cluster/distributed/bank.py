@@ -1,4 +1,4 @@
-"""Accounts over two groups, and a till in the database that has the catalog: together they have `TOTAL`."""
+"""This module sets up accounts in two groups and a till in the metadata group, whose balances sum to `TOTAL`."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ BALANCES += " FROM accounts"
 
 @contextmanager
 def bank() -> Iterator[Database]:
-    """Each of the three has 100."""
+    """Yield a database with an account in each of two groups and a local till, each with a balance of 100."""
     with (
         Database.open(None, shards=2, threads=1) as east,
         Database.open(None, shards=2, threads=1) as west,
@@ -39,7 +39,7 @@ def bank() -> Iterator[Database]:
 
 
 def add(session: Session, place: str, amount: int) -> None:
-    """place: `e`, `w` or `till`."""
+    """Add an amount to the balance of `place`, which is `e`, `w` or `till`."""
     if place == "till":
         session.execute("UPDATE till SET cash = cash + ? WHERE id = 1", [amount])
     else:
@@ -47,7 +47,7 @@ def add(session: Session, place: str, amount: int) -> None:
 
 
 def transfer(session: Session, source: str, target: str) -> None:
-    """Move 10 in a transaction."""
+    """Transfer 10 from one balance to another in a transaction."""
     session.execute("BEGIN")
     add(session, source, -10)
     add(session, target, 10)
@@ -55,12 +55,12 @@ def transfer(session: Session, source: str, target: str) -> None:
 
 
 def balances(session: Session) -> tuple[int, ...]:
-    """Of the till, east and west, by one query."""
+    """Return the balances of the till, east and west, read by one query."""
     return session.execute(BALANCES).fetchall()[0]
 
 
 def once_let_go(monkeypatch: pytest.MonkeyPatch, action: Callable[[], None]) -> None:
-    """Have something happen when the next query has its moment, and has read nothing yet."""
+    """Run an action once, when the next query has taken its consistent snapshot but has read nothing yet."""
     cut, waiting = consistent_snapshots.take_consistent_snapshot, [action]
 
     def and_then(groups, *more, **options):

@@ -1,4 +1,4 @@
-"""The same statements on tables over groups and on one plain DuckDB."""
+"""This module runs the same statements on distributed tables and on plain DuckDB."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ from tests.engine.cluster.distributed.in_process import InProcess
 
 
 class Both:
-    """session: on the home database of the groups, whose databases are `groups`. plain: knows no groups."""
+    """This class pairs a distributed database with a plain DuckDB, `plain`, for comparison.
+
+    `session` is on the metadata group, and `groups` has the database of each replication group.
+    """
 
     def __init__(self, home: Database, groups: dict[str, Database]) -> None:
         self.home = home
@@ -25,17 +28,17 @@ class Both:
         self.plain = duckdb.connect()
 
     def create(self, name: str, columns: str, clause: str) -> None:
-        """Make a table on both; clause: how it is sharded."""
+        """Create a table in both databases. Only duckraft gets the sharding `clause`."""
         self.session.execute(f"CREATE TABLE {name} {columns} {clause}")
         self.plain.execute(f"CREATE TABLE {name} {columns}")
 
     def change(self, sql: str, parameters: Any = None) -> None:
-        """Change both by as many rows."""
+        """Run a write on both databases, and assert that the row counts are equal."""
         count = self.session.execute(sql, parameters).rowcount
         assert [(count,)] == self.plain.execute(sql, parameters).fetchall()
 
     def check(self, sql: str, parameters: Any = None) -> None:
-        """Both answer a query with the same rows, in any order unless it ends with ORDER BY."""
+        """Assert that a query returns the same rows on both databases, in order if it has a top-level ORDER BY."""
         found = self.session.execute(sql, parameters).fetchall()
         expected = self.plain.execute(sql, parameters).fetchall()
         if "ORDER BY" not in _outermost(sql).upper():
@@ -43,7 +46,7 @@ class Both:
         assert found == expected, sql
 
     def temporaries(self) -> list[Any]:
-        """The temporary tables and views that sessions in groups have."""
+        """Return the temporary tables and views of the open sessions in the groups."""
         query = (
             "SELECT table_name FROM duckdb_tables() WHERE temporary"
             " UNION ALL SELECT view_name FROM duckdb_views() WHERE temporary AND NOT internal"
@@ -52,14 +55,14 @@ class Both:
 
 
 def _outermost(sql: str) -> str:
-    """The text without what is in parentheses."""
+    """Return the SQL without its parenthesized parts."""
     shorter = re.sub(r"\([^()]*\)", "", sql)
     return sql if shorter == sql else _outermost(shorter)
 
 
 @contextmanager
 def opened(*names: str) -> Iterator[Both]:
-    """Empty ones, with groups of these names."""
+    """Yield an empty distributed database with groups of these names, paired with an empty plain DuckDB."""
     groups = {name: Database.open(None, shards=2) for name in names}
     with Database.open(None, shards=2) as home:
         both = Both(home, groups)

@@ -1,4 +1,4 @@
-"""A database with a table over three groups, and DuckDB with the same one."""
+"""These fixtures provide a table distributed over three groups, and a plain DuckDB with the same table."""
 
 from __future__ import annotations
 

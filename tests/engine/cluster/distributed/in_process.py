@@ -1,4 +1,4 @@
-"""Groups whose databases are in the process of the test."""
+"""This module provides replication groups whose databases run in the test's own process."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ from duckraft.engine.tasks import BLOCKING, complete
 
 
 class InProcess:
-    """As `services/groups.py` has it."""
+    """This class implements `Groups` of `services/groups.py` over in-process databases."""
 
     def __init__(self, databases: dict[str, Database]) -> None:
         self.databases = databases
         self.nodes = 1
-        """How many of each group can be read. All show the one database."""
+        """Each group reports this many readable replicas, all of which are the same database."""
         self.opened: list[_Session] = []
 
     def names(self) -> list[str]:
@@ -58,12 +58,12 @@ class InProcess:
 
 
 class _Session:
-    """A session that takes rows ahead of a statement, as those between nodes do."""
+    """This session accepts uploaded rows before a statement, as sessions between nodes do."""
 
     takes_rows, is_legacy = True, False
     _request = None
     node = ""
-    """At which it was opened for reads."""
+    """This names the replica on which the session was opened for reads."""
 
     def __init__(self, database: Database, client: Client) -> None:
         self._session = database.session(client)

@@ -1,4 +1,4 @@
-"""Random queries whose answer is one set of rows, whoever works it out and in whatever order."""
+"""This module generates random queries whose results do not depend on the plan or the order of evaluation."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ _TABLES = {
     "h": ("(k INTEGER, x INTEGER, s VARCHAR, m DECIMAL(9, 2), d DATE)", "SHARD BY HASH (k)"),
 }
 _KINDS = {"k": "n", "x": "n", "s": "s", "m": "n", "d": "d"}
-"""Of the columns, the same in each table: a number, a text or a date."""
+"""This maps the columns, which all tables share, to their kinds: number, string or date."""
 
 Columns = Sequence[tuple[str, str]]
-"""(expression, kind) of what can be named."""
+"""These are the (expression, kind) pairs of the columns in scope."""
 
 
 def fill(both: Both) -> None:
-    """Make the tables of the queries, with equal and missing values in most columns."""
+    """Create and fill the tables that the queries read, with duplicates and NULLs."""
     for number, (name, (columns, clause)) in enumerate(_TABLES.items()):
         both.create(name, columns, clause)
         both.change(
@@ -38,14 +38,14 @@ def fill(both: Both) -> None:
 
 
 class Queries:
-    """An endless row of queries over these tables, the same for the same seed."""
+    """This class generates an endless sequence of queries over those tables, determined by the seed."""
 
     def __init__(self, seed: int) -> None:
         self._random = Random(seed)
         self._names = 0
 
     def next(self) -> str:
-        """One more."""
+        """Generate the next random query."""
         self._names = 0
         pick = self._random.random()
         if pick < 0.12:
@@ -69,7 +69,7 @@ class Queries:
         return f"t{self._names}"
 
     def _source(self, depth: int) -> tuple[str, Columns]:
-        """A relation with its alias, and its columns."""
+        """Generate an aliased table or subquery, and return its SQL and columns."""
         alias = self._name()
         if depth > 0 and self._random.random() < 0.15:
             return f"({self._select(depth - 1, 2)}) AS {alias}(c1, c2)", [
@@ -92,7 +92,7 @@ class Queries:
         return text, columns
 
     def _select(self, depth: int, count: int, *, may_end: bool = False) -> str:
-        """A SELECT of so many numbers."""
+        """Generate a SELECT with `count` numeric columns."""
         source, columns = self._from(depth)
         where = f" WHERE {self._condition(columns, depth)}" if self._random.random() < 0.6 else ""
         pick = self._random.random()
@@ -178,7 +178,7 @@ class Queries:
         )
 
     def _end(self, share: float) -> str:
-        """An order that leaves no choice, and how many rows of it."""
+        """Return ORDER BY ALL, usually with a LIMIT, with the probability `share`, and otherwise ""."""
         if self._random.random() > share:
             return ""
         limit = f" LIMIT {self._random.randint(1, 20)}" if self._random.random() < 0.8 else ""
