@@ -39,7 +39,10 @@ class Recorder:
             shards[shard] = shards[shard].plus(cost) if shard in shards else cost
 
     def note(self, name: str, shard: int, began: float) -> None:
-        """Record that work on a shard ends now. This takes no lock, because a finalizer may call it."""
+        """Extend the recorded time span of a statement part on a shard to cover work that ends now.
+
+        This takes no lock, because a finalizer may call it.
+        """
         first, _ = self.periods.get((name, shard), (began, began))
         self.periods[name, shard] = min(began, first), time.time()
 

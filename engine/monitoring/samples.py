@@ -96,7 +96,7 @@ class Samples:
 
 
 def _take(slot: _Slot, one: tuple[str, Parameters, float]) -> None:
-    """Store a sample and draw how many statements to skip, so that the n-th is sampled with probability 40/n."""
+    """Store a statement in a reservoir sample, and draw how many to skip: the n-th is sampled with probability 40/n."""
     if len(slot.kept) < _SAMPLES_PER_SLOT:
         slot.kept.append(one)
     else:

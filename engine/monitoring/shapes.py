@@ -41,8 +41,7 @@ class Shapes:
         self._known: BoundedCache[str, Shape] = BoundedCache(MOST_TEXTS)
 
     def of(self, text: str) -> Shape:
-        """Return a statement's normalized text with `?` for values, its fingerprint and its kind, cached if
-        possible."""
+        """Return a statement's normalized text with `?` for values, its fingerprint and its kind, using a cache."""
         known = self._known.get(text)
         if known is not None:
             return known

@@ -41,8 +41,7 @@ class Tally:
             self.merge_one(stats)
 
     def merge_one(self, stats: StatementStats, shape: Shape | None = None) -> None:
-        """Merge one statement's statistics into the entry for a normalized statement (`shape`), by default their
-        own."""
+        """Merge statistics into the entry for a normalized statement: the argument `shape`, or else their own."""
         shape = shape or stats.shape
         (self._stats.get(shape.fingerprint) or self._new(shape)).merge(stats)
 
@@ -67,8 +66,7 @@ class Tally:
         return stats
 
     def _drop_half(self) -> None:
-        """Make room by merging the half of the entries with the least total time into a catch-all per statement
-        kind."""
+        """Merge the half of the entries with the least total time into one catch-all entry per statement kind."""
         known = sorted(self._stats.values(), key=lambda one: one.total_s, reverse=True)
         self._stats = {one.shape.fingerprint: one for one in known[: self._most // 2]}
         for stats in known[self._most // 2 :]:
@@ -140,8 +138,7 @@ class Tallies:
         self._clear()
 
     def stats(self, now: float, window: str = "") -> list[StatementStats]:
-        """Return statistics per normalized statement for the last minute, hour or day, or else since the last
-        `reset`."""
+        """Return statistics per normalized statement for the last minute, hour or day, or since the last reset."""
         self._flush(now)
         if not window:
             return self._all.copied()

@@ -82,7 +82,10 @@ def qualified(query: str, schema_of: Callable[[str], str]) -> str:
 
 
 def expanded_call(definition: str, caller: str, call: Reference) -> str | None:
-    """Expand a macro call into a query. Return None unless each parameter gets a positional constant."""
+    """Inline a macro call as a query. Return None for an overloaded macro, or unless all arguments are constants.
+
+    Each parameter must get a positional argument.
+    """
     found, parameters, values = macro_bodies(definition), _listed(definition), _listed(caller[call.end :])
     are_plain = all(len(one) == 1 for one in parameters) and all(map(_is_constant, values))
     if len(found) != 1 or len(parameters) != len(values) or not are_plain:

@@ -36,7 +36,7 @@ def enclosing(lexemes: Sequence[Lexeme], index: int) -> int:
 def closing(lexemes: Sequence[Lexeme], opening: int) -> int:
     """Return the index of the bracket that closes the one at `opening`, or the number of lexemes if none does.
 
-    Any other lexeme ends at itself.
+    If the lexeme at `opening` is not an opening bracket, its own index is returned.
     """
     if opening < len(lexemes) and NESTING.get(lexemes[opening].text) != 1:
         return opening

@@ -234,8 +234,7 @@ def begins_as_write(text: str) -> bool:
 
 @cached_by_text
 def classify(text: str) -> Classified:
-    """Return a statement's kind, such as query, INSERT or DROP, with its object kind and modifiers, from its
-    keywords."""
+    """Classify a statement by its keywords: return its kind (query, INSERT, DROP, …), object kind and modifiers."""
     lexemes = significant(text)
     if not lexemes or all(lexeme.text == ";" for lexeme in lexemes):
         return Classified(StatementKind.EMPTY)

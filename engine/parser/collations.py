@@ -7,7 +7,7 @@ from .lexer import significant
 
 
 def collations_in(definition: str) -> tuple[tuple[str, str], ...]:
-    """Return (column, collation) pairs from DuckDB's CREATE TABLE text, omitting binary collations."""
+    """Return (column, collation) for the VARCHAR columns in DuckDB's CREATE TABLE text, omitting binary collations."""
     lexemes = significant(definition)
     start = next(at for at, lexeme in enumerate(lexemes) if lexeme.text == "(")
     found: list[tuple[str, str]] = []

@@ -178,7 +178,7 @@ def indexed_columns(sql: str) -> tuple[str, ...]:
 
 
 def is_table_constraint(item: list[Lexeme]) -> bool:
-    """Return whether an item is a table constraint and not a column definition."""
+    """Return whether an element of a CREATE TABLE's column list is a table constraint and not a column definition."""
     return bool(item) and item[0].upper in _TABLE_CONSTRAINT_WORDS
 
 

@@ -176,7 +176,7 @@ def _may_be_zoned(value: object) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Instant:
-    """An `Instant` is a call such as `now()` that is constant within a transaction, with its text span."""
+    """This is a call such as `now()` that is constant within a transaction, with its text span."""
 
     start: int
     end: int

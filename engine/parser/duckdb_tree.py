@@ -18,7 +18,7 @@ def name_in(node: dict[str, Any]) -> tuple[str, ...]:
 
 
 def parts_of(node: dict[str, Any], seen: frozenset[str]) -> Iterator[tuple[str, Any, frozenset[str]]]:
-    """Yield (key, child, visible CTE names) for each child of a node.
+    """Yield (key, child, visible CTE names) for each child of a node in DuckDB's parse tree.
 
     `seen` has the folded names of the CTEs visible to the node itself.
     """

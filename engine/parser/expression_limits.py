@@ -51,8 +51,10 @@ class _Chain:
     longest: int = 0
 
     def end(self) -> int:
-        """Reset the operator count, and return the chain's optimizer cost: its cubed length less its longest
-        operand's."""
+        """End the current operator chain, and return its estimated cost for DuckDB's optimizer.
+
+        The cost is the cube of the chain's length, minus the cube of the longest chain in an operand.
+        """
         length, within = self.operators + self.within, self.within
         self.longest = max(self.longest, length)
         self.operators = self.within = 0

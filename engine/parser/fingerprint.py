@@ -35,8 +35,10 @@ _FIXED, _STRING, _NUMBER = 1, 2, 3
 
 @cached_by_text
 def fingerprint(text: str) -> tuple[str, tuple[str, ...]] | None:
-    """Return SQL with placeholders for its literals, and those literals as written; None if it is too long or
-    unusual."""
+    """Return SQL with placeholders for its literals, and those literals as written.
+
+    Return None if the text is too long, or has syntax that the fast pattern does not cover, such as a comment.
+    """
     if len(text) > LONGEST_TEXT:
         return None
     text = without_terminator(text)

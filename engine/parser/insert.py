@@ -46,7 +46,7 @@ class InsertParts:
 
     @property
     def resolves(self) -> bool:
-        """Return whether the statement specifies conflict handling."""
+        """Return whether the INSERT has OR REPLACE, OR IGNORE or an ON CONFLICT clause."""
         return self.verb != "INSERT INTO" or self.tail[:2].upper() == "ON"
 
     @property

@@ -23,7 +23,7 @@ def identifiers(sql: str) -> set[str]:
 
 
 def keywords(sql: str) -> set[str]:
-    """Return the unquoted words, in uppercase."""
+    """Return the set of unquoted words in SQL, both keywords and names, in uppercase."""
     return {lexeme.upper for lexeme in significant(sql)}
 
 

@@ -55,7 +55,7 @@ class Reader:
         return None
 
     def piece(self, start: int, end: int) -> Piece | None:
-        """Return the text of the lexemes from `start` up to `end`, or None if the range is empty."""
+        """Return the text and offset of the lexemes from `start` up to `end`, or None if the range is empty."""
         if start >= end:
             return None
         first, last = self.lexemes[start], self.lexemes[end - 1]

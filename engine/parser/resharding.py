@@ -70,7 +70,7 @@ class Request:
 
     @property
     def waits(self) -> bool:
-        """Return whether the statement waits for its tasks to carry out the request."""
+        """Return whether the statement blocks until its resharding tasks are done, unlike CHECK, NOWAIT and STEP."""
         return not (self.is_check or self.is_nowait or self.verb is Verb.STEP)
 
     @property

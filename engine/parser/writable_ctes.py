@@ -56,7 +56,7 @@ def find_writable_ctes(text: str) -> list[CommonTable]:
 
 
 def shared_before(text: str, change: CommonTable) -> list[CommonTable]:
-    """Return the CTEs before a write that must be evaluated once, at their position in the WITH.
+    """Return the CTEs before a data-modifying CTE that must be evaluated once, at their position in the WITH.
 
     These are declared MATERIALIZED or referenced several times. The rest are evaluated where they are used, as in
     DuckDB.

@@ -30,8 +30,7 @@ class Grouping:
 
 
 def grouping_of(block: Block, binder: Binder) -> Grouping | str:
-    """Return a SELECT's GROUP BY expressions and aggregate calls, or the reason why it cannot aggregate in two
-    phases."""
+    """Return a SELECT's GROUP BY expressions and aggregate calls, or why two-phase aggregation is impossible."""
     select = block.select
     group = select.args.get("group")
     if group is not None and any(
@@ -130,7 +129,7 @@ def _unaliased(projection: exp.Expr) -> exp.Expr:
 
 
 def counted_in(select: exp.Select, grouping: Grouping) -> Counted | None:
-    """Return whether a SELECT's actual group or row count shows in its RESULT or its PROFILE, or None for neither."""
+    """Return where a SELECT's actual group or row count can be observed: in its RESULT, its PROFILE, or None."""
     parts = {name for name, part in select.args.items() if part}
     if select.parent is not None or parts & {"distinct", "qualify"} or select.find(exp.Explode, exp.Unnest):
         return None

@@ -76,8 +76,7 @@ class PlanCache:
         return None if found is None else found[0].shard(parameters, found[1])
 
     def routed_shape(self, text: str, catalog_version: int) -> tuple[RoutedShape, Sequence[str]] | None:
-        """Return the routing rule cached for a statement's fingerprint, and the statement's literals; None on a
-        miss."""
+        """Return the routing rule cached for a statement's fingerprint, with the statement's literals, or None."""
         if not self._shapes or len(text) > LONGEST_TEXT or (found := fingerprint(text)) is None:
             return None
         shape = self._shapes.get(found[0])

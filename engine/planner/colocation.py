@@ -14,8 +14,7 @@ from .conditions import Conditions, Link
 
 
 def aligned(refs: Sequence[TableRef], conditions: Conditions) -> bool:
-    """Return whether these sharded tables are all co-located and joined on their whole shard keys, even
-    transitively."""
+    """Return whether sharded tables are all co-located and joined, even transitively, on their whole shard keys."""
     reached = list(refs[:1])
     for one in reached:  # The list grows during the loop.
         reached += [

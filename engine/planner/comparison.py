@@ -34,8 +34,10 @@ class Constant:
     as_type: str | None = None
 
     def value(self, parameters: Parameters, literals: Sequence[str] | None) -> Any:
-        """Evaluate the constant, with its sign and cast, for one execution's parameters and literals; else
-        UNDECIDED."""
+        """Evaluate the constant, with its sign and cast, for one execution's parameters and literals.
+
+        Return UNDECIDED if the value is missing or cannot be determined.
+        """
         if self.parameter is not None:
             value = _parameter(parameters, self.parameter)
         elif literals is not None and self.slot is not None:
@@ -138,8 +140,7 @@ _MIRRORED = {
 
 
 def constant_of(node: exp.Expr | None) -> Constant | None:
-    """Convert a literal or parameter node, with any minus sign or cast, to a `Constant`; return None for other
-    nodes."""
+    """Convert a literal or parameter node, with any minus sign or cast, to a `Constant`. Other nodes give None."""
     if node is None:
         return None
     node = node.unnest()

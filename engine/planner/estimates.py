@@ -70,8 +70,7 @@ class Estimates:
         return len(self._corrections)
 
     def of(self, question: str, what: str, counted: Counted, guess: float) -> Estimate:
-        """Return DuckDB's row estimate for a query, scaled by any correction learned from its runs or similar
-        queries."""
+        """Return DuckDB's row estimate for a query, corrected by feedback from runs of it or of similar queries."""
         correction = None
         if self._corrections:
             correction = self._corrections.get(hash(question)) or self._corrections.get(_shape(question))

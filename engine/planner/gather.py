@@ -130,7 +130,7 @@ def gather(
 ) -> Plan:
     """Return a plan that runs the query at the gateway, with each table replaced by a scan of its relevant shards.
 
-    `pushed` are subqueries that are pushed down whole. `portable` enables filter pushdown to the shards.
+    `pushed` are subqueries that are pushed down whole. The callback `portable` enables filter pushdown to the shards.
     """
     replacements = list(pushed)
     mentioned = mentioned_names(analysis)

@@ -1,9 +1,8 @@
 """This module defines plans: fragments, the SQL that merges them, and the reason for each choice.
 
 A *fragment* is a relation: the part of a query that one node can answer alone, once per shard. The merge SQL is
-ordinary SQL over fragments. A *move* is an exchange, such as a shuffle or broadcast, that delivers rows to a fragment's
-shards as another relation. The plan does not say whether a fragment is inlined over attached files or streamed from
-another node.
+ordinary SQL over fragments. An *exchange*, such as a shuffle or broadcast, delivers rows to a fragment's shards as
+another relation. The plan does not say whether a fragment is inlined over attached files or streamed from another node.
 """
 
 from __future__ import annotations
@@ -69,7 +68,7 @@ class MoveKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Move:
-    """A `Move` is an exchange that delivers the rows of `source` to another fragment before that runs.
+    """This exchange delivers the rows of `source` to another fragment before that runs.
 
     - `name` labels the relation in EXPLAIN, and `destinations` are the consuming fragment's shards.
     - `number_sql` is, for REPARTITION, an INTEGER expression that computes a source row's destination.
@@ -270,12 +269,11 @@ class Plan:
         return [*self.fragments(), *(move.source for move in self.moves())]
 
     def places(self) -> set[int]:
-        """Return the shards of the database, or the groups, that run any of its fragments."""
+        """Return the numbers of the database shards, or replication groups, that run any of the plan's fragments."""
         return {fragment.place(shard) for fragment in self.all_fragments() for shard in fragment.shards}
 
     def merge_sql(self, bind: Callable[[Fragment], str]) -> str:
-        """Return the SQL that combines the shards' results at the gateway, with `bind` supplying each fragment's
-        SQL."""
+        """Return the SQL that merges the shards' results at the gateway. The callback `bind` renders each fragment."""
         parts: list[str] = []
         for piece in self.merge:
             if isinstance(piece, str):

@@ -206,8 +206,7 @@ class _Planner:
         return plan if exchanges.accepts(plan) else None
 
     def gather(self) -> Plan:
-        """Return the plan that brings all tables' rows to the gateway, except for subqueries that can be pushed
-        down."""
+        """Return the plan that brings all tables' rows to the gateway, apart from subqueries that it pushes down."""
         query, binder = self._query, self._shards.binder
         if self._shards.remote_sources is not None:
             return plan_fallback(self._shards.remote_sources(), self._parameters, binder, self._reason)

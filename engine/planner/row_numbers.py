@@ -40,8 +40,7 @@ def rowid_across_groups(group: int, count: int) -> str:
 
 
 def group_and_rowid(count: int) -> tuple[str, str]:
-    """Return two SQL expressions that split a distributed table's `rowid` into a replication group and its rowid
-    there."""
+    """Return SQL for the replication group, and for the rowid there, that a distributed table's `rowid` encodes."""
     return (
         f"rowid // {SHARD_STEP} % {count}",
         f"rowid // {SHARD_STEP * count} * {SHARD_STEP} + rowid % {SHARD_STEP}",

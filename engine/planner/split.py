@@ -1,7 +1,8 @@
 """The split tier pushes work down to the shards, and builds the SQL that merges their results.
 
 Four shapes of block are pushed down:
-- *Groups apart*: the block groups by the shard key, so each shard finishes its groups and the gateway collects them.
+
+- *Local groups*: the block groups by the shard key, so each shard finishes its groups and the gateway collects them.
 - *Partial aggregates*: each shard aggregates its rows, and the gateway merges the partial results by group.
 - *Top rows*: each shard sorts and limits, or deduplicates, and the gateway repeats that step.
 - *All rows*: each shard joins its own rows, if they would otherwise be copied to the gateway first.

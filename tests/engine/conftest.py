@@ -13,20 +13,20 @@ from tests.engine.two_nodes import Node, two_nodes
 
 @pytest.fixture(scope="session")
 def s3(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Seaweed]:
-    """One for all tests of a process, as it takes long to start. Each takes a prefix of its own."""
+    """Start one S3 server per test process, because it starts slowly. Each test uses its own prefix."""
     with seaweed(tmp_path_factory.mktemp("seaweed")) as store:
         yield store
 
 
 @pytest.fixture
 def node() -> Iterator[Node]:
-    """Its primary has a table `t` of three rows."""
+    """Provide a replica node whose primary has a table `t` with three rows."""
     with two_nodes() as node:
         yield node
 
 
 @pytest.fixture
 def replica(node: Node) -> Iterator[Session]:
-    """A session on the node."""
+    """Open a session on the replica node."""
     with node.database.session() as session:
         yield session

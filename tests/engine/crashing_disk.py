@@ -1,7 +1,7 @@
-"""A directory of which, before each call that changes it, copies are made as a crash at that moment could leave them.
+"""This module simulates crashes. Before each system call that changes a directory, it copies what could survive.
 
-A process that is killed leaves the files as they are. A power cut leaves of a file what its last fsync covered, and of
-a directory the names that its last fsync covered; of what came later, any part: sector by sector, name by name.
+A killed process leaves the files as they are. A power failure preserves the file contents and directory entries that
+were fsynced, and any subset of the sectors and entries that were written later.
 """
 
 from __future__ import annotations
@@ -18,22 +18,23 @@ from typing import Any
 import pytest
 
 _SECTOR_BYTES = 64
-"""Less than those of real disks have, since the files are small, too."""
+"""Sectors are smaller than on real disks, because the test files are small too."""
 _SYNCS = ("fsync", "fdatasync")
 _CHANGES = ("mkdir", "open", "rename", "replace", "unlink", "pwritev", "pwrite", "ftruncate", *_SYNCS)
 _DIRECTORY = -1
 
 
 class KilledError(BaseException):
-    """The process was killed before this call."""
+    """This exception simulates that the process was killed before the current system call."""
 
 
 class CrashingDisk:
-    """Everything below `root`, which is not there yet. One thread may use it, while it is `watched`.
+    """This simulates crashes of the files under `root`, which must not exist yet. One thread may use it in `watched`.
 
-    on_crash: told of each copy. It may change the copy, which is gone when it returns. share: of the moments at which
-    there are copies. is_full: asked before each call that may need room. is_killed: asked before each call that changes
-    something; from when it says so until it does no more, nothing does.
+    - `on_crash` receives each crash image, a copy that it may modify and that is deleted when it returns.
+    - `share` is the fraction of system calls at which crash images are made.
+    - `is_full` is checked before each call that may need disk space, and makes it fail with ENOSPC.
+    - `is_killed` is checked before each modifying call. While it returns true, those calls raise `KilledError`.
     """
 
     def __init__(self, root: Path, rng: Random, on_crash: Callable[[Path], None], share: float = 1.0) -> None:
@@ -46,15 +47,15 @@ class CrashingDisk:
         self._share = share
         self._has_crashed = False
         self._numbers: dict[int, int] = {}
-        """The files by inode. The system uses the inodes of deleted files again."""
+        """This maps inodes to unique file numbers, because the system reuses the inodes of deleted files."""
         self._contents: list[bytes] = []
-        """Of each file, what its last fsync covered."""
+        """These are the contents of each file as of its last fsync."""
         self._names: dict[Path, dict[str, int]] = {root.parent: {}}
-        """Of each directory, the names that its last fsync covered."""
+        """These are the entries of each directory as of its last fsync."""
 
     @contextmanager
     def watched(self) -> Iterator[None]:
-        """While this is in force, nothing changes unseen."""
+        """Intercept the `os` calls that modify or fsync files, for the duration of the block."""
         with pytest.MonkeyPatch.context() as patch:
             for name in _CHANGES:
                 patch.setattr(os, name, self._seen(name, getattr(os, name)))
@@ -99,7 +100,7 @@ class CrashingDisk:
             self._names[path] = self._present(path)
             return
         number, content = self._number(path), path.read_bytes()
-        # An fdatasync need not care about a length that shrinks.
+        # An fdatasync need not persist a truncation.
         before = b"" if covers_length else self._contents[number]
         self._contents[number] = content + before[len(content) :]
 
@@ -110,7 +111,10 @@ class CrashingDisk:
         return _DIRECTORY if path.is_dir() else self._numbers[path.stat().st_ino]
 
     def _crash(self) -> None:
-        """Have looked at what could be left now."""
+        """Pass `on_crash` the files as a kill or a power failure could leave them now, if this call is sampled.
+
+        Raises KilledError instead if `is_killed` returns true.
+        """
         if self.is_killed():
             raise KilledError
         if self._rng.random() > self._share:
@@ -130,7 +134,10 @@ class CrashingDisk:
             self._has_crashed = False
 
     def _choose(self, directory: Path, part: float) -> dict[str, int]:
-        """The names that a power cut leaves. part: how much of what no fsync has covered is there all the same."""
+        """Return the directory entries that survive a power failure.
+
+        An unsynced change does with probability `part`.
+        """
         durable, present = self._names[directory], self._present(directory)
         chosen = {
             name: (present if self._rng.random() < part else durable).get(name)

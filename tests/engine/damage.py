@@ -1,4 +1,4 @@
-"""What the tests of failing disks and damaged directories share: a database on disk, with rows on two shards."""
+"""These helpers serve the tests of disk failures and corruption, on a database with rows on two shards."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from duckraft.engine.storage.log import SegmentedLog
 
 _CAPABILITY_VERSION = 0x20080522
 _IGNORE_FILE_MODES = 0b110
-"""CAP_DAC_OVERRIDE and CAP_DAC_READ_SEARCH, as <linux/capability.h> numbers them."""
+"""These are the bits of CAP_DAC_OVERRIDE and CAP_DAC_READ_SEARCH in <linux/capability.h>."""
 
 ROOT = Path(__file__).parents[2]
 TABLE = (
@@ -31,7 +31,7 @@ TABLE = (
 
 
 def make(path: Path) -> None:
-    """A database with keys 1, 2 on shard 0 and 101, 102 on shard 1, closed; `v` is 0 everywhere."""
+    """Create and close a database with keys 1 and 2 on shard 0, and 101 and 102 on shard 1. Every `v` is 0."""
     with Database.open(path, threads=1) as database:
         session = database.session()
         session.execute(TABLE)
@@ -39,18 +39,18 @@ def make(path: Path) -> None:
 
 
 def values(session: Session) -> dict[int, int]:
-    """The whole table."""
+    """Return the rows of table `t` as a dict from `k` to `v`."""
     return dict(session.execute("SELECT k, v FROM t").fetchall())
 
 
 def values_in(path: Path) -> dict[int, int]:
-    """The whole table of a database that is closed."""
+    """Open the database at `path`, and return the rows of table `t` as a dict from `k` to `v`."""
     with Database.open(path, threads=1) as database:
         return values(database.session())
 
 
 def error_of(run: Callable[[], object]) -> Error:
-    """The error that a call ends with. Each must say what to do."""
+    """Return the error that a call must raise, and assert that it has a hint."""
     with pytest.raises(Error) as caught:
         run()
     assert caught.value.hint, caught.value
@@ -58,7 +58,7 @@ def error_of(run: Callable[[], object]) -> Error:
 
 
 def refusal(path: Path) -> Error:
-    """The error with which a database does not open; trying changes no file of a shard, nor the catalog."""
+    """Return the error that opening a database must raise, and assert that the attempt changed no data file."""
     before = content(path)
     error = error_of(lambda: Database.open(path, threads=1))
     assert content(path) == before
@@ -66,7 +66,7 @@ def refusal(path: Path) -> Error:
 
 
 def content(path: Path) -> dict[str, bytes]:
-    """What is in the files that hold data, without the space that was set aside behind the entries of logs."""
+    """Return the bytes of each shard, log and JSON file by path, without trailing zeros such as preallocated space."""
     return {
         str(file.relative_to(path)): file.read_bytes().rstrip(b"\0")
         for file in path.rglob("*")
@@ -75,7 +75,7 @@ def content(path: Path) -> dict[str, bytes]:
 
 
 class Disk:
-    """Stands for the disk under the logs. failing: parts of the paths whose fsync fails from now on."""
+    """This injects fsync failures into the logs. An fsync fails with EIO if its path contains a string in `failing`."""
 
     def __init__(self, patch: pytest.MonkeyPatch) -> None:
         self.failing: set[str] = set()
@@ -91,7 +91,10 @@ class Disk:
 
 
 def run_python(code: str, *arguments: object, under: Sequence[str] = ()) -> str:
-    """What a program prints that may import duckraft and these tests; it must end well."""
+    """Run Python code in a subprocess that can import duckraft and the tests, and return its standard output.
+
+    It must exit with status 0 and write nothing to standard error.
+    """
     done = subprocess.run(
         [*under, sys.executable, "-c", code, *map(str, arguments)],
         capture_output=True,
@@ -106,7 +109,7 @@ def run_python(code: str, *arguments: object, under: Sequence[str] = ()) -> str:
 
 @contextmanager
 def obeying_file_modes() -> Iterator[None]:
-    """Suspend the capabilities by which root ignores them, for this thread. Other users have none to lose."""
+    """Suspend this thread's capabilities to bypass file permissions as root. Other users are unaffected."""
     libc = ctypes.CDLL(None)
     header, sets = (ctypes.c_uint32 * 2)(_CAPABILITY_VERSION, 0), (ctypes.c_uint32 * 6)()
     assert libc.capget(header, sets) == 0
@@ -121,14 +124,14 @@ def obeying_file_modes() -> Iterator[None]:
 
 
 def wal_of(database: Database) -> SegmentedLog:
-    """The WAL of an embedded database."""
+    """Return the WAL of an embedded database."""
     wal = database.gateway.transactions.local_wal
     assert wal is not None
     return wal.log
 
 
 def lose_last_entry(log: Path) -> None:
-    """What a power cut may do to a WAL whose last entry was never synced."""
+    """Truncate a WAL's last entry, as a power failure may if that entry was never fsynced."""
     (path,) = log.glob("*.log")
     data = path.read_bytes()
     path.write_bytes(data[: data.rindex(b"\xd7ent")])

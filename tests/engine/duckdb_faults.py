@@ -1,10 +1,12 @@
-"""Failures of DuckDB at each of its calls in turn: `python -m tests.engine.duckdb_faults` [WORD …]` runs the scenarios.
+"""This module injects a failure into each DuckDB call in turn. To run the scenarios:
 
-The faults are real as far as DuckDB can stage them. A lack of memory aborts the connection's transaction, and
-invalidates the shard in a checkpoint. An INTERNAL error invalidates the instance.
+    python -m tests.engine.duckdb_faults [WORD …]
 
-After each fault the database must serve again within `SERVES_S`. A write that was acknowledged must be there, one that
-was reported as failed must not, and one of unknown outcome must be whole or absent.
+The faults are real as far as DuckDB can simulate them. Running out of memory aborts the connection's transaction or,
+during a checkpoint, invalidates the shard. An INTERNAL error invalidates the instance.
+
+After each fault the database must be available again within `SERVES_S`. An acknowledged write must be present, a failed
+one absent, and one of unknown outcome either complete or absent.
 """
 
 from __future__ import annotations
@@ -72,10 +74,10 @@ def out_of_memory(connection, sql):
 
 
 class Injection:
-    """Fails the first call of DuckDB that is not among those `tried`, and adds it. call: that one, if there was any.
+    """This fails the first DuckDB call that is not in `tried`, adds it there, and stores its SQL in `call`.
 
-    A call is known by its text without numbers, and by how many such came before it. is_target: takes the thread and
-    the text.
+    A call is identified by its SQL without numbers, and by how many equal calls preceded it. `is_target` takes the
+    thread and the SQL, and selects the calls that may fail.
     """
 
     def __init__(self, fault, tried, instance, is_target):
@@ -98,7 +100,7 @@ class Injection:
         with patch.object(duck, "_execute", failing_execute), patch.object(duck, "guarded", failing_guarded):
             yield
             for thread in threading.enumerate():
-                if thread.name == "duckraft-flush":  # The statement does not wait for one that has failed.
+                if thread.name == "duckraft-flush":  # The statement does not wait for a failed flush.
                     thread.join()
 
     def _reach(self, connection, sql):
@@ -121,7 +123,7 @@ def is_statement(thread):
 
 
 def calls(is_thread, only):
-    """The target of an injection. only: how the text has to begin."""
+    """Return a predicate for the DuckDB calls to fail: those of matching threads whose SQL starts with `only`."""
     return lambda thread, sql: is_thread(thread) and sql.startswith(only)
 
 
@@ -133,7 +135,7 @@ def point_writes(batch):
     return ["BEGIN", *(f"INSERT INTO t VALUES ({batch * 1000 + i}, {batch})" for i in range(ROWS)), "COMMIT"]
 
 
-SCENARIOS = {  # For a batch: the statements before the fault, and those during it.
+SCENARIOS = {  # Each maps a batch number to the setup statements and those to inject faults into.
     "commit": lambda batch: ([], [load(batch)]),
     "transaction": lambda batch: ([], ["BEGIN", load(batch), "SELECT count(*) FROM t", "COMMIT"]),
     "sequence": lambda batch: ([], [f"INSERT INTO t SELECT -nextval('s'), {batch} FROM range({ROWS})"]),
@@ -155,7 +157,7 @@ _MAY_BE_UNKNOWN = ("ddl", "ddl in a transaction", "new table")
 
 
 class Trial:
-    """One scenario with a fault at each call in turn. databases: all that must have the rows."""
+    """A `Trial` runs a scenario with a fault at each DuckDB call in turn, and checks the rows in all `databases`."""
 
     def __init__(self, databases, catch_up=lambda: None):
         self.counts, self.longest_s = Counter(), 0.0
@@ -262,7 +264,7 @@ def in_cluster(path, scenario, fault, *, on_replica, only=""):
 
 
 def replay(path, fault, *, at_start, only=""):
-    """Fail each call of the recovery: at the start of a database that has crashed, or in a restart of DuckDB."""
+    """Fail each DuckDB call of recovery in turn, at startup after a crash or in a DuckDB restart; return a summary."""
     tried, longest_s = set(), 0.0
     with Database.open(path / "live", threads=1) as live, live.session() as session:
         for sql in (TABLE, load(1), *point_writes(2), "ALTER TABLE t ADD COLUMN c INT"):

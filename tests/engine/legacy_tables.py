@@ -1,4 +1,4 @@
-"""Creates tables as earlier releases did, with DuckDB's keys and indexes on their shards."""
+"""This module creates tables as earlier releases did, with DuckDB's keys and indexes on their shards."""
 
 from __future__ import annotations
 
@@ -18,5 +18,5 @@ def legacy_tables() -> AbstractContextManager[object]:
 
 
 def format_without_tables(catalog: Catalog) -> int:
-    """Return the format that the rest of a catalog needs, since the keys of new tables need the newest."""
+    """Return the format version that a catalog needs without its tables, whose keys would require the newest."""
     return int(json.loads(encode(replace(catalog, tables={})))["format"])

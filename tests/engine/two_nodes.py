@@ -1,5 +1,7 @@
-"""A cluster of two databases in one process: a primary, and the node under test, which gets the primary's contents when
-its reads must include them. What networks do is played: a connection is lost with a statement, a primary is gone.
+"""This module fakes a cluster with two databases in one process: a primary, and the node under test.
+
+The node copies the primary's contents when a read must see them. Failures are simulated, such as a connection that is
+lost during a statement, or a missing primary.
 """
 
 from __future__ import annotations
@@ -29,7 +31,7 @@ from duckraft.engine.types import Parameters, quote_identifier, quote_string
 
 
 class AtPrimary:
-    """A `PrimarySession`: one of the other database, behind a connection that can be lost."""
+    """This `PrimarySession` wraps a session of the primary's database, and simulates connection failures."""
 
     def __init__(self, node: Node, session: PrimarySession) -> None:
         self._node = node
@@ -74,7 +76,7 @@ class AtPrimary:
         return self._session.take_notices()
 
     def lose(self) -> None:
-        """The connection breaks while a statement is under way."""
+        """Simulate a lost connection during a statement: close the session, and raise an error of unknown outcome."""
         self._node.loses = None
         self._is_lost = True
         self._session.close()
@@ -99,40 +101,41 @@ class AtPrimary:
 
 @dataclass
 class Node:
-    """The cluster as one of its nodes sees it. primary: None while there is none.
+    """This fake implements one node's `Cluster` interface. `primary` is None while there is no primary.
 
-    loses: the connection is lost with the first statement in which this pattern is found; loses_answer: after it has
-    run. sent: what has reached the primary. waits: for what reads have waited.
+    The connection is lost at the first statement that matches the pattern `loses`: before it runs or, with
+    `loses_answer`, afterwards. `sent` records the statements that reached the primary, and `waits` the consistency
+    levels that reads waited for.
     """
 
     database: Database
     primary: Database | None
     connects: Callable[[], PrimarySession] | None = None
-    """Makes sessions at the primary; None for those of its database as they are."""
+    """This opens sessions on the primary. If it is None, embedded sessions of the primary's database are used."""
     loses: str | None = None
     loses_answer: bool = False
     fails: Error | None = None
-    """What the next statement ends with."""
+    """The next forwarded statement fails with this error."""
     hangs: str | None = None
-    """A statement in which this pattern is found gets no answer until its connection is closed."""
+    """A statement that matches this pattern gets no response until its connection is closed."""
     ignores_cancel: bool = False
     takes_rows: bool = True
-    """Whether the primary's version knows rows that are sent ahead."""
+    """This is false to simulate a primary of an older version, which does not accept uploaded rows."""
     sent: list[str] = field(default_factory=list)
     waits: list[Consistency] = field(default_factory=list)
     sessions: list[AtPrimary] = field(default_factory=list)
     refused: int = 0
-    """How often somebody has asked for a primary that was not there."""
+    """This counts the requests that failed because there was no primary."""
     position: int = 0
     has_quorum: bool = True
     without_primary_s: float | None = None
     released: threading.Event = field(default_factory=threading.Event)
     is_behind: bool = False
-    """Whether it lacks rows that were committed, though it has all definitions."""
+    """This simulates replication lag: the node has the current schema, but lacks committed rows."""
     is_deposed: bool = False
-    """Whether it takes itself for the primary, and most nodes do not."""
+    """This simulates a node that believes that it is the primary, although the majority disagrees."""
     is_copied: bool = True
-    """Whether the database gets the contents of the primary; without, it keeps its own."""
+    """If this is false, the node keeps its own contents instead of copying the primary's."""
     store: LocalStore = field(default_factory=LocalStore)
     _copied: tuple[int, int] | None = None
 
@@ -180,7 +183,7 @@ class Node:
             self.copy()
 
     def copy(self) -> None:
-        """Bring the database up to date."""
+        """Replace the node's contents with an export of the primary's, if those have changed."""
         assert self.primary is not None
         state = (self.primary.catalog.version, self.primary.gateway.transactions.gate.commits)
         if state == self._copied:
@@ -188,7 +191,7 @@ class Node:
         self._copied = state
         self.position += 1
         with tempfile.TemporaryDirectory() as directory, alone(self.primary), alone(self.database):
-            # A log would bring definitions that are not committed, too: only their transaction exports those.
+            # The Raft log would also replicate uncommitted DDL, which only its own transaction can export.
             is_defining = self.primary.catalog.uncommitted is not None
             with (
                 nullcontext(self.sessions[-1]._session) if is_defining else self.primary.session() as session
@@ -205,7 +208,7 @@ class Node:
 
 @contextmanager
 def alone(database: Database) -> Iterator[None]:
-    """The database is that of no node, so that its sessions do what they are told."""
+    """Detach a database from its cluster for the block, so that its sessions run statements locally."""
     cluster, database.gateway.cluster = database.gateway.cluster, None
     try:
         yield
@@ -231,7 +234,7 @@ def _drop_all(session: Session) -> None:
 
 @contextmanager
 def two_nodes() -> Iterator[Node]:
-    """A node that is no primary, whose primary has a table `t` of three rows."""
+    """Yield a replica node whose primary has a table `t` with three rows."""
     with Database.open(shards=2, threads=1) as primary, Database.open(shards=2, threads=1) as database:
         primary.gateway.cluster = cast("Cluster", Node(primary, primary))
         with alone(primary), primary.session() as session:

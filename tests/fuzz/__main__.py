@@ -1,4 +1,4 @@
-"""The fuzzer of the wire protocols: `python -m tests.fuzz postgres --cases 100000 --seed 1`."""
+"""This command fuzzes the wire protocols: `python -m tests.fuzz postgres --cases 100000 --seed 1`."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Cases of bad input: a good conversation of a client, spoiled, and a way to deliver and to end it.
+"""This module generates fuzz cases: mutated client conversations, each with a way to send it and to disconnect.
 
-Promises: a case depends on its protocol, the seed and its number alone, so that one that finds something can be run
-again. Leaves to others: good conversations (`postgres.py`, `lines.py`), running cases against a server (`runner.py`).
+A case depends only on its protocol, the seed and its number, so a failing one can be reproduced. `postgres.py` and
+`lines.py` generate the valid conversations, and `runner.py` runs the cases against a server.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _MOST_WRITES = 50
 
 
 class Ending(Enum):
-    """What the client does when it has sent everything."""
+    """An `Ending` is what the client does after it has sent everything."""
 
     WAIT = "waits for answers, then closes its side"
     HALF_OPEN = "closes its side at once, and reads what comes"
@@ -27,22 +27,24 @@ class Ending(Enum):
 
 
 class Witness(Protocol):
-    """A client that behaves, beside those that do not."""
+    """A `Witness` is a well-behaved client that checks the server while it is being fuzzed."""
 
     def check(self, random: Random) -> None:
-        """Do something, and raise AssertionError if the answer is wrong."""
+        """Send requests with known results, and raise AssertionError if a response is wrong."""
 
     def close(self) -> None:
-        """Hang up."""
+        """Close the connection."""
 
 
 @dataclass(frozen=True, slots=True)
 class Dialect:
-    """What the fuzzer has to know of a protocol.
+    """This describes a wire protocol to the fuzzer.
 
-    conversation: a good one, as messages. cheap: a message that takes next to nothing. noise: something that looks like
-    a message. spoiled: the message with a wrong length or number. witness: connects to a host and a port, with a
-    password or none.
+    - `conversation` generates a valid sequence of messages.
+    - `cheap` is a message that costs the server almost nothing.
+    - `noise` generates something that only looks like a message.
+    - `spoiled` corrupts a message, for example with a wrong length or number.
+    - `witness` connects a well-behaved client, given a host, a port and a possibly empty password.
     """
 
     name: str
@@ -55,9 +57,9 @@ class Dialect:
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """pieces: what is sent, in as many writes. pause_s: between them. address: of the client, on the loopback.
+    """A `Case` sends each of its `pieces` in one write, with `pause_s` between them.
 
-    The address is not always the same, since one whose log-ins fail is kept out.
+    `address` is the client's loopback address. It varies, because the server blocks an address after failed logins.
     """
 
     number: int
@@ -68,7 +70,7 @@ class Case:
 
 
 def make_case(dialect: Dialect, seed: int, number: int) -> Case:
-    """The case of this number."""
+    """Generate the fuzz case that a protocol, a seed and a case number determine."""
     random = Random(f"{dialect.name} {seed} {number}")
     messages = dialect.conversation(random)
     for _ in range(random.choice((0, 1, 1, 1, 2, 3))):
@@ -86,7 +88,7 @@ def _cut(random: Random, data: bytes, messages: Sequence[bytes]) -> tuple[tuple[
     how = random.random()
     if how < 0.6 or len(messages) > _MOST_WRITES:
         return (data,), 0.0
-    if how < 0.75:  # One message after the other, as a client that waits for answers.
+    if how < 0.75:  # Send one message at a time, like a client that waits for responses.
         return tuple(messages), 0.002
     if how < 0.9:
         edges = [
@@ -95,7 +97,7 @@ def _cut(random: Random, data: bytes, messages: Sequence[bytes]) -> tuple[tuple[
             len(data),
         ]
         return tuple(data[begin:end] for begin, end in pairwise(edges)), 0.001
-    slow = min(len(data), random.randrange(1, 40))  # Byte by byte, as a slow loris.
+    slow = min(len(data), random.randrange(1, 40))  # Start byte by byte, as in a Slowloris attack.
     return (*(data[at : at + 1] for at in range(slow)), data[slow:]), 0.001
 
 
@@ -119,7 +121,7 @@ def _repeat(random: Random, _: Dialect, messages: list[bytes]) -> list[bytes]:
 
 
 def _flood(random: Random, dialect: Dialect, messages: list[bytes]) -> list[bytes]:
-    """More messages than may wait."""
+    """Insert a burst of cheap messages, to overflow the server's message queue."""
     at = _any(random, messages)
     return [*messages[: at + 1], *[dialect.cheap] * random.choice((100, 5000)), *messages[at + 1 :]]
 
@@ -151,7 +153,7 @@ def _spoil(random: Random, dialect: Dialect, messages: list[bytes]) -> list[byte
 
 
 def _mix(random: Random, dialect: Dialect, messages: list[bytes]) -> list[bytes]:
-    """Go on with another conversation, wherever this one stands."""
+    """Truncate a conversation after a random message, and append a new conversation."""
     return [*messages[: _any(random, messages) + 1], *dialect.conversation(random)]
 
 
@@ -171,4 +173,4 @@ _SPOILERS: dict[Callable[[Random, Dialect, list[bytes]], list[bytes]], int] = {
     _spoil: 5,
     _mix: 1,
 }
-"""What is done to conversations, and how often beside the others."""
+"""This maps each mutation of a conversation to its relative frequency."""

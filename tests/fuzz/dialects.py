@@ -1,4 +1,4 @@
-"""The protocols that can be fuzzed."""
+"""This module lists the protocols that can be fuzzed."""
 
 from __future__ import annotations
 

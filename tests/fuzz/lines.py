@@ -1,4 +1,4 @@
-"""Good conversations of the line protocol, and what is wrong with lines that look like its own."""
+"""This module generates valid conversations and malformed messages of the line protocol."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ _KEYS = (
 
 
 def conversation(random: Random) -> list[bytes]:
-    """What a client says from its first byte to its last."""
+    """Return all messages of a random client session."""
     lines: list[bytes] = []
     if random.random() < 0.3:
         lines.append(
@@ -84,7 +84,7 @@ def _request(random: Random, number: int) -> bytes:
 
 
 def noise(random: Random) -> bytes:
-    """A line that is JSON, of the wrong shape."""
+    """Return a line of valid JSON with the wrong structure or value types."""
     keys = random.sample(_KEYS, random.randrange(1, 4))
     depth = random.choice((1, 100, 100_000))
     if random.random() < 0.1:
@@ -93,7 +93,7 @@ def noise(random: Random) -> bytes:
 
 
 def spoiled(random: Random, message: bytes) -> bytes:
-    """The line with something in it that does not belong there."""
+    """Return a line with stray bytes inserted at a random position."""
     wrong = random.choice(
         (b"\0", b"\n", b"\r", b"\xff\xfe", b'"', b"{", b"}", b"\\u", b"1e999999", b"9" * 5000, b"NaN")
     )
@@ -106,7 +106,7 @@ def _line(request: dict[str, Any]) -> bytes:
 
 
 class LinesWitness:
-    """Reads and writes, in every case with a known answer."""
+    """This well-behaved line protocol client runs reads and writes whose results are known."""
 
     def __init__(self, host: str, port: int, password: str) -> None:
         self._socket = socket.create_connection((host, port), timeout=30)
@@ -118,7 +118,7 @@ class LinesWitness:
         ((self._rows,),) = self._ask("SELECT count(*) FROM witness")
 
     def check(self, random: Random) -> None:
-        """Do something, and raise AssertionError if the answer is wrong."""
+        """Run a query, an insert and an aggregate, and raise AssertionError if a result is wrong."""
         number = random.randrange(1 << 40)
         assert self._ask("SELECT $1 + 1, $2", [number, f"é {number}"]) == [[number + 1, f"é {number}"]]
         self._ask("INSERT INTO witness VALUES ($1, $2)", [self._rows, self._rows**2])
@@ -127,7 +127,7 @@ class LinesWitness:
         assert self._ask("SELECT count(*), sum(square)::BIGINT FROM witness") == expected
 
     def close(self) -> None:
-        """Hang up."""
+        """Close the connection."""
         self._lines.close()
         self._socket.close()
 
@@ -139,7 +139,7 @@ class LinesWitness:
         client.set_server_final(json.loads(self._lines.readline())["welcome"]["scram"])
 
     def _ask(self, sql: str, parameters: list[Any] | None = None) -> list[list[Any]]:
-        """The rows of a statement."""
+        """Send a statement, assert that it succeeds, and return its rows."""
         self._number += 1
         self._socket.sendall(_line({"id": self._number, "sql": sql, "params": parameters}))
         rows: list[list[Any]] = []

@@ -1,4 +1,4 @@
-"""Good conversations of a node, as far as they go without the secret of the cluster, and a node to have them with.
+"""This module generates inter-node conversations that are valid except for authentication, and runs a node to fuzz.
 
 `python -m tests.fuzz.nodes` runs the node until it is terminated.
 """
@@ -24,7 +24,7 @@ _TIMEOUT_S = 30.0
 
 
 def conversation(random: Random) -> list[bytes]:
-    """What a node says from its first byte to its last; the proof is wrong."""
+    """Return all frames of a random node connection, whose handshake has a wrong proof of the cluster secret."""
     node = NodeIdentity("fuzz", random.randrange(1, 5), f"n{random.randrange(5)}", random.randbytes(4).hex())
     hello = Handshake(node, _SECRET, random.choice(list(Purpose)), "echo").hello()
     told = json.loads(hello) | {"nonce": random.randbytes(32).hex()}
@@ -36,7 +36,7 @@ def conversation(random: Random) -> list[bytes]:
 
 
 def messages(random: Random) -> list[bytes]:
-    """What a node sends that has proved who it is."""
+    """Return random pings and message frames, as an authenticated node would send them."""
     sent: list[bytes] = []
     for _ in range(random.randrange(1, 7)):
         if random.random() < 0.3:
@@ -48,14 +48,14 @@ def messages(random: Random) -> list[bytes]:
 
 
 def noise(random: Random) -> bytes:
-    """A frame with a kind that does not belong here, with whatever in it."""
+    """Return a frame with a random kind, payload and channel."""
     return frame(
         random.choice(list(Kind)), random.randbytes(random.choice((0, 8, 32, 5000))), random.randrange(256)
     )
 
 
 def spoiled(random: Random, message: bytes) -> bytes:
-    """A frame that claims another length, kind, channel, flags or checksum."""
+    """Return a frame with one header field corrupted: its length, kind, channel, flags or checksum."""
     if len(message) < HEADER_BYTES:
         return message
     fields = list(struct.unpack("<IBBHI", message[:HEADER_BYTES]))
@@ -66,19 +66,19 @@ def spoiled(random: Random, message: bytes) -> bytes:
 
 
 class NodesWitness:
-    """A node of the same cluster, which asks for its own words."""
+    """This well-behaved node of the same cluster sends echo requests."""
 
     def __init__(self, host: str, port: int, _password: str) -> None:
         self._address = f"{host}:{port}"
         self._links = Links(NodeIdentity("fuzz", 100, "witness", "witness"), Credentials(_SECRET))
 
     def check(self, random: Random) -> None:
-        """Ask, and raise AssertionError if the answer is wrong."""
+        """Send an echo request, and raise AssertionError if the response differs."""
         words = random.randbytes(random.choice((1, 1000, 300_000)))
         assert b"".join(self._links.ask(self._address, "echo", words, _TIMEOUT_S)) == words
 
     def close(self) -> None:
-        """Hang up."""
+        """Close the connections."""
         self._links.close()
 
 
@@ -86,7 +86,7 @@ NODES = Dialect("nodes", conversation, frame(Kind.PING, bytes(8)), noise, spoile
 
 
 def main() -> None:
-    """Run a node that echoes requests; its address is printed."""
+    """Run a node that echoes requests until SIGTERM, and print its address."""
     logging.basicConfig(level=logging.ERROR)
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
     with Links(NodeIdentity("fuzz", 99, "fuzzed", "fuzzed"), Credentials(_SECRET)) as links:

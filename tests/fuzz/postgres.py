@@ -1,4 +1,4 @@
-"""Good conversations of PostgreSQL's protocol, and what is wrong with messages that look like its own."""
+"""This module generates valid conversations and malformed messages of PostgreSQL's wire protocol."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _COPY = (
 
 
 def conversation(random: Random) -> list[bytes]:
-    """What a client says from its first byte to its last."""
+    """Return all messages of a random client session."""
     messages: list[bytes] = []
     if random.random() < 0.05:
         messages.append(random.choice((frames.SSL_REQUEST, frames.GSS_REQUEST)))
@@ -43,7 +43,7 @@ def conversation(random: Random) -> list[bytes]:
 
 
 def _log_in(random: Random) -> list[bytes]:
-    """The messages of SCRAM, which only somebody who has listened can answer well."""
+    """Return SCRAM login messages, which cannot succeed because they ignore the server's challenge."""
     mechanism = random.choice((b"SCRAM-SHA-256", b"SCRAM-SHA-256", b"SCRAM-SHA-256-PLUS", b"PLAIN", b""))
     first = random.choice(
         (b"n,,n=,r=abcdefgh", b"y,,n=fuzz,r=abc", b"p=tls-unique,,n=,r=abc", b"n,,", b"\xff")
@@ -124,13 +124,13 @@ def _value(random: Random) -> bytes | None:
 
 
 def noise(random: Random) -> bytes:
-    """A message with a sound frame."""
+    """Return a correctly framed message with a random type and payload."""
     kind = random.choice(_KINDS) if random.random() < 0.9 else random.randrange(256)
     return frames.message(bytes((kind,)), random.randbytes(random.choice((0, 0, 1, 2, 5, 12, 50, 1000))))
 
 
 def spoiled(random: Random, message: bytes) -> bytes:
-    """The message with a wrong length, or wrong numbers within."""
+    """Return a message with a wrong length, or with a wrong 16-bit number in its body."""
     if len(message) < 8:
         return message + struct.pack("!I", random.choice(_LENGTHS))
     changed = bytearray(message)
@@ -144,7 +144,7 @@ def spoiled(random: Random, message: bytes) -> bytes:
 
 
 class PostgresWitness:
-    """Reads and writes by psycopg, in every case with a known answer."""
+    """This well-behaved psycopg client runs reads and writes whose results are known."""
 
     def __init__(self, host: str, port: int, password: str) -> None:
         self._connection = psycopg.connect(
@@ -159,7 +159,7 @@ class PostgresWitness:
         self._rows = self._connection.execute("SELECT count(*) FROM witness").fetchall()[0][0]
 
     def check(self, random: Random) -> None:
-        """Do something, and raise AssertionError if the answer is wrong."""
+        """Run a query, an insert and an aggregate, and raise AssertionError if a result is wrong."""
         number = random.randrange(1 << 40)
         binary = random.random() < 0.5
         answer = self._connection.execute(
@@ -173,7 +173,7 @@ class PostgresWitness:
         assert answer.fetchall() == [(self._rows, sum(one * one for one in range(self._rows)))]
 
     def close(self) -> None:
-        """Hang up."""
+        """Close the connection."""
         self._connection.close()
 
 

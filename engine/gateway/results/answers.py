@@ -35,7 +35,7 @@ _LARGE_VALUE_BYTES = 128
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """An `Answer` is the complete result of a query.
+    """This is the complete result of a query, as the result cache stores it.
 
     `wished` is the format that its reader chose for these columns. If `arrow` is set, that IPC stream replaces `rows`.
     """

@@ -16,8 +16,10 @@ _EXACT = re.compile(
 
 
 def are_exact(columns: Sequence[Column], rows: Sequence[Row] | None) -> bool:
-    """Return whether these rows of Python values (None: any rows of these column types) convert to Arrow without
-    loss."""
+    """Return whether rows of Python values convert to Arrow without loss.
+
+    If `rows` is None, return whether all possible rows of these column types do.
+    """
     for at, column in enumerate(columns):
         if _EXACT.fullmatch(column.type) is None:
             return False

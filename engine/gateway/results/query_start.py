@@ -131,9 +131,9 @@ class QueryStart:
         return columns is not None and not wants(self._named(columns))
 
     def _run_for_arrow(self, wants: WantsArrow) -> bool:
-        """Start the query with the Arrow output or casts that the reader wants.
+        """Start the query if the reader wants Arrow output or casts, and return whether it was started.
 
-        False means that it must run as usual.
+        If it was not, the caller must execute it for ordinary Python values.
         """
         is_sure = isinstance(wants, Always)
         if not is_sure and may_advance_sequence(self._sql):

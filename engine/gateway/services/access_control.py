@@ -186,10 +186,10 @@ class AccessControl:
         return role.verifier
 
     def admit(self, user: str, join: Callable[[], object]) -> None:
-        """Admit an authenticated user. Raises OperationalError (53300) if it has reached its connection limit.
+        """Open a session for an authenticated user. Raises OperationalError (53300) at the user's connection limit.
 
-        `join` opens the session, which makes the connection count. Other nodes are queried only afterwards, so that at
-        least one of two concurrent logins on different nodes sees the other.
+        The callback `join` opens the session, which makes the connection count. Other nodes are queried only
+        afterwards, so that at least one of two concurrent logins on different nodes sees the other.
         """
         role = self.rules.find(user)
         if role is None or role.connection_limit is None or role.superuser:
@@ -264,7 +264,7 @@ class AccessControl:
     def locked_settings(self, client: Client) -> dict[str, str]:
         """Return the custom settings that a client cannot change, including the names of its roles."""
         locked = self._limits_of(client).locked_settings
-        if client.protocol == JOBS:  # A member with other locks may have scheduled it.
+        if client.protocol == JOBS:  # A member with other locked settings may have scheduled it.
             return {name: value for name, value in locked.items() if name in (CURRENT_USER, SESSION_USER)}
         return locked
 

@@ -122,7 +122,10 @@ class MergedLogs:
 
     @contextmanager
     def at_rest(self) -> Iterator[int]:
-        """Pause commits and yield the position of the visible state. The caller holds the write lock."""
+        """Pause commits on all shards, and yield the log position of the committed state.
+
+        The caller holds the write lock.
+        """
         with ExitStack() as held:
             for _, store in sorted(self._gateway.transactions.stores.items()):
                 held.enter_context(store.mutex)
@@ -158,7 +161,7 @@ class MergedLogs:
                 self._file(time_us).unlink()
 
     def start(self) -> int:
-        """Return a position that precedes all records of open transactions. Raises errors.Error."""
+        """Return a log position that precedes all WAL records of open transactions. Raises errors.Error."""
         now_us = self._clock.next_us()
         oldest = self._wal.oldest_open()
         return now_us if oldest is None else min(now_us, max(oldest.term - 1, 0))

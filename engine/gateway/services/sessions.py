@@ -165,7 +165,7 @@ class Sessions:
 
 
 def session_state(member: Member, *, waits: bool) -> str:
-    """Return a session's activity state. `waits` means that it is waiting for a lock."""
+    """Return a session's activity state, such as `active` or `idle`. `waits` means that it is waiting for a lock."""
     if waits:
         return "waiting"
     if (running := member.running) is not None and running.is_queued:

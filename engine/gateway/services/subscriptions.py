@@ -85,8 +85,7 @@ class SubscriptionControl(Protocol):
         """Change the connection parameters, which must lead to the same source."""
 
     def release_slot(self, name: str) -> None:
-        """Detach a subscription from its replication slot without dropping the slot, so that DROP needs no
-        publisher."""
+        """Detach a subscription from its replication slot, which remains, so that DROP needs no publisher."""
 
     def drop(self, name: str) -> Sequence[Notice]:
         """Drop the subscription and its slot. Its tables stay, as ordinary ones."""

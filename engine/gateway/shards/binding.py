@@ -86,7 +86,7 @@ def _computed(move: Move, shard: int) -> str:
 def _reads_most_of_many(fragment: Fragment) -> bool:
     """Return whether a fragment reads over `MOST_BRANCHES` shards, and at least half of each table's shards.
 
-    A fragment with a `row_type` never qualifies.
+    Reference tables are ignored. A fragment with a `row_type` never qualifies.
     """
     count = len(fragment.shards)
     if count <= MOST_BRANCHES or fragment.row_type:

@@ -22,7 +22,7 @@ Usage = Mapping[str, tuple[float, float]]
 
 def usage() -> Usage:
     """Return (CPU seconds used so far, cores available) for the host and for each cgroup quota."""
-    import psutil  # Imported lazily: few programs move rows.
+    import psutil  # Imported lazily: few programs migrate rows between shards.
 
     try:
         times = psutil.cpu_times(percpu=True)

@@ -44,7 +44,7 @@ from .operators import (
 _SELECTIVITY = {EQUAL: 0.1, "IN": 0.2, NOT_NULL: 0.95, "!=": 0.9}
 _OTHER_SELECTIVITY = 0.4
 _NEARLY_ALL = 0.7
-"""Distinct values are counted approximately."""
+"""This fraction of distinct rows counts as unique. It is well below 1, because distinct counts are approximate."""
 _FEW = 0.25
 """Fewer combinations than this share of the rows need no second estimate, which takes another sample."""
 _UNNESTED_ROWS = 4
@@ -153,8 +153,10 @@ class Estimator:
         return self.rows(node.inputs[0])
 
     def _selectivity(self, node: Filter) -> float:
-        """Estimate the fraction of rows that a filter keeps: measured over a table, else guessed; 1 for upper
-        bounds."""
+        """Estimate the fraction of rows that a filter keeps, by measuring it on the table or else by guessing.
+
+        An estimator of upper bounds returns 1.
+        """
         if self._is_bound:
             return 1.0
         if (found := _on_table(node)) is not None:

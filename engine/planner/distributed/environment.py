@@ -29,7 +29,7 @@ class Environment(Protocol):
 
     @property
     def group_count(self) -> int:
-        """Return the number n of groups. They are locations 0 to n − 1, and the coordinator is location n."""
+        """Return the number n of replication groups. They are locations 0 to n − 1, and the coordinator is n."""
         ...
 
     def export(self, sql: str, parameters: Parameters) -> str:
@@ -37,8 +37,7 @@ class Environment(Protocol):
         ...
 
     def table(self, name: Sequence[str], *, has_rowid: bool) -> BoundTable | None:
-        """Return the catalog table for a qualified name in DuckDB's bound plan; None for a coordinator-only
-        relation."""
+        """Return the catalog table for a name in DuckDB's bound plan, or None for a coordinator-only relation."""
         ...
 
     def name_at_coordinator(self, table: Table) -> str:
@@ -84,7 +83,7 @@ class Statistics(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Exchanges:
-    """This lets the planner move rows between shards."""
+    """This holds what the planner needs to plan shuffles and broadcasts between shards."""
 
     environment: Environment
     statistics: Statistics

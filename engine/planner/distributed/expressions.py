@@ -93,7 +93,7 @@ _WIDTHS = (
 )
 _TEXT_BYTES = 20
 _MOST_GROWTH = 2000
-"""A substitution that adds more terms than this marks the expression as SWOLLEN."""
+"""A substitution that adds more terms than this marks the expression as too large to push down further."""
 
 
 class Columns:

@@ -1,4 +1,4 @@
-"""This module cuts a distributed query at its exchanges into the fragments and moves of a `Plan`."""
+"""This module splits a distributed operator tree into the fragments and exchanges of a `Plan`."""
 
 from __future__ import annotations
 
@@ -162,7 +162,7 @@ class _Cutter:
     def _slot(self, node: Scan | Exchange | Reference, places: Places) -> Piece | FragmentSlot:
         """Return the placeholder for a table, CTE or exchange in a fragment's SQL, building its source fragment.
 
-        Identical exchanges share one move.
+        Identical exchanges share one transfer, unless their rows are random or sampled.
         """
         if isinstance(node, Scan):
             return TableSlot(node.table)

@@ -1,7 +1,7 @@
 """This module describes where an operator's rows are, and builds the exchanges that move them.
 
-A *place*, or location, is a replication group or the coordinator. An exchange does not name its destinations: its rows
-go to wherever the operators above it are finally evaluated.
+A *location* is a replication group or the coordinator. An exchange does not name its destinations: its rows go to
+wherever the operators above it are finally evaluated.
 """
 
 from __future__ import annotations
@@ -255,9 +255,9 @@ class PlanningContext:
     def together(
         self, placed: Placed, keys: Iterable[Expr], wanted: frozenset[Column], reason: str, *, is_final: bool
     ) -> Placed:
-        """Co-locate rows with equal keys.
+        """Return a plan subtree in which rows with equal keys are at one location, adding an exchange if necessary.
 
-        Small inputs are broadcast; large ones are shuffled or gathered at a group.
+        Small inputs are broadcast. Large ones are shuffled or, without a usable key, gathered at one replication group.
         """
         if placed.placement.keeps_together(keys):
             return placed

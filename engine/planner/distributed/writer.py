@@ -127,8 +127,7 @@ class Writer:
         )
 
     def _input(self, node: Node, wanted: frozenset[Column], latest: _Stage) -> _Select:
-        """Build the SELECT for an operator's input, wrapped in a subquery if it has clauses evaluated after
-        `latest`."""
+        """Build the SELECT for an operator's input, as a subquery if it has a clause past the stage `latest`."""
         select = self._select(node, wanted & node.columns)
         return select if select.stage <= latest else self._nested(select, wanted)
 

@@ -148,8 +148,7 @@ def _text_of(block: _Block) -> str:
 
 
 def _share(blocks: list[_Block], alias: str) -> exp.CTE:
-    """Return a materialized CTE for a join that several SELECTs have in common, and rewrite them in place to read
-    it."""
+    """Return a materialized CTE for a join that several SELECTs share, and rewrite them in place to read it."""
     first = blocks[0]
     names: dict[tuple[str, str, str], str] = {}
     listed: list[exp.Expr] = []

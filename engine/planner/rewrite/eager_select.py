@@ -86,8 +86,7 @@ def merged_select(
 
 
 def _sorted_by(order: exp.Expr, merger: _Merger, names: set[str]) -> list[exp.Expr]:
-    """Rewrite ORDER BY items to read from the subquery that aggregates before the join; return [] if any is
-    ambiguous."""
+    """Rewrite ORDER BY items to read from the pre-aggregating subquery, or return [] if any is ambiguous."""
     items: list[exp.Expr] = []
     for item in order.expressions:
         by_name = [

@@ -1,4 +1,4 @@
-"""A connection to a new database, in this process or by way of a server."""
+"""This module connects to a new database, either embedded or through a server."""
 
 from __future__ import annotations
 

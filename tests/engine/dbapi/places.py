@@ -1,4 +1,4 @@
-"""A connection to a new database in each kind of place."""
+"""This module connects to a new database in each kind of deployment."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.engine.two_nodes import two_nodes
 from tests.proxy.server_thread import serving
 
 PLACES = ("embedded", "server", "replica", "groups")
-"""The last two are reached by a server as well."""
+"""The `replica` and `groups` deployments are also reached through a server."""
 
 
 @contextmanager

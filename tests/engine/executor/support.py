@@ -1,4 +1,4 @@
-"""What tests of several sessions share: statements that run beside those of the test, and waiting for what comes."""
+"""These helpers for multi-session tests run statements concurrently, and wait for conditions."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _LONGEST_S = 20.0
 
 
 def until(is_so: Callable[[], bool]) -> None:
-    """Wait for what must become so; an assertion fails if it does not."""
+    """Poll a condition until it is true, and fail the test on timeout."""
     ends_at = time.monotonic() + _LONGEST_S
     while not is_so():
         assert time.monotonic() < ends_at, "it has not come"
@@ -24,7 +24,7 @@ def until(is_so: Callable[[], bool]) -> None:
 
 @contextmanager
 def cancelling(cancel: Callable[[], object]) -> Iterator[None]:
-    """Cancel until the block ends what runs in it: before its statement has begun, a cancel hits nothing."""
+    """Call `cancel` repeatedly until the block ends, because canceling has no effect before a statement begins."""
     over = threading.Event()
 
     def cancel_again_and_again() -> None:
@@ -41,7 +41,7 @@ def cancelling(cancel: Callable[[], object]) -> Iterator[None]:
 
 
 class Beside:
-    """A session of its own in which a thread runs statements, one after the other, until one raises."""
+    """This runs statements in order in its own session and thread, and stops at the first error."""
 
     def __init__(self, database: Database, *statements: str) -> None:
         self.session = database.session()
@@ -62,17 +62,17 @@ class Beside:
 
     @property
     def is_done(self) -> bool:
-        """Whether all have run."""
+        """Return whether the thread has finished, after the last statement or an error."""
         return not self._thread.is_alive()
 
     def rows(self) -> list[Row]:
-        """Those of the last statement, when it has ended."""
+        """Wait for the statements, assert that none failed, and return the rows of the last one."""
         self._join()
         assert self._error is None, self._error
         return self._rows
 
     def error(self) -> Error:
-        """The error that ended it."""
+        """Wait for the statements, assert that one failed, and return its error."""
         self._join()
         assert self._error is not None, "no statement has failed"
         return self._error

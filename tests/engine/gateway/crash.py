@@ -1,11 +1,13 @@
-"""What a process leaves that is killed at any step of a statement: `python crash.py SCRIPT`, where SCRIPT is JSON.
+"""This program simulates a kill at each step of a statement: `python crash.py SCRIPT`, where SCRIPT is JSON.
 
     {"directory": …, "before": [sql, …], "statement": sql, "check": [sql, …]}
 
-A database is made by running `before`, and opened anew for `statement`. A SIGKILL leaves the files as they are at that
-moment, so they are copied at each step; a step is a change of the catalog file, or a CREATE, DROP, ALTER or COMMIT in
-DuckDB. Then a child opens each copy and prints one JSON line: the step, and the answer or error of each `check`. Equal
-copies are opened once. The last line is of the statement that has ended, in a process that is gone without a word.
+It creates a database by running `before`, and reopens it for `statement`. A SIGKILL leaves the files as they are, so
+they are copied at each step. A step is a change of the catalog file, or a CREATE, DROP, ALTER or COMMIT in DuckDB.
+
+A child process then opens each copy, and one JSON line is printed: the step, and the rows or SQLSTATE of each `check`.
+A copy that equals the previous one is not opened again. The last line is for a kill just after the statement has
+finished.
 """
 
 from __future__ import annotations
@@ -23,7 +25,7 @@ from typing import Any
 import numpy
 import pyarrow
 
-# The children are forked from here: what is imported now is not imported again by each of them.
+# The children are forked from this process, so they need not import these modules again.
 from duckraft.engine.catalog import store
 from duckraft.engine.commands.ddl import ddl, recovery
 from duckraft.engine.database import Database
@@ -37,14 +39,14 @@ _STEP = re.compile(r"CREATE|DROP|ALTER|COMMIT")
 
 
 class _Copies:
-    """Copies of a directory, numbered from 0, each of one moment."""
+    """This takes point-in-time copies of a directory, numbered from 0."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         self._count = 0
 
     def take(self) -> None:
-        """Copy the files as they are. Other threads may write meanwhile: what was read twice the same was there."""
+        """Take the next copy. Other threads may be writing, so the files are read until two passes agree."""
         read = _files(self._directory)
         while (again := _files(self._directory)) != read:
             read = again
@@ -58,7 +60,8 @@ class _Copies:
         self._count += 1
 
     def at_each_step(self) -> None:
-        """From now on, copy before a statement that is a step, before the catalog is saved and after that."""
+        """Install hooks that take a copy before each DDL or COMMIT in DuckDB, and before and after each catalog save.
+        """
         execute, save, take = duck.execute, store.CatalogStore.save, self.take
 
         def watched_execute(connection: Any, sql: str, parameters: Any = None, parsed: Any = None) -> Any:
@@ -80,7 +83,7 @@ def _copy(directory: Path, step: int) -> Path:
 
 
 def _files(directory: Path) -> dict[Path, bytes | None]:
-    """What is below a directory, by the names in it; None for a directory."""
+    """Map each relative path under a directory to the file's bytes, or to None for a subdirectory."""
     found: dict[Path, bytes | None] = {}
     for path in sorted(directory.rglob("*")):
         with suppress(FileNotFoundError):
@@ -112,7 +115,7 @@ def _answer(job: dict[str, Any], directory: Path) -> None:
 
 
 def _child(run: Callable[[dict[str, Any], Path], None], job: dict[str, Any], directory: Path) -> None:
-    """Run this in a forked process. Raises SystemExit if it does not come to its end."""
+    """Call a function in a forked process and wait for it. Raises SystemExit if it fails."""
     pid = os.fork()
     if pid == 0:
         run(job, directory)

@@ -1,4 +1,4 @@
-"""What the tests of the gateway ask of a database."""
+"""These helpers run statements and inspect shards for the gateway tests."""
 
 from __future__ import annotations
 
@@ -19,16 +19,16 @@ from tests.configurations.groups import with_groups
 from tests.engine.legacy_tables import legacy_tables
 
 _DECISIONS = "group_decisions"
-"""The table in which a group records the outcomes of two-phase commits."""
+"""A replication group records the outcomes of two-phase commits in this table."""
 
 
 def rows(session: Session, sql: str, parameters: Parameters = None) -> list[Row]:
-    """All rows of a statement."""
+    """Execute a statement and return all its rows."""
     return session.execute(sql, parameters).fetchall()
 
 
 def error_of(session: Session, sql: str, parameters: Parameters = None) -> Error:
-    """The error that a statement ends with."""
+    """Execute a statement that must fail, and return its error."""
     try:
         session.execute(sql, parameters).fetchall()
     except Error as error:
@@ -37,7 +37,10 @@ def error_of(session: Session, sql: str, parameters: Parameters = None) -> Error
 
 
 def contents(database: Database) -> dict[tuple[str, int], list[Row]]:
-    """The sorted rows of every shard of every table, read without the planner. Shards of groups are numbered on."""
+    """Return the sorted rows by (table name, shard), read without the planner.
+
+    Shard numbers continue across replication groups.
+    """
     found: dict[tuple[str, int], list[Row]] = {}
     counts: Counter[str] = Counter()
     for one in with_groups(database):
@@ -53,7 +56,7 @@ def contents(database: Database) -> dict[tuple[str, int], list[Row]]:
 
 
 def tables_on_shards(database: Database) -> set[str]:
-    """The names of the users' tables that any shard has."""
+    """Return the names of the user tables that exist on any shard."""
     names: set[str] = set()
     for one in with_groups(database):
         with one.gateway.internal_connection() as connection:
@@ -67,7 +70,7 @@ def tables_on_shards(database: Database) -> set[str]:
 
 
 def fail_once(patch: pytest.MonkeyPatch, method: str) -> None:
-    """Have the WAL's next call of `append` or `sync` find the disk full."""
+    """Make the WAL's next `append` or `sync`, as `method` selects, fail with a disk full error."""
     original = getattr(SegmentedLog, method)
     calls = count()
 
@@ -80,7 +83,7 @@ def fail_once(patch: pytest.MonkeyPatch, method: str) -> None:
 
 
 def keys_of_three_shards(database: Database) -> list[int]:
-    """A key of each shard of the table t."""
+    """Return the smallest key on each of the three shards of table `t`."""
     table = database.gateway.find_table(("t",))
     assert table is not None
     with database.gateway.internal_connection() as connection:
@@ -91,7 +94,7 @@ def keys_of_three_shards(database: Database) -> list[int]:
 
 
 def create_as_before(session: Session, sql: str) -> None:
-    """Run a CREATE TABLE as before catalog format 10: DuckDB keeps its foreign keys, inside each shard.
+    """Run a CREATE TABLE as releases before catalog format 10 did: DuckDB enforces its foreign keys per shard.
 
     The tables that it references must be legacy tables too.
     """

@@ -1,8 +1,9 @@
-"""Every aggregate function of DuckDB in calls that have one right answer, and the manual's table of them.
+"""This module has deterministic calls of all of DuckDB's aggregates, and generates the manual's table of them.
 
-Each call is written over the table `COLUMNS` with the rows `ROWS`. Where the answer of a function depends on the order
-of rows, the call is such that it does not, or is put into an expression that forgets the order.
-Promises: the table says what the planner does: its words are taken from plans.
+Each call reads a table with the columns `COLUMNS` and the rows `ROWS`. If a function depends on row order, its
+arguments or a surrounding expression remove that dependence.
+
+The manual's table is derived from actual plans, so it matches what the planner does.
 """
 
 from __future__ import annotations
@@ -33,10 +34,10 @@ PLAIN, FILTER, DISTINCT, ORDER_BY = MODIFIERS = ("plain", "FILTER", "DISTINCT", 
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A call of an aggregate function. wrapper: the expression it is put into, which forgets what is left open.
+    """This is an aggregate call. `wrapper` is a surrounding expression that makes its result deterministic.
 
-    tied: the same with DISTINCT, for a function that looks for what is there most often: each value is there once then,
-    and any of them is an answer.
+    `tied` replaces the wrapper under DISTINCT for a function that returns the most frequent value, since all values
+    then tie.
     """
 
     name: str
@@ -48,7 +49,7 @@ class Call:
         return f"{self.name}({self.arguments})"
 
     def sql(self, modifier: str = PLAIN) -> str:
-        """The call with a modifier, in its wrapper."""
+        """Return the wrapped call's SQL with a modifier: FILTER, DISTINCT, ORDER BY or none."""
         distinct = "DISTINCT " if modifier == DISTINCT else ""
         order = " ORDER BY id" if modifier == ORDER_BY else ""
         kept = " FILTER (WHERE id > 30)" if modifier == FILTER else ""
@@ -107,11 +108,11 @@ CALLS = (
 )
 
 OTHERS = frozenset({"combine_aggr"})
-"""Functions that take no column of a table: they merge states."""
+"""These aggregates merge states, and so cannot take a table column."""
 
 
 def aggregates_of_duckdb(connection: duckdb.DuckDBPyConnection) -> dict[str, str | None]:
-    """Every aggregate function of DuckDB, and the first name of those that are another's second."""
+    """Map each of DuckDB's aggregate functions to the function that it is an alias of, or to None."""
     rows = connection.execute(
         "SELECT function_name, min(alias_of) FROM duckdb_functions() WHERE function_type = 'aggregate'"
         " GROUP BY ALL ORDER BY ALL"
@@ -120,22 +121,22 @@ def aggregates_of_duckdb(connection: duckdb.DuckDBPyConnection) -> dict[str, str
 
 
 def way_of(plan: Plan) -> str:
-    """How a plan merges an aggregate: `value`, `state` or `rows`."""
+    """Return from what a plan merges its aggregate: `value`, `state` or `rows`."""
     if plan.tier is not Tier.SPLIT:
         return "rows"
     return "state" if "EXPORT_STATE" in plan.fragments()[0].sql(lambda table: table.name) else "value"
 
 
 def table(session: Session, plain: duckdb.DuckDBPyConnection) -> str:
-    """The table of the manual: functions by the way in which they are merged.
+    """Return the manual's Markdown table of aggregate functions, grouped by how they are merged.
 
-    session: on a database with the table `t`, sharded by `id`; plain: a DuckDB with it too.
+    The database of `session` must have the table `t`, sharded by `id`. The DuckDB connection `plain` must have it too.
     """
     listed: dict[tuple[str, ...], list[str]] = {}
     first_ways: dict[str, tuple[str, ...]] = {}
     for call in sorted(CALLS, key=lambda call: call.name):
         if call.arguments == "*":
-            continue  # `count(*)` is as `count(x)`, but has no other forms.
+            continue  # `count(*)` merges like `count(x)`, but lacks its other forms.
         ways = tuple(_way(session, plain, call, modifier) for modifier in MODIFIERS)
         if ways == first_ways.setdefault(call.name, ways):
             shown = call.name
@@ -152,7 +153,7 @@ def table(session: Session, plain: duckdb.DuckDBPyConnection) -> str:
 
 
 def _way(session: Session, plain: duckdb.DuckDBPyConnection, call: Call, modifier: str) -> str:
-    """A form that DuckDB refuses is merged like no other; it counts as one of `rows`."""
+    """Return how the planner merges an aggregate call with a modifier. A form that DuckDB rejects counts as `rows`."""
     sql = f"SELECT {call.sql(modifier)} FROM t"
     return way_of(session.plan(sql)) if _binds(plain, sql) else "rows"
 

@@ -1,4 +1,4 @@
-"""Three replicas in the test's process."""
+"""This fixture runs three replicas in the test's process."""
 
 from __future__ import annotations
 

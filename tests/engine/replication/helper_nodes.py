@@ -1,4 +1,4 @@
-"""The nodes of `in_process.py` as a cluster in which they read for each other: calls take the place of sockets."""
+"""This module lets the nodes of `in_process.py` scan shards for each other, with direct calls instead of sockets."""
 
 from __future__ import annotations
 
@@ -20,10 +20,11 @@ from .in_process import Member, Members
 
 
 class Helping:
-    """The cluster as one of the members sees it, and its own `reads`.
+    """This fake implements one member's `Cluster` and `SharedReads` interfaces.
 
-    asked: (number of the node, shard) for each part that another one was to read. refuses: the numbers of nodes that
-    keep no snapshots. loses: of nodes that are lost when they are asked for rows; after_rows: once they gave some.
+    - `asked` records (node number, shard) for each remote scan that was requested.
+    - `refuses` has the numbers of the nodes that fail to pin a snapshot.
+    - `loses` has the nodes whose connection is lost in a scan: at once or, with `after_rows`, after the first batch.
     """
 
     def __init__(self, members: Members, me: Member) -> None:
@@ -34,17 +35,17 @@ class Helping:
         self.after_rows = False
         self.host_of: Callable[[int], str] = lambda number: f"10.0.0.{number}"
         self.has_marks = True
-        """Whether there is a primary whose log takes marks."""
+        """This is false to simulate that there is no primary to append snapshot markers to the Raft log."""
         self._members = members
         self.me = me
         me.replica.gateway.cluster = cast("Cluster", self)
 
     def numbers(self) -> set[int]:
-        """All members."""
+        """Return the numbers of all running members."""
         return set(self._members.running)
 
     def others(self) -> set[int]:
-        """All but this one."""
+        """Return the numbers of all running members except this one."""
         return self.numbers() - {self.me.number}
 
     @property

@@ -1,4 +1,4 @@
-"""Nodes of a cluster in one process: real files and logs, joined by a transport that can be cut."""
+"""This module runs a cluster in one process, with real files and logs and a network that can be partitioned."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ T = TypeVar("T")
 CLUSTER = "test"
 _TICK_S = 0.02
 ELECTION_S, _PATIENCE_S = 0.2, 60.0
-"""How long nodes bear the silence of a primary while a test looks for the next one, and at all other times."""
+"""These are the failure detection timeouts while a test waits for an election, and at all other times."""
 
 
 @dataclass
 class Member:
-    """A node that runs."""
+    """A `Member` is a running node."""
 
     number: int
     replica: Replica
@@ -38,24 +38,25 @@ class Member:
     failures: list[Error]
 
     def run(self, sql: str, parameters: Any = None) -> list[Any]:
-        """The rows of a statement, in a session of its own."""
+        """Run a statement in a new session, and return its rows."""
         with self.database.session() as session:
             return session.execute(sql, parameters).fetchall()
 
     def bear_silence(self, failure_s: float) -> None:
-        """From now on it takes others for dead that are silent for so long."""
+        """Set the time after which this node considers a silent peer dead."""
         self.replica.journal.driver.set_times(2 * _TICK_S, failure_s)
 
     def caught_up(self) -> None:
-        """Wait until this node shows whatever was committed anywhere by now."""
+        """Wait until this node has applied everything that the cluster has committed so far."""
         journal = self.replica.journal
         assert journal.wait_applied(journal.barriers.index(30), 60)
 
 
 class Members:
-    """The nodes, by number, under `path`. A context manager, which closes them all. cut: those that nobody reaches.
+    """This is a cluster with its files under `path`. As a context manager, it stops all nodes on exit.
 
-    A primary stays one, however busy the machine is, until a test asks for it and it is gone.
+    `cut` has the numbers of the unreachable nodes. A busy machine causes no failover: an election starts only when a
+    test calls `primary` and none is reachable.
     """
 
     def __init__(self, path: Path, count: int = 3, shards: int = 2, source: Path | None = None) -> None:
@@ -78,7 +79,7 @@ class Members:
             self.stop(number)
 
     def start(self, number: int) -> Member:
-        """Start a node that has its files."""
+        """Start a node from its existing data directory."""
         path = self.path / f"n{number}"
         storage = DiskLog.open(path / JOURNAL_NAME, cluster=CLUSTER, server=number, first=Membership())
         journal = Journal(number, storage, _Link(self, number), tick_s=_TICK_S)
@@ -90,7 +91,7 @@ class Members:
         return member
 
     def join(self, number: int) -> Member:
-        """Bring a new node in: a copy of the primary's files, then the log."""
+        """Start a new node from a copy of the primary's files, add it as a learner, and promote it to a voter."""
         primary = self.primary()
         fetch(self.path / f"n{number}", CLUSTER, number, send(primary.replica))
         member = self.start(number)
@@ -99,13 +100,14 @@ class Members:
         return member
 
     def stop(self, number: int) -> None:
-        """Stop a node in order."""
+        """Shut a node down cleanly."""
         member = self.running.pop(number)
         member.replica.close()
         member.database.close()
 
     def crash(self, number: int) -> Member:
-        """Have a node start again with its files as they are now: nothing is brought to an end in order."""
+        """Simulate a crash: restart a node from a copy of its current files, without the effects of a clean shutdown.
+        """
         path, left = self.path / f"n{number}", self.path / "left"
         with ExitStack() as held:
             for store in self.running[number].replica.gateway.transactions.stores.values():
@@ -118,7 +120,7 @@ class Members:
         return self.start(number)
 
     def primary(self) -> Member:
-        """The one that can be reached. If there is none, those that can be reached elect it."""
+        """Return the reachable primary. If there is none, let the reachable nodes elect one first."""
         there = [one for one in self.running.values() if one.number not in self.cut]
         if self._primary() is None:
             for one in there:
@@ -147,7 +149,7 @@ class _Link:
 
 
 def _is_copied(path: Path, copy: Path) -> bool:
-    """Copy a directory that is in use; whether no file was deleted meanwhile."""
+    """Copy a directory that is in use, and return False if that failed because a file was deleted meanwhile."""
     try:
         shutil.copytree(path, copy)
     except shutil.Error:
@@ -156,7 +158,7 @@ def _is_copied(path: Path, copy: Path) -> bool:
 
 
 def wait_for(found: Callable[[], T | None]) -> T:
-    """Wait until this is true, and return it."""
+    """Poll a function until its result is truthy, and return that result. Fail the test after a minute."""
     deadline_s = time.monotonic() + 60
     while not (result := found()):
         assert time.monotonic() < deadline_s, "waited in vain"
@@ -165,5 +167,5 @@ def wait_for(found: Callable[[], T | None]) -> T:
 
 
 def others(members: Members, primary: Member) -> list[Member]:
-    """The running members beside the primary."""
+    """Return the running members other than the primary."""
     return [each for each in members.running.values() if each is not primary]

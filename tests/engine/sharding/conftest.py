@@ -1,4 +1,4 @@
-"""One plain DuckDB for all tests of a module: the oracle for what a value compares and hashes to."""
+"""This fixture provides one plain DuckDB per test module, as the oracle for comparing and hashing values."""
 
 from __future__ import annotations
 

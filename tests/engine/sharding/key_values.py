@@ -1,4 +1,4 @@
-"""Key types and values of each, for property tests."""
+"""This module has Hypothesis strategies and extreme values for each shard key type."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ Values = st.SearchStrategy[Any]
 
 
 def integers(bits: int, *, signed: bool) -> Values:
-    """Integers of that width, among them its ends and small ones."""
+    """Return a strategy for integers of a bit width, which favors the type's limits and small values."""
     low, high = (-(1 << bits - 1), (1 << bits - 1) - 1) if signed else (0, (1 << bits) - 1)
     return st.integers(low, high) | st.sampled_from((low, high, 0, 1)) | st.integers(max(low, -20), 20)
 
 
 def decimals(width: int, scale: int) -> Values:
-    """Decimals of exactly that scale."""
+    """Return a strategy for the values of `DECIMAL(width, scale)`, each with exactly that scale."""
     most = 10**width - 1
     scaled = st.integers(-most, most) | st.sampled_from((0, most, -most, 10**scale if scale < width else 1))
     return scaled.map(lambda number: Decimal((number < 0, tuple(map(int, str(abs(number)))), -scale)))
@@ -67,10 +67,10 @@ KEY_VALUES: dict[str, Values] = {
     "TIME WITH TIME ZONE": st.times(timezones=OFFSETS),
     "INTERVAL": st.timedeltas(timedelta(days=-90_000_000), timedelta(days=90_000_000)),
 }
-"""Values of every type that can be a key, as DuckDB's client returns them."""
+"""This maps each shard key type to a strategy for its values, as DuckDB's client returns them."""
 
 UNORDERED = {"ENUM('b', 'a', 'it''s')", "BIT", "TIME WITH TIME ZONE"}
-"""Types that DuckDB sorts in ways that ranges do not follow."""
+"""DuckDB sorts these types in an order that range sharding does not follow."""
 
 EXTREMES: dict[str, tuple[str, ...]] = {
     "FLOAT": ("nan", "-nan", "inf", "-inf", "-0.0", "1e-45", "3.4e38"),
@@ -110,4 +110,4 @@ EXTREMES: dict[str, tuple[str, ...]] = {
     ),
     "BLOB": ("", "\\xFF\\x00a"),
 }
-"""Texts of values at the ends of their types, some of which Python cannot hold."""
+"""These are extreme values of each type, given as text because Python cannot represent some of them."""

@@ -1,4 +1,4 @@
-"""What the tests of the log share: logs of one identity, and what a crash would leave of one that is open."""
+"""These helpers for the WAL tests open and fill logs, and simulate crashes and corruption."""
 
 from __future__ import annotations
 
@@ -16,41 +16,41 @@ _numbers = itertools.count()
 
 
 def open_log(directory: Path, **options: Any) -> SegmentedLog:
-    """A log of IDENTITY."""
+    """Open a log with the database id and shard of `IDENTITY`."""
     return SegmentedLog.open(directory, database_id=IDENTITY.database_id, shard=IDENTITY.shard, **options)
 
 
 def add(log: SegmentedLog, *bodies: bytes) -> None:
-    """Append commits with these bodies."""
+    """Append a commit entry for each body, without an fsync."""
     for body in bodies:
         log.append(EntryKind.COMMIT, "t1", body)
 
 
 def add_durably(log: SegmentedLog, *bodies: bytes) -> None:
-    """Append commits, each with an fsync of its own."""
+    """Append a commit entry for each body, with an fsync after each."""
     for body in bodies:
         log.sync(log.append(EntryKind.COMMIT, "t1", body))
 
 
 def bodies_of(log: SegmentedLog) -> list[bytes]:
-    """The bodies of all entries that are there."""
+    """Return the bodies of all entries that a log retains."""
     return [entry.body for entry in log.entries(log.first_sequence - 1)]
 
 
 def after_crash(directory: Path) -> Path:
-    """A copy of a log's directory as it is now: what a process that is killed now leaves."""
+    """Copy a log's directory as killing the process now would leave it, and return the copy's path."""
     copy = directory.with_name(f"{directory.name} {next(_numbers)}")
     shutil.copytree(directory, copy)
     return copy
 
 
 def segments_of(directory: Path) -> list[Path]:
-    """The files of the segments, in order."""
+    """Return the paths of a log's segment files, in order."""
     return sorted(directory.glob("*.log"))
 
 
 def flip(path: Path, offset: int) -> None:
-    """Turn over one bit of a file."""
+    """Flip one bit of the byte at `offset` in a file."""
     data = bytearray(path.read_bytes())
     data[offset] ^= 0x10
     path.write_bytes(data)

@@ -1,9 +1,11 @@
-"""A process that works on a database until a crash point kills it: `python crash_child.py DIRECTORY COUNT [prepare]`.
+"""This program runs transactions until a crash point kills it: `python crash_child.py DIRECTORY COUNT [prepare]`.
 
-Its transactions have the numbers from 1 to COUNT. Each puts eight rows of its number into `part` and adds one to every
-row of `counter`, on all shards. It prints `committed N` when COMMIT has returned, `undone N` when it was rolled back,
-and `end` in the end. With COUNT 0 it only opens and closes the database. With `prepare` each transaction is prepared
-by its number as a name, which it tells by `prepared N`, before it is ended.
+The transactions are numbered from 1 to COUNT. Each inserts eight rows with its number into `part`, and increments every
+row of `counter`, on all shards. The program prints `committed N` after a COMMIT, `undone N` after a rollback, and
+finally `end`.
+
+With COUNT 0, it only opens and closes the database. With `prepare`, it first prepares each transaction under its
+number, and prints `prepared N`.
 """
 
 from __future__ import annotations
@@ -33,7 +35,7 @@ _COUNT = "UPDATE counter SET n = n + 1"
 
 
 class _FullDisk:
-    """Makes the WAL refuse commits while `is_full`."""
+    """This makes the WAL reject commits with a disk full error while `is_full` is set."""
 
     def __init__(self) -> None:
         self.is_full = False
@@ -49,13 +51,16 @@ class _FullDisk:
 
 
 def change(session: Session, number: int, parts: str = _NARROW) -> None:
-    """What a transaction changes."""
+    """Run a transaction's writes: insert its rows into `part`, and increment all counters."""
     session.execute(parts, [number, number])
     session.execute(_COUNT)
 
 
 def work(session: Session, disk: _FullDisk, number: int) -> bool:
-    """One transaction; whether it was committed. Of five, one loads, one load fills the disk, one is given up."""
+    """Run one transaction, and return whether it committed.
+
+    Of every five, one is a bulk load, one is a bulk load that finds the disk full, and one is rolled back.
+    """
     kind = number % 5
     disk.is_full = kind == 2
     session.execute("BEGIN")
@@ -72,7 +77,10 @@ def work(session: Session, disk: _FullDisk, number: int) -> bool:
 
 
 def work_prepared(session: Session, number: int) -> bool:
-    """The same for a transaction that is prepared. Of three, one is given up, and one loads much."""
+    """Run one prepared transaction, and return whether it committed.
+
+    Of every three, one is rolled back and one is a bulk load.
+    """
     session.execute("BEGIN")
     change(session, number, _WIDE if number % 3 == 2 else _NARROW)
     session.execute(f"PREPARE TRANSACTION '{number}'")
@@ -85,8 +93,8 @@ def work_prepared(session: Session, number: int) -> bool:
 
 
 def main(directory: Path, count: int, *, prepares: bool) -> None:
-    """Print what has happened, each time when it has."""
-    writer.LARGE_BYTES = 1 << 12  # So that it need not load much to load much.
+    """Run `count` transactions with periodic checkpoints, and print each outcome as soon as it is known."""
+    writer.LARGE_BYTES = 1 << 12  # Even a small insert then counts as a bulk load.
     disk = _FullDisk()
     with Database.open(directory, threads=1) as database:
         session = database.session()

@@ -1,14 +1,14 @@
-"""The language of the golden scripts of locks. A table of locks lives through a file; a line is a command:
+"""This module interprets the golden scripts of the lock tests. Each file has one lock table, and one command per line:
 
-in S: T            transaction T is the one that session S is in
-T lock r MODE      ask, and wait if need be. Modes: IS, IX, S, SIX, X
-T try r MODE       ask, and do without if it is not to be had
-T unlock r [MODE]  give one acquisition back, or all
-T end              give all back
-T gives up         what it waits for
-T overtakes        in the queue where it waits
-circle T           a circle of waits that T's request is part of
-show               all locks; those who wait after those who hold, with whom they wait for
+    in S: T            enlist transaction T in session S
+    T lock r MODE      request a lock, and wait if necessary. Modes: IS, IX, S, SIX, X
+    T try r MODE       request a lock without waiting
+    T unlock r [MODE]  release one acquisition or, without a mode, all of them
+    T end              release all of T's locks
+    T gives up         withdraw T's waiting request
+    T overtakes        move T's waiting request ahead in its queue
+    circle T           find a deadlock cycle that includes T's request
+    show               list all locks: first the holders, then the waiters with their blockers
 """
 
 from __future__ import annotations
@@ -23,13 +23,13 @@ _NAMES = {mode: name for name, mode in _SHORT.items()}
 
 
 class LockScript:
-    """Runs commands and says what comes of them."""
+    """A `LockScript` runs commands against a lock table, and describes their outcomes."""
 
     def __init__(self) -> None:
         self._table = LockTable()
 
     def run(self, command: str) -> str:
-        """The output of some lines."""
+        """Run one command per line, and return their outputs."""
         return "\n".join(self._line(line) for line in command.splitlines())
 
     def _line(self, line: str) -> str:

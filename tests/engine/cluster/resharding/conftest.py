@@ -1,4 +1,4 @@
-"""Databases with and without groups, and what their tests ask of tables that move."""
+"""These fixtures speed up resharding, and provide a database with three in-process replication groups."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.engine.cluster.distributed.in_process import InProcess
 
 @pytest.fixture(autouse=True)
 def brisk(monkeypatch) -> None:
-    """Small tables take several pieces, and nothing waits for long."""
+    """Make even small tables migrate in several chunks, and shorten the pauses of resharding tasks."""
     monkeypatch.setattr(planner, "_PIECE_ROWS", 200)
     monkeypatch.setattr(mover, "SHARE", 0.9)
     monkeypatch.setattr(runner, "_FOLLOW_S", 0.02)

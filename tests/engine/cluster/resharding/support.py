@@ -1,4 +1,4 @@
-"""What tests of moving rows share."""
+"""These helpers are shared by the resharding tests."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ RANGES = "RANGE (id) (VALUES LESS THAN (300), (600), MAXVALUE)"
 
 
 def filled(database: Database, clause: str = "SHARD BY HASH (id) SHARDS 2", name: str = "t") -> Session:
-    """A session, and a table of a thousand rows."""
+    """Create a table with 1,000 rows and the given sharding clause, and return the session that created it."""
     session = database.session()
     session.execute(f"CREATE TABLE {name} (id BIGINT PRIMARY KEY, v INTEGER, s VARCHAR) {clause}")
     session.execute(f"INSERT INTO {name} SELECT i, i % 10, 'x' || i FROM range(1000) r(i)")
@@ -50,7 +50,7 @@ def refused(session: Session, sql: str) -> Error:
 
 
 def check_placed(database: Database, name: str = "t") -> None:
-    """Each row is on the shard that its key tells, also inside of groups."""
+    """Assert that each row of a table is on the shard, and in the replication group, that its shard key selects."""
     one = database.catalog.grouped.get(("main", name))
     if one is not None:
         for group in set(one.groups):
@@ -72,14 +72,17 @@ def check_placed(database: Database, name: str = "t") -> None:
 
 
 def files_with(database: Database, name: str = "t") -> set[int]:
-    """The files that have a table of this name, be it in use or not."""
+    """Return the numbers of the database shards that store a table of this name, whether or not it is in use."""
     with database.gateway.internal_connection() as connection:
         return {file for file, _, known in estimated_rows(connection) if known == name}
 
 
 @contextmanager
 def held_before(monkeypatch, request: str, nth: int = 1) -> Iterator[Callable[[], None]]:
-    """Tasks stand still before they ask this for the nth time, until the block ends. Gives what waits for that."""
+    """Pause a resharding task just before the `nth` request of the given name, until the block ends.
+
+    Yield a function that waits until the task has reached that point.
+    """
     reached, going_on, count, ask = threading.Event(), threading.Event(), [0], Sites.ask
 
     def asking(sites, site, name, *arguments):

@@ -1,4 +1,7 @@
-"""Generated incremental views under random changes: each must equal its query, also inside transactions."""
+"""This module tests generated incremental views under random writes. Each must always equal its query.
+
+That includes reads inside open transactions.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,7 @@ _FRACTION = re.compile(r"-?\d+\.\d+(e[-+]\d+)?")
 
 
 def change(random: Random) -> str:
-    """A statement that writes."""
+    """Return a random INSERT, UPDATE, DELETE, MERGE or TRUNCATE on the test tables."""
 
     def number(limit=8):
         return "NULL" if random.random() < 0.15 else random.randrange(limit)
@@ -69,7 +72,10 @@ def change(random: Random) -> str:
 
 
 class Round:
-    """Some views of a seed, and what is done to their tables. counts: of what has happened."""
+    """A `Round` generates views from a seed, and runs a random workload on their tables.
+
+    `counts` counts the writes, compactions, rollbacks, comparisons and query rewrites.
+    """
 
     def __init__(self, seed: int, views: int) -> None:
         self.random = Random(seed)
@@ -90,7 +96,7 @@ class Round:
         session.execute(f"DROP MATERIALIZED VIEW IF EXISTS {', '.join(self.views)}").close()
 
     def step(self, session) -> None:
-        """A transaction or a compaction. Only a violated key may fail it."""
+        """Run a random transaction or compaction, and sometimes check a view. Only unique violations are tolerated."""
         random, view = self.random, self.random.choice([*self.views])
         try:
             self._step(session, random, view)
@@ -135,7 +141,10 @@ class Round:
         self.counts["comparisons"] += 1
 
     def check_all(self, session) -> None:
-        """Also that they are read from stored rows: an ordinary view would pass, too."""
+        """Assert that each view equals its query and is read from stored rows, unlike an ordinary view.
+
+        For a grouped view, also assert that a related query is rewritten to read it.
+        """
         for name in self.views:
             self.check(session, name)
             assert is_stored(session, name), self.views[name]
@@ -146,26 +155,26 @@ class Round:
 
 
 def texts_of(session, relation: str) -> Counter:
-    """Its rows as texts, in which NaN equals itself."""
+    """Return the multiset of a relation's rows, with values as normalized text so that NaN equals itself."""
     rows = session.execute(f"SELECT CAST(COLUMNS(*) AS VARCHAR) FROM {relation}").fetchall()
     return Counter(tuple(map(_comparable, row)) for row in rows)
 
 
 def _comparable(text):
-    """The last digits of an average depend on a query's plan. A month equals 30 days."""
+    """Round a fraction to 12 digits, since an average's last digits depend on the plan; treat 1 month as 30 days."""
     return (
         f"{float(text):.12g}" if _FRACTION.fullmatch(text or "") else {"1 month": "30 days"}.get(text, text)
     )
 
 
 def is_stored(session, name: str) -> bool:
-    """Whether a query of a view reads its state."""
+    """Return whether EXPLAIN shows that a view or subquery is answered from an incremental view's stored state."""
     plan = "".join(str(row) for row in session.execute(f"EXPLAIN FROM {name}").fetchall())
     return "incremental views:" in plan and "state_" in plan
 
 
 def rows(session, *statements):
-    """Those of the last statement."""
+    """Execute the statements in order, and return the rows of the last one."""
     return [session.execute(sql).fetchall() for sql in statements][-1]
 
 
@@ -174,7 +183,7 @@ def create(session, name: str, sql: str) -> None:
 
 
 def assert_current(session, name: str, sql: str) -> None:
-    """It equals its query, and not because that was run."""
+    """Assert that a view equals its query, and is read from stored state instead of being recomputed."""
     assert_equal(session, name, sql)
     assert is_stored(session, name), sql
 
@@ -188,7 +197,7 @@ def assert_equal(session, relation: str, sql: str) -> None:
 
 @contextmanager
 def without_rewrite(session):
-    """Have queries read the tables that they name, so that a view is not compared with itself."""
+    """Disable automatic query rewriting in the block, so that a view is not compared with itself."""
     session.execute("SET view_rewrite = off").close()
     yield
     session.execute("RESET view_rewrite").close()

@@ -53,7 +53,7 @@ AROUND = (
     "SELECT c0, count(*) AS c1 FROM ({}) GROUP BY ALL",
     "SELECT CAST(c0 AS VARCHAR) AS c0 FROM ({}) UNION ALL SELECT CAST(sum(v) AS VARCHAR) FROM facts",
 )
-"""These are queries around another, or around a view."""
+"""These templates wrap a query, or a read of a view, in an outer query."""
 
 
 @dataclass(frozen=True)
@@ -78,7 +78,7 @@ class Query:
 
 
 def view_query(random: Random) -> Query:
-    """Return a query that can be maintained."""
+    """Return a random query that an incremental view can maintain."""
     source, tables = random.choice(_SOURCES)
     keys, numbers, ordered, filters = ([one for table in tables for one in table[name]] for name in _FACTS)
     where, around = tuple(random.sample(filters, random.randrange(2))), random.choice(("{}",) * 10 + AROUND)

@@ -1,4 +1,4 @@
-"""One subject for all tests of a module: it starts once, and each test has a prefix of its own."""
+"""These fixtures start each coordination store once per test module, and give each test its own key prefix."""
 
 from __future__ import annotations
 
@@ -16,18 +16,18 @@ _PARAMETERS = [pytest.param(name, marks=pytest.mark.slow) if name == "etcd" else
 
 @pytest.fixture(scope="module", params=_PARAMETERS)
 def subject(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Subject]:
-    """Each store in turn."""
+    """Start each coordination store implementation in turn: in-memory, etcd and Raft."""
     with SUBJECTS[request.param](tmp_path_factory.mktemp(request.param)) as subject:
         yield subject
 
 
 @pytest.fixture
 def store(subject: Subject) -> Store:
-    """The subject's store."""
+    """Return the coordination store under test."""
     return subject.store
 
 
 @pytest.fixture
 def prefix() -> bytes:
-    """What the keys of one test begin with."""
+    """Return a key prefix that no other test uses."""
     return b"test-%d/" % next(_numbers)

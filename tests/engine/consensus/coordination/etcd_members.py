@@ -1,4 +1,4 @@
-"""Real etcd processes on ports of their own, that end with the test."""
+"""This module runs real etcd processes on free ports, and kills them when the test ends."""
 
 from __future__ import annotations
 
@@ -16,23 +16,23 @@ from tests.clients.programs import program
 from tests.engine.consensus.coordination.patience import PATIENCE_S
 
 _ATTEMPTS = 3
-"""How often etcd is started. Another program may take a port after it was found free."""
+"""Startup is tried this many times, because another program may take a port after it was found free."""
 
 
 @dataclass
 class EtcdMember:
-    """A member of an etcd cluster. url: where clients reach it."""
+    """This is a member of an etcd cluster, which clients reach at `url`."""
 
     url: str
     process: subprocess.Popen[bytes]
 
     def kill(self) -> None:
-        """SIGKILL. When it returns, the process is gone."""
+        """Send SIGKILL, and wait until the process has exited."""
         self.process.kill()
         self.process.wait()
 
     def start(self) -> None:
-        """After it was killed: again, at its address, with what it has on its disk."""
+        """Restart a killed member with the same address and data directory."""
         quiet = subprocess.DEVNULL
         self.process = subprocess.Popen(self.process.args, stdout=quiet, stderr=quiet)
 
@@ -41,9 +41,9 @@ class EtcdMember:
 def etcd_cluster(
     folder: Path, size: int, certificate: tuple[Path, Path] | None = None
 ) -> Iterator[list[EtcdMember]]:
-    """A cluster that answers. The test is skipped where etcd is missing.
+    """Start an etcd cluster, and yield its members once it responds. Skip the test if etcd is not installed.
 
-    certificate: it and its key, with which clients are served, and without which none are.
+    `certificate` has the paths of a certificate and its key. It enables TLS, and clients must present it.
     """
     etcd = program("etcd")
     for attempt in range(_ATTEMPTS):
@@ -73,7 +73,7 @@ def _start(
             "listen-peer-urls": peers[number],
             "initial-advertise-peer-urls": peers[number],
             "initial-cluster": ",".join(f"m{each}={url}" for each, url in enumerate(peers)),
-            # Of the election timeout its least time to live is made, for which the tests have to wait.
+            # etcd derives its minimum lease TTL from the election timeout, and tests have to wait for that TTL.
             "heartbeat-interval": "50",
             "election-timeout": "500",
             "bcrypt-cost": "4",

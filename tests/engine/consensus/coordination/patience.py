@@ -1,4 +1,4 @@
-"""Waiting for what other threads and processes must bring about."""
+"""This module waits for conditions that other threads or processes make true."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ import time
 from collections.abc import Callable
 
 PATIENCE_S = 60.0
-"""How long a test waits for what must come. It is reached only by a test that fails."""
+"""This is the timeout for an expected event. Only a failing test reaches it."""
 
 
 def until(condition: Callable[[], bool]) -> None:
-    """Wait until this holds."""
+    """Poll a condition until it is true, and fail the test after `PATIENCE_S`."""
     deadline = time.monotonic() + PATIENCE_S
     while not condition():
         assert time.monotonic() < deadline

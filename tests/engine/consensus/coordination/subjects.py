@@ -1,4 +1,4 @@
-"""The stores that the contract is tested on, and what of a store the contract leaves open."""
+"""This module provides the coordination stores for the contract tests, and their implementation-specific details."""
 
 from __future__ import annotations
 
@@ -34,10 +34,10 @@ from tests.engine.consensus.raft.in_process import Nodes
 
 @dataclass(frozen=True)
 class Subject:
-    """A store that is tested.
+    """This is a coordination store under test.
 
-    other: the same data as another process would reach them. ttl_s: a short time to live that it grants. forget: have
-    it forget all changes so far but the last ones.
+    `other` is a second client of the same data, as another process would have. `ttl_s` is a short lease TTL that the
+    store grants. `forget` discards its change history, except for the latest changes.
     """
 
     store: Store
@@ -47,19 +47,19 @@ class Subject:
 
 
 def next_change(watch: Watch) -> Change:
-    """The next change of a watch, which must come."""
+    """Wait for a watch's next change and return it. Fail the test on timeout."""
     change = watch.poll(PATIENCE_S)
     assert change is not None
     return change
 
 
 def delete(store: Store, key: bytes) -> bool:
-    """Delete a key; whether it was there."""
+    """Delete a key, and return whether it existed."""
     return store.commit(Transaction(then=(Delete(key),))).responses[0].deleted > 0
 
 
 def overflow(store: Store) -> None:
-    """Change so much that our own key space forgets what was before."""
+    """Write enough data to evict all earlier changes from the history of duckraft's own store."""
     for _ in range(HISTORY_BYTES // 1_000_000 + 1):
         store.put(b"overflow", b"-" * 1_000_000)
     delete(store, b"overflow")
@@ -67,14 +67,14 @@ def overflow(store: Store) -> None:
 
 @contextmanager
 def local(folder: Path) -> Iterator[Subject]:
-    """The store in memory."""
+    """Provide the in-memory store."""
     with LocalStore() as store:
         yield Subject(store, store, 0.2, lambda: overflow(store))
 
 
 @contextmanager
 def etcd(folder: Path) -> Iterator[Subject]:
-    """A real etcd of one member."""
+    """Provide a store on a real single-member etcd cluster."""
     with (
         etcd_cluster(folder, 1) as (member,),
         EtcdStore([member.url]) as store,
@@ -91,7 +91,7 @@ def etcd(folder: Path) -> Iterator[Subject]:
 
 @contextmanager
 def raft(folder: Path) -> Iterator[Subject]:
-    """Three nodes of our own in this process; the subject's stores are at two that do not lead."""
+    """Provide a store on three in-process Raft nodes. Its two clients use the two followers."""
     with Nodes(folder, 3, machine=WatchableKeySpace) as nodes:
         leader = nodes.leader().id
         first, second = (number for number in nodes.machines if number != leader)
@@ -104,7 +104,7 @@ def raft(folder: Path) -> Iterator[Subject]:
 
 
 def store_at(nodes: Nodes, number: int) -> RaftStore:
-    """A store at one node of a cluster."""
+    """Return a coordination store that uses one node of a Raft cluster."""
     key_space = nodes.machines[number]
     assert isinstance(key_space, WatchableKeySpace)
     return RaftStore(nodes.network.nodes[number], key_space)
@@ -114,10 +114,11 @@ SUBJECTS = {"local": local, "etcd": etcd, "raft": raft}
 
 
 class Faulty(Store):
-    """Another store behind a bad network.
+    """This wraps a store to simulate network faults.
 
-    cut: nothing reaches it. lose_answer: the next transaction is done, but the answer is lost. straggle: the next one
-    is lost for its sender, and is done when `deliver` is called.
+    - With `cut`, requests fail without reaching the store.
+    - With `lose_answer`, the next transaction commits, but its response is lost.
+    - With `straggle`, the next transaction fails with an unknown outcome, and commits when `deliver` is called.
     """
 
     def __init__(self, store: Store) -> None:
@@ -125,12 +126,12 @@ class Faulty(Store):
         self.lose_answer = False
         self.straggle = False
         self.kept_alive = threading.Semaphore(0)
-        """Released after each keep-alive."""
+        """This semaphore is released after each keep-alive."""
         self._store = store
         self._straggler = Transaction()
 
     def deliver(self) -> Outcome:
-        """Do the transaction that was lost for its sender."""
+        """Commit the delayed transaction, whose sender has already seen an error."""
         return self._store.commit(self._straggler)
 
     def list(self, prefix: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> Listing:
@@ -177,7 +178,7 @@ class Faulty(Store):
 
 
 class Clock:
-    """Seconds that pass when a test says so."""
+    """This fake clock returns `now_s`, which only the test advances."""
 
     def __init__(self) -> None:
         self.now_s = 1000.0

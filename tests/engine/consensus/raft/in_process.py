@@ -1,4 +1,4 @@
-"""Nodes in one process, joined by a transport that hands bytes from one to the other, and can be cut."""
+"""This module runs Raft nodes in one process, over an in-memory network that can be partitioned."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ T = TypeVar("T")
 
 
 class Sum:
-    """A state machine that adds up numbers and answers with the sum.
+    """This state machine adds up numbers, and responds with the running total.
 
-    A command is a number, or a number and a name: of those with the same name only the first counts.
+    A command is a number with an optional name. Commands that repeat a name are ignored.
     """
 
     def __init__(self) -> None:
@@ -42,7 +42,7 @@ class Sum:
 
 
 class InProcess:
-    """The network: every node that is in `nodes` can be reached, unless its number is in `cut`."""
+    """This in-memory network connects all of `nodes`, except those whose numbers are in `cut`."""
 
     def __init__(self) -> None:
         self.nodes: dict[int, Node] = {}
@@ -64,7 +64,7 @@ class _Link:
 
 
 class Nodes:
-    """A cluster of nodes with their disks under `path`. Also a context manager, which closes them all."""
+    """This is a Raft cluster with its logs under `path`. As a context manager, it stops all nodes on exit."""
 
     def __init__(
         self,
@@ -93,7 +93,7 @@ class Nodes:
             self.stop(number)
 
     def start(self, number: int) -> Node:
-        """Start a node, or start it again; one that is no first member begins without members."""
+        """Start or restart a node. A node that is not an initial member starts with an empty membership."""
         first = self._first if number in self._first.voters else Membership()
         disk = DiskLog.open(self._path / f"n{number}", cluster="test", server=number, first=first)
         self.machines[number] = machine = self._machine()
@@ -113,12 +113,12 @@ class Nodes:
         self.network.nodes.pop(number).close()
 
     def bear_silence(self, failure_s: float) -> None:
-        """From now on the nodes take others for dead that are silent for so long."""
+        """Set the time after which each running node considers a silent peer dead."""
         for node in self.network.nodes.values():
             node._driver.set_times(2 * self._tick_s, failure_s)
 
     def leader(self) -> Node:
-        """Wait for a leader that can be reached, and that the other nodes know."""
+        """Wait until all reachable nodes agree on a reachable leader, and return it."""
         return wait_for(self._known_leader)
 
     def _known_leader(self) -> Node | None:
@@ -132,7 +132,7 @@ class Nodes:
 
 
 def wait_for(found: Callable[[], T | None]) -> T:
-    """Wait until this is true, and return it."""
+    """Poll a function until its result is truthy, and return that result. Fail the test after a minute."""
     deadline_s = time.monotonic() + 60
     while not (result := found()):
         assert time.monotonic() < deadline_s, "waited in vain"

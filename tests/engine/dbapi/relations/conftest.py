@@ -1,4 +1,4 @@
-"""The same two tables, sharded and in one DuckDB."""
+"""These fixtures provide the same two tables in a sharded database and in plain DuckDB."""
 
 from __future__ import annotations
 

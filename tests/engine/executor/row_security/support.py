@@ -1,4 +1,4 @@
-"""A table of two tenants, and a role that a policy limits to one of them."""
+"""These helpers set up a table with two tenants, and a role that a policy limits to one of them."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ AS_TENANT = ("SET ROLE app", "SET app.tenant = 1")
 
 
 def run(session, *statements):
-    """Returns the sorted rows of the last statement."""
+    """Execute the statements in order, and return the sorted rows of the last one."""
     for sql in statements:
         rows = session.execute(sql).fetchall()
     return sorted(rows)

@@ -1,4 +1,4 @@
-"""Patience for the tests of alerts."""
+"""This fixture extends the timeouts for the alert tests."""
 
 from __future__ import annotations
 
@@ -9,6 +9,6 @@ from duckraft.engine.monitoring.alerts import conditions, webhook
 
 @pytest.fixture(autouse=True)
 def patience(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A busy machine may hold up a look at a rule, or the answer of a webhook, for longer than users should wait."""
+    """Extend the timeouts of rule evaluation and webhook tests, whose defaults a busy machine may exceed."""
     monkeypatch.setattr(conditions, "LIMIT_S", 60.0)
     monkeypatch.setattr(webhook, "TEST_TIMEOUT_S", 60.0)

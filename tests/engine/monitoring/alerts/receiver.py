@@ -1,4 +1,4 @@
-"""A web server that is told of alerts, on a free port."""
+"""This module runs a webhook receiver for alerts on a free local port."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ from typing import Any
 
 @contextmanager
 def receiver(answers: list[int]) -> Iterator[tuple[str, queue.Queue[Any]]]:
-    """A server, its URL, and what it was sent. answers: its status codes; the last one stays. 0: it says nothing."""
+    """Run a webhook server, and yield its URL and a queue of the JSON bodies that it receives.
+
+    `answers` are the status codes of successive responses, and the last one repeats. A code of 0 means no response.
+    """
     received: queue.Queue[Any] = queue.Queue()
     hangs = threading.Event()
 

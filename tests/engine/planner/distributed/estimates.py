@@ -15,7 +15,7 @@ from duckraft.engine.planner.plan import MoveKind
 
 @contextmanager
 def misestimated(seed: int) -> Iterator[None]:
-    """Arbitrary statistics, so that small tables get the plans of large ones. No plan is found in the cache."""
+    """Patch in random statistics, so that small tables get the plans of large ones. The plan cache is bypassed."""
 
     def draw(*question: object) -> float:
         return Random(repr((seed, question))).random()
@@ -35,7 +35,7 @@ def misestimated(seed: int) -> Iterator[None]:
 
 @contextmanager
 def estimated(rows: Mapping[str, int], distinct: Mapping[str, int]) -> Iterator[None]:
-    """These rows by table, and distinct values by column. No plan is found in the cache."""
+    """Patch in the given row counts by table and distinct counts by column. The plan cache is bypassed."""
     with patch.multiple(
         Samples,
         rows=lambda _, table: rows[table.name],
@@ -50,7 +50,7 @@ JOINS = (MoveKind.BROADCAST, MoveKind.REPARTITION, MoveKind.KEYS)
 
 
 def favoring(kind: MoveKind):
-    """Patch the statistics so that a join of two tables moves rows in this way. A reduction also needs a filter."""
+    """Patch the statistics so that a two-table join uses this kind of exchange. A reduction also needs a filter."""
 
     def rows(samples: Samples, table: Any) -> int:
         first = min(one.name for one in (table, *samples._tables) if one is table or not one.is_reference)

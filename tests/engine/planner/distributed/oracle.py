@@ -1,4 +1,4 @@
-"""Checks of distributed plans: that they are used, and that they are right whatever the estimates say."""
+"""These helpers check that distributed plans are used, and that they are correct under any estimates."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ from tests.engine.cluster.distributed.both import Both
 
 
 def check(both: Both, sql: str, parameters: Any = None) -> Plan | None:
-    """Compare the answer with DuckDB's. It must not come from the fallback. The plan, unless its shape was known."""
+    """Assert that a query's result matches DuckDB's and does not come from the fallback plan.
+
+    Return the plan, or None if a cached route made planning unnecessary.
+    """
     both.check(sql, parameters)
     execution = both.session.context.execution
     if execution.tier is not Tier.ROUTE and not execution.plan.is_bound:
@@ -21,6 +24,6 @@ def check(both: Both, sql: str, parameters: Any = None) -> Plan | None:
 
 
 def analyzed(both: Both, sql: str, parameters: Any = None) -> dict[str, Any]:
-    """What EXPLAIN ANALYZE tells of a query."""
+    """Return a query's EXPLAIN ANALYZE output as parsed JSON."""
     ((told,),) = both.session.execute(f"EXPLAIN (ANALYZE, FORMAT json) {sql}", parameters).fetchall()
     return json.loads(told)

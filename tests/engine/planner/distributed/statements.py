@@ -1,4 +1,4 @@
-"""Queries on the tables of `random_queries.py` that together use every operator of the distributed planner."""
+"""These queries on the tables of `random_queries.py` together use every operator of the distributed planner."""
 
 from __future__ import annotations
 

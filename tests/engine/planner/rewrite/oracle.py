@@ -1,4 +1,4 @@
-"""Tables with NULLs and duplicates, and both forms of a statement run over them by one plain DuckDB."""
+"""This module compares a query with its rewritten form in plain DuckDB, on tables with NULLs and duplicates."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ _KEYED_APART = {"people": "city", "sales": "note", "lines": "name", "cities": "c
 
 
 class Bench:
-    """A plain DuckDB with the tables, and a catalog that says that they are sharded, on columns that nothing joins."""
+    """This pairs tables in plain DuckDB with a catalog that shards them on columns that no query joins on."""
 
     def __init__(self, connection: duck.Connection) -> None:
         self.connection = connection
@@ -59,11 +59,14 @@ class Bench:
             self._fill(seed)
 
     def use(self, seed: int) -> None:
-        """Take the data of a seed."""
+        """Switch to the schema with the data generated from a seed."""
         self.connection.execute(f"USE seed_{seed}")
 
     def _fill(self, seed: int) -> None:
-        """Tables with few values each, so that they meet; NULLs and equal rows among them; seed 0: no rows at all."""
+        """Create a seed's tables with NULLs, duplicates, and few distinct values so that joins match.
+
+        Seed 0 gives empty tables.
+        """
         values = random.Random(seed)
         self.connection.execute(f"CREATE SCHEMA seed_{seed}")
         self.use(seed)
@@ -78,7 +81,10 @@ class Bench:
                 self.connection.execute(f"INSERT INTO {name} VALUES {', '.join(rows)}")
 
     def rewritten(self, sql: str, *, moves: bool = False) -> Rewritten | None:
-        """What the rules make of a statement; that the statement itself is valid is checked."""
+        """Return a statement after the rewrite rules, or None if none applies.
+
+        Assert that the statement is valid, and that its original syntax tree is not modified.
+        """
         assert self.binder.describe(sql) is not None, f"not a statement: {sql}"
         analysis = analyse(sql, self.catalog)
         assert analysis is not None
@@ -88,19 +94,19 @@ class Bench:
         return found
 
     def text(self, sql: str) -> str:
-        """The text that a statement which must be rewritten becomes."""
+        """Assert that a rewrite rule applies to a statement, and return the rewritten SQL."""
         found = self.rewritten(sql)
         assert found is not None, f"not rewritten: {sql}"
         return found.analysis.text
 
     def answer(self, sql: str) -> tuple[list[tuple[str, str]], Counter[tuple[Any, ...]]]:
-        """Names, types and rows."""
+        """Run a query, and return its columns as (name, type) pairs and the multiset of its rows."""
         self.connection.execute(sql)
         columns = [(str(item[0]), str(item[1])) for item in self.connection.description or ()]
         return columns, Counter(map(_hashable, self.connection.fetchall()))
 
     def assert_same(self, sql: str, other: str) -> int:
-        """Both texts give the same columns and rows on all data; how many rows that were."""
+        """Assert that two queries give the same columns and rows for every seed, and return the total row count."""
         rows = 0
         for seed in SEEDS:
             self.use(seed)
@@ -112,7 +118,7 @@ class Bench:
 
 @contextmanager
 def bench() -> Iterator[Bench]:
-    """A bench that is closed at the end."""
+    """Yield a `Bench` on a new DuckDB instance, and close the instance afterwards."""
     connection = duck.open_instance(threads=1)
     try:
         yield Bench(connection)

@@ -1,4 +1,7 @@
-"""A small star in a sharded database and in one plain DuckDB: with NULLs, keys that dimensions lack or have twice."""
+"""This module creates a small star schema in both a sharded database and plain DuckDB.
+
+It has NULLs, and dimension keys that are missing or duplicated.
+"""
 
 from __future__ import annotations
 
@@ -44,18 +47,18 @@ class Shop:
     plain: duckdb.DuckDBPyConnection
 
     def assert_same(self, sql: str) -> None:
-        """The query has DuckDB's names, types and rows."""
+        """Assert that a query returns the same column names, types and rows as in plain DuckDB."""
         expected = self.plain.sql(sql)
         result = self.session.execute(sql)
         columns = [(column.name, column.type) for column in result.columns]
         assert columns == list(zip(expected.columns, map(str, expected.types), strict=True))
         rows, wanted = _rounded(result.fetchall()), _rounded(expected.fetchall())
         assert rows == wanted if sql.rstrip().endswith("-- sorted") else Counter(rows) == Counter(wanted)
-        # A plan that fails is replaced by the user's text, which would hide its fault.
+        # Run the plan's SQL directly: a session falls back to the user's SQL if it fails, which would hide the bug.
         self.session.context.connections.gateway.execute(attached_sql(self.session.plan(sql))).fetchall()
 
     def reason(self, sql: str) -> str:
-        """Why the query is planned as it is, after `assert_same`."""
+        """Check a query's result against plain DuckDB, and return the planner's reason for its plan."""
         self.assert_same(sql)
         return self.session.plan(sql).reason
 

@@ -1,4 +1,4 @@
-"""PostgreSQL's DDL is tested through a client of its protocol, without the socket."""
+"""PostgreSQL's DDL is tested through a wire protocol client that needs no socket."""
 
 from tests.proxy.postgres.statements.conftest import client as client
 from tests.proxy.postgres.statements.conftest import database as database

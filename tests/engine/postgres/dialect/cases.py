@@ -1,4 +1,4 @@
-"""Statements that mean something else in PostgreSQL than in DuckDB, or might: each must give the same on both."""
+"""These statements may mean something different in DuckDB. Each must give the same result here as in PostgreSQL."""
 
 from __future__ import annotations
 
@@ -231,4 +231,4 @@ CASES = {
         DELETE FROM things WHERE id >= 8 RETURNING id/2
     """,
 }
-"""By what they are about; a statement a line."""
+"""The cases are grouped by topic, with one statement per line."""

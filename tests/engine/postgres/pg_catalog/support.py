@@ -1,4 +1,4 @@
-"""A database with one of everything that PostgreSQL's catalog tells of, and a way to ask it as its clients do."""
+"""These helpers provide a database with each kind of object in `pg_catalog`, and query it as a PostgreSQL client."""
 
 from __future__ import annotations
 
@@ -33,30 +33,30 @@ DEFINITIONS = (
 
 
 class Asking:
-    """A session of a PostgreSQL client."""
+    """This wraps a session, and translates each statement as it would be for a PostgreSQL client."""
 
     def __init__(self, session: Session) -> None:
         self.session = session
 
     def __call__(self, sql: str, *parameters: Any) -> list[tuple[Any, ...]]:
-        """The rows that a client gets."""
+        """Translate and run a statement, and return its rows."""
         text = translated(self.session.context, sql)
         return self.session.execute(text, parameters or None).fetchall()
 
     def names(self, sql: str) -> list[str]:
-        """The names of the columns that a client gets."""
+        """Translate and run a query, and return its column names."""
         columns = self.session.execute(translated(self.session.context, sql)).columns
         return [column.name for column in columns]
 
     def types(self, sql: str) -> list[str]:
-        """DuckDB's types of these columns."""
+        """Translate and run a query, and return its columns' DuckDB types."""
         columns = self.session.execute(translated(self.session.context, sql)).columns
         return [column.type for column in columns]
 
 
 @pytest.fixture(scope="module")
 def shop() -> Iterator[Database]:
-    """Do not change it."""
+    """Provide the sample database. The tests of a module share it, and must not modify it."""
     with Database.open(None, shards=2) as database, database.session() as session:
         for sql in DEFINITIONS:
             session.execute(sql)
@@ -65,12 +65,12 @@ def shop() -> Iterator[Database]:
 
 @pytest.fixture
 def ask(shop: Database) -> Iterator[Asking]:
-    """Questions to the shop, of a client that comes over the network."""
+    """Provide a session on the sample database, with the identity of a remote PostgreSQL client."""
     with shop.session(Client("somebody", "postgres")) as session:
         yield Asking(session)
 
 
 @pytest.fixture
 def empty(session: Session) -> Asking:
-    """Questions to an empty database. They are translated in the session, so it cannot be one on a server."""
+    """Provide a translating session on an empty database. It must be embedded, since translation needs its context."""
     return Asking(session)

@@ -1,4 +1,4 @@
-"""States for the rules, written briefly."""
+"""These helpers build cluster states for the tests of the rebalancing rules."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ LIMITS = Limits(shard_bytes=10 * GB, shard_load=100, replicas=3)
 
 
 def nodes(count: int, *, drained: str = "", zones: str = "") -> tuple[Node, ...]:
-    """n1, n2, …. drained: the digits of those that are. zones: a letter for each."""
+    """Return the nodes n1, n2, …. `drained` has the digits of the drained ones, and `zones` one letter per node."""
     return tuple(
         Node(f"n{number}", zones[number - 1 : number], str(number) in drained)
         for number in range(1, count + 1)
@@ -19,13 +19,13 @@ def nodes(count: int, *, drained: str = "", zones: str = "") -> tuple[Node, ...]
 
 
 def group(name: str, digits: str, *, is_formed: bool = True) -> Group:
-    """A whole one, on the nodes with these digits; the first is its primary."""
+    """Return a healthy replication group on the nodes with these digits. The first node is its primary."""
     names = tuple(f"n{digit}" for digit in digits)
     return Group(name, names, names[0], names, is_formed)
 
 
 def even_keys(values: Iterable[int], load: float, part: int = 0) -> tuple[Key, ...]:
-    """Keys that share a load, all the time."""
+    """Return keys that share a load evenly and steadily."""
     values = list(values)
     return tuple(Key(str(value), part, load / len(values) / 2, load / len(values) / 2) for value in values)
 
@@ -35,7 +35,7 @@ def table(*shards: Shard, kind: str = "range", name: str = "t", **more: object) 
 
 
 def over(*groups: str, name: str = "t", **more: object) -> Table:
-    """A small and idle table that is hashed over groups."""
+    """Return a small, idle table that is hash-distributed over these replication groups."""
     shards = (Shard(number, one, 1000, parts=8) for number, one in enumerate(groups))
     return table(*shards, kind="hash", name=name, **more)
 

@@ -1,4 +1,4 @@
-"""No test here sees the user's credentials."""
+"""This fixture hides the user's AWS credentials from the archive tests."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A real store that speaks S3: SeaweedFS, on loopback, with credentials that are made up."""
+"""This module runs SeaweedFS, a real S3-compatible store, on the loopback interface with fake credentials."""
 
 from __future__ import annotations
 
@@ -23,11 +23,14 @@ REGION = "test-1"
 ACCESS_KEY = "made-up-access-key"
 SECRET_KEY = "made-up-secret-key"
 _ATTEMPTS = 3
-"""How often it is started. Another program may take a port after it was found free."""
+"""Startup is tried this many times, because another program may take a port after it was found free."""
 
 
 def use_made_up_credentials(patch: pytest.MonkeyPatch) -> None:
-    """In this process and those that it starts. Nothing of the user's is read, and no machine is asked for its role."""
+    """Set fake AWS credentials for this process and its children.
+
+    The user's AWS configuration and proxies are ignored, and the instance metadata service is disabled.
+    """
     for name in list(os.environ):
         if name.startswith("AWS_") or name.lower().endswith("_proxy"):
             patch.delenv(name)
@@ -39,13 +42,13 @@ def use_made_up_credentials(patch: pytest.MonkeyPatch) -> None:
 
 
 def location_at(port: int, prefix: str, bucket: str = BUCKET) -> str:
-    """Of an archive in a store on this machine."""
+    """Return the `s3://` location of an archive in a store on a local port."""
     return f"s3://{bucket}/{prefix}?endpoint=http://127.0.0.1:{port}&region={REGION}"
 
 
 @dataclass(frozen=True)
 class Seaweed:
-    """client: botocore's, for looking behind duckraft's back."""
+    """This is a running SeaweedFS. `client` is a botocore client that accesses it without going through duckraft."""
 
     port: int
     client: Any
@@ -57,7 +60,7 @@ class Seaweed:
 
 @contextmanager
 def seaweed(folder: Path) -> Iterator[Seaweed]:
-    """One that takes objects in `BUCKET`. The test is skipped where SeaweedFS is missing."""
+    """Start SeaweedFS, and yield it once `BUCKET` accepts writes. Skip the test if it is not installed."""
     weed = program("weed")
     for attempt in range(_ATTEMPTS):
         ports = free_ports(8)
@@ -101,7 +104,7 @@ def _started(weed: str, folder: Path, ports: list[int]) -> Iterator[subprocess.P
             yield process
         finally:
             process.kill()
-            for port in ports:  # It has no option for where these are.
+            for port in ports:  # SeaweedFS has no option for the location of these sockets.
                 for socket in Path("/tmp").glob(f"seaweedfs-*-grpc-{port}.sock"):
                     socket.unlink(missing_ok=True)
 
@@ -121,7 +124,7 @@ def _takes_objects(client: Any, process: subprocess.Popen[bytes]) -> bool:
         try:
             if not client.list_buckets()["Buckets"]:
                 client.create_bucket(Bucket=BUCKET)
-            for _ in range(3):  # Once it has a volume it delays or fails writes, until it has run for 15 s.
+            for _ in range(3):  # Once it has a volume, it delays or fails writes until it has run for 15 s.
                 client.put_object(Bucket=BUCKET, Key="ready", Body=b"yes")
                 time.sleep(0.1)
         except (exceptions.BotoCoreError, exceptions.ClientError):

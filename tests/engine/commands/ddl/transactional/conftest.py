@@ -1,4 +1,4 @@
-"""A database with something of everything."""
+"""This fixture provides a database with many kinds of schema object, for tests of transactional DDL."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.engine.commands.ddl.transactional.migration import SETUP, run
 
 @pytest.fixture
 def session(database: Database) -> Session:
-    """A session on it."""
+    """Create the sample schema and its rows, and return the session that created them."""
     session = database.session()
     run(session, *SETUP)
     return session

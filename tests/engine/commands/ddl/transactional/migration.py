@@ -1,6 +1,6 @@
-"""A database with something of everything, changes of all of it, and all that there is to see of a database.
+"""This module has a sample schema, a migration that changes it, and helpers to compare database states.
 
-As a program it runs these changes in one transaction on a directory, and ends it as it is told.
+As a program, it takes a data directory and COMMIT or ROLLBACK, and runs the migration there in one transaction.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ DEADLY = {
     "definitions-committed": "COMMIT",
     "definitions-dropped": "ROLLBACK",
 }
-"""The crash points of such transactions, each with the end that reaches it."""
+"""This maps each crash point of a DDL transaction to the statement, COMMIT or ROLLBACK, that reaches it."""
 
 SETUP = [
     "CREATE TYPE mood AS ENUM ('sad', 'glad')",
@@ -78,13 +78,13 @@ _LISTS = [
 
 
 def run(session: Session, *statements: str) -> None:
-    """Run each."""
+    """Execute the statements in order, and discard their rows."""
     for sql in statements:
         session.execute(sql).fetchall()
 
 
 def seen(session: Session) -> dict[str, object]:
-    """All definitions and rows, as a session sees them."""
+    """Return all schema objects, rows and sharding strategies that a session sees, in a comparable form."""
     catalog = session.database.catalog
     views = [(one.schema, one.name) for one in catalog.definitions if one.kind == "VIEW"]
     relations = [(table.schema, table.name) for table in catalog.ready_tables()] + views
@@ -99,7 +99,7 @@ def seen(session: Session) -> dict[str, object]:
 
 
 def left_over(database: Database) -> list[object]:
-    """What catalog and shards have that no committed table needs."""
+    """Return what a DDL transaction has left behind: uncommitted catalog state, and shard tables not in the catalog."""
     catalog = database.catalog
     with database.gateway.internal_connection() as connection:
         found = duck.rows(
