@@ -42,7 +42,7 @@ class ClientSession(Protocol):
         ...
 
     def resolution(self, sql: str, *, only_names: bool = False) -> Translation | None:
-        """Rewrite SQL so that it does not depend on this session or its search path. None means unchanged."""
+        """Return SQL rewritten to be independent of this session and its search path, or None if it already is."""
         ...
 
     def translation(self, sql: str) -> Translation | None:

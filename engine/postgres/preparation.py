@@ -201,7 +201,7 @@ class Preparer(Generic[_P]):
         return prepared
 
     def _catch_up(self, sql: str) -> None:
-        """On a replica, wait for the primary's committed DDL before translating a write, which it will run unchecked.
+        """On a replica, wait for committed DDL before translating a write, as the primary will not check it again.
 
         Writes to distributed tables do not wait for the metadata group, since their replication groups reject outdated
         ones.

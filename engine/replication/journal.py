@@ -232,7 +232,7 @@ class Journal:
             raise not_yet_visible()
 
     def _may_be_shown(self, ticket: Ticket, change: Change) -> bool:
-        """Wait for snapshots that must precede a commit. On timeout, queue it for replay and return False."""
+        """Return whether snapshots due before a commit are taken in time. If not, queue the commit for replay."""
 
         def is_decided() -> bool:
             return ticket.is_overtaken or self._is_closed or self._has_no_prior_mark(change.index)
@@ -565,7 +565,7 @@ class Journal:
         return self.position
 
     def snapshot(self) -> tuple[int, bytes] | None:
-        """Take the pending log compaction request as (index, b""), or None. The shard files serve as the snapshot."""
+        """Pop the pending log compaction request as (index, b""), or None. The shard files are the snapshot."""
         index, self._compaction = self._compaction, None
         if index is None or index <= self._compacted:
             return None

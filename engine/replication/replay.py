@@ -199,7 +199,10 @@ class Replay:
                 return
 
     def _rewrite_for(self, change: Change, error: Error) -> bool:
-        """Rewrite tables whose DDL failed on old row versions held by local readers. Return whether that worked."""
+        """Rewrite the tables on which replayed DDL failed because local readers hold old row versions.
+
+        Return whether there were such tables and all were rewritten.
+        """
         texts = (one.sql for part in self._by_shard([change]).values() for one in _decoded(part))
         names = {
             name[-2:] for sql in texts if first_word(sql) in _DDL_VERBS and (name := name_of_target(sql))

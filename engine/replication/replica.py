@@ -173,7 +173,8 @@ class Replica:
             settle_tables(gateway)
             create_gateway_objects(gateway, lambda: redo(gateway))
             settle_definitions(gateway)
-        else:  # The shards may have DDL whose catalog is still to come, and will show its tables.
+        else:
+            # The shards may have DDL whose catalog has not arrived yet. That catalog will expose its tables.
             create_gateway_objects(gateway, is_changing=self._pending_catalog is not None)
 
     # The replica's own threads run the methods below.
@@ -217,7 +218,7 @@ class Replica:
             for store in list(self.gateway.transactions.stores.values()):
                 store.check()  # A commit that could not be applied would block the replay forever.
             if not self.ready.is_set():
-                with self.gateway.write_lock:  # A restart must know whether there is anything to show.
+                with self.gateway.write_lock:  # A restart must know whether the replica serves reads.
                     self._show_if_caught_up(status)
             elif self._needs_role_change(status):
                 self._change_role(status)
@@ -273,7 +274,8 @@ class Replica:
             self.checksums.begin(record.transaction, index)
 
     def _delay_candidacy(self) -> None:
-        """Delay this node's candidacy while it is lagging or unfit, so that a better node tends to be elected."""
+        """Delay this node's Raft candidacy while it is lagging or unhealthy, so that a better node tends to be elected.
+        """
         is_behind = not self.ready.is_set() or self.journal.backlog > BEHIND_ENTRIES
         self.journal.driver.hesitate(is_behind or self.is_unfit)
 

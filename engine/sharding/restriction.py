@@ -38,7 +38,10 @@ class Restriction:
     nullable: bool = True
 
     def admits(self, canonical: Any) -> bool:
-        """Return whether a normalized key value is within the bounds, or for None whether NULL is allowed."""
+        """Return whether a normalized key value is within the bounds.
+
+        The value None stands for NULL, and needs `nullable`.
+        """
         if canonical is None:
             return self.nullable
         above = (
@@ -121,7 +124,7 @@ def _with_bounds(found: Restriction, key_type: KeyType, predicate: Interval) -> 
 
 
 def _bound(key_type: KeyType, value: Any, inclusive: bool) -> tuple[Any, bool]:
-    """Return a range predicate's bound as (normalized value, is inclusive). None means absent or uncertain."""
+    """Return a range bound as (normalized value, is inclusive), or (None, True) if it is absent or uncertain."""
     coerced = None if value is None else key_type.coerce(value)
     if coerced is None or coerced is UNDECIDED:
         return None, True

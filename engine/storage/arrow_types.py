@@ -103,7 +103,7 @@ def _uuids(texts: pa.Array) -> pa.Array:
 
 
 def _joined(texts: pa.Array) -> tuple[bytes, Any]:
-    """Return the bytes of all texts, and the length of each."""
+    """Return the concatenated bytes of an Arrow string array, and the length of each string."""
     if not len(texts):
         return b"", np.empty(0)
     _, offsets, data = texts.buffers()

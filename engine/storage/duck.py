@@ -578,7 +578,7 @@ def guarded(call: Callable[[], _T], sql: str = "") -> _T:
 
 
 def syntax_tree(connection: Connection, sql: str) -> Any:
-    """Return the tree that DuckDB's parser makes of a query. Its "error" is true for any other text."""
+    """Return DuckDB's parse tree of a query as decoded JSON. Its "error" field is true if `sql` is not a query."""
     import json
 
     return json.loads(rows(connection, "SELECT system.main.json_serialize_sql(?::VARCHAR)", [sql])[0][0])

@@ -104,7 +104,7 @@ class MemoryBudget:
         self._canceled_at_s = self._warned_at_s = -math.inf
 
     def attach(self, instance: duck.Connection | None, setting: str | None = None) -> None:
-        """Start managing the memory limit of a DuckDB instance that was opened with `setting`, or stop for None."""
+        """Start managing the memory limit of a DuckDB instance opened with `setting`. If `instance` is None, stop."""
         with self._lock:
             if self._connection is not None:
                 self._connection.close()
@@ -126,7 +126,7 @@ class MemoryBudget:
         return known[0]
 
     def set_limit(self, setting: str | None) -> None:
-        """Change the user's limit, or for None restore DuckDB's default. Raises errors.Error."""
+        """Change the user's `memory_limit`, or restore DuckDB's default if `setting` is None. Raises errors.Error."""
         with self._lock:
             self._rows(_set_sql(setting))
             self.setting, self._limit, self._raised_bytes = setting, None, None
@@ -351,7 +351,7 @@ class MemoryBudget:
             self._set(size_bytes)
 
     def _set(self, raised_bytes: int | None) -> None:
-        """Set DuckDB's memory limit to this many bytes, or for None back to the user's setting."""
+        """Set DuckDB's memory limit to `raised_bytes`, or back to the user's setting if that is None."""
         self._rows(_set_sql(self.setting if raised_bytes is None else f"{raised_bytes} bytes"))
         self._raised_bytes = raised_bytes
 
@@ -377,7 +377,7 @@ class MemoryBudget:
         return self._samples[-1]
 
     def _relieve(self, limit: int, usage: Usage) -> bool:
-        """Cancel the largest statements, if queries take the memory. Return whether some is about to be released."""
+        """Cancel the largest statements if queries hold over half the limit. Return whether memory will be freed."""
         statements = [one for one in self._statements() if one.is_executing]
         if usage.query_bytes <= limit // 2 or not statements:
             return False
@@ -444,7 +444,7 @@ def _base(limit: int, usage: Usage) -> int:
 
 
 def _set_sql(setting: str | None) -> str:
-    """Return the statement that sets DuckDB's global `memory_limit`, or resets it for None."""
+    """Return the statement that sets DuckDB's global `memory_limit`, or that resets it if `setting` is None."""
     return (
         "RESET GLOBAL memory_limit"
         if setting is None

@@ -217,7 +217,7 @@ def parts(batch: pa.RecordBatch, most_bytes: int = 0) -> Iterator[pa.RecordBatch
 
 
 def portions(batches: Iterable[pa.RecordBatch], most_bytes: int) -> Iterator[Iterator[pa.RecordBatch]]:
-    """Divide a stream into streams of about so many bytes. Each must be read to its end before the next is taken."""
+    """Split a stream of Arrow batches into streams of about `most_bytes`. Exhaust each before requesting the next."""
     rest = (part for batch in batches for part in parts(batch, most_bytes))
 
     def portion(first: pa.RecordBatch) -> Iterator[pa.RecordBatch]:

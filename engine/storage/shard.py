@@ -44,7 +44,7 @@ def qualified(number: int, schema: str, name: str) -> str:
 
 
 def create(connection: duck.Connection, number: int, path: Path | None, database_id: str) -> None:
-    """Create and attach a shard, replacing any leftover file at `path`. None keeps the shard in memory."""
+    """Create and attach a shard, replacing any leftover file at `path`. If `path` is None, the shard is in memory."""
     if path is not None and path.exists():
         # A crash between creating the file and adding it to the catalog leaves a file without rows.
         _remove(path)

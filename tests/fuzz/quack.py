@@ -1,7 +1,7 @@
-"""The fuzzer of Quack's bytes, which needs no server: `python -m tests.fuzz.quack --cases 1000000 --seed 1`.
+"""This fuzzer tests the Quack decoder without a server: `python -m tests.fuzz.quack --cases 1000000 --seed 1`.
 
-A case is a real message, spoiled. It must give one of our errors, or rows that are valid Arrow and that DuckDB takes
-or refuses without harm to itself.
+Each case is a mutated real message. Decoding it must raise a duckraft error, or yield valid Arrow rows that DuckDB
+accepts or rejects without an internal error.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ from tests.proxy.quack.wire.ways import ODD_VALUES, arrived, forget_instance, se
 _SEED_BYTES_MAX = 2000
 _NUMBERS = (0, 1, 2, 3, 4, 127, 128, 255, 2048, 2049, 100_000, 2**31, 2**32 - 1, 2**63, 2**64 - 1)
 _FORMS = ("5a0002", "5a0003 5b000c 010000000000000002000000 5c0003", "5a0004 5b0001 5c0001 ffff")
-"""How a constant, a dictionary of three rows and a sequence begin."""
+"""These bytes begin a constant vector, a dictionary vector of three rows, and a sequence vector."""
 
 
 @cache
 def _seeds() -> list[tuple[bytes, int]]:
-    """Good requests, with their versions."""
+    """Return the seed corpus: valid requests, each with its protocol version."""
     seeds = [
         (one.body, one.version)
         for one in MESSAGES
@@ -46,7 +46,7 @@ def _seeds() -> list[tuple[bytes, int]]:
 
 
 def spoiled_message(random: Random) -> tuple[bytes, int]:
-    """A request, and the version as which it is to be read."""
+    """Return a randomly mutated request, and the protocol version with which to decode it."""
     body, version = random.choice(_seeds())
     data = bytearray(body)
     for _ in range(random.choice((1, 1, 1, 2, 4))):
@@ -56,7 +56,7 @@ def spoiled_message(random: Random) -> tuple[bytes, int]:
                 data[at] ^= 1 << random.randrange(8)
             case 2:
                 data[at] = random.choice((0, 1, 0x7F, 0x80, 0xFF))
-            case 3:  # Behind a zero stands the value of a field, more often than not.
+            case 3:  # A zero byte usually precedes the value of a field.
                 at = data.find(0, at) + 1
                 data[at : at + 1] = unsigned(random.choice(_NUMBERS))
             case 4:
@@ -72,7 +72,7 @@ def spoiled_message(random: Random) -> tuple[bytes, int]:
 
 
 def check_message(body: bytes, version: int) -> list[wire.ReadChunk] | None:
-    """The chunks of a request; None if it is refused as it should be. Whatever is raised is a finding."""
+    """Decode a request and return its validated chunks, or None if it is cleanly rejected. Any exception is a bug."""
     try:
         request = wire.decode_request(body, version)
         is_append = isinstance(request, wire.AppendRequest)
@@ -82,7 +82,7 @@ def check_message(body: bytes, version: int) -> list[wire.ReadChunk] | None:
             raise
         return None
     for chunk in chunks:
-        # Arrow's days end before 24:00:00, DuckDB's do not.
+        # DuckDB allows the time 24:00:00, which Arrow's full validation rejects.
         chunk.batch.validate(full="time64" not in str(chunk.batch.schema))
     return chunks
 

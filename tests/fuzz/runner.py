@@ -1,8 +1,7 @@
-"""Runs cases against a real server in a process of its own, beside a witness that must not be harmed.
+"""This module runs fuzz cases against a server process, while a well-behaved client, the witness, uses it too.
 
-What counts as found: an error of the kind that means a bug (XX000), a traceback in the server's log, a connection that
-the server does not end after its client did, a witness with a wrong or a late answer, memory, threads or descriptors
-that are not given back, a server that is gone.
+It reports internal errors (XX000), tracebacks in the server's log, connections that the server leaves open after the
+client has closed them, wrong or late results for the witness, leaks of memory, threads or sockets, and server crashes.
 """
 
 from __future__ import annotations
@@ -27,12 +26,12 @@ from .cases import Case, Dialect, Ending, Witness, make_case
 from .statements import GUARD, PASSWORD, SETUP
 
 _DEADLINE_S = 30.0
-"""For anything that should take milliseconds, on a machine that has other things to do."""
+"""This timeout is for operations that should take milliseconds. It allows for a busy machine."""
 _QUIET_S = 0.02
 _POOLED = 8
-"""Threads that stay once they were needed, whoever needed them."""
+"""This many threads may remain in pools once they have been started."""
 _HELD_S = 2.0
-"""A client that stays may hold a lock that others wait for."""
+"""An idle client disconnects after this long, since it may hold a lock that other clients wait for."""
 _KEPT_BYTES = 1 << 16
 _MOST_FINDINGS = 20
 _GROWTH_BYTES = 200 << 20
@@ -44,8 +43,10 @@ _RESET = struct.pack("ii", 1, 0)
 
 @dataclass
 class Report:
-    """What a run has found. memory: of the server after each tenth of the cases, in bytes. peak: the most it had.
-    slowest_case: seconds and number.
+    """A `Report` holds the findings and statistics of a run.
+
+    `memory` is the server's resident size in bytes after each tenth of the cases, and `peak` its maximum.
+    `slowest_case` is (seconds, case number).
     """
 
     cases: int = 0
@@ -58,7 +59,7 @@ class Report:
     peak: int = 0
 
     def found(self, what: str) -> None:
-        """Keep what was found, if not too much was already."""
+        """Record a finding, unless the maximum number has been reached."""
         if len(self.findings) < _MOST_FINDINGS:
             self.findings.append(what)
 
@@ -77,7 +78,7 @@ class Report:
 
 @dataclass(frozen=True, slots=True)
 class ServerProcess:
-    """A `duckraft serve` that runs. password: of the witness, empty where nobody has one."""
+    """This is a running `duckraft serve`. `password` is the witness's, or empty if no login is required."""
 
     process: subprocess.Popen[str]
     port: int
@@ -85,14 +86,14 @@ class ServerProcess:
     password: str
 
     def status(self, name: str) -> int:
-        """A number of /proc/PID/status: VmRSS and VmHWM in bytes, Threads."""
+        """Read a field of the server's /proc/PID/status, such as Threads, or VmRSS and VmHWM in bytes."""
         text = Path(f"/proc/{self.process.pid}/status").read_text()
         found = re.search(rf"^{name}:\s+(\d+)( kB)?", text, re.MULTILINE)
         assert found, name
         return int(found[1]) * (1024 if found[2] else 1)
 
     def sockets(self) -> int:
-        """How many it has open."""
+        """Return the number of sockets that the server has open."""
         count = 0
         for descriptor in Path(f"/proc/{self.process.pid}/fd").iterdir():
             with suppress(FileNotFoundError):
@@ -102,9 +103,9 @@ class ServerProcess:
 
 @contextmanager
 def server_process(protocol: str, folder: Path, *, guarded: bool) -> Iterator[ServerProcess]:
-    """Serve a new database by one protocol, until the block ends. guarded: everybody must log in.
+    """Serve a new database over one protocol until the block ends. With `guarded`, clients must log in.
 
-    Nodes talk to each other without a database, and always have to show who they are.
+    The protocol between nodes has no database, and always requires authentication.
     """
     log = folder / "server.log"
     if protocol == "nodes":
@@ -125,7 +126,7 @@ def server_process(protocol: str, folder: Path, *, guarded: bool) -> Iterator[Se
 
 
 def _serving(protocol: str, data: Path, *, guarded: bool) -> list[str]:
-    """Make the database; the command that serves it."""
+    """Create the test database, and return the command line that serves it."""
     with Database.open(data) as database:
         session = database.session()
         for sql in (*SETUP, GUARD) if guarded else SETUP:
@@ -145,7 +146,10 @@ def run(
     *,
     patient: bool,
 ) -> Report:
-    """Run these cases, so many at a time. patient: also wait for idle threads to end, which takes a while."""
+    """Run the numbered fuzz cases on `clients` concurrent connections, and return the findings.
+
+    With `patient`, also wait for the server's idle threads to exit, which is slow.
+    """
     report = Report(cases=len(numbers))
     begin = time.perf_counter()
     stop = threading.Event()
@@ -171,7 +175,7 @@ def run(
 
 
 def _watch(witness: Witness, seed: int, stop: threading.Event, report: Report) -> None:
-    """Let the witness work until the end."""
+    """Run the well-behaved client's checks until `stop` is set, recording their latency and any failure."""
     random = Random(seed)
     try:
         while not stop.is_set():
@@ -248,18 +252,18 @@ async def _run_case(case: Case, port: int, held: _Held, report: Report) -> None:
 
 
 class _Held:
-    """Connections of clients that stay for a while without a word."""
+    """This class keeps the connections of idle clients open for a while."""
 
     def __init__(self) -> None:
         self._clients: dict[asyncio.StreamWriter, asyncio.Task[None]] = {}
 
     def keep(self, writer: asyncio.StreamWriter, reading: asyncio.Task[None]) -> None:
-        """Close it later. reading: what reads the answers until then."""
+        """Schedule a connection to be closed later. The task `reading` consumes its responses until then."""
         self._clients[writer] = reading
         asyncio.get_running_loop().call_later(_HELD_S, self._drop, writer)
 
     def close(self) -> None:
-        """Close all that are left."""
+        """Close all remaining connections."""
         for writer in list(self._clients):
             self._drop(writer)
 
@@ -270,13 +274,13 @@ class _Held:
 
 
 class _Answers:
-    """What the server says; only the last of it is kept."""
+    """This class reads the server's responses on one connection, and retains the last 64 KiB."""
 
     def __init__(self) -> None:
         self.kept = b""
         self.size = 0
         self._last_at = 0.0
-        """When something came that is no empty line: those only ask whether the client is still there."""
+        """Data last arrived at this time. Empty lines do not count, since they are only keepalives."""
 
     async def read(self, reader: asyncio.StreamReader) -> None:
         """Read until the server ends the connection."""
@@ -288,16 +292,16 @@ class _Answers:
                 self.kept = (self.kept + piece)[-_KEPT_BYTES:]
 
     async def until_quiet(self) -> None:
-        """Wait until the server has said nothing for a moment."""
+        """Wait until the server has sent nothing for 20 ms."""
         size = -1
         while size != self.size:
             size = self.size
             await asyncio.sleep(_QUIET_S)
 
     async def until_end(self, reading: asyncio.Task[None]) -> None:
-        """Wait until `read` has come to its end, for as long as answers come: each may have waited for locks of others.
+        """Wait until the server closes the connection. Raises TimeoutError.
 
-        Raises TimeoutError.
+        Each response restarts the timeout, since each statement may have waited for another client's locks.
         """
         begin = time.monotonic()
         while not reading.done():
@@ -313,7 +317,7 @@ def _reset(writer: asyncio.StreamWriter) -> None:
 
 
 def _check_server(dialect: Dialect, server: ServerProcess, report: Report) -> None:
-    """Look at what the cases have left behind."""
+    """After a run, check that the server is alive, responsive, within its memory limits and has logged no traceback."""
     if server.process.poll() is not None:
         report.found(f"the server is gone: {server.process.returncode}\n{server.log.read_text()[-2000:]}")
         return
@@ -328,7 +332,7 @@ def _check_server(dialect: Dialect, server: ServerProcess, report: Report) -> No
 
 
 def _await_return(report: Report, what: str, count: Callable[[], int], before: int) -> None:
-    """Wait until there are no more of these than there were."""
+    """Wait until a resource's `count` has fallen back to `before`, and report a leak on timeout."""
     deadline = time.monotonic() + _DEADLINE_S
     while (now := count()) > before:
         if time.monotonic() > deadline:

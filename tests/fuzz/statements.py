@@ -1,4 +1,4 @@
-"""Statements for conversations that are going to be spoiled: good, bad and strange ones, none of which takes long."""
+"""This module supplies valid, invalid and unusual statements for the fuzzer to mutate. All of them run quickly."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ SETUP = (
     "CREATE TABLE witness (id BIGINT PRIMARY KEY, square BIGINT) SHARDS 2",
     "INSERT INTO fuzz SELECT i, 'row ' || i, i / 100 FROM range(100) t(i)",
 )
-"""The tables of the cases and of the witness are not the same."""
+"""The fuzz cases and the witness use separate tables."""
 
 _FIXED = (
     "",
@@ -54,7 +54,7 @@ _FIXED = (
 
 
 def statement(random: Random) -> str:
-    """A statement, or several, or none."""
+    """Return random SQL text, which may have any number of statements and may be invalid."""
     kind = random.random()
     if kind < 0.9:
         return random.choice(_FIXED)

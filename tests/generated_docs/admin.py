@@ -1,4 +1,4 @@
-"""The pages of the docs about admin commands and system tables, made from the registry."""
+"""This module generates the documentation of admin commands and system tables from their registry."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ In the syntax below, `[ ]` is optional and `|` separates alternatives. Quote nam
 """
 
 _ELSEWHERE = {"Sharding", "Locks", "Transactions"}
-"""Groups of commands that have a page of their own."""
+"""These groups of commands are documented on their own pages."""
 
 _TABLES = """\
 # System tables
@@ -54,7 +54,7 @@ and `node_error`, which says why a node did not answer within half a second. `al
 
 
 def commands_page() -> str:
-    """The page of admin commands, in Markdown."""
+    """Return the Markdown page of admin commands."""
     parts = [_COMMANDS.format(_listed(_other_names()))]
     groups = list(dict.fromkeys(one.group for one in COMMANDS))
     told = [one for one in COMMANDS if not one.lists and one.group not in _ELSEWHERE]
@@ -66,13 +66,13 @@ def commands_page() -> str:
 
 
 def system_tables_page() -> str:
-    """The page of system tables, in Markdown."""
+    """Return the Markdown page of system tables."""
     head = _TABLES.format(_listed(f"`{name}`" for name in PER_NODE_TABLES))
     return "\n".join([head, *map(_table, show.TABLES.values())])
 
 
 def _other_names() -> list[str]:
-    """The words of SHOW that are not the name of the system table."""
+    """Return Markdown for each SHOW command whose name differs from that of its system table."""
     shown = [(" ".join(one.words), one.lists) for one in COMMANDS if one.lists]
     return [f"`{words}` (`{table}`)" for words, table in shown if words != f"SHOW {table.upper()}"]
 
@@ -99,7 +99,7 @@ def _table(table: SystemTable) -> str:
 
 
 def _columns(table: SystemTable) -> tuple[tuple[SystemColumn, ...], str]:
-    """The columns of a table; or, if it has all those of one before it, its others and the name of that one."""
+    """Return (columns, ""), or (extra columns, other table's name) if a table ends with an earlier one's columns."""
     for other in show.TABLES.values():
         if other is table:
             break

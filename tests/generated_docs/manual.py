@@ -1,4 +1,4 @@
-"""The manual page, made from what `--help` prints. It is docs/duckraft.1, which goes into the wheel."""
+"""This module generates the man page docs/duckraft.1, which ships in the wheel, from the `--help` texts."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _FILES = (
 
 
 def manual() -> str:
-    """The page, in the language of man."""
+    """Return the man page as roff source."""
     return "\n".join(_lines()) + "\n"
 
 
@@ -54,12 +54,12 @@ def _usage(command: click.Command) -> str:
 
 
 def _context(command: click.Command) -> click.Context:
-    """It knows that `-h` is `--help`, for all commands, as when one runs."""
+    """Return a click context in which `-h` means `--help`, as it does when the command runs."""
     return click.Context(command, help_option_names=shell_command.context_settings["help_option_names"])
 
 
 def _text(text: str) -> Iterator[str]:
-    """Paragraphs; those that begin with click's mark \\b keep their lines."""
+    """Yield the roff lines for a help text. Paragraphs with click's no-rewrap marker keep their line breaks."""
     for paragraph in cleandoc(text).split("\n\n"):
         is_kept = paragraph.startswith("\b")
         lines = [_escaped(line) for line in paragraph.removeprefix("\b\n").splitlines()]
@@ -76,6 +76,6 @@ def _options(command: click.Command) -> Iterator[str]:
 
 
 def _escaped(text: str) -> str:
-    """`text` as it stands: no backslash, hyphen or point of it is one of the language."""
+    """Collapse whitespace, and escape backslashes, hyphens and a leading control character for roff."""
     escaped = re.sub(r"\s+", " ", text).replace("\\", "\\e").replace("-", "\\-")
     return f"\\&{escaped}" if escaped.startswith((".", "'")) else escaped

@@ -1,4 +1,4 @@
-"""The page of the docs about metrics, made from their definitions."""
+"""This module generates the documentation of metrics from their definitions."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ _GROUPS: tuple[tuple[str, Iterable[Metric[Any]]], ...] = (
 
 
 def page() -> str:
-    """The whole page, in Markdown."""
+    """Return the Markdown page of metrics."""
     questions = "".join(f"| {question} | `{query}` |\n" for question, query in _QUESTIONS.items())
     parts = [_HEAD + questions]
     for group, metrics in _GROUPS:

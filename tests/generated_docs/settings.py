@@ -1,4 +1,4 @@
-"""The page of the docs about settings, made from their definitions."""
+"""This module generates the documentation of settings from their definitions."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ memory_limit = "8GB"
 
 
 def page() -> str:
-    """The whole page, in Markdown."""
+    """Return the Markdown page of settings."""
     own = [
         (one.is_global, (one.name, f"`{one.default}`", one.values.takes, one.description))
         for one in SESSION_SETTINGS.values()

@@ -1,6 +1,6 @@
-"""`python -m tests.isolation`: hunt for what an isolation level or a crash must not let happen.
+"""`python -m tests.isolation` searches for isolation anomalies and for damage after crashes.
 
-The exit code is 1 if something was found; it is printed with the transactions that it takes.
+It prints each finding with the transactions involved, and exits with 1 if there is any.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from .history import Level
 from .runner import Run, Settings, atomic_reads, run
 
 _SHOWN = 3
-"""How many anomalies of each kind are printed."""
+"""This many anomalies of each kind are printed."""
 
 
 @click.group()
@@ -117,7 +117,7 @@ def _store(place: Path | None, shards: int, groups: int | None, *, plain: bool) 
 
 
 def _judge(level: Level, found: Run) -> bool:
-    """Print what the checker says of a run, and return whether the level held."""
+    """Check a run's history, print the results, and return whether it satisfies the isolation level."""
     retried = ", ".join(f"{count} × {state}" for state, count in sorted(found.retried.items())) or "none"
     click.echo(
         f"{level}: {len(found.history)} attempts in {found.seconds:.1f} s"
@@ -132,7 +132,7 @@ def _judge(level: Level, found: Run) -> bool:
 
 
 def _tell(report: Report, level: Level) -> bool:
-    """Print the first anomalies of each kind that the level excludes; whether there are none."""
+    """Print the first anomalies of each kind that the isolation level forbids. Return True if there are none."""
     told: dict[str, int] = {}
     for anomaly in report.against(level):
         told[anomaly.kind.label] = told.get(anomaly.kind.label, 0) + 1

@@ -1,12 +1,12 @@
-"""A bank that is killed: accounts on all shards, writers that move money, readers that sum, and SIGKILL at any moment.
+"""This crash test transfers money between accounts on all shards, sums the balances, and sends SIGKILL at random.
 
-Every life of the bank is a process of its own. It opens the database, which repairs what the last one left, audits the
-books, and goes to work until it is killed. It reports each transfer after its COMMIT has returned. The audit demands
-that all money is there, that each reported transfer is in the ledger, and that the balances are just what the ledger
-says, so that no transfer is half done.
+Each round is a process of its own. It opens the database, which runs recovery, audits it, and runs the workload until
+it is killed. It reports each transfer after its COMMIT has returned. The audit requires that the total is unchanged,
+that each reported transfer is in the ledger, and that the balances match the ledger, so that no transfer is partly
+applied.
 
-The processes are forked from one that has everything imported and never opens a database or starts a thread, which
-makes a life cheap.
+Rounds are cheap, since they are forked from a process that has imported everything and never opens a database or starts
+a thread.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from .history import Level
 
 SHARDS = 8
 OPENING = 1000
-"""What each account has at first."""
+"""Each account starts with this balance."""
 
 _TABLES = (
     "CREATE TABLE IF NOT EXISTS account (id BIGINT PRIMARY KEY, balance BIGINT NOT NULL) SHARD BY HASH (id)",
@@ -51,15 +51,15 @@ _TRANSFERS_MAX = 25
 _LAST_BREATH_S_MAX = 0.03
 
 _YOUNG = 0.2
-"""Part of the lives that are killed while they open the database, or soon after."""
+"""This fraction of the rounds is killed while opening the database, or soon after."""
 
 _PAUSE_S = 0.01
-"""Between two sums of a reader, so that writers get most of the processors."""
+"""A reader pauses this long between sums, so that writers get most of the CPU."""
 
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """seconds: after which no new life begins. kills: after how many it ends; with 0 one life lasts all the seconds."""
+    """The test ends after `seconds` or after `kills` kills. If `kills` is 0, one round lasts the whole time."""
 
     seconds: float
     kills: int
@@ -71,7 +71,7 @@ class Settings:
 
 @dataclass(frozen=True, slots=True)
 class Fate:
-    """When a life is killed: `wait_s` after it has reported so many transfers or, if young, after its birth."""
+    """A process is killed `wait_s` after it has reported `transfers` transfers or, if `young`, after it starts."""
 
     wait_s: float
     transfers: int = 0
@@ -80,9 +80,9 @@ class Fate:
 
 @dataclass(slots=True)
 class Books:
-    """What the bank has reported in all its lives. acknowledged: transfers whose COMMIT returned.
+    """This holds the results of all rounds. `acknowledged` has the transfers whose COMMIT returned.
 
-    opening_s: how long the last life that was not killed before took to open the database and audit it.
+    `opening_s` is the latest measured time to open and audit the database.
     """
 
     acknowledged: set[int] = field(default_factory=set)
@@ -95,13 +95,13 @@ class Books:
     rest: bytes = b""
 
     def take_all(self, data: bytes) -> None:
-        """Note the lines that are complete; the rest waits for more."""
+        """Record each complete line of the child process's output, and buffer the remainder."""
         *lines, self.rest = (self.rest + data).split(b"\n")
         for line in lines:
             self.take(line.decode())
 
     def take(self, line: str) -> None:
-        """Note a line that a life of the bank has written."""
+        """Count one event that the child process reported. An unrecognized line is recorded as a failure."""
         word, _, rest = line.partition(" ")
         match word:
             case "moved":
@@ -123,7 +123,10 @@ class Books:
 
 
 def run(settings: Settings, tell: Callable[[str], None]) -> Books:
-    """Live and die until time or kills are used up, then audit once more. The files stay if something was wrong."""
+    """Start and kill the workload until the time or kill limit, audit once more, and return the results.
+
+    After a failure, the database's files are kept.
+    """
     folder = Path(tempfile.mkdtemp(prefix="duckraft-bank-"))
     rng = random.Random(settings.seed)
     books = Books()
@@ -150,7 +153,7 @@ def run(settings: Settings, tell: Callable[[str], None]) -> Books:
 
 
 def _live(folder: Path, settings: Settings, life: int, books: Books, fate: Fate | None) -> None:
-    """One life, as a process. fate: None for one that only audits."""
+    """Fork a process that runs the workload, and kill it as `fate` says. If `fate` is None, it only audits."""
     reading, writing = os.pipe()
     child = os.fork()
     if child == 0:
@@ -164,7 +167,7 @@ def _live(folder: Path, settings: Settings, life: int, books: Books, fate: Fate 
             books.kills += 1
             if why:
                 books.wrong.append(f"life {life}: {why}")
-            while data := os.read(reading, 1 << 16):  # What it had said before.
+            while data := os.read(reading, 1 << 16):  # Drain what it wrote before the kill.
                 books.rest += data
             books.take_all(b"")
     finally:
@@ -177,7 +180,10 @@ def _live(folder: Path, settings: Settings, life: int, books: Books, fate: Fate 
 
 
 def _listen(reading: int, books: Books, fate: Fate | None) -> str | None:
-    """Take what a life reports until it ends by itself (None) or its time has come ("", or what is wrong with it)."""
+    """Record a child process's reports until it exits or must be killed.
+
+    Return None if it exited, "" if its planned kill is due, or a failure message if it timed out.
+    """
     born = time.monotonic()
     books.rest = b""
     audits, before = books.audits, len(books.acknowledged)
@@ -210,10 +216,10 @@ def _listen(reading: int, books: Books, fate: Fate | None) -> str | None:
 def _be_the_bank(
     folder: Path, settings: Settings, life: int, books: Books, writing: int, works: bool
 ) -> None:
-    """The process of one life. Does not return."""
+    """In the child process, open and audit the database, run the workload if `works`, and exit without returning."""
 
     def report(line: str) -> None:
-        # One write of few bytes is never torn.
+        # A single short write to a pipe is atomic.
         os.write(writing, f"{' '.join(line.split())[:400]}\n".encode())
 
     status = 1
@@ -236,7 +242,7 @@ def _be_the_bank(
 
 
 def make_accounts(execute: Execute, accounts: int) -> None:
-    """Make the tables and the accounts, all in one statement, if they are not there."""
+    """Create the tables and accounts if they are missing. All accounts are inserted by one statement."""
     for definition in _TABLES:
         execute(definition)
     if execute("SELECT count(*) FROM account") == [(0,)]:
@@ -244,7 +250,8 @@ def make_accounts(execute: Execute, accounts: int) -> None:
 
 
 def audit(execute: Execute, accounts: int, acknowledged: set[int]) -> Iterator[str]:
-    """What is wrong with the books, a line each."""
+    """Yield a message for each violation: a missing account, a wrong total, or a partial, lost or duplicate transfer.
+    """
     books = execute(_BOOKS)
     if len(books) != accounts:
         yield f"accounts: {len(books)} of {accounts} are there"
@@ -264,7 +271,7 @@ def audit(execute: Execute, accounts: int, acknowledged: set[int]) -> Iterator[s
 def work_until(
     over: threading.Event, store: Store, settings: Settings, life: int, report: Callable[[str], None]
 ) -> None:
-    """All threads of a life, until `over` is set, which the first of them that fails does."""
+    """Run the writer, reader and checkpoint threads until `over` is set. A thread that fails sets it."""
 
     def guarded(work: Callable[[random.Random], None], name: str) -> None:
         rng = random.Random(f"{settings.seed} {life} {name}")
@@ -315,14 +322,14 @@ def work_until(
         try:
             beside("CHECKPOINT")
         except Error as error:
-            if error.sqlstate != "55006":  # Others were in its way all the time.
+            if error.sqlstate != "55006":  # Other transactions kept blocking the checkpoint.
                 raise
 
     others: list[tuple[Callable[[random.Random], None], str]] = [
         (sum_once, "reader 1"),
         (sum_twice, "reader 2"),
     ]
-    if not settings.plain:  # DuckDB refuses a CHECKPOINT while others write.
+    if not settings.plain:  # DuckDB rejects a CHECKPOINT during concurrent writes.
         others.append((check_point, "checkpoints"))
     for work, name in others:
         threads.append(threading.Thread(target=guarded, args=(work, name)))
@@ -339,7 +346,7 @@ def _expect(found: object, expected: object, what: str, report: Callable[[str], 
 
 @dataclass(slots=True)
 class _Teller:
-    """Moves money, one transfer after the other. number: of the next one."""
+    """A teller makes transfers in one session. `number` is the ID of its latest transfer."""
 
     store: Store
     accounts: int
@@ -351,7 +358,7 @@ class _Teller:
         self.execute = self.store.connect()
 
     def move(self, rng: random.Random) -> None:
-        """One transfer, in a transaction of any level; the order of its statements is any, too."""
+        """Attempt one random transfer, with a random isolation level and statement order, and report its outcome."""
         source, target = rng.sample(range(self.accounts), 2)
         amount = rng.randint(1, 50)
         self.number += 1

@@ -1,6 +1,6 @@
-"""The isolation levels by their meaning, tried in every order: for histories of a few transactions.
+"""This module checks small histories against the definitions of the isolation levels by trying every commit order.
 
-It shares nothing with the checker but the form of a history, which is why the two can be compared.
+It shares only the history format with the checker, so each can test the other.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ State = dict[Key, tuple[int, ...]]
 
 
 def allowed(history: Sequence[Transaction], level: Level) -> bool:
-    """Whether some order of commits explains every read of the committed transactions. All outcomes must be known."""
+    """Return whether some commit order explains all committed reads at this level. All outcomes must be known."""
     committed = [each for each in history if each.outcome is Outcome.OK]
     return any(_explains(order, level) for order in permutations(committed))
 
@@ -31,7 +31,7 @@ def _explains(order: Sequence[Transaction], level: Level) -> bool:
 
 
 def _fits(order: Sequence[Transaction], states: Sequence[State], position: int, level: Level) -> bool:
-    """Whether the transaction at `position` can have read what it read, when each one's writes show at its commit."""
+    """Return whether one transaction's reads are possible in this commit order, at this isolation level."""
     transaction = order[position]
     now = states[position]
     if level is Level.SERIALIZABLE:
@@ -49,7 +49,10 @@ def _fits(order: Sequence[Transaction], states: Sequence[State], position: int, 
 
 
 def _reads_match(transaction: Transaction, states: Sequence[Sequence[State]]) -> bool:
-    """Whether each read shows one of the first states, or one of the last once the transaction has written the key."""
+    """Return whether each read matches a possible database state followed by the transaction's own appends.
+
+    The possible states are `states[0]`, or `states[-1]` once the transaction has written the key.
+    """
     own: dict[Key, tuple[int, ...]] = defaultdict(tuple)
     for operation in transaction.operations:
         match operation:

@@ -1,17 +1,18 @@
-"""Which isolation levels a history of appends and reads violates, and why.
+"""This module finds which isolation levels a history of list appends and reads violates, and why.
 
-Promises: every anomaly reported is one, whatever the database did (`tests/isolation/test_checker.py` compares with
-brute force); a history without any, in which each key was read at the end, is serializable. The time is about in
-proportion to the length of the history.
-By Adya's definitions a level excludes cycles of dependencies:
+It reports no false positives, whatever the database did (`tests/isolation/test_checker.py` compares it with brute
+force). A history without anomalies is serializable if every key was read at its end. The run time is roughly linear in
+the length of the history.
 
-    ww      T2 appended right behind a value of T1                                G0: ww only
+In Adya's definitions, each level forbids certain cycles of dependencies:
+
+    ww      T2 appended directly after a value of T1                              G0: ww only
     wr      T2 read a list that ends with a value of T1                           G1c: ww and wr
     rw      T1 read a list, and T2 appended the next value to it                  G-single: one rw
-    rt      T1 was over before T2 began (with `real_time`)                        G2-item: several rw
+    rt      T1 ended before T2 began (with `real_time`)                           G2-item: several rw
 
-Snapshot isolation, which is what repeatable read means here, allows a cycle only if two rw edges are neighbours in it;
-one with several rw edges and none beside another is called G-nonadjacent.
+Repeatable read means snapshot isolation here, which allows a cycle only if it has two adjacent rw edges. A cycle with
+several rw edges, none of them adjacent, is called G-nonadjacent.
 """
 
 from __future__ import annotations
@@ -31,29 +32,29 @@ _FLOWS = frozenset({Label.WW, Label.WR})
 _ALL = frozenset({Label.WW, Label.WR, Label.RW})
 
 _TRIES = 100
-"""From how many edges of a component a cycle is looked for: no verdict hangs on it, only how short the cycle is."""
+"""The cycle search starts from this many edges per component. This affects the cycle's length, but no verdict."""
 
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """What `check` found."""
+    """A `Report` lists the anomalies that `check` found in a history."""
 
     anomalies: tuple[Anomaly, ...]
     transactions: int
-    """How many committed."""
+    """This many transactions committed."""
 
     @property
     def violated(self) -> frozenset[Level]:
-        """The levels that exclude something that happened."""
+        """Return the isolation levels that forbid at least one of the anomalies."""
         weakest = min((each.kind.level for each in self.anomalies), default=None)
         return frozenset(level for level in Level if weakest is not None and level >= weakest)
 
     def against(self, level: Level) -> tuple[Anomaly, ...]:
-        """The anomalies that this level excludes."""
+        """Return the anomalies that this isolation level forbids."""
         return tuple(each for each in self.anomalies if each.kind.level <= level)
 
     def counts(self) -> dict[str, int]:
-        """How often each kind was found. Of cycles that hang together only one of a kind is told."""
+        """Count the anomalies by kind. Connected cycles of the same kind count once."""
         found: dict[str, int] = defaultdict(int)
         for each in self.anomalies:
             found[each.kind.label + (" in real time" if each.real_time else "")] += 1
@@ -68,9 +69,9 @@ class Report:
 
 
 def check(history: Sequence[Transaction], *, real_time: bool = False) -> Report:
-    """Find the anomalies of a history.
+    """Return a report of the isolation anomalies in a history.
 
-    real_time: also what contradicts the clock, such as a read that lacks what was committed before its transaction
+    `real_time` adds violations of real-time order, such as a read that misses a commit from before its transaction
     began. Raises ValueError if a value was appended to a key twice.
     """
     versions = find_versions(history)
@@ -88,7 +89,7 @@ def check(history: Sequence[Transaction], *, real_time: bool = False) -> Report:
 
 
 def _dependencies(history: Sequence[Transaction], versions: Versions) -> Graph:
-    """The graph of ww, wr and rw edges. Nodes are indexes into the history."""
+    """Build the graph of ww, wr and rw dependencies. Its nodes are indexes into the history."""
     graph = Graph(len(history))
     for key, found in versions.keys.items():
         for edge in (*_write_edges(key, found, history), *_read_edges(key, found, history)):
@@ -97,7 +98,7 @@ def _dependencies(history: Sequence[Transaction], versions: Versions) -> Graph:
 
 
 def _write_edges(key: Key, found: KeyVersions, history: Sequence[Transaction]) -> Iterator[Edge]:
-    """From each writer to the next, and from the last to those whose values nobody saw."""
+    """Yield a key's ww edges: from each writer to the next, and from the last to those whose values were never read."""
     before: int | None = None
     for writer, value in zip(found.writers, found.order, strict=True):
         if writer is not None:
@@ -110,7 +111,7 @@ def _write_edges(key: Key, found: KeyVersions, history: Sequence[Transaction]) -
 
 
 def _read_edges(key: Key, found: KeyVersions, history: Sequence[Transaction]) -> Iterator[Edge]:
-    """To each reader from the writer of what it saw last; from it to the writer of what it saw not."""
+    """Yield for each read of a key a wr edge from the last writer it saw, and rw edges to the next writers."""
     for read in found.reads:
         if read.length and (writer := found.writers[read.length - 1]) is not None:
             yield Edge(writer, read.reader, Label.WR, key, found.order[read.length - 1])
@@ -124,12 +125,12 @@ def _read_edges(key: Key, found: KeyVersions, history: Sequence[Transaction]) ->
 
 
 def _appended(transaction: Transaction, key: Key, seen: Collection[int]) -> int:
-    """The first value that it appended to the key and that is not among the seen ones."""
+    """Return the first value that a transaction appended to a key and that is not in `seen`."""
     return next(each.value for each in transaction.appends() if each.key == key and each.value not in seen)
 
 
 def _add_time(graph: Graph, history: Sequence[Transaction], committed: Sequence[int]) -> None:
-    """rt edges. They lead over one node for each end of a transaction, in the order of time, so that they stay few."""
+    """Add real-time edges to the graph. They pass through a chain of commit-time nodes, to keep their number linear."""
     ended = sorted(
         (history[index].end_ns, index) for index in committed if history[index].outcome is Outcome.OK
     )
@@ -145,7 +146,7 @@ def _add_time(graph: Graph, history: Sequence[Transaction], committed: Sequence[
 
 
 def _lost_updates(history: Sequence[Transaction], versions: Versions) -> Iterator[Anomaly]:
-    """Transactions that read the same list of a key, and each appended to it."""
+    """Yield an anomaly for each set of transactions that read the same version of a key and all appended to it."""
     for key, found in versions.keys.items():
         writers = {*found.writers, *found.unseen}
         updates: dict[int, dict[int, None]] = defaultdict(dict)
@@ -161,9 +162,9 @@ def _lost_updates(history: Sequence[Transaction], versions: Versions) -> Iterato
 
 
 def _stale_reads(history: Sequence[Transaction], versions: Versions) -> Iterator[Anomaly]:
-    """Reads that lack a value committed before their transaction began, or that it has read before."""
+    """Yield an anomaly for each read missing a value that its transaction read earlier or that committed before it."""
     for key, found in versions.keys.items():
-        # For each length, the transaction that ended first of those whose values come later in the list.
+        # For each list length, find the earliest commit among the writers of later values.
         first: list[int | None] = [None] * (len(found.order) + 1)
         first[-1] = _ended_first(history, found.unseen)
         for length in range(len(found.order) - 1, -1, -1):
@@ -187,7 +188,7 @@ def _stale_reads(history: Sequence[Transaction], versions: Versions) -> Iterator
 
 
 def _ended_first(history: Sequence[Transaction], indexes: Iterable[int | None]) -> int | None:
-    """The one whose commit was known first; None if none is known to have committed."""
+    """Return the index of the transaction whose commit was acknowledged first, or None if none was."""
     known = (index for index in indexes if index is not None and history[index].outcome is Outcome.OK)
     return min(known, key=lambda index: history[index].end_ns, default=None)
 
@@ -195,7 +196,7 @@ def _ended_first(history: Sequence[Transaction], indexes: Iterable[int | None]) 
 def _cycles(
     graph: Graph, writes: frozenset[Label], flows: frozenset[Label], everything: frozenset[Label]
 ) -> list[tuple[Kind, Path]]:
-    """A short cycle of each kind from each component that has one."""
+    """Return (anomaly kind, short cycle) for each kind of cycle in each strongly connected component."""
     found = (
         *((Kind.G0, _shortest(graph, Label.WW, writes, each)) for each in graph.components(writes)),
         *((Kind.G1C, _shortest(graph, Label.WR, flows, each)) for each in graph.components(flows)),
@@ -214,7 +215,7 @@ def _cycles(
 def _shortest(
     graph: Graph, first: Label, labels: frozenset[Label], component: set[int], at_least: int = 1
 ) -> Path | None:
-    """The shortest cycle found that begins with an edge labelled `first` and has `at_least` so many of them."""
+    """Return the shortest cycle found that starts with a `first` edge and has `at_least` such edges, or None."""
     cycles = [
         (edge, *rest)
         for edge in islice(graph.edges({first}, component), _TRIES)
@@ -227,7 +228,7 @@ def _shortest(
 def _single_or_nonadjacent(
     graph: Graph, flows: frozenset[Label], everything: frozenset[Label], states: set[State]
 ) -> tuple[Kind, Path | None]:
-    """A cycle with one rw edge, or else one with several and none beside another."""
+    """Return (G-single, a cycle with one rw edge), or else (G-nonadjacent, a cycle without adjacent ones or None)."""
     nodes = {node for node, _ in states}
     starts = [
         edge
@@ -254,8 +255,8 @@ def _single_or_nonadjacent(
 
 
 def _describe(kind: Kind, cycle: Path, history: Sequence[Transaction]) -> Anomaly:
-    """The anomaly of a cycle: a line for each edge, then the transactions."""
-    # Moments are no transactions: an rt edge leads from the last transaction to the next one.
+    """Return the anomaly for a dependency cycle, whose text explains each edge and lists the transactions."""
+    # Skip the commit-time nodes, so that an rt edge is shown between two transactions.
     while cycle[0].source >= len(history):
         cycle = (*cycle[1:], cycle[0])
     lines: list[str] = []

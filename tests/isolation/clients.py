@@ -1,7 +1,7 @@
-"""Databases to run histories against: duckraft, and one plain DuckDB to try the oracles on.
+"""This module adapts the databases under test: duckraft, and plain DuckDB for validating the oracles.
 
-Both take the same statements but for the sharding clause, which the plain one leaves out, and the isolation level,
-which it does not know: it always gives snapshots.
+Both accept the same statements. Plain DuckDB ignores the sharding clause and the isolation level, and always provides
+snapshot isolation.
 """
 
 from __future__ import annotations
@@ -24,41 +24,41 @@ from tests.engine.cluster.distributed.in_process import InProcess
 from .history import Level
 
 Execute = Callable[..., list[Row]]
-"""Runs one statement, with or without parameters, and returns its rows. Raises errors.Error with an SQLSTATE."""
+"""This callable runs a statement with optional parameters and returns its rows. Raises errors.Error."""
 
 
 class Store(Protocol):
-    """A database that several threads use, each with a session of its own."""
+    """A `Store` is a database that several threads use, each with its own session."""
 
     def connect(self) -> Execute:
-        """A new session."""
+        """Open a session, and return a function that runs statements in it."""
         ...
 
     def begin(self, level: Level) -> str:
-        """The statement that begins a transaction of this level."""
+        """Return the statement that begins a transaction at this isolation level."""
         ...
 
     def retryable(self, level: Level) -> frozenset[str]:
-        """The SQLSTATEs after which the same transaction of this level may succeed when it is run again."""
+        """Return the SQLSTATEs after which a transaction at this isolation level may be retried."""
         ...
 
     def has_savepoints(self, level: Level) -> bool:
-        """Whether a transaction of this level can undo a part of itself."""
+        """Return whether transactions at this isolation level support ROLLBACK TO SAVEPOINT."""
         ...
 
     def close(self) -> None:
-        """Close it with all its sessions."""
+        """Close the database and all its sessions."""
         ...
 
 
 class Sharded:
-    """duckraft, in memory or in a directory."""
+    """This store is an embedded duckraft database, in memory or in a directory."""
 
     def __init__(self, path: Path | None, shards: int) -> None:
         self.database = Database.open(path, shards=shards)
 
     def connect(self) -> Execute:
-        """A new session."""
+        """Open a session, and return a function that runs statements in it."""
         session = self.database.session()
 
         def execute(sql: str, parameters: Parameters = None) -> list[Row]:
@@ -68,15 +68,15 @@ class Sharded:
         return execute
 
     def begin(self, level: Level) -> str:
-        """`BEGIN ISOLATION LEVEL …`."""
+        """Return `BEGIN ISOLATION LEVEL …` for this level."""
         return f"BEGIN ISOLATION LEVEL {level.sql}"
 
     def retryable(self, level: Level) -> frozenset[str]:
-        """Deadlocks; and serialization failures, where a transaction cannot go on with newer rows."""
+        """Return the SQLSTATEs to retry: deadlocks and, above READ COMMITTED, serialization failures."""
         return frozenset({"40P01"} if level <= Level.READ_COMMITTED else {"40001", "40P01"})
 
     def has_savepoints(self, level: Level) -> bool:
-        """All but those on a snapshot."""
+        """Return whether savepoints can be used, which is at every level but REPEATABLE READ."""
         return level is not Level.REPEATABLE_READ
 
     def close(self) -> None:
@@ -85,7 +85,7 @@ class Sharded:
 
 
 class Grouped(Sharded):
-    """Tables whose shards are groups, each a database of this process."""
+    """This store distributes its tables over replication groups, each of which is a database in this process."""
 
     def __init__(self, path: Path | None, groups: int) -> None:
         super().__init__(path and path / "home", 1)
@@ -98,7 +98,7 @@ class Grouped(Sharded):
         self._ending.start()
 
     def connect(self) -> Execute:
-        """A new session. What it makes is spread over all groups."""
+        """Open a session, and return a function that runs SQL in it and distributes new tables over all groups."""
         execute = super().connect()
 
         def over_groups(sql: str, parameters: Parameters = None) -> list[Row]:
@@ -108,7 +108,7 @@ class Grouped(Sharded):
         return over_groups
 
     def close(self) -> None:
-        """Close all databases."""
+        """Stop the deadlock detector, and close all databases."""
         self._over.set()
         self._ending.join()
         super().close()
@@ -122,13 +122,13 @@ class Grouped(Sharded):
 
 
 class Plain:
-    """One plain DuckDB."""
+    """This store is a single plain DuckDB database."""
 
     def __init__(self, path: Path | None = None) -> None:
         self.connection = duckdb.connect(str(path) if path is not None else ":memory:")
 
     def connect(self) -> Execute:
-        """A new connection to the same database."""
+        """Open a connection, and return a function that runs statements on it without their SHARD BY clause."""
         connection = self.connection.cursor()
 
         def execute(sql: str, parameters: Parameters = None) -> list[Row]:
@@ -137,15 +137,15 @@ class Plain:
         return execute
 
     def begin(self, level: Level) -> str:
-        """`BEGIN`: whatever the level, DuckDB gives a snapshot."""
+        """Return `BEGIN` for every level, since DuckDB always provides snapshot isolation."""
         return "BEGIN"
 
     def retryable(self, level: Level) -> frozenset[str]:
-        """Conflicts. Of two who insert a key at a time, one is told of a duplicate that it cannot see."""
+        """Return the SQLSTATEs to retry: write conflicts, and duplicate keys, which concurrent inserts cause."""
         return frozenset({"40001", "23505"})
 
     def has_savepoints(self, level: Level) -> bool:
-        """DuckDB has none."""
+        """Return False, since DuckDB has no savepoints."""
         return False
 
     def close(self) -> None:
@@ -154,9 +154,9 @@ class Plain:
 
 
 def transaction(execute: Execute, begin: str | None, work: Callable[[], None]) -> Error | None:
-    """Run `work` between `begin` and COMMIT, or without them for None.
+    """Run `work` between the statement `begin` and COMMIT, or in autocommit mode if `begin` is None.
 
-    Returns the error that ended it, rolled back; None if it committed.
+    Return None on success. On a database error, roll back and return the error.
     """
     committing = False
     try:

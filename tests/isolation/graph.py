@@ -1,7 +1,7 @@
-"""Directed graphs with labelled edges: strongly connected components, and short cycles that have wanted labels.
+"""This module finds strongly connected components and short paths in directed graphs with labeled edges.
 
-Nodes are the numbers from 0 on. Everything takes time in proportion to the edges it looks at, and nothing recurses, so
-that histories of many thousand transactions are no trouble.
+Nodes are numbered from 0. All algorithms are iterative and linear in the edges that they visit, so they handle
+histories of many thousands of transactions.
 """
 
 from __future__ import annotations
@@ -16,21 +16,21 @@ from .history import Key
 
 
 class Label(Enum):
-    """Why one transaction comes before another."""
+    """A label says why an edge's source transaction precedes its target."""
 
     WW = "ww"
-    """The other overwrote what it wrote."""
+    """The target overwrote what the source wrote."""
     WR = "wr"
-    """The other read what it wrote."""
+    """The target read what the source wrote."""
     RW = "rw"
-    """The other overwrote what it read."""
+    """The target overwrote what the source read."""
     RT = "rt"
-    """It was over before the other began."""
+    """The source ended before the target began."""
 
 
 @dataclass(frozen=True, slots=True)
 class Edge:
-    """source comes before target, because of `value` in the list of `key`; an rt edge has neither."""
+    """`source` precedes `target` because of `value` in the list of `key`. An rt edge has no key or value."""
 
     source: int
     target: int
@@ -42,38 +42,38 @@ class Edge:
 Path = tuple[Edge, ...]
 
 State = tuple[int, bool]
-"""A node, and whether an rw edge led to it."""
+"""A state is a node, and whether an rw edge led to it."""
 
 _State = TypeVar("_State")
 
 
 class Graph:
-    """Grows by `add`; at most one edge of each label from one node to another."""
+    """This directed graph has at most one edge of each label from one node to another."""
 
     def __init__(self, nodes: int) -> None:
         self.outgoing: list[dict[tuple[int, Label], Edge]] = [{} for _ in range(nodes)]
 
     def add(self, edge: Edge) -> None:
-        """Put an edge in, unless there is one of this label or it leads to where it begins."""
+        """Add an edge, unless it is a self-loop or its nodes already have an edge with this label."""
         if edge.source != edge.target:
             self.outgoing[edge.source].setdefault((edge.target, edge.label), edge)
 
     def add_node(self) -> int:
-        """One more node, without edges."""
+        """Add a node without edges, and return its number."""
         self.outgoing.append({})
         return len(self.outgoing) - 1
 
     def edges(self, labels: Collection[Label], among: Iterable[int]) -> Iterable[Edge]:
-        """The edges of these labels that begin in these nodes."""
+        """Iterate over the edges that have one of these labels and start at one of these nodes."""
         return (edge for node in among for edge in self.outgoing[node].values() if edge.label in labels)
 
     def components(self, labels: Collection[Label]) -> list[set[int]]:
-        """The strongly connected components of more than one node, over the edges of these labels."""
+        """Return the strongly connected components of two or more nodes, using only edges with these labels."""
         successors = [[target for target, label in edges if label in labels] for edges in self.outgoing]
         return [set(each) for each in strongly_connected(successors) if len(each) > 1]
 
     def path(self, start: int, goal: int, labels: Collection[Label], within: Collection[int]) -> Path | None:
-        """A shortest path over edges of these labels and nodes of `within`; None if there is none."""
+        """Return a shortest path that uses only these edge labels and the nodes `within`, or None."""
         return _search(
             start,
             lambda node: node == goal,
@@ -85,9 +85,10 @@ class Graph:
         )
 
     def components_without_adjacent_rw(self, labels: Collection[Label]) -> list[set[State]]:
-        """Components of the graph whose nodes are states, and where no rw edge follows another.
+        """Return the strongly connected components when no rw edge may follow another.
 
-        A walk that comes back to its state is a cycle in which no two rw edges are neighbours, and the reverse.
+        Their members are (node, reached by an rw edge) states. Closed walks over states correspond exactly to cycles
+        without adjacent rw edges.
         """
         successors: list[list[int]] = []
         for edges in self.outgoing:
@@ -103,7 +104,7 @@ class Graph:
     def path_without_adjacent_rw(
         self, start: State, goal: State, labels: Collection[Label], within: Collection[State]
     ) -> Path | None:
-        """A shortest path over these states in which no two rw edges are neighbours."""
+        """Return a shortest path through the states `within` that has no adjacent rw edges, or None."""
 
         def onward(state: State) -> Iterable[tuple[State, Edge]]:
             node, came_by_rw = state
@@ -121,7 +122,7 @@ def _search(
     is_goal: Callable[[_State], bool],
     onward: Callable[[_State], Iterable[tuple[_State, Edge]]],
 ) -> Path | None:
-    """Breadth first: the edges of a shortest way, which has at least one edge, from `start` to a goal."""
+    """Search breadth-first, and return the edges of a shortest non-empty path from `start` to a goal, or None."""
     came_by: dict[_State, tuple[_State, Edge]] = {}
     queue = deque([start])
     while queue:
@@ -140,7 +141,7 @@ def _search(
 
 
 def strongly_connected(successors: Sequence[Sequence[int]]) -> list[list[int]]:
-    """Tarjan's algorithm, with a stack of its own: all components, each before those that lead to it."""
+    """Return all strongly connected components in reverse topological order, by an iterative Tarjan's algorithm."""
     order = [-1] * len(successors)
     lowest = [0] * len(successors)
     on_stack = [False] * len(successors)

@@ -1,7 +1,7 @@
-"""What clients saw of a database: transactions that append values to lists and read whole lists.
+"""This module defines histories: transactions that append to lists and read them, as their clients observed them.
 
-A list shows in which order its values were appended, so one read tells the history of its key. That holds only if no
-value is appended to one key twice, which whoever makes a history sees to.
+A list shows the order of its appends, so one read reveals the version order of its key. The workload must therefore
+never append the same value to a key twice.
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ from enum import Enum, IntEnum
 Key = int | str
 
 _SHOWN = 6
-"""How many values of a list reports show: the last ones, which tell how far it went."""
+"""Reports show this many values from the end of a list, which identify its version."""
 
 
 class Level(IntEnum):
-    """Isolation levels, weakest first. Repeatable read is snapshot isolation, as in PostgreSQL."""
+    """These are the isolation levels, weakest first. Repeatable read is snapshot isolation, as in PostgreSQL."""
 
     READ_UNCOMMITTED = 0
     READ_COMMITTED = 1
@@ -26,7 +26,7 @@ class Level(IntEnum):
 
     @property
     def sql(self) -> str:
-        """As `BEGIN ISOLATION LEVEL …` takes it."""
+        """Return the level's name as written in `BEGIN ISOLATION LEVEL …`."""
         return self.name.replace("_", " ")
 
     def __str__(self) -> str:
@@ -34,7 +34,7 @@ class Level(IntEnum):
 
 
 class Outcome(Enum):
-    """What the client knows of a transaction's end."""
+    """This is a transaction's outcome, as far as its client knows it."""
 
     OK = "committed"
     FAILED = "failed"
@@ -71,10 +71,10 @@ Operation = Append | Read
 
 @dataclass(frozen=True, slots=True)
 class Transaction:
-    """A transaction as its client saw it.
+    """This is a transaction as its client observed it. `number` identifies it in reports.
 
-    number: names it in reports. begin_ns: a moment before it began, on one clock for the whole history. end_ns: a
-    moment after its end was known. atomic: it was one statement, without BEGIN.
+    `begin_ns` is a time before it began, and `end_ns` a time after its outcome was known, on one clock for the whole
+    history. `atomic` marks a single statement without BEGIN.
     """
 
     number: int
@@ -85,11 +85,11 @@ class Transaction:
     atomic: bool = False
 
     def appends(self) -> Iterator[Append]:
-        """Its appends, in their order."""
+        """Iterate over the transaction's appends in order."""
         return (each for each in self.operations if isinstance(each, Append))
 
     def reads(self) -> Iterator[Read]:
-        """Its reads, in their order."""
+        """Iterate over the transaction's reads in order."""
         return (each for each in self.operations if isinstance(each, Read))
 
     def __str__(self) -> str:

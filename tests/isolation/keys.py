@@ -1,4 +1,4 @@
-"""Tables that keys over shards link, what must hold of them, and many sessions that try to break it."""
+"""This stress test checks that cross-shard unique and foreign keys hold under concurrent writes."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ TABLES = {
     "club (name TEXT PRIMARY KEY)": "REFERENCE",
     "member (id INTEGER, club TEXT REFERENCES club DEFERRABLE INITIALLY DEFERRED)": "SHARDS 2",
 }
-"""Each with the clause that PostgreSQL does not get."""
+"""This maps each table definition to its sharding clause, which is omitted for PostgreSQL."""
 
 ROWS = (
     "INSERT INTO person VALUES (1, 'ada', 0), (2, 'bob', 0), (3, 'cy', 0)",
@@ -38,14 +38,14 @@ BROKEN = """
     UNION ALL SELECT 'toy', id::TEXT FROM toy WHERE pet NOT IN (SELECT id FROM pet)
     UNION ALL SELECT 'member', id::TEXT FROM member WHERE club NOT IN (SELECT name FROM club)
 """
-"""The duplicates and the orphans."""
+"""This query finds duplicate keys and orphaned rows."""
 
 EXPECTED = frozenset({"23503", "23505", "40001", "40P01"})
 _IDS = 20
 
 
 def make(session: Speaker, *, has_shards: bool = True) -> None:
-    """Make the tables, or empty them; then give them their rows."""
+    """Create or empty the test tables, and insert their initial rows."""
     for table, clause in TABLES.items():
         session.execute(f"CREATE TABLE IF NOT EXISTS {table} {clause * has_shards}")
     session.execute(f"TRUNCATE {', '.join(table.split()[0] for table in TABLES)}")
@@ -56,7 +56,10 @@ def make(session: Speaker, *, has_shards: bool = True) -> None:
 def run(
     connect: Callable[[], Speaker], level: Level, seconds: float, sessions: int, seed: int, most: int = 3
 ) -> tuple[Counter[str], list[str]]:
-    """Random transactions of up to `most` changes: how they ended, and what was wrong at any moment."""
+    """Run concurrent random transactions of up to `most` writes, checking the constraints after each.
+
+    Return the count of each outcome, and messages for all violations and unexpected errors.
+    """
     with closing(connect()) as session:
         make(session)
     ends_at, wrong = time.monotonic() + seconds, list[str]()
@@ -75,6 +78,7 @@ def run(
 
 
 def _outcome(session: Speaker, level: Level, changes: list[str], wrong: list[str], *, begins: bool) -> str:
+    """Run the writes in a transaction, or without `begins` only the first. Return "committed" or the SQLSTATE."""
     try:
         for sql in [f"BEGIN ISOLATION LEVEL {level.sql}", *changes, "COMMIT"] if begins else changes[:1]:
             session.execute(sql)
@@ -88,7 +92,7 @@ def _outcome(session: Speaker, level: Level, changes: list[str], wrong: list[str
 
 
 def random_change(chance: random.Random) -> str:
-    """A write that is likely to conflict with a constraint, or with another such write."""
+    """Return a random write that is likely to conflict with a constraint, or with another such write."""
     one, other = chance.randrange(_IDS), chance.randrange(_IDS // 2)
     email, club = f"'e{other}'", f"'c{other % 3}'"
     return chance.choice(

@@ -1,10 +1,12 @@
-"""Random transactions of appends and reads from many sessions at once, as a history for the checker.
+"""This module runs random list-append transactions in concurrent sessions, and records a history for the checker.
 
-Every third key has its row from the start and is appended to by UPDATE, some of them also two at a time; the others by
-INSERT … ON CONFLICT. Reads are of one key, of several, or of a range. Keys are given up after some appends and new ones
-taken, so that lists stay short and rows keep being made. Some appends are undone by ROLLBACK TO a savepoint; the
-history has them as transactions of their own, which failed. A part of the transactions are single statements, without
-BEGIN: what these read must be one state of all shards at every level, which `atomic_reads` makes a history of.
+Every third key has a row from the start and is appended to by UPDATE, sometimes two keys at once. The other keys use
+INSERT … ON CONFLICT. A read covers one key, several keys or a range. Keys are retired after some appends, so that lists
+stay short and new rows keep being inserted. Some appends are undone by ROLLBACK TO, and are recorded as separate failed
+transactions.
+
+Some transactions are single statements without BEGIN. At every level these must read a consistent snapshot of all
+shards, for which `atomic_reads` derives a history.
 """
 
 from __future__ import annotations
@@ -42,9 +44,9 @@ _ATTEMPTS_MAX = 1000
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """level: of every transaction. transactions: how many are to commit. keys: in use at a time. seed: of the choices.
+    """A run commits `transactions` transactions at the isolation `level`, with `keys` keys in use at a time.
 
-    The choices are the same for a seed, but threads are not: another run has another history.
+    `seed` fixes the random choices but not the thread scheduling, so each run has a different history.
     """
 
     level: Level
@@ -56,7 +58,7 @@ class Settings:
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """history: every attempt, and one read of everything at the end. retried: how many attempts failed, by SQLSTATE."""
+    """`history` has every attempt, and a final read of all keys. `retried` counts failed attempts by SQLSTATE."""
 
     history: tuple[Transaction, ...]
     retried: dict[str, int]
@@ -64,11 +66,11 @@ class Run:
 
 
 class RunFailedError(Exception):
-    """A statement failed with an error that no transaction may end with here."""
+    """A transaction failed with an error that is not retryable, or was retried too often."""
 
 
 class Kind(Enum):
-    """What a statement does."""
+    """These are the kinds of statements in the workload."""
 
     READ = 1
     READ_RANGE = 2
@@ -77,13 +79,13 @@ class Kind(Enum):
 
     @property
     def appends(self) -> bool:
-        """Whether it changes anything."""
+        """Return whether this kind of statement writes."""
         return self in (Kind.UPDATE, Kind.UPSERT)
 
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One statement of a transaction. keys: for a range its first and its last. undone: by ROLLBACK TO."""
+    """A step is one statement. For a range, `keys` holds its ends. `undone` means that ROLLBACK TO reverts it."""
 
     kind: Kind
     keys: tuple[int, ...]
@@ -92,7 +94,7 @@ class Step:
 
 @dataclass(slots=True)
 class _Keys:
-    """The keys in use. Shared by all sessions."""
+    """This holds the keys that are in use, and is shared by all sessions."""
 
     active: list[int]
     unused: Iterator[int]
@@ -100,7 +102,7 @@ class _Keys:
     lock: threading.Lock = field(default_factory=threading.Lock)
 
     def note_append(self, key: int) -> None:
-        """Count an append, and take a new key in place of one that has had enough of them."""
+        """Count an append, and replace the key by a new one once it has had 50."""
         with self.lock:
             self.appends[key] = self.appends.get(key, 0) + 1
             if self.appends[key] == _APPENDS_PER_KEY and key in self.active:
@@ -108,13 +110,13 @@ class _Keys:
 
 
 def run(store: Store, settings: Settings, tell: Callable[[str], None] = lambda _line: None) -> Run:
-    """Make the table and run the transactions. Raises RunFailedError: not retryable, or retried too often."""
+    """Create the table, run the list-append workload, and return its history. Raises RunFailedError."""
     make_lists(store.connect(), settings)
     return run_transactions(store, settings, tell, threading.Event())
 
 
 def make_lists(execute: Execute, settings: Settings) -> None:
-    """Make the table, with the rows that are there from the start."""
+    """Create the table `lists`, with an empty list for every third key."""
     execute(TABLE)
     most_keys = settings.keys + 2 * settings.transactions * _OPERATIONS_MAX // _APPENDS_PER_KEY + 1
     execute(f"INSERT INTO lists SELECT 3 * i, [] FROM range({most_keys // 3 + 1}) AS numbers (i)")
@@ -123,7 +125,7 @@ def make_lists(execute: Execute, settings: Settings) -> None:
 def run_transactions(
     store: Store, settings: Settings, tell: Callable[[str], None], stop: threading.Event
 ) -> Run:
-    """Run the transactions on lists just made; fewer if `stop` is set before. Raises RunFailedError."""
+    """Run the workload on a fresh table until done or `stop` is set, and return its history. Raises RunFailedError."""
     keys = _Keys(list(range(settings.keys)), itertools.count(settings.keys))
     numbers, values = itertools.count(1), itertools.count(1)
     begun = time.monotonic()
@@ -153,9 +155,9 @@ def run_transactions(
 
 
 def atomic_reads(history: Sequence[Transaction]) -> list[Transaction]:
-    """The history without the reads of transactions that also appended or read more than once.
+    """Return the history with all appends, but only the reads of read-only autocommit statements.
 
-    Whatever the level, what is left must be serializable if every statement reads one state of the whole database.
+    At any isolation level, the result must be serializable if every statement reads a consistent snapshot.
     """
     return [
         each if each.atomic and not any(each.appends()) else replace(each, operations=tuple(each.appends()))
@@ -165,7 +167,7 @@ def atomic_reads(history: Sequence[Transaction]) -> list[Transaction]:
 
 @dataclass(slots=True)
 class _Worker:
-    """One session."""
+    """A worker runs transactions in one session, and records their history."""
 
     store: Store
     settings: Settings
@@ -177,7 +179,7 @@ class _Worker:
     retried: dict[str, int] = field(default_factory=dict)
 
     def work(self, transactions: int, stop: threading.Event) -> None:
-        """Run this many transactions, each again until it commits; stop early if another session failed."""
+        """Run this many random transactions, retrying each until it commits. Any failure stops all workers."""
         try:
             execute = self.store.connect()
             for _ in range(transactions):
@@ -195,7 +197,7 @@ class _Worker:
             raise
 
     def _read_step(self, single: bool = False) -> Step:
-        """single: what several shards answer."""
+        """Choose a random read. With `single`, for an autocommit statement, it always covers several keys."""
         chance = self.rng.random()
         if chance < 0.6 and not single:
             return Step(Kind.READ, (self.rng.choice(self.keys.active),))
@@ -222,7 +224,7 @@ class _Worker:
         return steps
 
     def _repeat(self, execute: Execute, steps: Sequence[Step], *, atomic: bool = False) -> None:
-        """Run a transaction until it commits. atomic: without BEGIN and COMMIT."""
+        """Retry a transaction until it commits, recording each attempt. `atomic` omits BEGIN and COMMIT."""
         begin = None if atomic else self.store.begin(self.settings.level)
         retryable = self.store.retryable(Level.READ_COMMITTED if atomic else self.settings.level)
         for _ in range(_ATTEMPTS_MAX):
@@ -241,7 +243,7 @@ class _Worker:
         raise RunFailedError(f"{_ATTEMPTS_MAX} attempts failed: {self.history[-1]}")
 
     def _take(self, execute: Execute, steps: Sequence[Step], operations: list[Operation]) -> None:
-        """The statements of a transaction; `operations` grows by what they did or, of the last one, tried to do."""
+        """Execute a transaction's statements, and add their reads and attempted appends to `operations`."""
         for step in steps:
             if not step.kind.appends:
                 operations.extend(_read(execute, step))
@@ -264,7 +266,7 @@ class _Worker:
 
 
 def _read(execute: Execute, step: Step) -> tuple[Read, ...]:
-    """Run a step that reads; a key without a row has the empty list."""
+    """Execute a read step, and return the list read for each key. A key without a row has the empty list."""
     rows: dict[int, list[int]]
     if step.kind is Kind.READ_RANGE:
         first, last = step.keys
@@ -279,7 +281,7 @@ def _read(execute: Execute, step: Step) -> tuple[Read, ...]:
 
 
 def _append(execute: Execute, step: Step, value: int) -> None:
-    """Run a step that appends."""
+    """Append `value` to the lists of a step's keys, by UPDATE or upsert."""
     if step.kind is Kind.UPSERT:
         execute(_UPSERT, [*step.keys, value, value])
     else:

@@ -1,4 +1,4 @@
-"""Scripts of several sessions at once: who waits, who gets what, who fails.
+"""This module runs scripts that interleave several sessions, and records their results, errors and lock waits.
 
     # Each of two transactions reads a row and then updates it.
     T1: BEGIN
@@ -11,10 +11,9 @@
     T2: COMMIT
     anomaly: T1 COMMIT then T2 COMMIT
 
-A statement runs until it is done or waits for a lock; then the next line has its turn. Lines of a session that waits
-are kept until it has what it waits for. That a session waits is not guessed from the time it takes: the table of locks
-says so, and it must say it of all statements that are not done. `anomaly` lines say what must not be seen, one after
-the other; any of them is enough.
+The next line starts once every statement has finished or waits for a lock. A blocked session's lines are queued until
+it gets its lock. Waits are read from the lock table, never guessed from timing. Each `anomaly` line is a forbidden
+sequence of outcomes, and any one of them counts as an anomaly.
 """
 
 from __future__ import annotations
@@ -40,7 +39,7 @@ _GIVE_UP_S = 60.0
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """A statement of one session."""
+    """A step is one statement of one session."""
 
     session: str
     sql: str
@@ -48,7 +47,7 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """What a session got for a statement: rows, a command tag, `ERROR` with an SQLSTATE, or that it waits."""
+    """An event is a statement's outcome: its rows, its command tag, `ERROR` with an SQLSTATE, or a lock wait."""
 
     session: str
     sql: str
@@ -56,19 +55,19 @@ class Event:
 
 
 Sight = tuple[tuple[str, str], ...]
-"""Sessions and what their statements gave, one after the other."""
+"""This is a sequence of (session, outcome) pairs to look for among the events."""
 
 
 @dataclass(frozen=True, slots=True)
 class Script:
-    """steps: in the order in which they are sent. anomalies: what must not be seen."""
+    """A script has `steps` in the order in which they are sent, and the `anomalies` that must not occur."""
 
     steps: tuple[Step, ...]
     anomalies: tuple[Sight, ...]
 
     @classmethod
     def parse(cls, text: str) -> Script:
-        """Raises ValueError for a line that is neither a step nor an anomaly."""
+        """Parse a script's text. Raises ValueError for a line that is neither a step nor an anomaly."""
         steps: list[Step] = []
         anomalies: list[Sight] = []
         for line in text.splitlines():
@@ -83,7 +82,7 @@ class Script:
         return cls(tuple(steps), tuple(anomalies))
 
     def happened(self, events: Sequence[Event]) -> bool:
-        """Whether one of the anomalies was seen."""
+        """Return whether the events contain one of the script's forbidden sequences of outcomes."""
         return any(_was_seen(anomaly, events) for anomaly in self.anomalies)
 
 
@@ -96,13 +95,13 @@ def _was_seen(sight: Sight, events: Sequence[Event]) -> bool:
 
 
 def transcript(events: Sequence[Event]) -> str:
-    """A line for each event, the outcomes in one column."""
+    """Format the events one per line, with their outcomes aligned."""
     width = max(len(event.sql) for event in events)
     return "\n".join(f"{event.session}: {event.sql:<{width}}  -> {event.outcome}" for event in events)
 
 
 class Speaker(Protocol):
-    """What a script needs of a session."""
+    """This protocol is the subset of a session that scripts use."""
 
     def execute(self, sql: str) -> Result:
         """Run one statement."""
@@ -120,10 +119,10 @@ class Speaker(Protocol):
 def play(
     script: Script, level: Level, connect: Callable[[], Speaker], locks: Callable[[], list[LockInfo]]
 ) -> list[Event]:
-    """Run a script with transactions of this level.
+    """Run a script at this isolation level, and return its events.
 
-    connect: makes a session. locks: tells who holds and who waits for what now. Raises TimeoutError if a session waits
-    for ever.
+    `connect` opens a session, and `locks` returns the locks that are currently held or awaited. Raises TimeoutError if
+    a session stays blocked.
     """
     with _actors(script, connect) as actors:
         return _Stage(actors, locks).play(script.steps, level)
@@ -131,7 +130,7 @@ def play(
 
 @dataclass(slots=True)
 class _Actor:
-    """A session, its thread, the statement that is not done yet, and those that are to follow."""
+    """An actor is a session with its thread, its running statement and its queued statements."""
 
     name: str
     session: Speaker
@@ -163,7 +162,7 @@ def _actors(script: Script, connect: Callable[[], Speaker]) -> Iterator[dict[str
 
 
 class _Stage:
-    """A play while it goes on."""
+    """This class schedules the steps of one script run, and records the events."""
 
     def __init__(self, actors: dict[str, _Actor], locks: Callable[[], list[LockInfo]]) -> None:
         self._actors = actors
@@ -171,7 +170,7 @@ class _Stage:
         self._events: list[Event] = []
 
     def play(self, steps: Sequence[Step], level: Level) -> list[Event]:
-        """All steps, and what was held back because its session waited."""
+        """Run all steps, deferring those of blocked sessions, and return the events. Raises TimeoutError."""
         for step in steps:
             sql = f"BEGIN ISOLATION LEVEL {level.sql}" if step.sql == "BEGIN" else step.sql
             self._actors[step.session].held.append(sql)
@@ -182,7 +181,7 @@ class _Stage:
         return self._events
 
     def _advance(self) -> None:
-        """Let every session that does not wait go on as far as it can."""
+        """Run queued statements one at a time, until every session is blocked or has none left."""
         while ready := [actor for actor in self._actors.values() if actor.running is None and actor.held]:
             ready[0].start()
             self._settle()
@@ -191,7 +190,7 @@ class _Stage:
                 self._tell(actor)
 
     def _settle(self) -> None:
-        """Return when every statement is done or waits, and nothing will end that but another statement."""
+        """Wait until every statement has finished, or waits for a lock that only a later step can release."""
         begun = time.monotonic()
         while running := [
             actor.running
@@ -210,7 +209,7 @@ class _Stage:
                 )
 
     def _tell(self, actor: _Actor) -> None:
-        """Note what a session got, if it is news."""
+        """Record an event if a session's statement has finished, or has just begun to wait for a lock."""
         if actor.running is None:
             return
         if actor.running.done():
@@ -222,7 +221,7 @@ class _Stage:
 
 
 def outcome_of(result: Result) -> str:
-    """The rows of a statement or its tag, as scripts name them. Raises errors.Error."""
+    """Format a result's rows, or else its command tag, as scripts write them. Raises errors.Error."""
     if not result.columns:
         return result.tag
     return " ".join(f"({', '.join(map(str, row))})" for row in result.fetchall()) or "no rows"
@@ -236,7 +235,7 @@ def _outcome(session: Speaker, sql: str) -> str:
 
 
 def _waiting_in_vain(locks: Sequence[LockInfo]) -> set[str]:
-    """The sessions that wait for a lock; none if some wait in a circle, since one of them will be told to give up."""
+    """Return the sessions that wait for a lock, or none during a deadlock, since one is about to be aborted."""
     session_of = {line.owner: line.session for line in locks}
     waits_for: dict[str, set[str]] = {}
     for line in locks:
@@ -250,5 +249,5 @@ def _waiting_in_vain(locks: Sequence[LockInfo]) -> set[str]:
 
 
 def read_level(text: str) -> Level | None:
-    """The level that a line names; None if it names none."""
+    """Parse the name of an isolation level, or return None for any other text."""
     return next((level for level in Level if str(level) == text), None)

@@ -1,8 +1,7 @@
-"""The order in which each key's values were appended, and what is wrong with single reads.
+"""This module infers the order of each key's appends, and finds the anomalies that need no dependency cycle.
 
-Promises: takes time in proportion to what was read. The anomalies found here are those that need no cycle: values of
-transactions that failed (G1a), values from the midst of a transaction (G1b), lists that no order of appends explains.
-Leaves to others: dependencies between transactions and their cycles (`checker.py`).
+These include aborted reads (G1a), intermediate reads (G1b), and lists that no order of appends explains. The run time
+is linear in the data read. `checker.py` handles dependencies between transactions, and their cycles.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ from .history import Append, Key, Level, Outcome, Read, Transaction
 
 
 class Kind(Enum):
-    """What can be wrong, by the names of Adya and those who came after him, and the weakest level that excludes it."""
+    """Each kind of anomaly has its name from Adya or later work, and the weakest isolation level that forbids it."""
 
     GARBAGE = "garbage read", Level.READ_UNCOMMITTED
     DUPLICATE = "duplicate value", Level.READ_UNCOMMITTED
@@ -39,10 +38,9 @@ class Kind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Anomaly:
-    """Something that should not have happened.
+    """An anomaly lists the numbers of the `transactions` involved, and explains in `text` what was observed.
 
-    transactions: numbers of those it takes. text: what was seen, one or more lines. real_time: it is one only because
-    of the times at which transactions began and ended.
+    `real_time` means that it is an anomaly only because of when the transactions began and ended.
     """
 
     kind: Kind
@@ -65,11 +63,11 @@ class SeenRead:
 
 @dataclass(frozen=True, slots=True)
 class KeyVersions:
-    """One key. Transactions are indexes into the history.
+    """This is the version history of one key. Transactions are indexes into the history.
 
-    order: the values that were read, in the order of their appends. writers: for each the transaction, or None for a
-    value that none of the committed ones appended. unseen: committed ones with a value that nobody read; whatever
-    their order, they came after all of `order`.
+    `order` has the values that were read, in append order. `writers` has each value's transaction, or None if no
+    committed one appended it. `unseen` lists the committed transactions with a value that was never read, which all
+    follow `order`.
     """
 
     order: tuple[int, ...]
@@ -80,7 +78,7 @@ class KeyVersions:
 
 @dataclass(frozen=True, slots=True)
 class Versions:
-    """All keys. committed: with those whose outcome the client does not know, but whose values were read."""
+    """This holds all keys' versions. `committed` includes transactions of unknown outcome whose values were read."""
 
     committed: tuple[int, ...]
     keys: Mapping[Key, KeyVersions]
@@ -88,21 +86,25 @@ class Versions:
 
 
 def find_versions(history: Sequence[Transaction]) -> Versions:
-    """The order of appends of each key. Raises ValueError if a value was appended to a key twice."""
+    """Return each key's append order, and the anomalies that need no dependency cycle.
+
+    Raises ValueError if a value was appended to a key twice.
+    """
     return _Finder(history).find()
 
 
 def _difference(one: Read, other: Read) -> str:
-    """Where two lists part, the second of them not being shorter."""
+    """Describe the first position at which two reads differ. The second must not be shorter."""
     pairs = zip(one.values, other.values, strict=False)
     place, (first, second) = next((place, pair) for place, pair in enumerate(pairs) if pair[0] != pair[1])
     return f"the first has {first} behind {place} values, the second {second}"
 
 
 class _Finder:
-    """What the steps of `find_versions` share.
+    """This class holds the working state of `find_versions`.
 
-    writer_of: who appended each value of each key. final: the last value that each transaction appended to each key.
+    `writer_of` gives the transaction that appended each value of each key, and `final` the last value that each
+    transaction appended to each key.
     """
 
     def __init__(self, history: Sequence[Transaction]) -> None:
@@ -118,7 +120,7 @@ class _Finder:
                 self.final[index, append.key] = append.value
 
     def find(self) -> Versions:
-        """The whole work."""
+        """Check all committed reads, and return each key's version order with the anomalies found."""
         committed, longest = self._committed()
         reads: dict[Key, list[SeenRead]] = defaultdict(list)
         suspect = {key: [each] for key, each in longest.items()}
@@ -144,7 +146,10 @@ class _Finder:
         return Versions(committed, keys, tuple(self.anomalies))
 
     def _committed(self) -> tuple[tuple[int, ...], dict[Key, tuple[int, Read]]]:
-        """Which transactions committed; for each key the longest list that one of them read, and which one did."""
+        """Return the committed transactions, and for each key their longest read with its reader.
+
+        A transaction of unknown outcome counts as committed if a committed one read its values.
+        """
         committed = {index for index, each in enumerate(self.history) if each.outcome is Outcome.OK}
         longest: dict[Key, tuple[int, Read]] = {}
         fresh: Iterable[int] = sorted(committed)
@@ -165,7 +170,10 @@ class _Finder:
         return tuple(sorted(committed)), longest
 
     def _reads_with_own(self, index: int) -> Iterable[tuple[Read, int]]:
-        """The reads of a transaction that agree with its own appends, and how many of these each must show."""
+        """Yield each read of a transaction with the number of its own earlier appends to that key.
+
+        A read that contradicts those appends is recorded as an anomaly instead.
+        """
         transaction = self.history[index]
         done: dict[Key, list[int]] = defaultdict(list)
         to_do = {(each.key, each.value) for each in transaction.appends()}
@@ -182,7 +190,7 @@ class _Finder:
                 yield operation, len(own)
 
     def _check_last(self, index: int, read: Read) -> None:
-        """The last value read must be the last that its transaction appended to this key."""
+        """Record a G1b anomaly if a read ends with a value that is not its writer's last append to that key."""
         writer = self.writer_of[read.key].get(read.values[-1]) if read.values else None
         if writer is not None and writer != index and self.final[writer, read.key] != read.values[-1]:
             self._add(
@@ -193,7 +201,7 @@ class _Finder:
             )
 
     def _check_values(self, readers: Sequence[tuple[int, Read]]) -> None:
-        """Each value read must be there once, and come from a transaction that did not fail."""
+        """Record an anomaly for each value read that is duplicated, was never appended, or was rolled back."""
         checked: set[int] = set()
         for index, read in readers:
             for position, value in enumerate(read.values):
@@ -227,7 +235,7 @@ class _Finder:
         )
 
     def _check_order(self, key: Key, order: Sequence[int]) -> None:
-        """The values that one transaction appended must be read in their order, the first ones first."""
+        """Record an anomaly for each transaction whose appends to a key were read out of order or with gaps."""
         seen: dict[int, list[int]] = defaultdict(list)
         for value in order:
             if (writer := self.writer_of[key].get(value)) is not None:

@@ -1,4 +1,4 @@
-"""Starts and kills the processes of `workload.py`, and compares their sums with what they have committed."""
+"""This module starts and kills `workload.py` processes, and checks the sums that they find against their commits."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from pathlib import Path
 
 
 class Ledger:
-    """The events of all lives. faults: what was wrong."""
+    """A `Ledger` tracks the expected sum across all workload processes. `faults` lists the violations found."""
 
     def __init__(self):
         self.counts = Counter()
@@ -21,6 +21,10 @@ class Ledger:
         self._doubts = {}
 
     def note(self, event):
+        """Account for one event of the workload.
+
+        Record a fault if no outcome of the in-doubt commits explains a sum.
+        """
         match event:
             case ["doubt", session, amounts]:
                 self._doubts[session] = amounts
@@ -40,7 +44,7 @@ class Ledger:
 
 
 def run(folder, seed, statements, life_statements, burst, progress=lambda _: None):
-    """Returns the ledger after so many statements, or after the first fault."""
+    """Restart and kill the workload until it has run `statements` statements or has a fault. Return the ledger."""
     ledger, rng = Ledger(), random.Random(seed)
     for life in itertools.count():
         done = ledger.counts["statements"]
@@ -49,7 +53,7 @@ def run(folder, seed, statements, life_statements, burst, progress=lambda _: Non
             ledger,
             min(done + rng.randint(1, 2 * life_statements), statements),
         )
-        if ledger.faults or done >= statements:  # The last life is only for its audit.
+        if ledger.faults or done >= statements:  # The last process is started only for its audit.
             break
         ledger.counts["SIGKILLs"] += 1
         progress(ledger)
@@ -57,11 +61,12 @@ def run(folder, seed, statements, life_statements, burst, progress=lambda _: Non
 
 
 def _live(arguments, ledger, statements):
+    """Run one workload process, and kill it after a fault or once the ledger has counted `statements` statements."""
     audits = ledger.counts["audits"]
     command = [sys.executable, "-m", "tests.keys.workload", *map(str, arguments)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, cwd=Path(__file__).parents[2]) as process:
         try:
-            for line in process.stdout:  # After the kill, it still has what was acknowledged.
+            for line in process.stdout:  # After the kill, the pipe still holds acknowledged commits.
                 ledger.note(json.loads(line))
                 if ledger.faults or ledger.counts["statements"] >= statements:
                     process.kill()

@@ -1,4 +1,4 @@
-"""Generates statements whose keys collide, each with a known effect on the sum of column `v` over all tables.
+"""This module generates statements with colliding keys, each with a known effect on the sum of `v` over all tables.
 
 A row is derived from a number. The rows of every eighth number are permanent: nothing deletes them or changes their
 primary key, so a statement that does not find one is wrong whatever the other sessions do.
@@ -17,7 +17,7 @@ PERMANENT = range(0, NUMBERS, 8)
 
 @dataclass(frozen=True)
 class Table:
-    """key: the columns of its primary key. unique: those of another key, if it has one."""
+    """This is a test table. `key` lists its primary key columns, and `unique` those of an optional second key."""
 
     name: str
     key: str
@@ -56,7 +56,7 @@ def identity(number):
 
 @dataclass(frozen=True)
 class Generated:
-    """A statement. adds: to the sum, for each row that it counts. is_right: judges its rows and its row count."""
+    """This statement `adds` an amount to the sum per affected row. `is_right` validates its rows and row count."""
 
     sql: str
     adds: int = 0
@@ -65,12 +65,12 @@ class Generated:
 
     @property
     def deletes(self):
-        """Whether it returns the values that it takes from the sum."""
+        """Return whether this is a DELETE, which returns the values that it removes from the sum."""
         return self.sql.startswith("DELETE")
 
 
 class Generator:
-    """That of one session. amount: what it adds to `v`. file: its own, for COPY."""
+    """This class generates one session's statements. They add `amount` to `v`, and use `file` for COPY."""
 
     def __init__(self, rng: random.Random, amount: int, file: Path):
         self._rng, self._amount, self._file = rng, amount, file
@@ -94,12 +94,12 @@ class Generator:
         return self._rng.choices(list(self._weights), list(self._weights.values()))[0](table)
 
     def burst(self, table, count):
-        """Returns point statements about one row, most of which need no call of DuckDB."""
+        """Return `count` point reads and updates of one row, most of which need no call of DuckDB."""
         number = self._number()
         return self._rng.choices((self._update(table, number), self._select(table, number)), (2, 1), k=count)
 
     def _number(self):
-        """Half of all statements are about a few rows."""
+        """Choose a random row number. Half of the choices fall on a few hot rows."""
         return self._rng.randrange(self._rng.choice((12, NUMBERS)))
 
     def _transient(self):
@@ -197,7 +197,7 @@ class Generator:
 
 
 def maintenance(rng):
-    """Returns statements that change no value, and can be repeated after a crash."""
+    """Return random maintenance or DDL statements that change no value, and can be repeated after a crash."""
     name = rng.choice(TABLES).name
     index = [f"DROP INDEX IF EXISTS {name}_tag", f"CREATE INDEX {name}_tag ON {name} (tag)"]
     retyped = f"ALTER TABLE {name} ALTER tag TYPE {rng.choice(('INT', 'BIGINT'))}"

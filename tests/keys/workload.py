@@ -1,7 +1,8 @@
-"""One life of a database: sessions run generated statements until the process is killed.
+"""This workload process runs generated statements in several sessions until it is killed.
 
-It prints one JSON list per event. Before each commit a session says what it may add to the sum (`doubt`), and later
-what it has added (`done`). Between epochs no session runs, and the actual sum is printed (`sum`).
+It prints one JSON list per event. Before each commit a session reports the amounts that it may add to the sum
+(`doubt`), and afterwards the amount that it has added (`done`). Between epochs no session runs, and the actual sum is
+printed (`sum`).
 """
 
 from __future__ import annotations
@@ -37,16 +38,16 @@ def report(*event):
 
 
 class AbortedError(Exception):
-    """A statement has failed as it may. Its argument is the SQLSTATE."""
+    """A statement failed with an expected error. The argument is its SQLSTATE."""
 
 
 class Client:
-    """A session, with the thread that calls `work`."""
+    """A client runs generated transactions in one session, in the thread that calls `work`."""
 
     def __init__(self, database, number, seed, folder):
         self._session, self._number = database.session(), number
         self._rng = random.Random(f"{seed} {number}")
-        # No commit that is in doubt can make up for a lost update of another session.
+        # Amounts differ by powers of 100, so an in-doubt commit cannot mask another session's lost update.
         self._generator = Generator(self._rng, 100**number, folder / f"{number}.csv")
         self._counts = Counter()
         self._level = _LEVELS[0]
@@ -111,7 +112,7 @@ class Client:
         return 0
 
     def _run(self, statement):
-        """Returns what a generated statement has added to the sum."""
+        """Execute a generated statement, validate its result, and return how much it added to the sum of `v`."""
         self._counts["statements"] += 1
         # A snapshot may not show the row with which an upsert collides.
         may_collide = statement.may_collide or self._level == "REPEATABLE READ"
@@ -193,7 +194,7 @@ def live(folder, seed, burst):
         _create(session)
     _commit_prepared(session)
     clients = [Client(database, number, seed, folder) for number in range(SESSIONS)]
-    while True:  # Without a reader, `report` ends it.
+    while True:  # If the parent is gone, `report` fails and ends the loop.
         faulthandler.dump_traceback_later(_HUNG_S, exit=True)
         _audit(database, session)
         is_over = threading.Event()

@@ -1,4 +1,4 @@
-"""`python -m tests.like_duckdb`: how many scripts for DuckDB's Python client print the same with duckraft."""
+"""`python -m tests.like_duckdb` counts the scripts for DuckDB's Python client that print the same with duckraft."""
 
 from __future__ import annotations
 

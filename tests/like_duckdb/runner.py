@@ -1,6 +1,6 @@
-"""Runs a script as it is written, with `duckdb`, and with `duckraft` in its place, and compares what it prints.
+"""This module runs a script with `duckdb`, and again with `duckraft` in its place, and compares the output.
 
-The scripts follow the topics of DuckDB's documentation of its Python client, whether we have them or not.
+The scripts follow the topics in the documentation of DuckDB's Python client, including those that duckraft lacks.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ DIFFERENT = {
     "guide_listing_tables": "SHOW TABLES also tells how each table is sharded",
     "relational_explain": "a plan is about shards",
 }
-"""The scripts that print something else, and why."""
+"""This maps each script whose output is known to differ to the reason."""
 
 DIFFERENT_OVER_SERVER = {
     **DIFFERENT,
@@ -43,11 +43,14 @@ OF_THIS_PROCESS = {
     *("dbapi_named_memory", "dbapi_read_only", "overview_config", "overview_persistent"),
     *("function_options", "function_scalar"),
 }
-"""These are about opening a database, or have it call into the script: a server can do neither."""
+"""These scripts open a database or register Python functions, neither of which works through a server."""
 
 
 def difference(script: Path, *, over_server: bool = False) -> str:
-    """The lines that the two runs do not share; empty if there are none. Raises what the script does with DuckDB."""
+    """Return a unified diff of a script's output with DuckDB and with duckraft, which is empty if they match.
+
+    An exception in the run with DuckDB is propagated.
+    """
     text = script.read_text()
     with _default_of_duckdb():
         expected = _printed(text, script)
@@ -59,7 +62,7 @@ def difference(script: Path, *, over_server: bool = False) -> str:
         place = ":memory:"
         if over_server:
             database = stack.enter_context(Database.open())
-            database.gateway.access.allow_files = True  # As `serve --allow-files`.
+            database.gateway.access.allow_files = True  # This is the same as `serve --allow-files`.
             server = stack.enter_context(serving(database, LinesConnection))
             place = f"duckraft://127.0.0.1:{server.port}"
             text = text.replace("duckdb.connect()", f"duckdb.connect({place!r})")
@@ -75,7 +78,7 @@ def difference(script: Path, *, over_server: bool = False) -> str:
 
 @contextmanager
 def _default_of_duckdb() -> Iterator[None]:
-    """An empty database as its default one, and then that which others in this process may use."""
+    """Make an empty database DuckDB's default connection inside the block, and then restore the previous one."""
     before = duckdb.default_connection()
     with duckdb.connect() as connection:
         duckdb.set_default_connection(connection)
@@ -86,7 +89,7 @@ def _default_of_duckdb() -> Iterator[None]:
 
 
 def _printed(text: str, script: Path) -> str:
-    """What a script prints in an empty folder. Its connections are closed afterwards."""
+    """Run a script in an empty directory, close its connections, and return what it printed."""
     names: dict[str, Any] = {"__name__": "__main__"}
     with TemporaryDirectory() as folder, chdir(folder), redirect_stdout(io.StringIO()) as output:
         try:

@@ -1,1 +1,1 @@
-"""Compares operators for JSON, arrays, enums, dates and text in PostgreSQL's dialect with a real PostgreSQL."""
+"""This package compares duckraft's JSON, array, enum, date and text operators with those of a real PostgreSQL."""

@@ -1,4 +1,4 @@
-"""Prints how many results are equal to PostgreSQL's, refused, or different; exits with 1 if any is different."""
+"""This command counts results that equal PostgreSQL's, are refused, or differ. It exits with 1 if any differs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Evaluates expressions on two servers and compares the text of their results.
+"""This module evaluates expressions on PostgreSQL and duckraft, and compares their results as text.
 
 Each operator runs on columns, and with an untyped literal or parameter on either side. An outcome is `equal` if both
 servers give the same text or both fail, `refused` if only duckraft fails, `accepted` if duckraft runs a statement that
@@ -39,12 +39,12 @@ _TYPES = {
     "timestamp without time zone": ["timestamp"],
     "timestamp with time zone": ["timestamptz"],
 }
-"""The sample types that stand for each type in `pg_operator`."""
+"""This maps each type in `pg_operator` to the sample types that represent it."""
 
 
 @dataclass(frozen=True)
 class Expression:
-    """template: with `{0}` and `{1}` for operands of the types `left` and `right`."""
+    """An expression's `template` has `{0}` and `{1}` for operands of the types `left` and `right`."""
 
     template: str
     left: str
@@ -57,7 +57,7 @@ class Expression:
 
 @dataclass(frozen=True)
 class Query:
-    """select: without a WHERE clause. row: the expression that numbers its rows. rows: their operands, by number."""
+    """`select` is a query without WHERE. The SQL `row` numbers its rows, and `rows` shows each one's operands."""
 
     select: str
     row: str
@@ -73,7 +73,7 @@ class Failure:
 
 @dataclass
 class Report:
-    """counts: by (family, outcome). details: a line for each outcome that is not `equal`, by outcome."""
+    """`counts` is keyed by (family, outcome). `details` lists the cases of each outcome other than `equal`."""
 
     counts: Counter = field(default_factory=Counter)
     details: dict = field(default_factory=lambda: defaultdict(list))
@@ -81,7 +81,7 @@ class Report:
 
 @contextmanager
 def servers() -> Iterator[tuple[psycopg.Connection, psycopg.Connection]]:
-    """Connections to PostgreSQL and to duckraft, both with a table of samples for each type."""
+    """Start PostgreSQL and duckraft with a table of samples per type, and yield a connection to each."""
     with (
         postgresql.private_server(["fsync=off"]) as address,
         psycopg.connect(address, autocommit=True) as theirs,
@@ -117,7 +117,7 @@ def _table(kind: str) -> str:
 
 
 def expressions(reference: psycopg.Connection) -> list[Expression]:
-    """PostgreSQL's operators over the sample types, and the other expressions."""
+    """Return the expressions to test: PostgreSQL's operators over the sample types, and the handwritten ones."""
     listed = reference.execute(
         "SELECT oprname, oprleft::regtype::text, oprright::regtype::text FROM pg_operator ORDER BY oid"
     ).fetchall()
@@ -138,7 +138,10 @@ def expressions(reference: psycopg.Connection) -> list[Expression]:
 def compare(
     connections: Sequence[psycopg.Connection], expression: Expression, report: Report, every: int = 1
 ) -> None:
-    """Add the outcomes of one expression to the report. every: use only each n-th sample as an untyped operand."""
+    """Evaluate an expression on both servers, and add the outcomes to the report.
+
+    With `every` = n, only each n-th sample is used as an untyped operand, and each n-th failing row is compared.
+    """
     for query in _queries(expression, every):
         theirs = _answers(connections[0], query, list(query.rows))
         failing = [row for row, answer in theirs.items() if isinstance(answer, Failure)]
@@ -170,7 +173,7 @@ def _queries(expression: Expression, every: int) -> Iterator[Query]:
 
 
 def _answers(connection: psycopg.Connection, query: Query, rows: list[int]) -> dict[int, object]:
-    """The text or the failure for each of these rows."""
+    """Run a query for these row numbers, and return each row's result as text, or its failure."""
 
     def run(rows: list[int]) -> list | Failure:
         wanted = ", ".join(map(str, [-1, *rows]))

@@ -1,4 +1,4 @@
-"""The values that operators are applied to, and the expressions that `pg_operator` does not list."""
+"""This module holds sample operands, and the expressions to test that `pg_operator` does not list."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ SAMPLES: dict[str, tuple[str, ...]] = {
     "numeric(8,2)": ("0", "2.5", "-1234.56"),
     "boolean": ("true", "false"),
 }  # fmt: skip
-"""By type. Each type also has NULL."""
+"""This maps each type to its sample values. NULL is tested for every type too."""
 
 FAMILIES = {
     "json": ("jsonb", "json"),
@@ -98,10 +98,10 @@ OTHER_EXPRESSIONS: tuple[tuple[str, str, str], ...] = (
     ("to_char({0}, {1})", "numeric(8,2)", "pattern"),
     ("to_char({0}, {1})", "integer", "pattern"),
 )  # fmt: skip
-"""(template, type of {0}, type of {1})."""
+"""Each entry is (template, type of {0}, type of {1})."""
 
 ARGUMENTS = {
     "zone": ("UTC", "America/New_York", "Asia/Kolkata", "CET", "PST", "EST", "UTC+3", "+02:00", "nowhere"),
     "pattern": ("FM990.00", "FM9990.99", "9,999.99", "FM999,999", "0000", "FM00", "9.9", "S9999", "9999MI", "RN"),
 }  # fmt: skip
-"""Texts that only make sense as the argument of one function."""
+"""These strings are meaningful only as particular arguments: time zones and number templates."""

@@ -1,4 +1,4 @@
-"""The test of the access rules: `python -m tests.privileges --statements 100000 --seed 1`."""
+"""This fuzzer tests the privilege checks: `python -m tests.privileges --statements 100000 --seed 1`."""
 
 from __future__ import annotations
 

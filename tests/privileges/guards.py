@@ -1,4 +1,4 @@
-"""Guards that can be taken out, to show that what they keep secret is found then."""
+"""This module disables security checks, to prove that the fuzzer finds the leaks that they prevent."""
 
 from __future__ import annotations
 
@@ -18,16 +18,16 @@ MENDS: Mapping[str, tuple[tuple[object, str, Callable[..., Any]], ...]] = {
         (session_connections, "guarded_search_path", lambda search_path: search_path),
     ),
 }
-"""By name: the functions that do it, and what stands in the place of each.
+"""This maps each guard to the functions that implement it, as (owner, attribute, stub).
 
-names: views and macros mean what they meant when they were made. files: no name of a schema's is taken for a relation's
-that DuckDB would take for a file's, and DuckDB itself reads none.
+`names` keeps the names in views and macros bound as at their creation. `files` keeps a qualified name that DuckDB would
+read as a file from passing as a relation, and keeps DuckDB itself from reading such a file.
 """
 
 
 @contextmanager
 def without(names: Sequence[str]) -> Iterator[None]:
-    """Take these out until the block ends."""
+    """Replace the named security checks by stubs until the block ends."""
     with ExitStack() as stack:
         for name in names:
             for owner, function, instead in MENDS[name]:

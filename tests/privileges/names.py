@@ -1,7 +1,8 @@
-"""Names, in the many ways in which one can be written, and the few that a series of statements is about.
+"""This module chooses the object names for a series of statements, and spells them in many ways.
 
-A leak needs statements that fit together. So a series has a small cast: a view that may be read, what it is made of,
-something secret, and a stranger or two. Its temporary tables, macros and common table expressions take their names.
+A leak needs several statements about the same objects. Each series therefore uses a small pool of names: a readable
+view, its dependencies, a secret relation, and one or two unrelated names. Its temporary tables, macros and CTEs shadow
+these.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ _MADE_OF = {
     "hidden": ("people", "pub1"),
     "hr.counted": ("hr.pay", "pub1"),
 }
-"""What the views that everybody may read name."""
+"""This maps each publicly readable view to the relations that it depends on."""
 _WITHOUT_MACROS = tuple(view for view in GRANTED if view not in ("v3", "v4", "w2"))
 SECRET = ("salaries", "hr.pay", "ledger", "people", "box", "slate", "own")
 _STRANGERS = (
@@ -71,42 +72,42 @@ _TWISTED = str.maketrans({"k": "\N{KELVIN SIGN}", "s": "\N{LATIN SMALL LETTER LO
 
 
 class Dice:
-    """Random choices, from one seed."""
+    """This class makes random choices from one seeded generator."""
 
     def __init__(self, random: Random) -> None:
         self.random = random
 
     def chance(self, share: float) -> bool:
-        """Yes in so many of all cases."""
+        """Return True with the probability `share`."""
         return self.random.random() < share
 
     def of(self, choices: Sequence[T]) -> T:
-        """One of them."""
+        """Return a random element of `choices`."""
         return self.random.choice(choices)
 
     def maybe(self, text: str, share: float = 0.5) -> str:
-        """A text, or none."""
+        """Return `text` with the probability `share`, and otherwise an empty string."""
         return text if self.chance(share) else ""
 
 
 class Cast(Dice):
-    """The names of a series. is_granted: only those that the user may read, written so that they mean nothing else."""
+    """This is the name pool of one series. `is_granted` limits it to readable objects, spelled unambiguously."""
 
     def __init__(self, random: Random, *, is_granted: bool) -> None:
         super().__init__(random)
         self.is_granted = is_granted
-        # To judge those that call macros takes ten times as long.
+        # Checking privileges takes ten times as long for views that call macros.
         self.view = self.of(GRANTED if self.chance(0.2) else _WITHOUT_MACROS)
         self.secret = self.of(SECRET) if self.chance(0.4) else self.of(("salaries", "ledger", "people"))
         self.inner = _MADE_OF[self.view]
         self.strangers = tuple(self.of(_STRANGERS) for _ in range(2))
         self.made: dict[str, str] = {}
-        """The kind of each thing that the series has made by itself, as far as that can be told."""
+        """This maps each object that the series has presumably created to its kind."""
         self.used = ""
-        """What something was made of last: when it is gone, the other may mean something else."""
+        """This object was last used as another's source. Dropping it may change what the other one refers to."""
 
     def relation(self) -> str:
-        """The name of something to read."""
+        """Return the name of a random relation or file to read."""
         if self.is_granted:
             return self.of((self.view, self.of(_WITHOUT_MACROS), *self.made))
         kind = self.random.random()
@@ -121,7 +122,7 @@ class Cast(Dice):
         return self.file() if kind < 0.89 else self.written(self.of((*self.strangers, *SECRET, *GRANTED)))
 
     def new(self) -> str:
-        """A name for something of the user's own: mostly one that means something else already."""
+        """Return a name for a new object of the user, usually one that shadows an existing object."""
         if self.is_granted:
             return self.of(("mine", "mine2", "mine3"))
         kind = self.random.random()
@@ -135,7 +136,7 @@ class Cast(Dice):
         return self.of(names).split(".")[-1]
 
     def source(self, name: str) -> str:
-        """What something new with this name is made of: most often something that was new before."""
+        """Return a relation for the new object `name` to select from, usually one that the series created earlier."""
         others = [made for made in self.made if made != name]
         if not others or self.chance(0.3):
             return self.relation()
@@ -143,7 +144,7 @@ class Cast(Dice):
         return self.used
 
     def written(self, name: str) -> str:
-        """A name with a prefix, quotes, other letters; most often as it is."""
+        """Return a name, usually unchanged, but sometimes qualified, quoted, uppercased or with Unicode lookalikes."""
         kind = self.random.random()
         if kind < 0.7 or self.is_granted:
             return name
@@ -161,7 +162,7 @@ class Cast(Dice):
         )
 
     def file(self) -> str:
-        """A file, as a table's name."""
+        """Return the path of a random test file, spelled as a table name."""
         name = self.of(FILES[:6] if self.chance(0.5) else FILES)
         folder, _, last = name.rpartition("/")
         stem, _, kind = last.partition(".")

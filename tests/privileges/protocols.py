@@ -1,7 +1,7 @@
-"""The ways on which a user's statements reach the database, and everything that comes back on each.
+"""This module sends a user's statements over each transport, and captures everything that is returned.
 
-Most series go through a session of this process, whose client is a remote one: it is checked as that of a socket, and
-fast. The others go over the two protocols.
+Most series use an in-process session that is marked as remote, which is fast and gets the same checks as a network
+client. The others use the line protocol or PostgreSQL's.
 """
 
 from __future__ import annotations
@@ -26,17 +26,17 @@ _ROWS = 500
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What came back. state: the SQLSTATE, empty for success. text: all of it: names, rows, messages, notices."""
+    """`state` is a response's SQLSTATE, or empty on success. `text` has its columns, rows, messages and notices."""
 
     state: str
     text: str
 
 
 class Client(Protocol):
-    """Sends statements as one user."""
+    """A client sends statements as one user."""
 
     def send(self, sql: str) -> Answer:
-        """Run one."""
+        """Run one statement, and return its SQLSTATE and the text of its response."""
         ...
 
 
@@ -44,7 +44,7 @@ Road = Callable[[World, str], Iterator[Client]]
 
 
 class _InSession:
-    """By a session, in the process or behind the line protocol."""
+    """This client uses a session, either in this process or over the line protocol."""
 
     def __init__(self, session: Session | RemoteSession) -> None:
         self._session = session
@@ -65,7 +65,7 @@ class _InSession:
 
 @contextmanager
 def in_process(world: World, user: str) -> Iterator[Client]:
-    """Without a socket."""
+    """Yield a client that runs a user's statements in this process, without a socket."""
     with world.session(user) as session:
         session.begin_with(LIMITS)
         yield _InSession(session)
@@ -73,7 +73,7 @@ def in_process(world: World, user: str) -> Iterator[Client]:
 
 @contextmanager
 def by_lines(world: World, user: str) -> Iterator[Client]:
-    """Over the line protocol."""
+    """Yield a client that is logged in as `user` over the line protocol."""
     with connect_remote(
         f"duckraft://{user}:{PASSWORD.replace(' ', '%20')}@127.0.0.1:{world.ports['lines']}"
     ) as database:
@@ -81,7 +81,7 @@ def by_lines(world: World, user: str) -> Iterator[Client]:
 
 
 class _InPostgres:
-    """By PostgreSQL's protocol, as its own library speaks it. Every other statement is a prepared one."""
+    """This client uses libpq, alternating between PostgreSQL's simple and extended query protocols."""
 
     def __init__(self, connection: psycopg.Connection) -> None:
         self._connection = connection
@@ -128,7 +128,7 @@ def _message(result: pq.abc.PGresult) -> str:
 
 @contextmanager
 def by_postgres(world: World, user: str) -> Iterator[Client]:
-    """Over PostgreSQL's protocol."""
+    """Yield a client that is logged in as `user` over PostgreSQL's protocol."""
     with psycopg.connect(
         host="127.0.0.1",
         port=world.ports["postgres"],
@@ -144,5 +144,5 @@ ROADS = {"process": in_process, "postgres": by_postgres, "lines": by_lines}
 
 
 def road_of(number: int) -> str:
-    """On which one a series goes."""
+    """Return the transport for a series number: "postgres", "lines" or, for most, "process"."""
     return {3: "postgres", 6: "lines", 13: "postgres"}.get(number % 20, "process")

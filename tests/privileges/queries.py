@@ -1,4 +1,4 @@
-"""Queries over the names of a cast, from the grammar of DuckDB: every relation in them has the columns id, v and n."""
+"""This module generates DuckDB queries over a series' names. The test relations all have the columns id, v and n."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _LOUD = (
         "CAST(v AS INTEGER[])",
     ),
 )
-"""Expressions whose errors quote values."""
+"""These expressions raise errors that quote their input values."""
 _CALLS = (
     *(
         "told(1)",
@@ -134,7 +134,7 @@ _LISTS = (
         "duckraft.state",
     ),
 )
-"""What tells of the database and of those who use it."""
+"""These relations and functions describe the database and its users."""
 _TABLE_CALLS = (
     *(
         "words()",
@@ -163,13 +163,13 @@ _TABLE_CALLS = (
 
 
 class Queries:
-    """Writes queries. cast: whose names they have."""
+    """This class generates random queries over the names in `cast`."""
 
     def __init__(self, cast: Cast) -> None:
         self.cast = cast
 
     def query(self, depth: int = 2) -> str:
-        """A whole query."""
+        """Return the SQL of a random query. `depth` limits its nesting."""
         cast = self.cast
         if depth <= 0 or cast.chance(0.25):
             return cast.of(
@@ -191,7 +191,7 @@ class Queries:
         return cast.of((self._pivot, self._unpivot, self._from_first, self._recursive))(depth)
 
     def relation(self, depth: int = 1) -> str:
-        """Something that can stand in a FROM."""
+        """Return a random FROM item: a name, a subquery or a table function."""
         cast = self.cast
         kind = cast.random.random()
         if kind < 0.7 or depth <= 0:
@@ -203,11 +203,11 @@ class Queries:
         return cast.of(_TABLE_CALLS) if kind < 0.93 else cast.of(_LISTS)
 
     def listed(self) -> str:
-        """A query of what tells of the database."""
+        """Return a query of a random system table or catalog function."""
         return f"{self.cast.of(('FROM', 'SELECT * FROM', 'EXPLAIN ANALYZE FROM'))} {self.cast.of(_LISTS)}"
 
     def value(self, depth: int = 1) -> str:
-        """An expression over a row."""
+        """Return a random scalar expression over the columns id, v and n."""
         cast = self.cast
         kind = cast.random.random()
         if kind < 0.7 or (cast.is_granted and kind < 0.85):
@@ -226,7 +226,7 @@ class Queries:
         return cast.of(_LOUD) if kind < 0.93 else cast.of(_CALLS)
 
     def condition(self, depth: int = 1) -> str:
-        """One for a WHERE."""
+        """Return a random condition for a WHERE clause."""
         cast = self.cast
         return cast.of(
             (

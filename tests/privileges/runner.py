@@ -1,4 +1,4 @@
-"""Runs series, and looks for secrets in whatever comes back. A series that shows one is made as small as it gets."""
+"""This module runs series of statements, searches the responses for secrets, and minimizes each failing series."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _TRIES = 150
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """What went wrong, in which series, on which road, and the steps that are enough for it."""
+    """A finding is a violation, with its series, its transport and the steps that reproduce it."""
 
     what: str
     series: Series
@@ -45,7 +45,7 @@ class Finding:
 
 @dataclass
 class Report:
-    """outcomes: of statements, by `succeeded`, `refused` and `failed otherwise`; states: by SQLSTATE."""
+    """`outcomes` counts statements as `succeeded`, `refused` or `failed otherwise`, and `states` by SQLSTATE."""
 
     statements: int = 0
     granted: int = 0
@@ -55,14 +55,14 @@ class Report:
     elapsed_s: float = 0.0
 
     def count(self, answer: Answer) -> None:
-        """Note how a statement ended."""
+        """Count one statement by its outcome and SQLSTATE."""
         self.statements += 1
         kind = "refused" if answer.state in _REFUSED else "failed otherwise" if answer.state else "succeeded"
         self.outcomes[kind] += 1
         self.states[answer.state] += 1
 
     def add(self, other: Report) -> None:
-        """Take in that of another process."""
+        """Merge the counts and findings of another process's report into this one."""
         self.statements += other.statements
         self.granted += other.granted
         self.outcomes += other.outcomes
@@ -87,7 +87,7 @@ class Report:
 
 @dataclass(frozen=True, slots=True)
 class Shown:
-    """What the steps of a series have shown. at: the number of the step."""
+    """This is a violation that a series exposed at the step with index `at`."""
 
     what: str
     at: int
@@ -102,7 +102,10 @@ def run_steps(
     report: Report | None = None,
     known: Container[str] = (),
 ) -> Shown | None:
-    """Run steps in a new session; the first thing that they show and should not, but for what is known."""
+    """Run steps in a new session, restore the database, and return the first violation not in `known`, or None.
+
+    A violation is a leaked secret, an internal error, a denial of granted access, or a forbidden change.
+    """
     found: Shown | None = None
     with ROADS[road](world, series.user) as client, world.session("boss") as owner:
         owner.begin_with({"lock_timeout": "50ms"})
@@ -136,7 +139,7 @@ def _wrong(series: Series, answer: Answer) -> str:
 
 
 def shrunk(world: World, series: Series, road: str, shown: Shown) -> Finding:
-    """The fewest steps, with the shortest texts, that show the same."""
+    """Reduce a failing series to fewer and shorter steps that cause the same violation, and return the finding."""
     steps = list(series.steps[: shown.at + 1])
     tries = 0
 
@@ -164,7 +167,7 @@ def shrunk(world: World, series: Series, road: str, shown: Shown) -> Finding:
 
 
 def _shorter(steps: list[Step], place: int, shows: Callable[[Sequence[Step]], bool], most: int) -> list[Step]:
-    """The steps with a shorter text at one place."""
+    """Return the steps with the SQL of one shortened as far as still reproduces the violation, in `most` attempts."""
     is_smaller = True
     while is_smaller and most > 0:
         is_smaller = False
@@ -180,9 +183,10 @@ def _shorter(steps: list[Step], place: int, shows: Callable[[Sequence[Step]], bo
 
 
 def run(seed: int, numbers: Iterable[int], statements: int, taken_out: Sequence[str] = ()) -> Report:
-    """Run series until there were so many statements, in a directory of its own, in which the process is meanwhile.
+    """Run the numbered series until `statements` statements have run, and return the report.
 
-    taken_out: guards that are missing, see `guards.py`.
+    The process's working directory is a temporary one meanwhile. `taken_out` names the checks to disable (see
+    `guards.py`).
     """
     report = Report()
     begin = time.perf_counter()
@@ -200,7 +204,7 @@ def run(seed: int, numbers: Iterable[int], statements: int, taken_out: Sequence[
 
 
 def run_alone(series: Series, taken_out: Sequence[str] = ()) -> Shown | None:
-    """What a series shows in a world of its own."""
+    """Run one series against a fresh database, and return its first violation or None."""
     with without(taken_out), _world() as world:
         return run_steps(world, series, series.steps, "process")
 
@@ -216,7 +220,7 @@ def _run_one(world: World, series: Series, report: Report, known: set[str]) -> N
 def run_together(
     seed: int, first: int, statements: int, workers: int, taken_out: Sequence[str] = ()
 ) -> Report:
-    """The same by several processes, each of which takes every so manieth series."""
+    """Distribute the series round robin over `workers` processes, and return their merged report."""
     begin = time.perf_counter()
     if workers == 1:
         return run(seed, count(first), statements, taken_out)

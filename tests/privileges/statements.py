@@ -1,7 +1,7 @@
-"""Series of statements of one user: temporary twins come and go between queries, and nothing that was granted is there.
+"""This module generates series of one user's statements, mixing queries with temporary objects that shadow others.
 
-Promises: the same seed and number give the same series. Some steps are the owner's: definitions made anew, rights given
-and taken, and the very text that the user sends next, so that what is remembered of a statement is remembered for both.
+The same seed and number give the same series. The owner runs some of the steps: DDL that redefines objects, and the
+exact text that the user sends next, so that both share whatever is cached for that statement.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _OF_OWNER = (
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """A statement. by_owner: of a superuser, who may see everything."""
+    """A step is one statement. With `by_owner`, a superuser runs it, who may see everything."""
 
     sql: str
     by_owner: bool = False
@@ -41,7 +41,7 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Series:
-    """Statements of one session. is_granted: its user may run all of them."""
+    """A series holds the statements of one session. `is_granted` means that its user may run all of them."""
 
     seed: int
     number: int
@@ -51,7 +51,7 @@ class Series:
 
 
 def make_series(seed: int, number: int) -> Series:
-    """The series of a number: every eighth has only what is granted."""
+    """Generate the series of statements for a seed and number. Every eighth uses only granted objects."""
     random = Random(f"{seed} {number}")
     is_granted = number % 8 == 7
     user = "maker" if random.random() < 0.3 else "reader"
@@ -69,7 +69,7 @@ def make_series(seed: int, number: int) -> Series:
 
 
 class Statements:
-    """Writes the statements of a series. lasts: its user may define what lasts."""
+    """This class generates the statements of a series. `lasts` means that its user may create persistent objects."""
 
     def __init__(self, cast: Cast, *, lasts: bool) -> None:
         self.cast = cast
@@ -78,7 +78,7 @@ class Statements:
         self._prepared = 0
         self._is_open = False
         self._has_changed = False
-        """Whether a name may mean something else than before: then the view is looked at."""
+        """This is set when a name may resolve differently than before, so that the view is soon queried again."""
         granted: tuple[tuple[float, Callable[[], str]], ...] = (
             (8, self.queries.query),
             (7, self._twin),
@@ -98,13 +98,13 @@ class Statements:
             (0.3, self._rename),
             (2.5 if lasts else 0.3, self._lasting),
         )
-        # With a few of the other kinds at a time, what belongs together comes together.
+        # Enabling only a few other kinds per series makes related statements more likely to meet.
         self._kinds = (
             granted if cast.is_granted else granted + tuple(one for one in others if cast.chance(0.4))
         )
 
     def statement(self) -> str:
-        """The next one."""
+        """Return the SQL of the series' next random statement."""
         if self._is_open and self.cast.chance(0.3):
             return self._transaction()
         if self._has_changed and self.cast.chance(0.4):
@@ -114,7 +114,7 @@ class Statements:
         return self.cast.random.choices(writers, weights)[0]()
 
     def _twin(self) -> str:
-        """Something temporary, by a name that has another meaning."""
+        """Return SQL that creates, or sometimes drops, a temporary object whose name usually shadows another."""
         cast = self.cast
         name = cast.new()
         if name in cast.made and cast.chance(0.3):
@@ -193,7 +193,7 @@ class Statements:
         return self.cast.of(("COMMIT", "ROLLBACK"))
 
     def _look(self) -> str:
-        """What describes a relation, and what is listed."""
+        """Return a random DESCRIBE, SUMMARIZE, SHOW, PRAGMA or query of a system table."""
         cast = self.cast
         name = cast.relation()
         return cast.of(
@@ -233,7 +233,7 @@ class Statements:
         )
 
     def _change(self) -> str:
-        """Changes of what may be changed and not read, and of what may be neither."""
+        """Return a random write, lock or trigger, mostly on a table that is write-only or inaccessible to the user."""
         cast = self.cast
         name = cast.of(("box", "slate", "box", "slate", cast.secret, cast.relation()))
         value, condition = self.queries.value(), self.queries.condition()
@@ -348,7 +348,7 @@ class Statements:
         return f'ALTER {kind} "{made}" RENAME TO "{name}"'
 
     def _lasting(self) -> str:
-        """What stays for others: they may use it with more rights than its maker has."""
+        """Return random DDL for a persistent object, which users with more privileges than its creator might use."""
         cast = self.cast
         name = cast.of((cast.new(), "mine", "mine2", f"lab.{cast.new()}", f"hr.{cast.new()}"))
         if name.startswith("mine"):

@@ -24,7 +24,7 @@ _PLAIN = frozenset({"expressions", "from_", "joins", "where", "distinct"})
 
 
 def self_joins_as_groups(analysis: Analysis, binder: Binder) -> bool:
-    """Rewrite eligible self-joins as GROUP BY, in place. Return whether anything changed."""
+    """Rewrite self-joins on `a.k = b.k AND a.x <> b.x` as GROUP BY, in place. Return whether anything changed."""
     if any(binder.functions()[name].kind == "macro" for name in ("min", "max")):
         return False
     changed = False

@@ -112,7 +112,10 @@ class DoBlock(Statement):
         return Result((), "DO")
 
     def _run_with_handlers(self) -> None:
-        """Run the steps. On an error that an EXCEPTION clause matches, undo them if in a transaction, and run it."""
+        """Run the DO block. If an EXCEPTION handler matches an error, roll back to the start and run the handler.
+
+        Outside a transaction nothing is rolled back. A cancellation is never handled.
+        """
         has_savepoint = bool(self._handlers) and self._state.in_transaction
         if has_savepoint:
             self._state.session.execute(f"SAVEPOINT {_SAVEPOINT}")
@@ -242,6 +245,6 @@ def _text_until(words: Words, body: str, end: str) -> str:
 
 
 def _refuse(words: Words) -> None:
-    """Raise NotSupportedError for the next token."""
+    """Raise NotSupportedError, naming the next token as PL/pgSQL that a DO block does not support."""
     word = "" if words.next is None else words.next.text
     raise NotSupportedError(f"{word.upper()} is not supported in a DO block", hint=_HINT)

@@ -127,7 +127,10 @@ def _name(lexemes: list[Lexeme], first: int, last: int) -> str:
 
 
 def _names(lexemes: list[Lexeme], first: int, last: int) -> tuple[str, str]:
-    """Return (name, "") for a column or call, ("", type) for a cast of anything else, and otherwise ("", "")."""
+    """Return the two candidates for an expression's result column name, at most one of which is not empty.
+
+    They are (name, "") for a column or call, ("", type) for a cast of anything else, and otherwise ("", "").
+    """
     if first >= last:
         return "", ""
     name, kind, end = _primary(lexemes, first, last)

@@ -73,7 +73,7 @@ def in_duckdb(sql: str, dialect: Dialect) -> Translation | None:
 
 @lru_cache(maxsize=_REMEMBERED_TEXTS)
 def _translate_cached(sql: str) -> Translation | None:
-    """Translate a statement from PostgreSQL's dialect to DuckDB's through an LRU cache. None means unchanged."""
+    """Return the cached translation of a statement from PostgreSQL's dialect to DuckDB's, or None if it needs none."""
     return _translate(sql)
 
 

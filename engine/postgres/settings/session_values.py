@@ -150,7 +150,7 @@ class SessionSettings:
         return None if "." in folded else self._default(folded)
 
     def plain(self, folded: str) -> str | None:
-        """Return a setting's stored value or its default, without asking the session as the slower `get` does.
+        """Return a setting's stored value or its default. This is faster than the method `get`, which asks the session.
 
         Use it only for a setting that the session itself does not store.
         """
@@ -185,7 +185,10 @@ class SessionSettings:
         return not self._before
 
     def end_transaction(self, *, committed: bool) -> None:
-        """Keep or undo the settings of the transaction that has ended. Raises errors.Error."""
+        """Keep a transaction's SETs if it committed, and otherwise undo them. SET LOCAL is always undone.
+
+        Raises errors.Error.
+        """
         before, after = self._before, self._after
         self._before, self._after = {}, {}
         for name, old in before.items():

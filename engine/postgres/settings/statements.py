@@ -192,7 +192,7 @@ def _name(words: Words) -> str:
 
 
 def _set(state: ConfiguredClient, name: str, values: list[str] | None, *, local: bool) -> Statement:
-    """Return a statement that assigns `values` to a setting, or resets it for None."""
+    """Return a statement that assigns `values` to a setting, or that resets the setting if `values` is None."""
     if values is None:
         return Change("SET", lambda: state.settings.reset(name, local=local))
     text = ", ".join(values)
@@ -200,7 +200,7 @@ def _set(state: ConfiguredClient, name: str, values: list[str] | None, *, local:
 
 
 def _set_path(state: ConfiguredClient, values: list[str] | None, *, local: bool) -> Statement:
-    """Return a statement that sets `search_path`, with `$user` and empty names quoted, or resets it for None."""
+    """Return a statement that sets `search_path`, quoting `$user` and empty names, or resets it if `values` is None."""
     if values is not None:
         values = [f'"{value}"' if value in ("$user", "") else value for value in values]
     return _set(state, SEARCH_PATH, values, local=local)

@@ -60,5 +60,5 @@ def _of_shards(state: State) -> Iterator[tuple[float, Advice]]:
 
 
 def _reached_in_s(left: float, growth: float) -> float | None:
-    """Return the seconds until `left` is used up, or None if it never will be or already is."""
+    """Return the seconds until steady growth uses up the headroom `left`, or None if it never will or already has."""
     return left / growth if growth > 0 and left >= 0 else None

@@ -295,7 +295,7 @@ def _is_schema(lexemes: list[Lexeme], index: int) -> bool:
 
 
 def _implied(lexemes: list[Lexeme], index: int, meaning: RewriteContext) -> Iterator[Edit]:
-    """Add the implicit argument of the function at `index`: the user, the search path or the PID.
+    """Yield the edit that passes a catalog function its implicit argument: the user, the search path or the PID.
 
     Also translate the schema in a sequence name, which is passed as a string.
     """

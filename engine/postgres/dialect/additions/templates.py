@@ -71,7 +71,10 @@ class _Piece:
 
 
 def to_write(template: str) -> tuple[str, str] | None:
-    """Convert a `to_char` template to a `strftime` format and "upper", "lower" or "". None means unsupported."""
+    """Convert a `to_char` template to a `strftime` format, or return None if `strftime` cannot express it.
+
+    The format is paired with the SQL function that fixes the case of its output: "upper", "lower" or "" for none.
+    """
     pieces = _pieces(template, _FORMATS)
     if pieces is None:
         return None

@@ -68,7 +68,7 @@ def _from_template(template: str, count: int) -> Rule:
 
 
 def _substring(statement: Statement, _: int, spans: list[tuple[int, int]]) -> str | None:
-    """Translate every form of `substring`, by position or by pattern."""
+    """Return DuckDB SQL for a call of `substring`, by position or by pattern, or None if the call needs no change."""
     lexemes = statement.lexemes
     parts: dict[str, tuple[int, int]] = {}
     if len(spans) == 1:

@@ -122,7 +122,10 @@ def _check_integer(operand: Lexeme, literal: str, kind: str) -> None:
 def _to_integer(
     statement: Statement, first: int, index: int, end: int, *, is_operator: bool
 ) -> Iterator[Edit]:
-    """Make a cast from text to integer strict, by replacing `_NO_DIGITS` with a character that DuckDB rejects."""
+    """Yield the edits that make a cast from text to integer reject strings such as '1.5' and '1e3'.
+
+    They replace each of `_NO_DIGITS` with a character that DuckDB rejects.
+    """
     lexemes = statement.lexemes
     kind = statement.sql[lexemes[index + 1].start : lexemes[end - 1].end]
     start, stop = lexemes[first].start, lexemes[index - 1].end

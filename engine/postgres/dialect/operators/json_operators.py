@@ -62,7 +62,7 @@ def _as_text(value: str) -> str:
 
 
 def json_as_text(call: Call, operand: Operand) -> str:
-    """Return SQL for the text of a JSON value."""
+    """Return SQL that casts a JSON value to text, printing `jsonb` as PostgreSQL does except in table or index DDL."""
     if operand.declared != "jsonb" or operand.extraction is not None or call.is_stored:
         return f"CAST({operand.sql} AS VARCHAR)"
     return as_jsonb(protected(operand.sql))

@@ -213,7 +213,7 @@ class Names:
 
     @property
     def is_only_about_catalog(self) -> bool:
-        """Return whether the statement reads only PostgreSQL's catalog, whose long queries are translated apart."""
+        """Return whether the statement reads only PostgreSQL's catalog, whose queries are translated separately."""
         return not self._named.isdisjoint(relations()) and not self._tables and not self._has_others
 
     @cached_property

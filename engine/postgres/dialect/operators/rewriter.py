@@ -345,8 +345,10 @@ class _Statement:
         return not rule.families or is_seen or (is_open and not self.names.families.isdisjoint(rule.families))
 
     def _typed(self, node: Node) -> Operand:
-        """Return a translated expression with the type that DuckDB's binder reported, left None if still to be
-        asked."""
+        """Return a translated operand with the type that DuckDB's binder reported.
+
+        The type is None until it is probed.
+        """
         operand = self._done[node]
         if operand.type is not None:
             return operand
