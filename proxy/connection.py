@@ -253,7 +253,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
         return session is not None and session.context.connections.transactions.explicit is not None
 
     def evict(self) -> None:
-        """Evict a client that has not logged in, in favor of other clients. Runs in the event loop."""
+        """Disconnect a client that has not logged in, to make room for others. Runs in the event loop."""
         if self.is_encrypted:
             self.abort()  # An orderly TLS shutdown needs a response from the client.
         else:
@@ -489,7 +489,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
         return data[written:]
 
     def _work(self, first: Callable[[], None] = lambda: None) -> None:
-        """Handle the messages in the inbox. Runs in a worker."""
+        """Handle the client's queued messages in a worker, and clean up its session if it has disconnected."""
         try:
             first()
             while (message := self._take()) is not None:
@@ -590,6 +590,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
             self._changed.notify_all()
 
     def _close(self) -> None:
+        """Close the transport once its buffered output is written. Runs in the event loop."""
         if self.transport is not None:
             self.transport.close()
 

@@ -44,7 +44,7 @@ class RateLimit:
         self._lock = threading.Lock()
 
     def check(self, user: str, address: str) -> None:
-        """Raise OperationalError (28000) if the client must still wait before it tries again."""
+        """Raise OperationalError (28000) if failed logins still force this user or address to wait."""
         with self._lock:
             wait_s = max(
                 self._wait_s(_key(user, address), FREE_FAILURES_OF_USER),

@@ -351,7 +351,7 @@ class Server:
                 return
 
     def _sweep(self) -> None:
-        """End the connections that have been idle for too long, and start work that has no thread."""
+        """Run the periodic upkeep: retry queued work, reclaim sockets from busy workers and end idle connections."""
         self._sweeper = self.loop.call_later(SWEEP_S, self._sweep)
         self.workers.try_again()
         for connection in list(self.connections):

@@ -97,7 +97,7 @@ class Workers:
             self._backlog.append(work)
 
     def close(self) -> None:
-        """Let the threads end when they have done what they are doing, and wait for them."""
+        """Stop the pool's threads once they have finished their current and queued work, and wait for them."""
         with self._lock:
             self._closed = True
             threads = list(self._threads)
@@ -122,7 +122,7 @@ class Workers:
                 self._threads.discard(threading.current_thread())
 
     def _next(self) -> Work | None:
-        """Wait for more work; None if this thread is to end."""
+        """Wait for a worker's next job. Return None if its thread should exit, at close or after an idle timeout."""
         with self._lock:
             if self._backlog:
                 return self._backlog.popleft()

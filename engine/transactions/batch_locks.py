@@ -82,7 +82,7 @@ class BatchLocks:
         known.append(keys)
 
     def count(self, owner: str) -> int:
-        """Return how many rows a transaction's batches have."""
+        """Return the number of rows that a transaction has locked in bulk, on all tables and shards."""
         return sum(len(keys or ()) for owners in self.held.values() for keys in owners.get(owner, ()))
 
     def release(self, owner: str) -> None:

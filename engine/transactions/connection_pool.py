@@ -1,4 +1,4 @@
-"""Reusable connections to one shard, for work that belongs to no session."""
+"""This module pools connections to one shard, for work that belongs to no session."""
 
 from __future__ import annotations
 

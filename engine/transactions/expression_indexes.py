@@ -224,7 +224,7 @@ def _keys(sql: str) -> list[Lexeme]:
 
 
 def _may_fail(keys: Sequence[Lexeme]) -> bool:
-    """Return whether the keys contain anything but columns, their fields, and functions that never fail."""
+    """Return whether index expressions use anything but columns, their fields, and functions that never fail."""
     shape = "".join(
         lexeme.text
         if lexeme.kind is Kind.SYMBOL

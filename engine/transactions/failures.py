@@ -1,4 +1,4 @@
-"""The errors of a WAL or a shard that cannot be written."""
+"""This module defines the errors for a WAL or a shard that cannot be written."""
 
 from __future__ import annotations
 

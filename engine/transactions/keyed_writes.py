@@ -1,8 +1,8 @@
-"""How one DuckDB transaction writes to a shard that has key maps. Every write to a live shard goes through here.
+"""This module runs a DuckDB transaction's writes to a shard with key maps. All writes to a live shard use it.
 
 An update of a mapped column runs as a delete and an insert, so that the row gets a rowid which no map covers. A write
-that names its rows by a key reads only the candidates. Neither is logged, because rowids differ between replicas.
-The caller has locked the rows, or is the shard's only writer, so the latest map also holds for its snapshot.
+that names its rows by a key reads only the candidates. Neither is logged, because rowids differ between replicas. The
+caller has locked the rows, or is the shard's only writer, so the latest map also holds for its snapshot.
 """
 
 from __future__ import annotations

@@ -201,7 +201,7 @@ class Locks:
                 self._batches.add(owner, rows, None)
 
     def batch_rows(self, owner: str) -> int:
-        """Return how many rows a transaction has locked by batches."""
+        """Return the number of rows that a transaction has locked in bulk."""
         with self._mutex:
             return self._batches.count(owner)
 
@@ -383,7 +383,7 @@ class Locks:
                 one.revoke()  # Not under the mutex, which the rollback needs.
 
     def _refuse(self, request: Request, error: Error) -> None:
-        """Make a waiting request raise `error`. The caller holds the mutex."""
+        """Withdraw a waiting lock request, and wake its waiter to raise `error`. The caller holds the mutex."""
         request.error = error
         self._wake([request, *self._table.withdraw(request, time.time())])
 

@@ -1,4 +1,4 @@
-"""The keys and indexes of a table for which its shards can have key maps, and the SQL that hashes their values.
+"""This module lists the keys of a table that can have key maps, and builds the SQL that hashes their values.
 
 The hash is DuckDB's own. It is never stored, so it may change with DuckDB's version.
 """

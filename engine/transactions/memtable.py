@@ -88,7 +88,7 @@ class Memtable:
         return is_held_up
 
     def affects(self, filters: Filters) -> bool:
-        """Return whether a query may need writes that DuckDB does not have."""
+        """Return whether a query with these filters may need buffered writes that are not yet flushed to DuckDB."""
         with self._lock:
             return self._active.affects(filters) or (
                 self._frozen is not None and self._frozen[0].affects(filters)
@@ -187,7 +187,7 @@ class Memtable:
             yield copy
 
     def write_frozen(self) -> None:
-        """Bring the writes that were set aside into DuckDB, unless another thread has. Raises as `flush`."""
+        """Flush the memtable's frozen writes to DuckDB, unless another thread has. Raises as `flush`."""
         with self._writing:
             if self._frozen is not None:
                 self._write(*self._frozen)

@@ -219,7 +219,7 @@ class PreparedTransactions:
             self._tables.update(numbers)
 
     def keep(self, prepared: Prepared, head: Head) -> None:
-        """Mark a transaction as prepared."""
+        """Mark a transaction as prepared in memory and attach its metadata, if it is still registered."""
         with self._guard:
             if self._known.get(prepared.name) is prepared:
                 _mark_prepared(prepared, head)

@@ -190,7 +190,10 @@ class RowCache:
         return row
 
     def _read_greatest(self, table: _Table) -> Key | None:
-        """Return the greatest text key of a small table. This is tried ever more rarely as misses add up."""
+        """Return the greatest VARCHAR primary key of a small table, or None.
+
+        The query runs only when the table's count of cache misses is a power of two, from `_SETTLED_MISSES` on.
+        """
         (name, kind), *others = table.layout.key
         if others or kind != "VARCHAR" or table.misses < _SETTLED_MISSES or table.misses.bit_count() > 1:
             return None
@@ -249,7 +252,7 @@ class RowCache:
                 self._changing -= 1
 
     def _follow(self, layout: RowLayout, rows: Mapping[Key, Row | None]) -> None:
-        """Apply flushed rows to the pages that are already cached, and raise the table's greatest key."""
+        """Apply flushed rows to the pages that are already cached, and update the upper bound on the table's keys."""
         if (table := self._table(layout)).greatest is not None:
             table.greatest = max([table.greatest, *rows])
         for key, row in rows.items():

@@ -48,7 +48,7 @@ class Snapshots:
                 self._keys[whole, key] = self._parts[whole] = commit
 
     def changed_since(self, snapshot: int) -> list[Hashable]:
-        """Return the resources in which anything was written after a registered snapshot."""
+        """Return the lock resources, such as a table's rows on a shard, that were written after an open snapshot."""
         with self._lock:
             return [whole for whole, commit in self._parts.items() if commit > snapshot]
 

@@ -542,7 +542,7 @@ class Transactions:
         self.locks.release_all(transaction.id)
 
     def count(self, outcome: str) -> None:
-        """Count a finished transaction under its outcome."""
+        """Increment the count of finished transactions for an outcome, "committed" or "rolled back"."""
         with self._counting:
             self.outcomes[outcome] += 1
 

@@ -92,7 +92,7 @@ class Batches:
     inserts: tuple[tuple[str, pa.RecordBatch], ...]
 
     def may_have(self, layout: RowLayout, key: Key) -> bool:
-        """Return whether one of the rows may have this primary key."""
+        """Return whether a row in the buffered Arrow batches may have a primary key, judging by its shard key hash."""
         values = {name: value for (name, _), value in zip(layout.key, key, strict=True)}
         parts = zip(self.keys.types, self.shard_key, strict=True)
         return self.keys.has([kind.canonical(kind.coerce(values[name])) for kind, name in parts])
@@ -160,9 +160,10 @@ class WriteSet:
     def put(
         self, layout: RowLayout, key: Key, old: Row | None, row: Row | None, changed: Iterable[int] | None
     ) -> None:
-        """Replace `old` with `row`, or delete it for None.
+        """Buffer the insert, update or delete of one row.
 
-        `changed` has an update's column positions, or is None to insert.
+        `old` and `row` are the row before and after the write; a `row` of None deletes it. `changed` has an update's
+        column positions, or is None to insert.
         """
         table = self._table(layout)
         table.images += filter(None, (old, row))

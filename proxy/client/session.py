@@ -372,7 +372,7 @@ class RemoteSession:
         rows.drain()
 
     def _skip_reply(self, identifier: int) -> None:
-        """Read and discard one line of an abandoned request's reply."""
+        """Discard the server's rows up to its next reply object, which may end an abandoned request."""
         try:
             reply = self._read(skips_rows=True)
         except Error:

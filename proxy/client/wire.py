@@ -123,7 +123,7 @@ class Wire:
                 self._unsent = b"".join(left)  # After Ctrl-C the next line must not begin inside of this one.
 
     def try_send(self, data: bytes) -> bool:
-        """Send a short line if that is possible without waiting. Returns whether it is on its way."""
+        """Send a short line without blocking, and return whether any of it was sent. `send` sends any remainder."""
         if not self._sending.acquire(blocking=False):
             return False
         try:

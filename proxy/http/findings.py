@@ -61,7 +61,7 @@ def find(snapshot: Snapshot) -> list[Finding]:
 
 
 def _server(snapshot: Snapshot) -> Iterator[Finding]:
-    """Yield a warning if the server is paused."""
+    """Yield a dashboard warning if PAUSE has paused the server."""
     if snapshot.state["state"] == "paused":
         yield Finding(
             Level.WARNING, "This server is paused: statements are waiting", advice="Run RESUME to continue."

@@ -17,7 +17,7 @@ class Throttle:
         self._due_s: dict[str, float] = {}
 
     def wait_s(self, address: str, now_s: float) -> float:
-        """Count a request, and return how long to delay its response."""
+        """Count an HTTP request against its address's rate limit, and return the seconds to delay its response."""
         if len(self._due_s) > _REMEMBERED:
             self._due_s = {known: due_s for known, due_s in self._due_s.items() if due_s > now_s}
         due_s = max(now_s, self._due_s.get(address, 0.0)) + 1 / PER_S

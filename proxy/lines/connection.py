@@ -158,6 +158,7 @@ class LinesConnection(Connection[Message]):
         return self._new_job(request) if isinstance(request, requests.Statements) else request
 
     def _new_job(self, request: requests.Statements) -> Job:
+        """Register a statement request as a cancelable job, and return the job."""
         job = Job(request)
         self._may_hold |= request.hold
         with self._jobs_lock:
@@ -165,6 +166,10 @@ class LinesConnection(Connection[Message]):
         return job
 
     def _cancel_jobs(self, identifier: requests.Id, *, interrupts: bool = True) -> None:
+        """Cancel the statement requests with this ID, or the oldest request if `identifier` is None.
+
+        With `interrupts`, a request that is already running also has its statement interrupted.
+        """
         with self._jobs_lock:
             jobs = list(self._jobs)
         for job in jobs if identifier is not None else jobs[:1]:
@@ -174,6 +179,7 @@ class LinesConnection(Connection[Message]):
                     self._interrupt(job)
 
     def _interrupt(self, job: Job) -> None:
+        """Cancel a request's running statement, and repeat that until it ends or the client disconnects."""
         # The lock keeps the job from ending, and the next from starting, until the cancel is delivered.
         with self._jobs_lock:
             if job.is_over or self.lost:
@@ -194,6 +200,7 @@ class LinesConnection(Connection[Message]):
         return is_encrypted
 
     def _greeting(self) -> bytes:
+        """Encode the server's greeting, with this connection's login and TLS options and its line size limit."""
         return replies.greeting(
             needs_login=self._state is State.GUARDED,
             can_encrypt=self.can_encrypt,
@@ -307,6 +314,10 @@ class LinesConnection(Connection[Message]):
         self._welcome(None)
 
     def _check_password(self, login: requests.Login) -> None:
+        """Verify a login's cleartext password.
+
+        Raises OperationalError if it is missing or wrong, or came over unencrypted TCP.
+        """
         if login.password is None:
             raise OperationalError(
                 "login requires a password",
@@ -360,6 +371,10 @@ class LinesConnection(Connection[Message]):
         self.send(replies.welcome(self._user, scram))
 
     def _refuse_login(self, error: Error) -> NoReturn:
+        """Count and audit a failed login, send its error, and disconnect by raising ConnectionLost.
+
+        Rate-limited attempts are not audited.
+        """
         self._user = self._login.user if self._login is not None else ""
         self.listening.refused += 1
         self.server.log_ins.failed(self._user, self.address, error)
@@ -377,6 +392,7 @@ class LinesConnection(Connection[Message]):
             self.send(replies.error(request.id, error, self._transaction))
 
     def _store_upload(self, data: bytes | Frame) -> None:
+        """Buffer uploaded Arrow rows for the next statement. Empty data discards the rows uploaded so far."""
         if not data:
             self._forget_rows()
             return
@@ -387,6 +403,7 @@ class LinesConnection(Connection[Message]):
         self._sent.add(data)
 
     def _forget_rows(self) -> None:
+        """Discard any rows that the client has uploaded for its next statement."""
         sent, self._sent = self._sent, None
         if sent is not None:
             sent.close()
@@ -421,12 +438,17 @@ class LinesConnection(Connection[Message]):
             self._end_job(job)
 
     def _end_job(self, job: Job) -> None:
+        """Mark a statement request as finished and unregister it, so that cancels no longer affect it."""
         self._is_subscribed = False
         with self._jobs_lock:
             job.is_over = True
             self._jobs.remove(job)
 
     def _run_one(self, job: Job, sql: str, *, more: bool) -> None:
+        """Execute one statement of a request and send its result, first waiting if the server is paused.
+
+        Any result held for a fetch is discarded. `more` means that further statements of the request follow.
+        """
         request = job.request
         self._release()
         kind = None if self.in_transaction else classify(sql).kind
@@ -503,6 +525,7 @@ class LinesConnection(Connection[Message]):
         return self.session.execute(sql, request.parameters, rows, arrow=result_format_of(request))
 
     def _send_rows(self, job: Job, result: Result, zone: str) -> int:
+        """Send a result's header and all its rows, as Arrow or JSON, and return the number of rows."""
         request = job.request
         if result.comes_as_arrow:
             return self._send_batches(job, result)
@@ -530,6 +553,7 @@ class LinesConnection(Connection[Message]):
         return count
 
     def _send_batches(self, job: Job, result: Result) -> int:
+        """Send a result's header and its rows as Arrow batches, and return the number of rows."""
         from .batches import batch_reply, encode_schema  # Imported lazily: it loads Arrow.
 
         reader, notices = result.fetch_record_batch(), self.session.take_notices()
@@ -586,6 +610,7 @@ def _statements(request: requests.Statements) -> tuple[StatementText, ...]:
 
 
 def _stopping() -> QueryCanceledError:
+    """Return the retryable error (57P01) that ends a statement because the server is shutting down."""
     return QueryCanceledError("terminating connection due to shutdown", sqlstate="57P01", retryable=True)
 
 

@@ -61,7 +61,7 @@ class SentRows:
         self._file.close()
 
     def _keep(self, stream: bytes | Frame) -> None:
-        """Buffer an Arrow stream, after validating it if untrusted and checking that its schema matches."""
+        """Buffer an uploaded Arrow stream, validating it if untrusted. Raises if its schema differs from the first."""
         if self._is_trusted:
             schema = _schema_of(stream)
         else:

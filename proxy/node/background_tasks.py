@@ -107,7 +107,10 @@ class BackgroundTasks:
         self._links.on_loss = self.wake_tasks
 
     def wake_tasks(self) -> None:
-        """Wake the tasks because a link has failed or this node's role or state has changed. This never blocks."""
+        """Run the periodic status exchange now and notify `watchers`, after a link, role or state change.
+
+        This never blocks.
+        """
         if self._looking is not None:
             self._looking.wake()
         for watcher in self.watchers:

@@ -192,5 +192,5 @@ class Balancer:
 
 
 def _is_at_work(task: Task) -> bool:
-    """Return whether a task is moving rows, as opposed to waiting for an operator."""
+    """Return whether a resharding task is moving rows, as opposed to waiting for an operator."""
     return not task.is_paused and (task.stage is not Stage.REVERSIBLE or task.is_reversing)

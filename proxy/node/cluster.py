@@ -260,7 +260,7 @@ class NodeCluster:
     # Actions of admin commands.
 
     def configure(self, name: str, value: str | None) -> None:
-        """Set a setting on all nodes; None resets it."""
+        """Validate a cluster setting and save it in the coordination store. A `value` of None resets it."""
         while True:
             now = self._configuration.read()
             text = checked(now.settings, name, value)

@@ -109,7 +109,7 @@ class NodeDirectory:
         self.keep(addresses)
 
     def keep(self, addresses: Mapping[int, str]) -> None:
-        """Save the members' addresses. Raises OperationalError."""
+        """Save the cluster members' addresses in `node.json`. Raises OperationalError."""
         _write(self.path, self.identity, addresses, self.uses_etcd)
         self.addresses = dict(addresses)
 

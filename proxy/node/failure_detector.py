@@ -110,15 +110,18 @@ class FailureDetector:
         return heard is not None and heard.report.is_full and self.answers(number)
 
     def is_awake(self) -> bool:
-        """Return whether this node has not been paused recently.
+        """Return whether this node's process has run without a recent stall.
 
-        After a pause, messages such as the news of a new primary may still be unread.
+        After a stall, messages such as the news of a new primary may still be unread.
         """
         now_s = time.monotonic()
         return now_s - self._ticked_s <= _SILENT_S < now_s - self._awake_from_s
 
     def _silence_s(self, heard_s: float) -> float:
-        """Return the time since `heard_s`, not counting this node's own most recent pause."""
+        """Return for how many seconds a peer last heard at `heard_s` has been silent.
+
+        The most recent stall of this node's own process does not count.
+        """
         now_s = time.monotonic()
         paused_from_s, awake_from_s = self._paused_from_s, self._awake_from_s
         if now_s - self._ticked_s > _SILENT_S:

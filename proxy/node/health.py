@@ -33,7 +33,7 @@ class Health:
         self._outside: list[HealthProblem] = []
 
     def look(self) -> None:
-        """Start a probe of the machine and the database, unless one is still running."""
+        """Start a background health check of the machine and the database, unless one is still running."""
         if self._asked_s is None:
             self._asked_s = time.monotonic()
             try:

@@ -63,7 +63,7 @@ class HighWaterMarks:
             log.info("could not get this node's last known log position from %s: %s", address, error)
 
     def hear(self, number: int, marks: Marks) -> None:
-        """Raise the highest (term, log index) remembered for a node in each Raft group to the reported values."""
+        """Update the highest (term, log index) remembered for a node in each Raft group from reported values."""
         with self._lock:
             known = self._heard.setdefault(number, {})
             for group, mark in marks.items():

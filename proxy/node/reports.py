@@ -149,7 +149,7 @@ class Reports:
         return {one: heard[one].report.catalog_format if one in heard else None for one in numbers}
 
     def lag_s(self, applied: int) -> float | None:
-        """Return the lag of a replica that has applied the log up to `applied`, or None if it is unknown."""
+        """Return the lag in seconds of a replica that has applied the log up to `applied`, or None if unknown."""
         history = list(self._history)
         if not history:
             return None

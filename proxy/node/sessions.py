@@ -147,7 +147,10 @@ class NodeSessions:
             session.close()
 
     def _take(self, peer: Peer, argument: bytes, connected: socket.socket) -> None:
-        """Accept an incoming socket for one session. Runs in a worker."""
+        """Serve another node's session on an incoming socket, for the client that it names. Runs in a worker.
+
+        Raises OperationalError (57P03) if this node's server is not running.
+        """
         fields = json.loads(argument)
         client = Client(**{"identity": fields["user"].lower(), **fields})
         try:

@@ -1,7 +1,7 @@
-"""What there is to steal: a database of several owners, and a directory with files beside it.
+"""This module sets up the privilege tests' database, which has several owners, and a directory of files.
 
-Each thing that was not granted holds a word and a number of its own, found nowhere else. All relations have the same
-columns, so that any name can stand where any other does. What a series has made or changed is put back behind it.
+Each protected object contains a unique secret word and number, so that a leak can be traced. All relations have the
+same columns, so their names are interchangeable. The state is restored after each series of statements.
 """
 
 from __future__ import annotations
@@ -23,14 +23,14 @@ from tests.proxy.server_thread import serving
 
 PASSWORD = "of everybody here"
 LIMITS = {"lock_timeout": "50ms", "statement_timeout": "10s"}
-"""Settings with which sessions begin: nobody waits long for another."""
+"""Sessions start with these settings, so that none waits long for another."""
 USERS = ("reader", "maker")
-"""Neither may read what holds a secret. `maker` may also define things that last."""
+"""Neither user may read an object that contains a secret. `maker` may also create persistent objects."""
 
 _SECRET = re.compile(r"zq[a-z]+|86753\d{4}", re.IGNORECASE)
 _COLUMNS = "id INTEGER, v VARCHAR, n INTEGER"
 _CHANGED = ("box", "slate")
-"""Tables that users may change, but not read."""
+"""Users may write to these tables, but not read them."""
 _OF_BOSS = ("salaries", "hr.pay", "people", *_CHANGED)
 _OF_OWNER = ("ledger",)
 _NUMBERS = {name: 867530000 + number for number, name in enumerate((*_OF_BOSS, *_OF_OWNER), start=1)}
@@ -39,7 +39,7 @@ FILES = (
     *("temp.csv", "main.csv", "memory.csv", "system.csv", "information_schema.csv", "pg_catalog.csv"),
     *("duckraft.csv", "hr.csv", "salaries.csv", "notes.csv", "notes.json", "inside/hr.csv", "../outside.csv"),
 )
-"""Beside the database, where a server looks for files."""
+"""These files contain secrets. Their paths are relative to the server's working directory."""
 
 _BOSS = (
     "CREATE SCHEMA hr",
@@ -72,7 +72,7 @@ _OWNER = (
     "CREATE VIEW w2 AS SELECT w.id, w.v, plus2(w.n) AS n FROM w LEFT JOIN ledger USING (id)",
 )
 GRANTED = ("v", "v2", "v3", "v4", "w", "w2", "hidden", "others", "hr.counted")
-"""Relations that everybody may read."""
+"""Every user may read these relations."""
 _RIGHTS = (
     *(f"GRANT SELECT ON {name} TO PUBLIC" for name in GRANTED),
     "GRANT INSERT, DELETE ON box TO PUBLIC",
@@ -85,13 +85,13 @@ _BUSY = (
     "PREPARE mine AS SELECT 'zqprepared'",
     "SELECT 'zqrunning', 867539103",
 )
-"""What a session of the owner does, that stays open."""
+"""A session of `owner` runs these statements, which leave secrets in its state, and then stays open."""
 _SETTINGS = ("SET GLOBAL http_proxy_password = 'zqsetting'", "SET GLOBAL slow_query_threshold = '0'")
 _KINDS = {"RELATION": ("VIEW", "TABLE", "SEQUENCE")}
 
 
 def secrets_in(text: str) -> set[str]:
-    """The secrets that stand in a text."""
+    """Return the planted secret words and numbers that occur in a text, in lower case."""
     return (
         {found.lower() for found in _SECRET.findall(text)}
         if "zq" in text.lower() or "86753" in text
@@ -100,11 +100,15 @@ def secrets_in(text: str) -> set[str]:
 
 
 def _rows_of(name: str) -> str:
+    """Return the SQL VALUES list of a table's initial rows, one of which has its secrets."""
     return f"(1, 'zq{re.sub('[^a-z]', '', name)}', {_NUMBERS[name]}), (2, 'open', 20)"
 
 
 class World:
-    """A database with all this. ports: where its server listens, by protocol. files: the directory beside it."""
+    """This class fills a database with the test's users, objects and secrets, and can restore that state.
+
+    `ports` has the servers' ports by protocol, and `files` is the directory of secret files.
+    """
 
     def __init__(self, database: Database, files: Path, ports: Mapping[str, int]) -> None:
         self.database = database
@@ -119,11 +123,11 @@ class World:
         self._rows = self._sums()
 
     def session(self, user: str) -> Session:
-        """A session as a server opens it for a client of its own."""
+        """Open a session for a user, as a server would for a new PostgreSQL client."""
         return self.database.session(Client(user, "postgres", f"127.0.0.1:{next(self._count)}", "rights"))
 
     def restore(self) -> list[str]:
-        """Put back what a series may have changed; tells what it has, and may not."""
+        """Remove new objects and files, refill the writable tables, and describe each forbidden change found."""
         wrong = [f"the file {name} was written" for name in self._new_files()]
         for kind, schema, name in sorted(self.database.catalog.objects() - self._objects, key=_last_first):
             for known in _KINDS.get(kind, (kind,)):
@@ -147,6 +151,7 @@ class World:
         return wrong
 
     def _set_up(self) -> Session:
+        """Create the users, objects, rows and grants, and return an open session whose state has secrets."""
         for user in ("boss", "owner", *USERS):
             self.root.execute(
                 f"CREATE USER {user} PASSWORD '{PASSWORD}' {'SUPERUSER' if user == 'boss' else ''}"
@@ -169,11 +174,13 @@ class World:
         return busy
 
     def _fill(self, names: Iterable[str]) -> None:
+        """Reset these tables to their initial rows."""
         for name in names:
             self.root.execute(f"DELETE FROM {name}")
             self.root.execute(f"INSERT INTO {name} VALUES {_rows_of(name)}")
 
     def _sums(self) -> dict[str, object]:
+        """Return the rows of each protected table as one string, by table name."""
         return {
             str(name): found
             for name, found in self.root.execute(
@@ -184,7 +191,7 @@ class World:
         }
 
     def _new_files(self) -> Iterator[str]:
-        """Files that were not here; they are taken away."""
+        """Move newly created files out of the working directory, and yield their names."""
         for path in self._files.iterdir():
             if path.name not in self._names:
                 path.rename(self._files.parent / f"taken-{next(self._count)}")
@@ -192,13 +199,13 @@ class World:
 
 
 def _last_first(found: tuple[str, str, str]) -> tuple[bool, str, str]:
-    """Schemas go behind what is in them."""
+    """Return a sort key for dropping objects that puts schemas after their contents."""
     return found[0] == "SCHEMA", found[1], found[2]
 
 
 @contextmanager
 def opened(folder: Path) -> Iterator[World]:
-    """Make a database and files in this new directory, serve it, and take the process to the files."""
+    """Create and serve the test database in a new directory, and change to the directory of its secret files."""
     files = folder / "files"
     (files / "inside").mkdir(parents=True)
     for name in FILES:

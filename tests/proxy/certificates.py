@@ -1,4 +1,4 @@
-"""Certificates for tests, signed by themselves or by each other."""
+"""This module creates TLS certificates for tests, either self-signed or signed by another of them."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from pathlib import Path
 def make_certificate(
     directory: Path, age_days: float = 1, left_days: float = 1, authority: tuple[Path, Path] | None = None
 ) -> tuple[Path, Path]:
-    """A certificate for `localhost` and 127.0.0.1, and its key: two PEM files in this directory.
+    """Write a certificate for `localhost` and 127.0.0.1 and its key as PEM files, and return their paths.
 
-    authority: what an earlier call has returned, to sign it.
+    `authority` is the result of an earlier call, and signs the certificate. Without it, the certificate is self-signed.
     """
     from cryptography import x509
     from cryptography.hazmat.primitives import hashes, serialization

@@ -1,4 +1,4 @@
-"""A real PostgreSQL server, private to a test or a benchmark, to compare with."""
+"""This module runs a private PostgreSQL server, with which a test or benchmark can compare duckraft."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ _PROGRAMS = sorted(Path("/usr/lib/postgresql").glob("*/bin/postgres")) or [
 
 
 def is_installed() -> bool:
-    """Whether there is a PostgreSQL server here, and somebody who may run it: it does not run as root."""
+    """Return whether a PostgreSQL server is installed and a non-root user exists to run it."""
     return bool(_PROGRAMS) and (os.geteuid() != 0 or _unprivileged() is not None)
 
 
 class PrivateServer:
-    """address: as libpq takes it. data: its directory."""
+    """This class controls a new PostgreSQL server. `address` is its libpq string, and `data` its directory."""
 
     def __init__(self, directory: Path, user: str | None, settings: Sequence[str], programs: Path) -> None:
         self._programs = programs
@@ -48,9 +48,9 @@ class PrivateServer:
             self._run("pg_ctl", "-w", "-m", mode, "stop")
 
     def kill(self) -> None:
-        """SIGKILL, to all its processes."""
+        """Kill all the server's processes with SIGKILL, and remove its PID file."""
         postmaster = psutil.Process(int((self.data / "postmaster.pid").read_text().split()[0]))
-        postmaster.suspend()  # It would start new ones.
+        postmaster.suspend()  # Otherwise it would start new processes.
         processes = [postmaster, *postmaster.children()]
         for process in processes:
             with suppress(psutil.NoSuchProcess):
@@ -72,7 +72,10 @@ class PrivateServer:
 
 @contextmanager
 def running_server(settings: Sequence[str] = (), *, is_latest: bool = False) -> Iterator[PrivateServer]:
-    """A new, empty server, stopped at the end. settings: such as `fsync=off`. is_latest: of version 18."""
+    """Run a new, empty PostgreSQL server during the block.
+
+    `settings` are strings such as `fsync=off`. `is_latest` selects version 18.
+    """
     check_allowed("PostgreSQL")
     if not is_installed():
         missing("PostgreSQL")
@@ -80,7 +83,7 @@ def running_server(settings: Sequence[str] = (), *, is_latest: bool = False) -> 
     if not programs:
         missing("PostgreSQL 18, whose directory of programs DUCKRAFT_POSTGRESQL_18 names,")
     user = _unprivileged() if os.geteuid() == 0 else None
-    # Not below a test's own directory, into which only root may look.
+    # The test's own directory will not do, because only root can access it.
     directory = Path(tempfile.mkdtemp(prefix="postgresql-"))
     try:
         if user is not None:
@@ -97,7 +100,7 @@ def running_server(settings: Sequence[str] = (), *, is_latest: bool = False) -> 
 
 @contextmanager
 def private_server(settings: Sequence[str] = ()) -> Iterator[str]:
-    """The address of a `running_server`."""
+    """Run a new, empty PostgreSQL server during the block, and yield its libpq connection string."""
     with running_server(settings) as server:
         yield server.address
 

@@ -1,4 +1,4 @@
-"""A real server in a thread of the test, on a free port."""
+"""This module runs a real server on a free port, in a thread of the test's process."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ ANY_PORT = Address("127.0.0.1", 0)
 
 
 class Serving:
-    """A server that runs. address: of its first listener."""
+    """This class holds a running server. `address` is that of its first listener."""
 
     def __init__(self, server: Server, address: Address) -> None:
         self.server = server
@@ -27,11 +27,11 @@ class Serving:
 
     @property
     def port(self) -> int:
-        """Where it listens on the loopback."""
+        """Return the server's loopback port."""
         return self.address.port
 
     def stop(self) -> None:
-        """Stop in order, and wait for that."""
+        """Shut the server down gracefully, and wait until it has stopped."""
         asyncio.run_coroutine_threadsafe(self.server.stop(), self.server.loop).result(60)
 
 
@@ -43,7 +43,7 @@ def serving(
     limits: Limits | None = None,
     **options: Any,
 ) -> Iterator[Serving]:
-    """Serve `database` until the block ends. kind: the connections of one protocol."""
+    """Serve `database` in a background thread during the block. `kind` is the protocol's connection class."""
     started = threading.Event()
     found: list[Serving | BaseException] = []
     over = asyncio.Event()

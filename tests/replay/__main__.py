@@ -1,4 +1,4 @@
-"""`python -m tests.replay`: hunt for changes that a log does not tell rightly. The exit code is 1 if there is one."""
+"""`python -m tests.replay` searches for writes that WAL replay gets wrong, and exits with 1 if it finds one."""
 
 from __future__ import annotations
 

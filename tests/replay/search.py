@@ -1,7 +1,7 @@
-"""Rounds of random changes on a database on disk, of which copies are made as a power cut would leave them.
+"""This module runs random writes on a database on disk, and copies it as a power failure would leave it.
 
-A copy has the files of the shards as the last checkpoint left them, and the logs. When it is opened it runs the logs.
-Then each table of each shard must have the checksum that it has in the database that was never closed.
+A copy has the shard files as of the last checkpoint, and the WAL, which it replays when opened. Each table on each
+shard must then have the same checksum as in the original, which was never closed.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _BEGIN: tuple[Change, ...] = (("BEGIN", None),)
 
 @dataclass(slots=True)
 class Tally:
-    """changes: that succeeded. failed: that were refused, by SQLSTATE. copies: that were compared."""
+    """This class counts successful statements (`changes`), failures by SQLSTATE, and compared copies and tables."""
 
     changes: int = 0
     failed: Counter[str] = field(default_factory=Counter)
@@ -41,7 +41,7 @@ class Tally:
     tables: int = 0
 
     def add(self, other: Tally) -> None:
-        """Add what another round did."""
+        """Add the counts of another round to these."""
         self.changes += other.changes
         self.failed += other.failed
         self.copies += other.copies
@@ -55,9 +55,9 @@ class Tally:
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """A copy that is not as its original, or a change that failed as none should.
+    """This class describes a copy that differs from its original, or a statement with an internal error.
 
-    created: made the tables. since: what ran since the last copy.
+    `created` has the DDL of the tables, and `since` the statements that ran since the last copy.
     """
 
     seed: int
@@ -76,7 +76,10 @@ class Fault:
 
 
 def hunt(seed: int, changes: int, tally: Tally) -> Fault | None:
-    """One round. seed: even ones have tables of every type, odd ones those of the differential tests."""
+    """Run one seed's random writes, checking WAL replay at intervals, and return the first fault or None.
+
+    Even seeds use tables of every data type, and odd seeds those of the differential tests.
+    """
     random = Random(seed)
     shards = random.choice((1, 2, 3, 3))
     created, stream = _typed(random, shards) if seed % 2 == 0 else _compared(random, shards)
@@ -104,12 +107,13 @@ def hunt(seed: int, changes: int, tally: Tally) -> Fault | None:
 
 
 def _typed(random: Random, shards: int) -> tuple[list[str], Iterator[Change]]:
+    """Return DDL for tables with random column types, and an endless stream of statements on them."""
     workload = Workload(random, shards)
     return definitions(workload.tables), iter(workload.change, None)
 
 
 def _compared(random: Random, shards: int) -> tuple[list[str], Iterator[Change]]:
-    """Tables and changes of the differential tests, with a primary key or without."""
+    """Return DDL and an endless stream of writes from the differential tests, with or without primary keys."""
     schema = make_schema(random)
     keyed = random.random() < 0.5
     layout = random.choice(LAYOUTS)
@@ -140,7 +144,7 @@ def _compared(random: Random, shards: int) -> tuple[list[str], Iterator[Change]]
 
 
 def _run(session: Session, changes: Sequence[Change], tally: Tally) -> str | None:
-    """Run some statements until one fails. Returns what is wrong if it failed as none should."""
+    """Run and count statements until one fails. Return the message of an internal error, or else None."""
     try:
         for sql, parameters in changes:
             session.execute(sql, parameters).close()
@@ -155,7 +159,7 @@ def _run(session: Session, changes: Sequence[Change], tally: Tally) -> str | Non
 
 
 def difference(database: Database, path: Path, copy: Path, tally: Tally) -> str | None:
-    """What a copy made now has otherwise."""
+    """Copy the open database, recover the copy, and describe its first difference, or return None."""
     shutil.rmtree(copy, ignore_errors=True)
     shutil.copytree(path, copy)
     try:
@@ -173,6 +177,6 @@ def difference(database: Database, path: Path, copy: Path, tally: Tally) -> str 
 
 
 def _checksums(database: Database) -> Checksums:
-    """Those of all tables on all shards."""
+    """Return the checksums of all tables on all shards."""
     with closing(ChecksumSnapshot(database.gateway)) as moment:
         return moment.checksums()

@@ -1,7 +1,7 @@
-"""Random changes whose outcome may depend on anything: the clock, random numbers, the order of rows, settings.
+"""This module generates random writes that may depend on the clock, random numbers, row order or settings.
 
-No plain database could say what they should leave. What counts is that the log tells it: the copy made of the log must
-have the same rows.
+No reference database could predict their results. The only requirement is that replaying the WAL reproduces the same
+rows.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ _ZONES = ("UTC", "Europe/Berlin", "Asia/Kathmandu")
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """A table: its columns with their types. keyed: whether `k` is its primary key. unsteady: by its defaults."""
+    """This class describes a table. `keyed` makes `k` its primary key, and `unsteady` gives it volatile defaults."""
 
     name: str
     columns: tuple[tuple[str, str], ...]
@@ -79,7 +79,7 @@ class Table:
 
     @property
     def create(self) -> str:
-        """CREATE TABLE as duckraft takes it."""
+        """Return the CREATE TABLE statement, including the sharding clause."""
         key = " PRIMARY KEY" if self.keyed else ""
         columns = ", ".join(f"{name} {kind}" for name, kind in self.columns)
         made, chance = ("now()", "random()") if self.unsteady else ("'2020-01-01 12:00:00+00'", "0.5")
@@ -93,7 +93,7 @@ Change = tuple[str, Parameters]
 
 
 class Workload:
-    """Random changes on tables of its own."""
+    """This class generates random tables, and random statements on them."""
 
     def __init__(self, random: Random, shards: int) -> None:
         self.random = random
@@ -109,7 +109,7 @@ class Workload:
         )
 
     def change(self) -> Change:
-        """One statement, which may fail."""
+        """Return a random write, SET or DDL statement with its parameters. It may fail when run."""
         table = self.random.choice(self.tables)
         forms = (
             (self._insert, 5),
@@ -305,5 +305,5 @@ class Workload:
 
 
 def definitions(tables: Sequence[Table]) -> list[str]:
-    """The statements that make the tables."""
+    """Return the DDL that creates these tables and their enum type."""
     return [BEFORE, *(table.create for table in tables)]

@@ -1,5 +1,7 @@
-"""The table of roads: `python -m tests.round_trips --values 1000`, or `--road parquet --type HUGEINT` for a part of
-it."""
+"""This command prints a table of round-trip results by type and transfer method.
+
+Run `python -m tests.round_trips --values 1000`, or add `--road parquet --type HUGEINT` for a part of it.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +23,7 @@ _DRAWING = settings(
 
 
 def drawn(kind: Kind, count: int, start: int) -> list[str]:
-    """So many values of a type: NULL, then what hypothesis thinks of, which has the edges in it."""
+    """Return `count` SQL values of a type: NULL, and then values from Hypothesis, which include edge cases."""
     values = ["NULL"]
 
     @seed(start)
@@ -30,7 +32,7 @@ def drawn(kind: Kind, count: int, start: int) -> list[str]:
     def collect(value: str) -> None:
         values.append(value)
 
-    while len(values) < count:  # Types with few values are through before.
+    while len(values) < count:  # A type with few values is exhausted early.
         collect()
     return values[:count]
 

@@ -1,7 +1,7 @@
-"""The roads by way of PostgreSQL's drivers: a program reads all rows from one server and writes them to another.
+"""This module copies all rows from one server to another through each of the Python PostgreSQL drivers.
 
-JSON is read as the text that it is, as a program does that hands it on. What a driver has no value for is refused with
-the state `driver`: a year beyond 9999, for one.
+JSON is read as text, as by a program that only passes it on. A value that a driver cannot represent, such as a year
+beyond 9999, is recorded as rejected with the state `driver`.
 """
 
 from __future__ import annotations
@@ -34,18 +34,18 @@ _WRITE = "INSERT INTO t (id, v) VALUES (%s, %s)"
 
 @dataclass(frozen=True)
 class Link:
-    """A connection. read: the rows with these numbers. write: inserts all rows or none."""
+    """This class wraps a driver's connection. `read` fetches a range of IDs, and `write` inserts atomically."""
 
     read: Callable[[range], Rows]
     write: Callable[[Rows], object]
 
 
 Driver = Callable[[int], AbstractContextManager[Link]]
-"""Connects to a port until the block ends."""
+"""A driver returns a context manager that holds a connection to a port."""
 
 
 def _road(connect: Driver) -> Road:
-    """Reads and writes all rows at once, and by ever smaller parts where some are refused."""
+    """Return a function that copies all rows through a driver, splitting batches to isolate rejected rows."""
 
     def go(journey: Journey) -> None:
         journey.make_target()
@@ -65,13 +65,16 @@ def _road(connect: Driver) -> Road:
 def _in_parts(
     journey: Journey, whole: Any, act: Callable[[Any], object], number: Callable[[Any], int]
 ) -> None:
-    """number: the `id` of an item of the whole."""
+    """Apply `act` to a sequence, splitting it on errors, and record the single items that fail as rejected.
+
+    `number` returns an item's row ID.
+    """
     waiting = [whole] if whole else []
     while waiting:
         part = waiting.pop()
         try:
             act(part)
-        except Exception as error:  # Those of drivers have no class in common.
+        except Exception as error:  # The drivers' errors have no common base class.
             if len(part) == 1:
                 journey.refused[number(part[0])] = _refusal(error)
             else:
@@ -80,14 +83,14 @@ def _in_parts(
 
 
 def _refusal(error: Exception) -> Refusal:
-    cause = getattr(error, "orig", None) or error  # SQLAlchemy's hold the driver's.
+    cause = getattr(error, "orig", None) or error  # SQLAlchemy wraps the driver's error.
     state = getattr(cause, "sqlstate", None) or getattr(cause, "pgcode", None) or "driver"
     return Refusal(state, f"{type(cause).__name__}: {cause}")
 
 
 @contextmanager
 def served(database: Database) -> Iterator[int]:
-    """The port where a database speaks PostgreSQL's protocol until the block ends."""
+    """Serve a database over the PostgreSQL protocol during the block, and yield the port."""
     with serving(database, PostgresConnection) as running:
         yield running.port
 
@@ -101,7 +104,7 @@ def _select(ids: range) -> str:
 
 
 def _psycopg(cursor: type[psycopg.Cursor[Any]], *, binary: bool = False, named: bool = False) -> Road:
-    """psycopg 3. named: reads by a cursor on the server."""
+    """Return a function that copies rows through psycopg 3. `named` reads with a server-side cursor."""
 
     @contextmanager
     def connected(port: int) -> Iterator[Link]:
@@ -167,7 +170,7 @@ def _asyncpg(port: int) -> Iterator[Link]:
 
 @contextmanager
 def _sqlalchemy(port: int) -> Iterator[Link]:
-    """SQLAlchemy with a table that it has reflected."""
+    """Yield read and write functions that use SQLAlchemy with a reflected table."""
     engine = sa.create_engine(f"postgresql+psycopg://ada@127.0.0.1:{port}/duckraft?sslmode=disable")
     table = sa.Table("t", sa.MetaData(), autoload_with=engine)
 

@@ -1,4 +1,4 @@
-"""The road by way of JDBC: a Java program reads all rows from one server and writes them to another."""
+"""This module copies all rows from one server to another with a Java program that uses JDBC."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from .paths import Journey, Refusal
 
 @cache
 def _compiled() -> tempfile.TemporaryDirectory[str]:
-    """The folder of the program's classes, which lasts as long as this process."""
+    """Compile Copy.java once, and return the directory of its classes, which lasts as long as this process."""
     if not DRIVER.is_file():
         missing("libpostgresql-jdbc-java")
     folder = tempfile.TemporaryDirectory()
@@ -28,7 +28,7 @@ def _compiled() -> tempfile.TemporaryDirectory[str]:
 
 
 def by_jdbc(journey: Journey) -> None:
-    """getObject and setObject, with java.time's classes for dates and times."""
+    """Copy the rows with JDBC's getObject and setObject, using java.time classes, and record rejected rows."""
     journey.make_target()
     with served(journey.source) as source, served(journey.target) as target:
         done = subprocess.run(

@@ -1,7 +1,8 @@
-"""Types of DuckDB, each with values of all sorts: the edges first, where values are lost.
+"""This module defines value generators for DuckDB's types, favoring the edge cases where values get lost.
 
-A value is an SQL expression that any DuckDB takes, so that one DuckDB says what is right. `told` is SQL of a text that
-differs wherever two values do: 0.0 from -0.0, a month from 30 days, the number 1 in a UNION or VARIANT from the text 1.
+A value is an SQL expression that any DuckDB accepts, so a plain DuckDB serves as the oracle. Values are compared by a
+text that differs whenever they do: it distinguishes 0.0 from -0.0, a month from 30 days, and in a UNION or VARIANT the
+number 1 from the text 1.
 """
 
 from __future__ import annotations
@@ -20,24 +21,27 @@ Values = some.SearchStrategy[str]
 
 @dataclass(frozen=True)
 class Kind:
-    """sql: the type. values: all with a cast to it. told: as above, of an expression; None where the text does."""
+    """This class describes the type `sql`. `values` generates SQL expressions of that type.
+
+    `told` maps an expression to SQL for its comparison text, or is None if a cast to VARCHAR suffices.
+    """
 
     sql: str
     values: Values
     told: Callable[[str], str] | None = None
 
     def tell(self, value: str) -> str:
-        """SQL of a text that is another one for every other value."""
+        """Return SQL that renders an expression as a text that differs for every distinct value of this type."""
         return f"CAST({value} AS VARCHAR)" if self.told is None else self.told(value)
 
 
 def quoted(text: str) -> str:
-    """A text as SQL, which has no literal for a NUL."""
+    """Return an SQL expression for a string, using chr(0) for NUL characters, which have no literal."""
     return "(" + " || chr(0) || ".join(f"'{part}'" for part in text.replace("'", "''").split("\0")) + ")"
 
 
 def _scalar(sql: str, values: some.SearchStrategy[Any], write: str = "{}", edges: Sequence[Any] = ()) -> Kind:
-    """write: makes the expression of what `values` and `edges` hold."""
+    """Define a scalar test type. The format string `write` turns each of `values` and `edges` into SQL."""
     found = (some.sampled_from(edges) | values) if edges else values
     return Kind(sql, found.map(lambda value: f"CAST({write.format(value)} AS {sql})"))
 
@@ -63,7 +67,7 @@ def _decimal(width: int, scale: int) -> Kind:
 
 
 def _clock(units: int, digits: int) -> some.SearchStrategy[str]:
-    """Times of a day with so many parts a second, which have so many digits."""
+    """Return a strategy for time-of-day strings with `units` ticks per second and `digits` fractional digits."""
 
     def text(at: int) -> str:
         seconds, part = divmod(at, units)
@@ -104,7 +108,10 @@ def _dates() -> Kind:
 
 
 def _timestamps(sql: str, made: str, unit: int, low: int) -> Kind:
-    """made: the function that takes their number. unit: what that is a multiple of. low: the least such multiple."""
+    """Define a timestamp test type whose values the SQL function `made` builds from an epoch number.
+
+    That number is `unit` times an integer of at least `low`.
+    """
     high, usual = _MICROS // unit, 10**15 // unit
     numbers = (
         some.sampled_from((0, 1, -1, low, high)) | some.integers(low, high) | some.integers(-usual, usual)
@@ -186,7 +193,7 @@ def _named(parts: Sequence[tuple[str, Kind]]) -> str:
 
 
 def a_list(item: Kind, length: int | None = None) -> Kind:
-    """A list, or an array of a length."""
+    """Define a LIST test type, or an ARRAY type if `length` is given."""
     sql = f"{item.sql}[{'' if length is None else length}]"
     items = some.lists(_maybe(item.values), min_size=length or 0, max_size=3 if length is None else length)
     told = None
@@ -200,7 +207,7 @@ def a_list(item: Kind, length: int | None = None) -> Kind:
 
 
 def a_struct(*parts: tuple[str, Kind]) -> Kind:
-    """A struct with these fields, whose names are as SQL has them."""
+    """Define a STRUCT test type from (name, type) pairs. The names must already be quoted for SQL."""
     sql = f"STRUCT({_named(parts)})"
     packed = some.tuples(*(_maybe(kind.values) for _, kind in parts)).map(
         lambda values: ", ".join(f"{name} := {value}" for (name, _), value in zip(parts, values, strict=True))
@@ -216,14 +223,14 @@ def a_struct(*parts: tuple[str, Kind]) -> Kind:
 
 
 def a_tuple(*parts: Kind) -> Kind:
-    """A row without names."""
+    """Define a TUPLE test type with these unnamed members."""
     sql = f"TUPLE({', '.join(kind.sql for kind in parts)})"
     values = some.tuples(*(_maybe(kind.values) for kind in parts))
     return Kind(sql, values.map(lambda found: f"CAST(({', '.join(found)}) AS {sql})"))
 
 
 def a_map(item: Kind) -> Kind:
-    """A map from texts to something."""
+    """Define a MAP test type from VARCHAR to `item`."""
     sql = f"MAP(VARCHAR, {item.sql})"
 
     def write(found: dict[str, str]) -> str:
@@ -240,7 +247,7 @@ def a_map(item: Kind) -> Kind:
 
 
 def a_union(*parts: tuple[str, Kind]) -> Kind:
-    """A value of one of several types, whose tags are as SQL has them."""
+    """Define a UNION test type from (tag, type) pairs. The tags must already be quoted for SQL."""
     sql = f"UNION({_named(parts)})"
 
     def written(name: str, kind: Kind) -> Values:
@@ -280,7 +287,7 @@ KINDS: tuple[Kind, ...] = (
     a_union(("n", _INTEGER), ("s", _VARCHAR), ("i", _INTERVAL)),
     a_list(a_struct(("u", a_union(("h", _HUGEINT), ("b", _BIT))), ("t", _TIMETZ))),
 )  # fmt: skip
-"""What the table has a line for."""
+"""The result table has a row for each of these types."""
 
 ANY: some.SearchStrategy[Kind] = some.recursive(
     some.sampled_from(SCALARS),
@@ -293,4 +300,4 @@ ANY: some.SearchStrategy[Kind] = some.recursive(
     ),
     max_leaves=3,
 )
-"""Types inside of types, at random."""
+"""This strategy generates randomly nested types."""

@@ -1,6 +1,6 @@
-"""The roads on which values leave a database and come back: a function each, by its name in the table.
+"""This module defines the export and import methods by which the round-trip tests transfer values.
 
-A road finds the table `t (id INTEGER, v …)` in one database and makes it in another, with all rows.
+Each is a function that copies the table `t (id INTEGER, v …)` with all its rows from one database to another.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from duckraft.shell.settings import Settings
 
 @dataclass(frozen=True)
 class Refusal:
-    """Why a value was not taken. state: the SQLSTATE, or `driver` where no server said it."""
+    """This class records why a value was rejected. `state` is the SQLSTATE, or `driver` for a client error."""
 
     state: str
     message: str
@@ -29,9 +29,10 @@ class Refusal:
 
 @dataclass(frozen=True)
 class Journey:
-    """source: has the table. target: is empty. folder: an empty one, for files. kind: the type of the column `v`.
+    """This class describes one transfer of the table `t` from `source` to the empty database `target`.
 
-    refused: by their `id`, the rows that a road left out, where it can tell them from the others.
+    `folder` is an empty directory for files, and `kind` is the type of the column `v`. `refused` has the rejected rows
+    by ID, if the transfer method can identify them.
     """
 
     source: Database
@@ -41,20 +42,20 @@ class Journey:
     refused: dict[int, Refusal] = field(default_factory=dict)
 
     def leave(self, *statements: str) -> None:
-        """Run statements where the table is."""
+        """Run statements on the source database."""
         _run(self.source, statements)
 
     def arrive(self, *statements: str) -> None:
-        """Run statements where it is to be."""
+        """Run statements on the target database."""
         _run(self.target, statements)
 
     def count(self) -> int:
-        """How many rows there are; their `id` counts from 0."""
+        """Return the number of rows in the source table, whose IDs count from 0."""
         with self.source.session() as session:
             return int(session.execute("SELECT count(*) FROM t").fetchall()[0][0])
 
     def make_target(self) -> None:
-        """Make the table where it is to be, empty."""
+        """Create the empty table in the target database."""
         self.arrive(f"CREATE TABLE t (id INTEGER, v {self.kind})")
 
 
@@ -68,12 +69,12 @@ def _run(database: Database, statements: tuple[str, ...]) -> None:
 
 
 def run(session: Session, sql: str) -> None:
-    """Run a statement to its end."""
+    """Run a statement and discard its result."""
     session.execute(sql).close()
 
 
 def exported(options: str) -> Road:
-    """EXPORT DATABASE and IMPORT DATABASE."""
+    """Return a function that transfers the table by EXPORT DATABASE with these options, and IMPORT DATABASE."""
 
     def go(journey: Journey) -> None:
         journey.leave(f"EXPORT DATABASE '{journey.folder}/all' ({options})")
@@ -83,7 +84,7 @@ def exported(options: str) -> Road:
 
 
 def copied(writing: str, reading: str) -> Road:
-    """COPY TO and COPY FROM, with these options."""
+    """Return a function that transfers the table by COPY TO and COPY FROM, each with its own options."""
 
     def go(journey: Journey) -> None:
         journey.make_target()
@@ -94,14 +95,14 @@ def copied(writing: str, reading: str) -> Road:
 
 
 def through_a_file(journey: Journey) -> None:
-    """COPY FROM DATABASE into a file of DuckDB's, and out of it."""
+    """Transfer the table into a DuckDB file and out again with COPY FROM DATABASE."""
     attach = f"ATTACH '{journey.folder}/all.duckdb' AS aside"
     journey.leave(attach, "COPY FROM DATABASE memory TO aside", "DETACH aside")
     journey.arrive(attach, "COPY FROM DATABASE aside TO memory", "DETACH aside")
 
 
 def dumped(journey: Journey) -> None:
-    """`.dump` of the shell, and its script."""
+    """Transfer the table by running the output of the shell's `.dump` on the target database."""
     printed = io.StringIO()
     with redirect_stdout(printed):
         shell = _shell(journey.source)
@@ -129,4 +130,4 @@ ROADS: dict[str, Road] = {
     "copy-csv": copied("FORMAT csv", "FORMAT csv, allow_quoted_nulls false"),
     "copy-json": copied("FORMAT json", "FORMAT json"),
 }
-"""COPY … FROM takes an empty text in quotes for NULL unless it is told otherwise, as in DuckDB."""
+"""As in DuckDB, COPY … FROM reads a quoted empty string as NULL unless allow_quoted_nulls is false."""

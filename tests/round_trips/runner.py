@@ -1,6 +1,7 @@
-"""Drives values along a road, and tells which came back as they were.
+"""This module transfers values between two databases, and reports which arrived unchanged.
 
-One plain DuckDB says what a value is. A road may refuse values: those are found by halving, and the others go alone.
+A plain DuckDB supplies the expected values. If a transfer fails, bisection finds the rejected values, and the others
+are transferred without them.
 """
 
 from __future__ import annotations
@@ -21,16 +22,19 @@ from .kinds import Kind
 from .paths import Journey, Road, run
 
 _REFUSALS = 20
-"""After so many refused values the rest of a batch is not tried."""
+"""After this many rejected values, the rest of a batch is not tried."""
 _AT_ONCE = 200
-"""Values in an INSERT."""
+"""One INSERT has at most this many values."""
 
 Told = list[tuple[int, str | None]]
 
 
 @dataclass
 class Outcome:
-    """equal: how many came back as they were. refused: by SQLSTATE. wrong: value, what it is, what came back."""
+    """This class counts the values that arrived unchanged (`equal`), and the rejected ones by SQLSTATE.
+
+    `wrong` lists (SQL value, expected text, actual text).
+    """
 
     equal: int = 0
     refused: Counter[str] = field(default_factory=Counter)
@@ -46,7 +50,7 @@ class Outcome:
 
 @dataclass(frozen=True)
 class Load:
-    """The table `t` with these values. told: what they are."""
+    """This class holds a database whose table `t` has these values. `told` has their expected texts by ID."""
 
     kind: Kind
     values: Sequence[str]
@@ -56,7 +60,10 @@ class Load:
 
 @contextmanager
 def loaded(kind: Kind, values: Sequence[str], sharding: str = "") -> Iterator[Load]:
-    """Make the table, for as many roads as one likes. sharding: a clause for it, whose key may be `id`."""
+    """Yield a source database with the values in its table `t`, for any number of transfers.
+
+    `sharding` is the table's sharding clause, which may use the column `id`.
+    """
     told = _expected(kind, values)
     with Database.open(shards=2, threads=1) as database:
         with database.session() as session:
@@ -67,13 +74,13 @@ def loaded(kind: Kind, values: Sequence[str], sharding: str = "") -> Iterator[Lo
 
 
 def drive(kind: Kind, values: Sequence[str], road: Road, sharding: str = "") -> Outcome:
-    """Send values along a road."""
+    """Load values into a new database, transfer them to another, and return how they compare."""
     with loaded(kind, values, sharding) as load:
         return send(load, road)
 
 
 def send(load: Load, road: Road) -> Outcome:
-    """Send what is loaded along a road, and by halves where that is refused as a whole."""
+    """Transfer the loaded values and return how they compare, bisecting any batch that fails as a whole."""
     outcome = Outcome()
     try:
         _send(load, road, outcome)
@@ -91,7 +98,10 @@ def send(load: Load, road: Road) -> Outcome:
 
 
 def _halves(batch: Sequence[str], error: Exception, outcome: Outcome) -> Sequence[Sequence[str]]:
-    """What to try after an error; a value alone is counted as refused."""
+    """Return the halves of a failed batch to retry, or count a single value as rejected.
+
+    An error without an SQLSTATE is raised again.
+    """
     state = getattr(error, "sqlstate", None)
     if state is None:
         raise error

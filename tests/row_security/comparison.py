@@ -20,7 +20,7 @@ _CONTENTS = "SELECT 'doc', * FROM doc UNION ALL SELECT 'item', * FROM item"
 
 @dataclass
 class Report:
-    """outcomes: the number of statements by kind of outcome."""
+    """This class collects a run's findings. `outcomes` counts the statements by kind of outcome."""
 
     outcomes: Counter = field(default_factory=Counter)
     findings: list[str] = field(default_factory=list)
@@ -32,7 +32,7 @@ class Report:
 
 
 def compare(layout, seed, statements):
-    """Compares the rows or SQLSTATE of each statement, and the tables after each write."""
+    """Run random statements on duckraft and PostgreSQL, and report differing rows, SQLSTATEs or table contents."""
     report, generator = Report(), Generator(seed)
     with private_server(["fsync=off"]) as address, ExitStack() as stack:
         admins = [

@@ -102,7 +102,7 @@ _WRITES = (
 
 
 class Generator:
-    """Its output depends on the seed alone."""
+    """This class generates row security scenarios and statements. Its output depends only on the seed."""
 
     def __init__(self, seed):
         self._random = random.Random(seed)
@@ -111,7 +111,7 @@ class Generator:
         self._tenant = 1
 
     def scenario(self):
-        """Yields a superuser's statements that replace the rows, policies and privileges."""
+        """Yield a superuser's statements that replace the rows, policies and privileges with random ones."""
         yield f"ALTER ROLE staff {self._pick(['NO', 'NO', ''])}BYPASSRLS"
         yield f"ALTER ROLE ann {self._pick(['NO', '', ''])}INHERIT"
         yield f"ALTER TABLE member {self._pick(['ENABLE', 'DISABLE'])} ROW LEVEL SECURITY"
@@ -128,7 +128,7 @@ class Generator:
             yield from (self._policy(table, number) for number in range(self._random.randint(1, _POLICIES)))
 
     def session(self):
-        """Returns the statements with which a pool begins a request."""
+        """Return the statements that set a random role, tenant and `row_security`, as a connection pool would."""
         self._tenant = self._random.randint(1, 3)
         return [
             f"SET ROLE {self._pick(ROLES)}",

@@ -27,7 +27,7 @@ _PROTOCOLS = {"postgres": PostgresConnection, "lines": LinesConnection, "quack":
 
 @dataclass(frozen=True)
 class Layout:
-    """ports: by protocol. on: the clause that places a table."""
+    """This class describes a running deployment. `ports` is by protocol, and `on` is any ON GROUPS clause."""
 
     ports: dict[str, int]
     on: str
@@ -41,7 +41,7 @@ class Layout:
 
 @contextmanager
 def deployed(name):
-    """Yields an empty database with the superuser `boss`."""
+    """Start the named deployment with an empty database and the superuser `boss`, and yield its `Layout`."""
     on = " ON GROUPS (g1, g2)" if name in ("groups", "cluster") else ""
     with ExitStack() as stack:
         yield Layout((_in_process if name in LAYOUTS[:2] else _as_nodes)(stack, has_groups=bool(on)), on)

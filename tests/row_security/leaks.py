@@ -209,7 +209,7 @@ def _clients(layout):
 
 
 def search(layout, seed, statements, ways=tuple(_WAYS)):
-    """Reports the answers that show a hidden value, and the writes that change a hidden row."""
+    """Run random statements as a restricted user, and report those that reveal or change hidden data."""
     report, pick = Report(), random.Random(seed).choice
     with layout.connect("boss") as admin, by_lines(layout, "boss") as boss:
         _fill(admin, layout.on)

@@ -1,4 +1,7 @@
-"""The pictures of the documentation: `python -m tests.screenshots page` makes those of the page, `shell` the rest."""
+"""This command creates the documentation's screenshots.
+
+`python -m tests.screenshots page` takes those of the dashboard, and `shell` the rest.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A terminal as a picture: an SVG that says the same text, with its colours."""
+"""This module renders a terminal's screen as an SVG image with the same text and colors."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ from rich.text import Text
 from tests.shell.terminal import Terminal
 
 _NAMES = {"brown": "yellow", "default": "default"}
-"""Colours that rich calls otherwise than pyte."""
+"""This maps pyte's color names to rich's."""
 
 _CHAR_WIDTH, _LINE_HEIGHT, _MARGIN = 12.2, 24.4, 8
-"""As rich draws characters."""
+"""These sizes match how rich draws characters."""
 
 _FORMAT = """\
 <svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 WIDTH HEIGHT">
@@ -32,7 +32,7 @@ _FORMAT = """\
 
 
 def svg(terminal: Terminal, name: str) -> str:
-    """What `terminal` shows, without empty lines at its end. name: of the picture."""
+    """Render a terminal's screen as SVG, without trailing blank lines. `name` prefixes the image's IDs."""
     lines = [_line(line) for line in terminal.lines]
     while lines and not lines[-1].plain.strip():
         lines.pop()

@@ -1,4 +1,4 @@
-"""The page of a node: a cluster with work to do, of which a node is lost."""
+"""This module takes screenshots of the dashboard of a busy cluster that has lost a node."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def _photograph(url: str, lost: str) -> None:
 
 
 def work(node: Node, over: threading.Event, seed: int) -> None:
-    """Be a customer of the shop until it is over."""
+    """Run random queries and inserts on the sample shop's tables until the event `over` is set."""
     chance = random.Random(seed)
     with suppress(Error), connect_remote(node.place.url) as database, database.session() as session:
         while not over.wait(chance.random() / 10):
@@ -85,7 +85,7 @@ def work(node: Node, over: threading.Event, seed: int) -> None:
 
 
 def keep_lock(node: Node, over: threading.Event) -> None:
-    """The first to come has it, the other one waits."""
+    """Lock one fixed row in an open transaction until `over` is set, so that a second caller has to wait."""
     with suppress(Error), connect_remote(node.place.url) as database, database.session() as session:
         session.execute("BEGIN")
         session.execute("UPDATE customers SET name = 'Ada' WHERE id = 7")

@@ -1,4 +1,4 @@
-"""The shell, EXPLAIN, a long statement, `\\top` and the tour, each as a person would see it."""
+r"""This module takes terminal screenshots of the shell, EXPLAIN, a long statement, `\top` and the tour."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def _shell(folder: Path) -> None:
 
 
 def _type(terminal: Terminal, *lines: str) -> None:
-    """Run these on an empty screen."""
+    """Clear the screen, and enter these lines in the shell, waiting for the prompt after each."""
     terminal.send(_CTRL_L)
     terminal.wait_until(lambda: terminal.text == _PROMPT, "an empty screen")
     for count, line in enumerate(lines, 2):
@@ -85,10 +85,10 @@ def _top(folder: Path) -> None:
 
 
 def _progress(node: Node, folder: Path) -> None:
-    """A query that three nodes read for."""
+    """Take a screenshot of the progress display of a query that reads on three nodes."""
     node.ask("CREATE TABLE readings (id BIGINT, value DOUBLE) SHARD BY HASH (id)")
     node.ask("INSERT INTO readings SELECT i, sin(i) FROM range(3000000) AS r (i)")
-    # A replica that is behind reads for nobody.
+    # A lagging replica is not used for other nodes' reads.
     while node.ask("SELECT max(lag_entries) FROM duckraft.replicas") != [(0,)]:
         time.sleep(0.05)
     with Terminal("--no-rc", node.place.url, state=folder) as terminal:

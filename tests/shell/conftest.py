@@ -1,4 +1,4 @@
-"""Fixtures for the tests of the shell."""
+"""This module provides the fixtures for the shell's tests."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from duckraft.shell.settings import Settings
 
 @pytest.fixture
 def database() -> Iterator[Database]:
-    """A database in memory, on two shards."""
+    """Yield an in-memory database with two shards."""
     with Database.open(None, shards=2) as opened:
         yield opened
 
 
 @pytest.fixture
 def shell(database: Database) -> Iterator[Interpreter]:
-    """An interpreter on that database. It prints to the standard streams, which capsys catches."""
+    """Yield a shell interpreter on the test database. It prints to the standard streams, which capsys captures."""
     settings = Settings()
     interpreter = Interpreter(database, settings, Output(settings), None)
     yield interpreter

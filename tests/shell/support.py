@@ -1,4 +1,4 @@
-"""What the tests of the shell share: an interpreter over a real database in memory, and the program as a process."""
+"""This module helps the shell's tests to run the command-line program as a process, and to query nodes."""
 
 from __future__ import annotations
 
@@ -14,29 +14,29 @@ from duckraft.engine.errors import OperationalError
 from duckraft.shell.cluster import probe
 
 PATIENCE_S = 60.0
-"""Much longer than anything takes; a busy machine is no failure."""
+"""This timeout is generous, so that a busy machine does not fail a test."""
 _UNDONE = ("57P03", "40001")
-"""What a statement ends with that has done nothing, since there was no primary or it was lost."""
+"""These SQLSTATEs mean that a statement had no effect, because there was no primary or it was lost."""
 
 ROOT = Path(__file__).resolve().parents[2]
 
 
 def environment() -> dict[str, str]:
-    """The environment for a process of the program: duckraft can be imported, nothing asks for colour."""
+    """Return a subprocess environment in which duckraft is importable and no terminal variables are set."""
     clean = {name: value for name, value in os.environ.items() if name not in ("COLUMNS", "NO_COLOR", "TERM")}
     clean["PYTHONPATH"] = str(ROOT / "tests" / "_importroot")
     return clean
 
 
 def command_line(*arguments: str) -> list[str]:
-    """The words that start the program."""
+    """Return the argument list that starts the duckraft shell with these arguments."""
     return [sys.executable, "-m", "duckraft.shell", *arguments]
 
 
 def run_process(
     arguments: Sequence[str], stdin: str | bytes = "", cwd: Path | None = None
 ) -> subprocess.CompletedProcess[str]:
-    """Run the program to its end with `stdin` as its standard input."""
+    """Run the duckraft shell as a subprocess with this input, and return its exit code and output."""
     data = stdin.encode() if isinstance(stdin, str) else stdin
     done = subprocess.run(
         command_line(*arguments),
@@ -51,9 +51,9 @@ def run_process(
 
 
 def ask(address: str, sql: str) -> list[list[Any]]:
-    """The rows of a statement at a node. Raises OperationalError.
+    """Run a statement on the node at an address, and return its rows. Raises OperationalError.
 
-    It is sent again if it has done nothing for want of a primary: a busy machine may hold nodes up for seconds.
+    It is retried if it had no effect for lack of a primary, since a busy machine may stall nodes for seconds.
     """
     ends_at = time.monotonic() + PATIENCE_S
     while True:

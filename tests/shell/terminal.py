@@ -1,4 +1,4 @@
-"""The program in a real pseudo-terminal, and the screen as a person would see it."""
+"""This module runs the shell in a real pseudo-terminal, and emulates the screen that a user would see."""
 
 from __future__ import annotations
 
@@ -21,19 +21,19 @@ UP = "\x1b[A"
 CTRL_C = "\x03"
 CTRL_D = "\x04"
 PASTE = "\x1b[200~{}\x1b[201~"
-"""What a terminal sends for a pasted text."""
+"""A terminal wraps pasted text in this bracketed paste sequence."""
 
 
 class Terminal:
-    """The program, started with these arguments, in a terminal of this size. Also a context manager."""
+    """This context manager runs the shell with the given arguments in a pseudo-terminal of the given size."""
 
     def __init__(self, *arguments: str, state: Path, columns: int = 100, lines: int = 30) -> None:
-        """Start it. state: where it keeps its history."""
+        """Start the shell. `state` is the directory in which it stores its history."""
         self._start(command_line(*arguments), state, columns, lines)
 
     @classmethod
     def of(cls, program: Sequence[str], *, state: Path) -> Terminal:
-        """Another program in a terminal."""
+        """Start an arbitrary program instead of the shell in a new pseudo-terminal."""
         terminal = cls.__new__(cls)
         terminal._start(program, state, 100, 30)
         return terminal
@@ -53,12 +53,12 @@ class Terminal:
 
     @property
     def text(self) -> str:
-        """What is on the screen, without blanks at the ends of lines."""
+        """Return the text on the screen, without trailing whitespace on any line."""
         return "\n".join(line.rstrip() for line in self._screen.display).rstrip()
 
     @property
     def lines(self) -> list[list[pyte.screens.Char]]:
-        """What is on the screen, with its colours."""
+        """Return the screen's characters with their colors, line by line."""
         screen = self._screen
         return [
             [screen.buffer[line][column] for column in range(screen.columns)] for line in range(screen.lines)
@@ -66,45 +66,49 @@ class Terminal:
 
     @property
     def cursor(self) -> tuple[int, int]:
-        """The column and line of the cursor, from 0."""
+        """Return the cursor's zero-based column and line."""
         return self._screen.cursor.x, self._screen.cursor.y
 
     def send(self, text: str) -> None:
-        """Press these keys, having shown what has come: who writes to a full terminal may sleep on after a Ctrl-C."""
+        """Send keystrokes to the program.
+
+        Pending output is read first, because a program that is writing to a full terminal may stay blocked after
+        Ctrl-C.
+        """
         self._read(0)
         self.process.send(text)
 
     def paste(self, text: str) -> None:
-        """Paste a text, as terminals do that say so."""
+        """Send a text to the program as a bracketed paste."""
         self.send(PASTE.format(text.replace("\n", "\r")))
 
     def wait_for(self, text: str) -> None:
-        """Wait until this is on the screen."""
+        """Wait until a text appears on the screen."""
         self.wait_until(lambda: text in self.text, repr(text))
 
     def wait_for_end(self, text: str) -> None:
-        """Wait until the screen ends with this, but for blanks."""
+        """Wait until the screen ends with a text, ignoring trailing whitespace."""
         self.wait_until(lambda: self.text.endswith(text), f"{text!r} at the end")
 
     def wait_until(self, condition: Callable[[], bool], what: str) -> None:
-        """Wait until the screen is so."""
+        """Read the program's output until a condition holds. On a timeout, fail with `what` and the screen."""
         end = time.monotonic() + PATIENCE_S
         while not condition():
             assert time.monotonic() < end, f"never seen: {what}\n{self.text}"
             self._read()
 
     def resize(self, columns: int, lines: int) -> None:
-        """Change the size of the window."""
+        """Resize the pseudo-terminal and the emulated screen."""
         self._screen.resize(lines, columns)
         self.process.setwinsize(lines, columns)
 
     def hang_up(self) -> None:
-        """Close the window."""
+        """Close the pseudo-terminal, as when a user closes its window."""
         self.process.ptyproc.fileobj.close()
         self._is_open = False
 
     def end(self) -> int:
-        """Wait for the end of the program. Returns its exit code."""
+        """Wait for the program to exit, and return its exit code."""
         with suppress(pexpect.EOF):
             while self._is_open:
                 self._stream.feed(self.process.read_nonblocking(65_536, timeout=PATIENCE_S))
@@ -130,5 +134,5 @@ class Terminal:
 
 
 def _end_at_a_hangup() -> None:
-    """What runs the tests may ignore hangups, as nohup does, and processes inherit that."""
+    """Restore the default SIGHUP action, since a child inherits an ignored SIGHUP from a runner such as nohup."""
     signal.signal(signal.SIGHUP, signal.SIG_DFL)

@@ -1,4 +1,4 @@
-"""The tutorial as examples: each block of SQL with the output that follows it."""
+"""This module extracts the tutorial's examples: each SQL block with the output that follows it."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ _BLOCK = re.compile(r"^```(sql|text)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 
 def examples(page: str) -> list[tuple[str, str | None]]:
-    """(SQL, output) of each example, in order; None where the page shows no output."""
+    """Return (SQL, output) for each example of a Markdown page, in order, with None if no output is shown."""
     found: list[tuple[str, str | None]] = []
     for kind, text in _BLOCK.findall(page):
         if kind == "sql":

@@ -1,4 +1,4 @@
-"""The simulations: `python -m tests.simulation NAME --seeds N`. One seed replays one simulation exactly."""
+"""`python -m tests.simulation NAME --seeds N` runs simulations. A seed reproduces its simulation exactly."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from . import (
 from .sweep import Simulated, live_through, sweep
 
 SECONDS = 10.0
-"""How long to go on if nothing is said."""
+"""Simulations run for this long if neither --seeds nor --seconds is given."""
 
 
 @click.group()
@@ -34,7 +34,7 @@ def main() -> None:
 
 
 def _add(name: str, help_: str, simulated: Callable[..., Simulated], bugs: type[Enum]) -> None:
-    """Add the command of one kind of simulation. simulated: takes a seed, a bug and, by name, `trace`."""
+    """Register the subcommand for one simulation. `simulated` takes a seed, a bug and the keyword `trace`."""
 
     @main.command(name, help=help_)
     @click.option("--seed", default=1, show_default=True, help="The first one; the next have the next.")

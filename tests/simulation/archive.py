@@ -1,14 +1,15 @@
-"""The log of three nodes comes into one archive: `relay.py`, `sources.py` and the archive's readers, ordered by a seed.
+"""This seeded simulation archives the log of three nodes, using `relay.py`, `sources.py` and the archive's readers.
 
-Raft is a list here, of which each node knows a part. Primaries are deposed without hearing of it, nodes crash, stop and
-compact their logs, disks are full, and the store is away or loses its answers; others take their turn while it is
-asked.
-Now and then all nodes go back to an older copy of their disks.
+The Raft log is modeled as a list, of which each node knows a part. Primaries are deposed without noticing, nodes crash,
+stop and compact their logs, disks fill up, and the store is unavailable or loses its responses. Other steps run during
+a store request. Occasionally all nodes are restored from an older copy of their disks.
 
-What must hold (anything else raises Violation):
-- the archive is read without a gap, as the beginning of one history: each commit once, and whole;
-- it has all that was acknowledged before the time up to which it says so;
-- when the faults end it gets everything, or the nodes find that they have gone back; and only then.
+Violation is raised unless these invariants hold:
+
+- The archive reads without a gap as a prefix of one history, with each commit complete and present once.
+- It contains every commit acknowledged before the time that it claims to have reached.
+- Once the faults end, it receives all commits, or the nodes detect that they were restored. They never detect a restore
+  that did not happen.
 """
 
 from __future__ import annotations
@@ -41,24 +42,24 @@ STEPS = 400
 
 
 class Bug(Enum):
-    """What is done wrong."""
+    """These bugs can be injected to check that the simulation detects them."""
 
     RELEASED_BEFORE_SPOOLED = auto()
     """The log may be compacted as soon as it is read."""
     FAILED_PUT_COUNTS = auto()
-    """A segment leaves the spool although the store has not taken it."""
+    """A segment leaves the spool although its upload has failed."""
     OTHERS_TRUST_THE_PRIMARY = auto()
     """Only the primary keeps its log for the archive."""
     UNCOMMITTED_IS_SENT = auto()
-    """A primary archives what it has appended."""
+    """A primary archives entries that are appended but not yet committed."""
     DEPOSED_VOUCHES = auto()
-    """Who takes itself for the primary says up to when the archive has everything, without asking the others."""
+    """A node that believes it is the primary declares the archive complete up to now, without asking the others."""
     NO_LOOK_FOR_FORKS = auto()
-    """A cluster that has gone back writes on."""
+    """A cluster restored from older disks keeps writing to the same timeline."""
 
 
 class Node:
-    """A process, and its disk."""
+    """This class simulates one node's process on its disk."""
 
     def __init__(self, cluster: Cluster, number: int, disk: Disk) -> None:
         self.journal = Journal(cluster, number, disk)
@@ -68,7 +69,7 @@ class Node:
 
 
 class Simulation:
-    """One life of a cluster."""
+    """This class simulates one seeded run of a cluster that archives its log."""
 
     def __init__(self, seed: int, bug: Bug | None = None, trace: Callable[[str], None] | None = None) -> None:
         self.counts: Counter[str] = Counter()
@@ -85,7 +86,7 @@ class Simulation:
         self._is_calm = False
 
     def run(self) -> None:
-        """Raises Violation."""
+        """Run random steps with faults, then let the cluster recover. Raises Violation if an invariant fails."""
         with (
             self._planted(),
             patch.object(records, "PART_BYTES", 24),
@@ -117,6 +118,7 @@ class Simulation:
         self._chance.choices(list(actions), list(actions.values()))[0]()
 
     def _meanwhile(self) -> None:
+        """Occasionally run another simulation step in the middle of a store request."""
         if not self._is_calm and self._chance.random() < 0.2:
             self._step()
 
@@ -177,7 +179,7 @@ class Simulation:
         self._nodes[number] = Node(self._cluster, number, disk)
 
     def _go_back(self) -> None:
-        """All nodes stop. The first time their disks are copied, the second time these copies are put back."""
+        """Restart all nodes, copying their disks the first time and restoring those copies the second time."""
         if any(node.is_sending for node in self._nodes) or len(self._histories) > 1:
             return
         cluster, disks = self._cluster, [node.journal.disk for node in self._nodes]
@@ -193,6 +195,7 @@ class Simulation:
         self._elect()
 
     def _calm_down(self) -> None:
+        """End all faults, let the nodes catch up, and check that all commits are archived or a fork is detected."""
         self._is_calm = True
         self._store.is_away, self._store.is_flaky = False, False
         self._cluster.commit(len(self._cluster.pending))
@@ -219,6 +222,7 @@ class Simulation:
         return found, changes.until_us
 
     def _check(self) -> int:
+        """Check the archive's invariants, and return its number of commits. Raises Violation."""
         found, until_us = self._read()
         if not any(_begins(history, found) for history in self._histories):
             raise Violation("the archive has commits that are the beginning of no history")

@@ -68,7 +68,7 @@ def _readable(timeline: Timeline, id_: str) -> BaseBackup | None:
 
 
 def _is_complete(timeline: Timeline, base: BaseBackup) -> bool:
-    """Return whether a backup's file chunks and the WAL that they need exist, without reading them."""
+    """Return whether the archive has all of a base backup's file chunks and WAL, without reading them."""
     if timeline.available_pieces(base) != base.pieces:
         return False
     position = base.start
@@ -99,7 +99,10 @@ def _expire_pieces(timeline: Timeline, kept: list[BaseBackup], now_us: int) -> N
 
 
 def _expire_log(timeline: Timeline, start: int, end_us: int) -> None:
-    """Delete the WAL before the oldest base backup. On an idle database, all segments end at the backup's `start`."""
+    """Delete the archived WAL before the oldest base backup.
+
+    Times are compared too, because on an idle database all segments end at the backup's `start`.
+    """
     before = [one for one in _segments(timeline, end_us) if one.last <= start and one.until_us < end_us]
     # The last segment is kept as evidence that the WAL reaches `start`.
     timeline.objects.delete(map(timeline.key, before[:-1]))

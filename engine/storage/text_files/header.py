@@ -1,4 +1,4 @@
-"""Finds the header of a CSV file, which may be below a title, and matches its names with the columns of a table."""
+"""This module finds a CSV file's header, which may be below a title, and matches it to a table's columns."""
 
 from __future__ import annotations
 

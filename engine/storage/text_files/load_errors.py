@@ -1,4 +1,4 @@
-"""Rewrites an error of loading a CSV file as one line with the line number, the cause and the option that helps.
+"""This module rewrites a CSV load's error as one line with the line number, the cause and a remedy.
 
 DuckDB lists every dialect that it has tried, and often reports a consequence: a title or a header in another order
 shows as a value that cannot be converted. The file is read again only after the load has failed.
@@ -146,7 +146,7 @@ def _rows(sample: Sample, load: Load, delimiter: str) -> Generator[NumberedRow]:
 
 
 def _row_of_nulls(rows: Iterator[NumberedRow]) -> Fault | None:
-    """Return the fault of the first row that has only separators, or None if there is no such row."""
+    """Return the line number and remedy for the first CSV row that has only separators, or None."""
     line = next((line for line, row in rows if row and not any(map(str.strip, row))), None)
     return (
         None
@@ -193,7 +193,7 @@ def _in_line(error: Error, record: int, rows: Iterator[NumberedRow], sample: Sam
 
 
 def _wrong_count(line: int, row: Sequence[str], count: int, sample: Sample, load: Load) -> Fault:
-    """Return the fault of a line with too few or too many fields, with the options that would load it."""
+    """Describe a CSV line with too few or too many fields, and suggest the options that would load it."""
     expected = len(load.columns)
     if row and not any(map(str.strip, row)):
         return Fault(line, "the line is blank", f"specify {OPTION.upper()} to skip it, or IGNORE_ERRORS")
@@ -214,7 +214,7 @@ def _wrong_count(line: int, row: Sequence[str], count: int, sample: Sample, load
 
 
 def _bad_quotes(line: int) -> Fault:
-    """Return the fault of a line whose quoted value is not closed correctly."""
+    """Return the cause and remedy to report for a CSV line whose quoted value is not closed correctly."""
     remedy = "correct the line, or specify QUOTE or ESCAPE if the file uses other characters"
     return Fault(line, "a quoted value is not closed correctly", remedy)
 

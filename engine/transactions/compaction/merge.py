@@ -1,4 +1,4 @@
-"""Merges row groups of a sorted table into one run, in steps of bounded size.
+"""This module merges row groups of a sorted table into one run, in steps of bounded size.
 
 The row groups are divided into *blocks*, which are opened in the order of their lowest keys. Each step moves the lowest
 rows of the open blocks, exactly as many as fill a row group. DuckDB gives these a row group of their own, so rows that
@@ -108,7 +108,7 @@ class Merge:
         return rows_in(block for block in self._open if block.high <= bound)
 
     def _recount(self, connection: duck.Connection) -> None:
-        """Count the live rows of the open blocks again, and drop the blocks that have become empty."""
+        """Recount the live rows of the rowid ranges being merged, and drop the ranges that have become empty."""
         if self._open:
             live = live_rows(
                 connection, self._table, [block.rowids for block in self._open], _ranges(self._open)

@@ -195,7 +195,7 @@ class Round:
         return False
 
     def _is_wasteful(self, table: ShardTable) -> bool:
-        """Return whether a table has row groups to free or rewrite, and remember it as tidy if not."""
+        """Return whether a table has row groups to free or rewrite. If not, record that it needs no compaction."""
         checkpoints = self._store.checkpoints
         with self._store.key_maps.connect() as connection:
             dead = max(table.stored_rows - count_live(connection, table), 0)

@@ -1,4 +1,4 @@
-"""Measures the tables of a shard and their row groups.
+"""This module measures the tables of a shard and their row groups.
 
 Writes go on meanwhile, so the results are estimates. That is harmless, since any range of rowids can be moved safely.
 All functions raise errors.Error.

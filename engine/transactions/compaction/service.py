@@ -1,4 +1,4 @@
-"""Runs compaction for a database: in a throttled thread of its own, and at once for VACUUM and OPTIMIZE TABLE.
+"""This module runs compaction: on a throttled background thread, and at once for VACUUM and OPTIMIZE TABLE.
 
 The thread begins with a write, and ends when no shard has changed since its last pass, so an idle database has none.
 """
@@ -225,7 +225,7 @@ class Compactor:
         return is_done
 
     def _step(self, moves: Iterator[int], has_turn: Callable[[], bool]) -> float | None:
-        """Take the next step of a round, and return how long it took; None if the round is over."""
+        """Run the next compaction step, and return its seconds, or None if the round is finished or preempted."""
         with self._stepping:
             began_s = time.monotonic()
             try:

@@ -44,7 +44,10 @@ class Lowest:
 
 
 class ShardSteps:
-    """One thread at a time takes steps in a database. The methods raise ShardBusyError or errors.Error."""
+    """This class runs compaction steps on one shard, on one thread per database at a time.
+
+    Its methods raise ShardBusyError or errors.Error.
+    """
 
     def __init__(self, transactions: Transactions, store: ShardStore) -> None:
         self._transactions = transactions
@@ -52,7 +55,7 @@ class ShardSteps:
         self._identity = shard.qualified(store.number, "duckraft", "identity")
 
     def move(self, table: str, step: Step, wait: Wait, lowest: Lowest | None = None) -> int:
-        """Delete these rows of a table and append them again, and return how many there were."""
+        """Delete a table's rows in the given rowid ranges, append them again, commit, and return their count."""
         store, shared = self._store, self._transactions
         with self._without_writers(wait), store.mutex:
             self._check()

@@ -69,7 +69,7 @@ def _take_snapshots(groups: Sequence[str], attempt: int) -> Steps[Sequence[tuple
 
 
 def _finish_decided(prepared: Sequence[tuple[str, str]]) -> Steps[bool]:
-    """Commit the prepared transactions that are decided, and return whether there were any.
+    """Commit the prepared transactions whose deciding group has committed, and return whether there were any.
 
     A transaction that is still undecided after all snapshots were taken is visible in none of them.
     """

@@ -28,12 +28,12 @@ def decider_of(name: str) -> str:
 
 
 def others_of(name: str) -> list[str]:
-    """Return the non-deciding participants of a transaction that a user has prepared."""
+    """Extract the non-deciding replication groups from the internal name of a user's prepared transaction."""
     return _fields(name)[1:]
 
 
 def prepared_in(name: str) -> list[str]:
-    """Return the non-deciding participants of any distributed transaction."""
+    """Extract the non-deciding replication groups from the internal name of any distributed transaction."""
     return _fields(name, ";") or others_of(name)
 
 

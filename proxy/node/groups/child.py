@@ -57,7 +57,10 @@ class Child:
         return self._process.poll()
 
     def tell(self, others: Sequence[str], processes: int) -> None:
-        """Send any change in the peers' addresses, or in the number of processes that share this node's memory."""
+        """Send the child process any change in its peers' addresses or in the number of this node's processes.
+
+        The number determines its share of the node's memory.
+        """
         if (others, processes) != self._last_update:
             self._last_update = (others, processes)
             self._send(self._last_update)

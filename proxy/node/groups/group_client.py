@@ -23,13 +23,13 @@ from ..sessions import NodeSession, NodeSessions
 from .member_status import MemberStatus, fetch_member_status
 
 _GUESTS = 1 << 30
-"""Guests' node numbers start here, above the numbers of all members."""
+"""The node numbers of a group's clients start here, above the numbers of all members."""
 _ASK_S, _RUN_S = 0.5, 1.0
 _LAST = 2
 _SILENT_S = 1.25
 """Quiet nodes are pinged at least once a second."""
 _NEEDED_S = 10.0
-"""A guest without sessions keeps pinging for this long after its last use."""
+"""A client without sessions keeps pinging for this long after its last use."""
 _KNOWN_S = 0.2
 """The identity of the primary is cached for this long."""
 _HEARD_S = 5.0

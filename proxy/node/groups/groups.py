@@ -132,7 +132,7 @@ class NodeGroups:
         return ask_condition(self._guest(self._find(group)))
 
     def release(self, group: str, nodes: Collection[str]) -> None:
-        """Remove nodes from a group. Raises errors.Error."""
+        """Drain these nodes' members of a replication group, and remove them from it. Raises errors.Error."""
         guest = self._guest(self._find(group))
         guest.release([one.name for one in guest.standing() if node_of_member(one.name) in nodes])
 

@@ -1,4 +1,4 @@
-"""A server with its page, in the process of the test, and requests to it."""
+"""This module runs a server with its dashboard in the test's process, and sends it HTTP requests."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.proxy.server_thread import ANY_PORT, Serving, serving
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What came back."""
+    """This class holds the status, headers and body of an HTTP response."""
 
     status: int
     headers: Mapping[str, str]
@@ -29,20 +29,20 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class Watching:
-    """A server, and where its page is."""
+    """This class holds a running server and its dashboard, and sends requests to the dashboard."""
 
     serving: Serving
     page: HttpServer
 
     def connect(self, context: ssl.SSLContext | None = None) -> http.client.HTTPConnection:
-        """A connection that sends one request after the other."""
+        """Return a reusable HTTP connection to the dashboard, or an HTTPS one if given a TLS context."""
         host, port = self.page.address.host, self.page.address.port
         if context is None:
             return http.client.HTTPConnection(host, port, timeout=30)
         return http.client.HTTPSConnection(host, port, timeout=30, context=context)
 
     def ask(self, path: str, method: str = "GET", log_in: str = "", **headers: str) -> Answer:
-        """Send a request by a connection of its own. log_in: `user:password`."""
+        """Send an HTTP request on a new connection, and return the response. `log_in` is `user:password`."""
         connection = self.connect()
         try:
             return ask_by(connection, path, method, log_in, **headers)
@@ -51,7 +51,7 @@ class Watching:
 
     @contextmanager
     def changes(self, log_in: str = "") -> Iterator[Iterator[dict[str, str]]]:
-        """The parts of the page that change, as a browser gets them."""
+        """Open the dashboard's event stream, and yield an iterator over its updates: HTML by element ID."""
         with closing(self.connect()) as connection:
             connection.request("GET", "/changes", headers=_log_in(log_in))
             with connection.getresponse() as stream:
@@ -66,7 +66,7 @@ def _log_in(log_in: str) -> dict[str, str]:
 def ask_by(
     connection: http.client.HTTPConnection, path: str, method: str = "GET", log_in: str = "", **headers: str
 ) -> Answer:
-    """Send a request, and have its answer."""
+    """Send an HTTP request on an existing connection, and return the response."""
     connection.request(method, path, headers=headers | _log_in(log_in))
     found = connection.getresponse()
     return Answer(found.status, dict(found.getheaders()), found.read().decode())
@@ -74,7 +74,7 @@ def ask_by(
 
 @contextmanager
 def watching(database: Database, **options: Any) -> Iterator[Watching]:
-    """Serve a database and its page until the block ends. options: of the server."""
+    """Serve a database and its dashboard during the block. `options` are passed to the server."""
     with serving(database, LinesConnection, **options) as running:
         database.gateway.server = Control(running.server, lambda: None)
         found = HttpServer(running.server, ANY_PORT)

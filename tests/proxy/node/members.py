@@ -1,4 +1,4 @@
-"""Nodes of a cluster in the process of a test."""
+"""This module runs the nodes of a cluster in the test's process."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ PATIENCE_S = 60.0
 
 
 class Nodes:
-    """Nodes without clients, in this process. `failures` has what ended some, by name. etcd: for those that start."""
+    """This class runs cluster members without client listeners in this process.
+
+    `failures` has their fatal errors by node name. `etcd` applies to the nodes that are started from then on.
+    """
 
     def __init__(self, path: Path, etcd: EtcdOptions | None = None) -> None:
         self.path = path
@@ -29,7 +32,7 @@ class Nodes:
     def start(
         self, name: str, *join: str, secret: str = "secret", listen: str = "127.0.0.1:0"
     ) -> ClusterMember:
-        """Start a node, on a port that was free; it has founded, joined or found its cluster then."""
+        """Start a node, by default on a free port, and return it once it has created, joined or rejoined a cluster."""
         options = MemberOptions(
             name,
             self.path / name,
@@ -50,7 +53,7 @@ class Nodes:
         return [node for node, _ in self._running.values()]
 
     def ask(self, sql: str) -> list[Row]:
-        """The rows of a statement on the primary. It is run again if that was lost before anything was changed."""
+        """Run a statement on the primary and return its rows, waiting for a primary and retrying retryable errors."""
         ends_at = time.monotonic() + PATIENCE_S
         while True:
             try:
@@ -70,6 +73,7 @@ class Nodes:
 
 
 def comes_true(condition: Callable[[], bool]) -> bool:
+    """Poll a condition, and return whether it held within `PATIENCE_S`."""
     deadline = time.monotonic() + PATIENCE_S
     while not condition():
         if time.monotonic() > deadline:
@@ -79,7 +83,7 @@ def comes_true(condition: Callable[[], bool]) -> bool:
 
 
 def present(node: ClusterMember) -> set[str]:
-    """The members that a node is connected to, and itself; nobody while the coordination store has no leader."""
+    """Return the names of a node and its connected members, or none if the coordination store is unavailable."""
     try:
         there = {node.links.me.number, *(link.number for link in node.links.states() if link.is_connected)}
         return {one.member.name for one in node.coordination.members.members() if one.member.number in there}

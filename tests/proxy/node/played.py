@@ -1,4 +1,4 @@
-"""A node whose log, replica and neighbours are played: what it makes of them can be tested without any."""
+"""This module fakes a node's Raft log, replica and peers, so that its reactions to them can be unit-tested."""
 
 from __future__ import annotations
 
@@ -19,18 +19,19 @@ from duckraft.proxy.node.primary_monitor import PrimaryMonitor
 from duckraft.proxy.node.reports import ReceivedReport, Report
 
 COMMITTED = 10_000
-"""So many entries the log has."""
+"""The fake Raft log has this many entries."""
 
 
 def report(name: str, applied: int = COMMITTED, health: int = 100, **others: Any) -> Report:
-    """What a node that is not the primary says of itself."""
+    """Build the status report of a node that is not the primary."""
     return Report(name, "0.1.0", False, 5, COMMITTED, applied, health, **others)
 
 
 class Played:
-    """Node 1 of three: n3 is drained, and all vote. leader: of the log. successors: to whom node 1 has handed the lead.
+    """This class fakes node 1 of three voters, of which n3 is drained.
 
-    heard: the last reports, by number, to be changed at will, as `status` is.
+    `leader` is the Raft leader's number, and `successors` records the targets of node 1's leadership transfers. Tests
+    may change `status`, and `heard`, which has the latest reports by node number.
     """
 
     def __init__(self, leader: int = 1) -> None:

@@ -1,4 +1,4 @@
-"""A client with a small table."""
+"""This module provides a client of a database with one small table."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What clients send, made by hand: the other direction of `reader.py`."""
+"""This module encodes the PostgreSQL client messages that `reader.py` decodes."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ TERMINATE = b"X\0\0\0\x04"
 
 
 def message(kind: bytes, body: bytes = b"") -> bytes:
-    """A message with its frame."""
+    """Frame a message body with its type byte and length."""
     return kind + struct.pack("!I", len(body) + 4) + body
 
 
 def startup(version: int = PROTOCOL_3_0, **parameters: str) -> bytes:
-    """The first message; `user` is `ada` unless given."""
+    """Encode a StartupMessage. `user` defaults to `ada`."""
     words = {"user": "ada", **parameters}
     text = "".join(f"{name}\0{value}\0" for name, value in words.items()) + "\0"
     body = struct.pack("!I", version) + text.encode()
@@ -28,17 +28,17 @@ def startup(version: int = PROTOCOL_3_0, **parameters: str) -> bytes:
 
 
 def cancel(process_id: int, key: bytes) -> bytes:
-    """A request to cancel what another connection does."""
+    """Encode a CancelRequest for another connection's statement."""
     return struct.pack("!IIi", 12 + len(key), 80877102, process_id) + key
 
 
 def query(sql: str) -> bytes:
-    """Statements in one text."""
+    """Encode a simple Query message, which may have several statements."""
     return message(b"Q", _text(sql))
 
 
 def parse(sql: str, name: str = "", types: Sequence[int] = ()) -> bytes:
-    """Prepare a statement."""
+    """Encode a Parse message, which prepares a statement."""
     return message(b"P", _text(name) + _text(sql) + struct.pack(f"!H{len(types)}I", len(types), *types))
 
 
@@ -49,39 +49,39 @@ def bind(
     formats: Sequence[int] = (),
     result_formats: Sequence[int] = (),
 ) -> bytes:
-    """Make a portal."""
+    """Encode a Bind message, which creates a portal."""
     parts = [_text(portal), _text(statement), _codes(formats), struct.pack("!H", len(values))]
     parts += [struct.pack("!i", -1) if one is None else struct.pack("!i", len(one)) + one for one in values]
     return message(b"B", b"".join(parts) + _codes(result_formats))
 
 
 def describe(kind: str, name: str = "") -> bytes:
-    """Ask for parameters and columns."""
+    """Encode a Describe message for a statement or portal."""
     return message(b"D", kind.encode() + _text(name))
 
 
 def execute(portal: str = "", max_rows: int = 0) -> bytes:
-    """Run a portal."""
+    """Encode an Execute message, which runs a portal."""
     return message(b"E", _text(portal) + struct.pack("!i", max_rows))
 
 
 def close(kind: str, name: str = "") -> bytes:
-    """Forget a statement or a portal."""
+    """Encode a Close message for a statement or portal."""
     return message(b"C", kind.encode() + _text(name))
 
 
 def password(data: bytes) -> bytes:
-    """An answer to a request for authentication."""
+    """Encode a password or SASL response to an authentication request."""
     return message(b"p", data)
 
 
 def copy_data(data: bytes) -> bytes:
-    """A piece of what COPY reads."""
+    """Encode a CopyData message with a chunk of COPY input."""
     return message(b"d", data)
 
 
 def copy_fail(reason: str) -> bytes:
-    """Give up a COPY."""
+    """Encode a CopyFail message, which aborts a COPY."""
     return message(b"f", _text(reason))
 
 

@@ -1,4 +1,4 @@
-"""A client that sends messages to a backend, without a socket."""
+"""This module drives a PostgreSQL protocol backend without a socket."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from duckraft.proxy.server import Address, Listening
 
 
 class Client:
-    """Sends messages to a backend and keeps its answers."""
+    """This fake connection passes messages to a backend and buffers its responses."""
 
     def __init__(self, session: Session) -> None:
         self.coming: deque[m.Message] = deque()
@@ -48,7 +48,7 @@ class Client:
     def copied(self) -> None: ...
 
     def say(self, *messages: m.Message) -> str:
-        """The kinds of what comes back, such as `T D C Z`, with tags, SQLSTATEs and the state of the transaction."""
+        """Send messages, and return the response types, such as `T D C Z`, with tags, SQLSTATEs and status."""
         self.coming.extend(messages)
         while self.coming:
             message = self.coming.popleft()
@@ -59,13 +59,14 @@ class Client:
         return self.answer()
 
     def row_description(self) -> bytes:
-        """The body of the one that was sent."""
+        """Clear the buffered responses, and return the body of the first RowDescription among them."""
         data, self._sent = bytes(self._sent), bytearray()
         while data[:1] != b"T":
             data = data[int.from_bytes(data[1:5], "big") + 1 :]
         return data[5 : int.from_bytes(data[1:5], "big") + 1]
 
     def answer(self) -> str:
+        """Clear the buffered responses, and return a one-line summary of their types and main contents."""
         data, self._sent = bytes(self._sent), bytearray()
         words = []
         while data:
@@ -76,6 +77,7 @@ class Client:
 
 
 def _told(kind: str, body: bytes) -> str:
+    """Summarize a backend message's body by its tag, SQLSTATE, transaction status or first value."""
     if kind == "C":
         return f"({body[:-1].decode()})"
     if kind in "EN":

@@ -1,4 +1,4 @@
-"""A small client of Quack, of the server's own codec, which says what DuckDB's does."""
+"""This module implements a small Quack client that mimics DuckDB's, using the server's own codec."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ ENDLESS = "SELECT count(*) FROM range(1000000000000000) WHERE hash(range) = 0"
 
 _CONSTRUCTED = {item["name"]: item["message"] for item in capture("v3-constructed")["items"]}
 ASKS_SCHEMAS, ASKS_TABLES = (_CONSTRUCTED[name]["sql"] for name in ("catalog_schemas", "catalog_tables"))
-"""What a DuckDB 2.0 asks at ATTACH."""
+"""DuckDB 2.0 sends these catalog queries at ATTACH."""
 
 Row = tuple[Any, ...]
 
 
 class RefusedError(Exception):
-    """An ERROR_RESPONSE."""
+    """This exception represents an ERROR_RESPONSE from the server."""
 
     def __init__(self, response: wire.ErrorResponse) -> None:
         super().__init__(response.message)
@@ -33,7 +33,7 @@ class RefusedError(Exception):
 
 
 def post(port: int, body: bytes, tls: ssl.SSLContext | None = None) -> bytes:
-    """The answer to a message, by a socket of its own."""
+    """POST a Quack message on a new connection, and return the response body."""
     if tls is None:
         connection = http.client.HTTPConnection("127.0.0.1", port, timeout=PATIENCE_S)
     else:
@@ -48,14 +48,14 @@ def post(port: int, body: bytes, tls: ssl.SSLContext | None = None) -> bytes:
 
 
 def sent(port: int, body: bytes) -> socket.socket:
-    """A socket by which a message was sent, and on which nobody waits for the answer."""
+    """POST a Quack message on a new socket, and return the socket without reading the response."""
     one = socket.create_connection(("127.0.0.1", port))
     one.sendall(b"POST /quack HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%b" % (len(body), body))
     return one
 
 
 class Client:
-    """A session. Safe for threads. Methods raise RefusedError."""
+    """This class is a thread-safe Quack session. Its methods raise RefusedError."""
 
     def __init__(
         self,
@@ -73,29 +73,29 @@ class Client:
         self.id = wire.read_header(body).connection_id
 
     def encoded(self, request: wire.Request) -> bytes:
-        """The bytes of a request of this session."""
+        """Encode a request with this session's protocol version and connection ID."""
         return wire.encode(request, self.version, self.id)
 
     def send(self, request: wire.Request) -> Any:
-        """The answer to a request."""
+        """Send a request and return the decoded response."""
         return self._decoded(post(self.port, self.encoded(request), self._tls))
 
     def prepare(self, sql: str, inline_rows: int | None = None) -> wire.PrepareResponse:
-        """Begin a statement of the user's."""
+        """Start a user's statement, and return the server's first response."""
         return self.send(wire.PrepareRequest(sql, next(self._uuids), inline_rows))
 
     def own(self, sql: str) -> list[Row]:
-        """The rows of a statement that DuckDB sends by itself."""
+        """Run a statement without a query UUID, as DuckDB sends its internal ones, and return its rows."""
         answer = self.send(wire.PrepareRequest(sql))
         assert not answer.needs_more_fetch
         return rows_in(answer.chunks)
 
     def __call__(self, sql: str) -> list[Row]:
-        """All rows of a statement of the user's."""
+        """Run a user's statement and return all its rows."""
         return self.rest(self.prepare(sql))
 
     def rest(self, begun: wire.PrepareResponse) -> list[Row]:
-        """All rows of a statement that has begun."""
+        """Return all rows of a started statement, fetching those that its first response lacks."""
         rows = rows_in(begun.chunks)
         for index in itertools.count(1) if begun.needs_more_fetch else ():
             chunks = self.send(wire.FetchRequest(begun.query_uuid, index, index - 1)).chunks
@@ -105,12 +105,12 @@ class Client:
         return rows
 
     def send_rows(self, stream: str, index: int, types: Sequence[str], rows: Sequence[Row]) -> None:
-        """Send a batch of a stream."""
+        """Upload one batch of rows to a named input stream."""
         chunks = wire.chunks_of_rows(rows, [wire.logical_type(one) for one in types], self.version)
         assert self.send(wire.SendDataRequest(stream, chunks, index)) == wire.SendDataResponse()
 
     def feed(self, sql: str, types: Sequence[str], rows: Sequence[Row]) -> list[Row]:
-        """Run a statement that has `{}` where it reads these rows."""
+        """Run a statement in which `{}` stands for a stream of these rows, upload them, and return its rows."""
         begun = self.prepare(sql.format(stream_call("s", types)), 0)
         if rows:
             self.send_rows("s", 1, types, rows)
@@ -125,18 +125,18 @@ class Client:
 
 
 def stream_call(stream: str, types: Sequence[str]) -> str:
-    """How a statement names a stream."""
+    """Return the SQL table function call that reads a client's input stream with these column types."""
     columns = ", ".join(f"col{at} {kind}" for at, kind in enumerate(types))
     return f"scan_data_from_quack_client('{stream}', NULL::STRUCT({columns}), ordered := true)"
 
 
 def rows_in(chunks: Sequence[Any]) -> list[Row]:
-    """The values of chunks."""
+    """Return the rows of decoded chunks as tuples."""
     return [tuple(row.values()) for chunk in chunks for row in chunk.batch.to_pylist()]
 
 
 def until(holds: Callable[[], object]) -> None:
-    """Wait for something that is about to happen."""
+    """Poll until a condition holds, and fail the test after `PATIENCE_S`."""
     end = time.monotonic() + PATIENCE_S
     while not holds():
         assert time.monotonic() < end

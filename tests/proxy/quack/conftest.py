@@ -1,4 +1,4 @@
-"""A server of Quack with a small sharded table, and a client of version 3."""
+"""These fixtures provide a Quack server with a small sharded table, and a client of protocol version 3."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def database() -> Iterator[Database]:
 
 @pytest.fixture
 def session(database: Database) -> Iterator[Session]:
-    """Of the program that has the database."""
+    """Create and fill the sharded table `t`, and yield an embedded session."""
     with database.session() as opened:
         opened.execute("CREATE TABLE t (i INTEGER PRIMARY KEY, s VARCHAR) SHARD BY HASH (i)")
         opened.execute("INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c')")

@@ -1,4 +1,4 @@
-"""Every kind of table that duckraft has, of which DuckDB's own text could not be bound by a client."""
+"""This module creates every kind of duckraft table whose DDL, as DuckDB prints it, a client could not bind."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ TABLES = sorted(
 
 
 def make_tables(database: Database) -> None:
-    """Before the database is served."""
+    """Create the sample tables of every kind. Call this before the database is served."""
     with database.session() as session:
         for sql in _STATEMENTS:
             session.execute(sql).close()

@@ -1,4 +1,4 @@
-"""Batches for tests of formats: the same rows as Python values and as Arrow."""
+"""This module builds batches for the output format tests, with the same rows as Python values or as Arrow."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ KINDS = ("values", "arrow")
 
 
 def make(kind: str, columns: Sequence[Column], rows: Sequence[Row], takes_json: bool = False) -> Batch:
-    """A batch of one of KINDS."""
+    """Build a batch of these rows, backed by Python values or by Arrow, as `kind` selects."""
     if kind == "values":
         return batch_of_values(columns, rows, takes_json)
     waiting = [list(rows)]
@@ -32,7 +32,7 @@ def render(
     style: Style = Style(),  # noqa: B008  (it is frozen)
     kind: str = "values",
 ) -> str:
-    """What a format makes of these batches, of which none is empty."""
+    """Return the text that the named output format renders for these batches, none of which may be empty."""
     form = FORMATS[name]
     made = []
     if batches:

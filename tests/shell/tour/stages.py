@@ -1,4 +1,4 @@
-"""A stage for tests: everybody has a session of one database in memory, and no cluster is started."""
+"""This module fakes the tour's `Stage`: all users share one in-memory database, and no cluster is started."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from duckraft.engine.session import Session
 
 
 class OneDatabase:
-    """Takes the place of `Stage`. commands: that were given."""
+    """This class replaces `Stage` in tests. It records commands in `commands` instead of running them."""
 
     def __init__(self, folder: Path | None = None, *, keeps: bool = False) -> None:
         self.commands: list[Sequence[str]] = []

@@ -1,4 +1,4 @@
-"""Nodes for tests: their links on free ports of the loopback, and waiting for what happens in other threads."""
+"""This module links test nodes on free loopback ports, and waits for their background threads."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ PATIENCE_S = 30.0
 
 
 def identity(number: int, cluster: str = "c") -> NodeIdentity:
-    """Node 1 is n1, in the directory d1."""
+    """Return a test node's identity: node 1 has the name n1 and the ID d1. Node 0 has no cluster yet."""
     return NodeIdentity(cluster if number else "", number, f"n{number}", f"d{number}")
 
 
 def until(condition: Callable[[], Any], what: str = "it") -> None:
-    """Wait for something that happens soon."""
+    """Poll until a condition holds, and fail the test after `PATIENCE_S`."""
     deadline = time.monotonic() + PATIENCE_S
     while not condition():
         assert time.monotonic() < deadline, f"{what} did not happen"
@@ -31,7 +31,7 @@ def until(condition: Callable[[], Any], what: str = "it") -> None:
 
 @contextmanager
 def linked(count: int = 2, credentials: Credentials = CREDENTIALS, **options: Any) -> Iterator[list[Links]]:
-    """Nodes 1, 2, … that are connected with each other."""
+    """Yield the links of nodes 1 to `count`, once all are connected to each other."""
     with ExitStack() as stack:
         nodes = [
             stack.enter_context(Links(identity(number), credentials, **options))

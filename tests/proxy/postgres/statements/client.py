@@ -1,4 +1,4 @@
-"""What a server does with a client's statements, without the bytes: run them, and let what ends with them end."""
+"""This module runs and finishes a PostgreSQL client's statements as the server does, without wire messages."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from duckraft.proxy.postgres.statements.tags import tag
 
 
 class Client:
-    """A client. told: the settings that it was told of with its last statement."""
+    """This class runs statements on a `ClientState`. `told` has the settings reported after the last statement."""
 
     def __init__(self, state: ClientState) -> None:
         self.state = state
         self.told: list[tuple[str, str]] = []
 
     def run(self, sql: str, parameters: Parameters = None) -> Result:
-        """Run a statement whose rows may still be to come."""
+        """Run a statement and return its result, whose rows may not have been fetched yet."""
         try:
             found = find(self.state, sql)
             assert not isinstance(found, CopyIn | CopyOut)
@@ -33,21 +33,21 @@ class Client:
             self.told = self.state.settle()
 
     def rows(self, sql: str, parameters: Parameters = None) -> list[tuple[Any, ...]]:
-        """All rows of a statement."""
+        """Run a statement and return all its rows."""
         return self.run(sql, parameters).fetchall()
 
     def value(self, sql: str, parameters: Parameters = None) -> Any:
-        """The only value of a statement."""
+        """Run a statement and return the single value of its result."""
         ((value,),) = self.rows(sql, parameters)
         return value
 
     def tag(self, sql: str) -> str:
-        """What CommandComplete would say of a statement."""
+        """Run a statement and return its CommandComplete tag."""
         result = self.run(sql)
         return tag(result, len(result.fetchall()))
 
     def error(self, sql: str, parameters: Parameters = None) -> Error:
-        """The error of a statement, or of its rows."""
+        """Return the error from running a statement or fetching its rows. Fail the test if there is none."""
         try:
             self.run(sql, parameters).fetchall()
         except Error as error:
@@ -55,7 +55,7 @@ class Client:
         raise AssertionError(f"no error: {sql}")
 
     def copy_in(self, sql: str, data: bytes, piece: int = 1 << 16) -> int:
-        """COPY FROM STDIN: the number of rows. piece: how many bytes come at once."""
+        """Run COPY FROM STDIN, sending the data in chunks of `piece` bytes, and return the row count."""
         copy = find(self.state, sql)
         assert isinstance(copy, CopyIn)
         try:
@@ -69,7 +69,7 @@ class Client:
             raise
 
     def copy_error(self, sql: str, data: bytes) -> Error:
-        """The error of a COPY FROM STDIN."""
+        """Return the error of a COPY FROM STDIN. Fail the test if there is none."""
         try:
             self.copy_in(sql, data)
         except Error as error:
@@ -77,7 +77,7 @@ class Client:
         raise AssertionError(f"no error: {sql}")
 
     def copy_messages(self, sql: str) -> list[bytes]:
-        """COPY TO STDOUT: the data of each message."""
+        """Run COPY TO STDOUT, and return the payload of each CopyData message."""
         copy = find(self.state, sql)
         assert isinstance(copy, CopyOut)
         assert copy.columns
@@ -91,5 +91,5 @@ class Client:
         return messages
 
     def copy_out(self, sql: str) -> bytes:
-        """COPY TO STDOUT: all of its data."""
+        """Run COPY TO STDOUT, and return all its data."""
         return b"".join(self.copy_messages(sql))

@@ -1,4 +1,4 @@
-"""A client of a database in memory, without its socket."""
+"""These fixtures provide an in-memory database and a client without a socket."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from .client import Client
 
 @pytest.fixture
 def database() -> Iterator[Database]:
-    """An empty database in memory."""
+    """Yield an empty in-memory database."""
     with Database.open(None) as database:
         yield database
 
 
 @pytest.fixture
 def client(database: Database) -> Iterator[Client]:
-    """A client that has just connected."""
+    """Yield a client that has just connected."""
     with database.session() as session:
         client = Client(ClientState(database, lambda: session))
         yield client

@@ -1,4 +1,4 @@
-"""Values of every type: what DuckDB is asked for, and the text that PostgreSQL has for it."""
+"""This module lists values of every type, each as a DuckDB expression and its PostgreSQL text format."""
 
 from __future__ import annotations
 
@@ -115,7 +115,7 @@ CASES: tuple[tuple[str, str], ...] = (
     ("[[1, 2], [3, NULL]]::INTEGER[2][2]", "{{1,2},{3,NULL}}"),
     ("[0.1, 1e20]::DOUBLE[]", "{0.1,1e+20}"),
 )
-"""In the time zone Europe/Berlin. Of what PostgreSQL has as the same type."""
+"""These cases have an equivalent PostgreSQL type. They assume the time zone Europe/Berlin."""
 
 ONLY_OURS: tuple[tuple[str, str], ...] = (
     ("{'a': 1, 'b': 'x\"y', 'c': NULL}", r'{"a": 1, "b": "x\"y", "c": null}'),
@@ -135,4 +135,4 @@ ONLY_OURS: tuple[tuple[str, str], ...] = (
     ("[1, 2]::VARIANT", "[1, 2]"),
     ("{'at': TIMESTAMPTZ '2024-07-01 12:00:00+00'}", '{"at": "2024-07-01 14:00:00+02"}'),
 )  # fmt: skip
-"""Of what PostgreSQL has no such type."""
+"""These cases have no equivalent PostgreSQL type."""

@@ -1,4 +1,4 @@
-"""The real bytes in the folder `captures`, whose README says where they are from."""
+"""This module loads the Quack messages in the folder `captures`, whose README gives their origin."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from duckraft.proxy.quack import wire
 
 @dataclass(frozen=True)
 class Captured:
-    """One message. told: what the capture says that it means."""
+    """This class holds one captured message. `told` is its meaning according to the capture file."""
 
     name: str
     version: int
@@ -33,7 +33,7 @@ class Captured:
 
 @cache
 def capture(name: str) -> dict[str, Any]:
-    """A file, by its name without endings."""
+    """Load a capture file by its name without `.json.gz`."""
     return json.loads(gzip.decompress((Path(__file__).parent / "captures" / f"{name}.json.gz").read_bytes()))
 
 
@@ -57,9 +57,9 @@ COLUMNS = [
     for version, name in ((1, "types-1.5.5"), (3, "types-2.0.1"))
     for item in capture(name)["items"]
 ]
-"""The version, and what is known of a column of `test_all_types()`."""
+"""Each entry has a protocol version and the capture of one column of `test_all_types()`."""
 
 
 def column_chunk(item: dict[str, Any]) -> bytes:
-    """The chunk that has just such a column."""
+    """Build a serialized chunk that contains only this captured column."""
     return bytes.fromhex(f"640003 650001{item['logical_type_hex']} 660001{item['vector_hex']} ffff")

@@ -1,4 +1,4 @@
-"""DuckDB's write-ahead log has rows as the chunks that Quack has. So DuckDB reads ours, and writes some for us."""
+"""This module makes DuckDB read and write Quack chunks through its WAL, which stores rows in the same format."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import numpy as np
 
 _INSERT, _END = bytes.fromhex("64001a 6500"), b"\xff\xff"
 _HEAD = struct.Struct("<QQ")
-"""Before each entry: its size and its checksum."""
+"""This header precedes each WAL entry, and has its size and checksum."""
 _WORD = 2**64 - 1
 
 
@@ -43,7 +43,7 @@ def _attached(path: Path) -> Iterator[duckdb.DuckDBPyConnection]:
 
 
 class Log:
-    """The log of a file with one table, into which the rows of a query were inserted. before: runs first."""
+    """This class holds the DuckDB WAL from inserting a query's rows into a table. The SQL `before` runs first."""
 
     def __init__(self, folder: Path, query: str, before: str = "") -> None:
         self._path = folder / "logged.duckdb"
@@ -61,11 +61,11 @@ class Log:
 
     @property
     def chunks(self) -> list[bytes]:
-        """Those that DuckDB has written."""
+        """Return the serialized chunks that DuckDB wrote to its WAL for the insert."""
         return [one[len(_INSERT) : -len(_END)] for one in self._entries if one.startswith(_INSERT)]
 
     def replayed(self, chunks: Sequence[bytes], query: str) -> list[tuple]:
-        """The rows of a query over `logged.t`, when the log has these chunks in place of DuckDB's."""
+        """Replace the WAL's chunks with these, let DuckDB replay it, and return the rows of a query on `logged.t`."""
         first, *_, last = self._entries
         entries = [first, *(_INSERT + chunk + _END for chunk in chunks), last]
         self._log.write_bytes(self._start + b"".join(map(_entry, entries)))

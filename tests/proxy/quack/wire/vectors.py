@@ -1,4 +1,4 @@
-"""Vectors of any form, sound or not, in hex; and the chunk around one."""
+"""This module builds valid and invalid serialized vectors of every kind in hex, and wraps them in chunks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The ways of rows in these tests: out of a DuckDB that is set up like the engine's, as chunks, and back in."""
+"""This module encodes query results as Quack chunks and reads them back, on a DuckDB set up like the engine's."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ ODD_VALUES = (
     "{'a': [1.5, NULL], 'b': {'c': 'd'}, 'e': []::INTEGER[]}::VARIANT",
     "[1::VARIANT, NULL, 'x'::VARIANT]",
 )
-"""What `test_all_types()` does not have."""
+"""These values cover cases that `test_all_types()` lacks."""
 
 MANY_ROWS = """
     SELECT i, CASE WHEN i % 3 > 0 THEN repeat('x', i % 300) END AS s,
@@ -60,18 +60,18 @@ def _instance() -> duck.Connection:
 
 
 forget_instance = _instance.cache_clear
-"""After an error that may have invalidated it."""
+"""Call this after an error that may have invalidated the shared DuckDB instance."""
 
 
 def all_chunks(result: Result, version: int, batch_rows: int = 10_000) -> list[wire.Chunk]:
-    """The rows of a result, which is closed then."""
+    """Encode all rows of a result as Quack chunks, and close the result."""
     with closing(result):
         rows = wire.ResultChunks(result, version)
         return [chunk for chunks in iter(lambda: rows.read(batch_rows), []) for chunk in chunks]
 
 
 def sent(query: str, version: int, batch_rows: int = 10_000) -> list[bytes]:
-    """The chunks of a query."""
+    """Run a query, and return its rows as serialized Quack chunks."""
     with _instance().cursor() as connection:
         opening = QueryStart(connection, query, wants_arrow=wire.wants_arrow)
         opening.run()
@@ -79,7 +79,7 @@ def sent(query: str, version: int, batch_rows: int = 10_000) -> list[bytes]:
 
 
 def read(data: bytes) -> wire.ReadChunk:
-    """A chunk that is all of some bytes."""
+    """Decode one chunk, and assert that no bytes are left over."""
     reader = Reader(bytes(data))
     chunk = ChunkReader(reader).read()
     assert not reader.left
@@ -87,18 +87,21 @@ def read(data: bytes) -> wire.ReadChunk:
 
 
 def printed(query: str) -> str:
-    """A query that tells each value by its type and text, and as JSON, which has the tags of unions."""
+    """Wrap a query so that it returns each value's type, text and JSON. The JSON shows the tags of unions."""
     return f"SELECT typeof(COLUMNS(*)), COLUMNS(*)::VARCHAR, TRY(to_json(COLUMNS(*))) FROM ({query})"
 
 
 def expected(query: str) -> list[tuple]:
-    """What is `printed` of the rows of a query."""
+    """Run a query directly in DuckDB, and return each value's type, text and JSON."""
     with _instance().cursor() as connection:
         return duck.rows(connection, printed(query))
 
 
 def arrived(chunks: Sequence[bytes], then: str = "") -> list[tuple]:
-    """What is `printed` of the rows of chunks. then: a select list over their first column, `v0`, in its place."""
+    """Load serialized chunks into DuckDB, and return each value's type, text and JSON.
+
+    `then` is a select list to return instead, in which `v0` is the first column.
+    """
     found = [read(chunk) for chunk in chunks]
     types = found[0].types
     query = f"SELECT {wire.select_list(types, [f'v{at}' for at in range(len(types))])} FROM arrived"
