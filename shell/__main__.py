@@ -15,7 +15,10 @@ def main() -> None:
     code: object = None
 
     def leave() -> None:
-        """Skip interpreter teardown, which is slower than a small statement. The shell has closed its resources."""
+        """Flush the standard streams and exit the process at once, if the shell has returned an exit code.
+
+        This skips interpreter teardown, which is slower than a small statement. The shell has closed its resources.
+        """
         if isinstance(code, int):
             with suppress(OSError, ValueError):  # Python's own exit hits the error again and reports it.
                 sys.stdout.flush()

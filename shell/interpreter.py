@@ -183,7 +183,10 @@ class Interpreter:
         return self._expanded(statement).text
 
     def _run_item(self, item: Item) -> None:
-        """Run one statement or command, and report any error."""
+        """Run one statement or shell command, and report any error.
+
+        An unterminated statement is buffered instead, and one in an inactive conditional branch is skipped.
+        """
         source = self.source
         if isinstance(item, Statement):
             if source.skips:

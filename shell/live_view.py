@@ -106,7 +106,10 @@ class LiveView:
                     live.stop()
 
     def end(self, *, has_succeeded: bool) -> str:
-        """Stop the view. Return a summary line if it was shown and the statement succeeded, or else ""."""
+        """Stop and remove the progress display. Return a summary line if it was shown and the statement succeeded.
+
+        Otherwise return "".
+        """
         self.hide()
         self._over.set()
         if self._thread is None:

@@ -203,7 +203,7 @@ class Output:
         return True
 
     def _write_at_once(self, pieces: Iterable[str]) -> bool:
-        """Write and flush each piece immediately, without a pager."""
+        """Write and flush each piece of text to the row stream immediately, without a pager, and return True."""
         for piece in self._announced(pieces):
             self.rows_stream.write(piece)
             self.rows_stream.flush()

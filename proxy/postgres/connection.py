@@ -221,7 +221,10 @@ class PostgresConnection(Connection[messages.Message]):
     # The `Link` interface for the backend.
 
     def receive(self) -> messages.Message:
-        """Wait for the next message that is not to be skipped. Raises ConnectionLost."""
+        """Wait for the client's next message that is not to be skipped, and return it.
+
+        Raises ConnectionLost, or the decoding error of a malformed message.
+        """
         while True:
             message = super().receive()
             if self._should_handle(message):
@@ -230,7 +233,7 @@ class PostgresConnection(Connection[messages.Message]):
                 return message
 
     def failed(self) -> None:
-        """Skip messages up to the next Sync."""
+        """Record that the current message has failed, so that an extended query's messages are skipped until Sync."""
         self._conversation.failed()
 
     def copy_in(self) -> None:

@@ -24,7 +24,7 @@ class Link(Protocol):
         ...
 
     def put_first(self, first: Sequence[messages.Message], /) -> None:
-        """Put these messages at the front of the queue."""
+        """Put client messages at the front of the queue of received messages, so that they are handled next."""
 
     def peek(self, ahead: int = 0) -> messages.Message | None:
         """Return the queued message at offset `ahead` without consuming it, or None if it has not arrived."""

@@ -69,7 +69,10 @@ def _resolved(context: Context, sql: str) -> tuple[Origin, ...]:
 
 
 def _relation(context: Context, parts: tuple[str, ...]) -> Columns | None:
-    """Return the columns of a user table, view or PostgreSQL catalog relation, or None if it is unknown."""
+    """Return the name and origin of each column of a table, view or PostgreSQL catalog relation, or None if unknown.
+
+    An origin holds the relation's OID, the column's number and its declared type.
+    """
     from .origin_resolver import Origin
 
     place, name = ".".join(parts[:-1]), parts[-1]

@@ -131,8 +131,10 @@ SKIPPED: dict[State, frozenset[type[Message]]] = {
 
 
 class ProtocolStateMachine:
-    """A `ProtocolStateMachine` tracks one connection's state. One thread feeds it bytes; another takes messages
-    serially."""
+    """A `ProtocolStateMachine` tracks one connection's state.
+
+    One thread feeds it bytes, and another handles the messages serially.
+    """
 
     def __init__(self, max_message_bytes: int = 256 << 20) -> None:
         self.state = State.START

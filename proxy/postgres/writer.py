@@ -20,7 +20,7 @@ REFUSED = b"N"
 
 MAX_COLUMNS = 32_767
 _MAX_MESSAGE_BYTES = (1 << 30) - 1
-"""Clients accept no longer message."""
+"""Clients reject any message longer than this."""
 
 _length = struct.Struct("!i").pack
 _field = struct.Struct("!IhIhih").pack

@@ -172,7 +172,7 @@ class Attachment(Connection[Job]):
 
     @property
     def is_busy(self) -> bool:
-        """Return whether a request is being answered."""
+        """Return whether the session has a request in flight or a job to run."""
         return self._requests > 0 or super().is_busy
 
     def is_under_way(self) -> bool:

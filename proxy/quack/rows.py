@@ -76,7 +76,8 @@ class Rows:
         return found
 
     def batch(self) -> list[Chunk]:
-        """Return the chunks of the next batch, or an empty list at the end."""
+        """Consume the result's next batch of about 4 MiB, and return its encoded chunks, or an empty list at the end.
+        """
         found = self._take(BATCH_BYTES)
         if not self._may_wait():
             self._has_more()

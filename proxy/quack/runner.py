@@ -162,10 +162,11 @@ class Runner:
         return name
 
     def _defers_transaction(self, sql: str) -> bool:
-        """Return whether to skip `sql`: a BEGIN that can be deferred, or the end of a deferred transaction.
+        """Defer a client's BEGIN under READ COMMITTED, and return whether the statement needs no execution.
 
-        Clients wrap every read in a transaction, which would move it from a replica to the primary. Under READ
-        COMMITTED, a read before the first write sees the same data without one.
+        That holds for such a BEGIN, and for a COMMIT or ROLLBACK while it is still deferred. Clients wrap every read in
+        a transaction, which would move it from a replica to the primary. Under READ COMMITTED, a read before the first
+        write sees the same data without one.
         """
         if self._has_deferred_begin:
             self._has_deferred_begin = sql not in _ENDS

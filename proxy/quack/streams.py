@@ -131,7 +131,7 @@ class Stream:
         return pa.RecordBatchReader.from_batches(self._schema, self._batches())
 
     def close(self) -> None:
-        """Discard the rows. This is idempotent."""
+        """Discard the buffered rows of the upload, including any spill file. This is idempotent."""
         with self._lock, suppress(OSError):
             self._file.close()
 

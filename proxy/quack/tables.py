@@ -87,7 +87,10 @@ class AdvertisedTable:
 
     @property
     def sql(self) -> str:
-        """Return the CREATE TABLE. All names are quoted, because keywords vary between clients."""
+        """Return the CREATE TABLE text that describes this table to a client.
+
+        All names are quoted, because keywords vary between clients.
+        """
         parts = [self._definition(column) for column in self.columns]
         if len(self.primary_key) > 1:
             parts.append(f"PRIMARY KEY({', '.join(map(quote_identifier, self.primary_key))})")

@@ -27,7 +27,10 @@ if TYPE_CHECKING:
 
 
 def read_file(path: Path) -> dict[str, Any]:
-    """Read the settings in a file. Raises ProgrammingError (F0000), or OperationalError (58P01) if unreadable."""
+    """Read a node's TOML configuration file, and return its validated settings by name.
+
+    Raises ProgrammingError (F0000), or OperationalError (58P01) if the file is unreadable.
+    """
     try:
         text = read_small(path)
     except OSError as error:

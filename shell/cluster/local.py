@@ -216,11 +216,11 @@ def make_nodes(
     allow_files: bool = False,
     source: Path | None = None,
 ) -> list[LocalNode]:
-    """Create the cluster in `folder` or grow it to `count` nodes, and return its nodes. Raises errors.Error.
+    """Write the files of a new local cluster, or of more nodes up to `count`, and return all its nodes.
 
-    `http` is the dashboard address of n1, and further nodes use the following ports; None picks free ports.
-    `allow_files` lets clients of new nodes read and write local files. `source` is a database to copy into a new
-    cluster.
+    No node is started. `http` is the dashboard address of n1, and further nodes use the following ports; None picks
+    free ports. `allow_files` lets clients of new nodes read and write local files. `source` is a database to copy into
+    a new cluster. Raises errors.Error.
     """
     check_system()
     nodes = _nodes(folder)

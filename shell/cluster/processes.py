@@ -51,7 +51,7 @@ class Process:
         return ProcessState.PAUSED if fields[_STATE] in ("T", "t") else ProcessState.RUNNING
 
     def children(self, but: str) -> list[Process]:
-        """Return the live child processes, except those named `but`."""
+        """Return the live child processes, except those with the given program name."""
         found = []
         for task in Path(f"/proc/{self.id}/task").glob("*") if self.state is not ProcessState.STOPPED else ():
             with suppress(OSError):  # The thread has ended.

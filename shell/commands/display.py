@@ -22,7 +22,7 @@ _FORMATS = (*FORMATS, *BINARY_FORMATS)
 
 
 def switched(words: Sequence[str], before: bool) -> bool:
-    """Parse an on/off argument to a boolean, or return `not before` if there is none. Raises CommandError."""
+    """Parse an on/off argument to a boolean, or toggle the previous value if there is none. Raises CommandError."""
     if not words:
         return not before
     try:
@@ -53,7 +53,10 @@ def _set_header(shell: Interpreter, words: list[str]) -> None:
 
 
 def _set_format(shell: Interpreter, words: list[str]) -> None:
-    """Set the output format, with an optional table name for `insert`, and print the format in effect."""
+    """Set the output format, with an optional table name for `insert`, and print the format in effect.
+
+    Choosing a format also turns expanded display off.
+    """
     if words:
         name = ALIASES.get(words[0].lower(), words[0].lower())
         if name not in _FORMATS:
@@ -98,7 +101,7 @@ def _set_pager(shell: Interpreter, words: list[str]) -> None:
 
 
 def _set_max_rows(shell: Interpreter, words: list[str]) -> None:
-    """Set how many rows a table shows in a terminal: 0 for all, or without an argument as many as fit."""
+    """Set and print how many rows a table shows in a terminal: 0 for all, or by default as many as fit."""
     if words and not words[0].isdecimal():
         raise CommandError(f"invalid row count: {words[0]}")
     shell.settings.max_rows = int(words[0]) if words else None

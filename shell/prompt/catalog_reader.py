@@ -60,7 +60,7 @@ class CatalogReader:
         return self._names
 
     def set_temporary(self, relations: tuple[Relation, ...]) -> None:
-        """Set the temporary tables of the user's session, which the reader's own session cannot see."""
+        """Record the user's temporary tables for tab completion, since the reader's own session cannot see them."""
         self._change(temporary=relations)
 
     def look(self) -> None:
@@ -74,7 +74,10 @@ class CatalogReader:
         self._wanted.set()
 
     def start_over(self) -> None:
-        """Forget the tables, because the shell may have connected to another database."""
+        """Clear the table names cached for completion, because the shell may have connected to another database.
+
+        The next reload opens a new session.
+        """
         with self._lock:
             self._names = replace(self._names, version=0, relations=(), temporary=())
             self._is_stale = True

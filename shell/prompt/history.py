@@ -48,7 +48,7 @@ class SharedHistory(History):
             self._cut()
 
     def load_history_strings(self) -> Iterable[str]:
-        """Return the entries, newest first."""
+        """Read the input history from the end of its file, and return the entries, newest first."""
         self._read_to = 0
         return reversed(list(self._new_entries()))
 

@@ -39,7 +39,7 @@ class ClusterCommand:
 
 @dataclass(frozen=True, slots=True)
 class Chapter:
-    """A `Chapter` is a series of stops with a title and an introduction."""
+    """A `Chapter` is a series of steps with a title and an introduction."""
 
     title: str
     intro: str

@@ -1,4 +1,4 @@
-"""This module presents a chapter: it explains each stop, runs it and shows its result."""
+"""This module presents a chapter: it explains each step, runs it and shows its result."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class Answer:
 
 
 class Guide:
-    """A `Guide` runs chapters on the cluster of `stage` and prints them to `page`."""
+    """A `Guide` runs chapters on the tour's cluster and prints them to `page`."""
 
     def __init__(self, stage: TourCluster, page: Page) -> None:
         self._stage = stage

@@ -1,4 +1,7 @@
-"""What surrounds the relays in `archive.py`: a log that Raft agrees on, each node's view of it, disks, and a store."""
+"""This module simulates the environment of the WAL archivers in `archive.py`.
+
+It has a Raft log, each node's view of that log, the nodes' disks and an object store.
+"""
 
 from __future__ import annotations
 
@@ -18,9 +21,10 @@ _SKEWS_US = (0, 0, 3_000_000, -40_000_000)
 
 
 class Cluster:
-    """log: what is committed. pending: what the leader has appended besides, with the commit that each entry ends.
+    """A `Cluster` models the Raft log that all nodes agree on.
 
-    commits: (name, parts, when it was acknowledged).
+    `log` holds the committed entries. `pending` holds the leader's uncommitted entries, each with the commit that it
+    completes, if any. `commits` lists the name, parts and acknowledgment time of each commit.
     """
 
     def __init__(self, chance: random.Random) -> None:
@@ -44,6 +48,10 @@ class Cluster:
         del self.pending[:count]
 
     def elect(self, number: int) -> None:
+        """Make a node the leader of a new term.
+
+        A random prefix of the pending entries commits, and the rest is lost.
+        """
         self.commit(self.chance.randint(0, len(self.pending)))
         self.pending.clear()
         self.leader, self.term = number, self.term + 1
@@ -52,7 +60,7 @@ class Cluster:
 
 
 class Disk:
-    """A node's spool, and up to where its log is compacted."""
+    """A `Disk` simulates a node's archive spool, and records the index up to which its Raft log is compacted."""
 
     path = Path("spool")
     is_too_large = False
@@ -88,7 +96,10 @@ class Disk:
 
 
 class Journal:
-    """What a `JournalSource` asks of a journal, of its driver and of its barriers. leads: as far as the node knows."""
+    """A `Journal` fakes the parts of a Raft log, its driver and its read barriers that a `JournalSource` uses.
+
+    `leads` says whether the node believes that it is the leader.
+    """
 
     appending = nullcontext()
 
@@ -132,6 +143,7 @@ class Journal:
         return self.leads
 
     def index(self, timeout_s: float) -> int:
+        """Return the cluster's commit index as a read barrier does, failing one call in ten with OperationalError."""
         if self._cluster.chance.random() < 0.1:
             raise OperationalError("most nodes cannot be reached", sqlstate="57P03")
         return len(self._cluster.log)
@@ -147,7 +159,7 @@ class Journal:
         return sum(len(entry.data) for entry in self.entries_after(index))
 
     def _is_whole(self) -> bool:
-        """A real log is compacted between two records only."""
+        """Return whether the node has all archived entries. A real log is compacted only at a record boundary."""
         return self.archived <= self._delivered
 
     def _is_leader(self) -> bool:
@@ -159,7 +171,7 @@ class Journal:
 
 
 class Store:
-    """meanwhile: lets others act while it is asked."""
+    """A `Store` simulates an unreliable object store. `meanwhile` lets other actors run during each request."""
 
     location = "store"
 
@@ -175,6 +187,7 @@ class Store:
 
     @contextmanager
     def calm(self) -> Iterator[None]:
+        """Disable failures and interleaving within the block."""
         self._is_calm = True
         try:
             yield
@@ -198,6 +211,7 @@ class Store:
         return found
 
     def _travel(self) -> None:
+        """Simulate one network trip: let other actors run, and fail during an outage or at random."""
         if not self._is_calm:
             self._meanwhile()
             if self.is_away or (self.is_flaky and self._chance.random() < 0.03):

@@ -1,9 +1,10 @@
-"""Hosts in a simulated cluster, and all that can befall them: what any distributed machine of ours is tried on.
+"""This module simulates the hosts and network of a cluster with fault injection, to test distributed protocols.
 
-A host runs machines, each under a name; a message goes from the machine of one host to the one of the same name on
-another. Hosts crash, come back, stand still for a while, and their clocks run at different speeds. Links are cut in
-one direction or both. Faults come by chance, at rates that are drawn from the seed, until `heal`.
-Leaves to others: machines and their disks (`raft_server.py`), what must hold (`raft_oracle.py`).
+A host runs named state machines, and a message goes to the machine of the same name on another host. Hosts crash,
+restart and pause, and their clocks drift. Links are cut in one direction or both. Faults occur randomly, at rates drawn
+from the seed, until `heal`.
+
+`raft_server.py` implements machines and their disks, and `raft_oracle.py` checks the invariants.
 """
 
 from __future__ import annotations
@@ -17,34 +18,38 @@ from typing import Any, Protocol
 from .events import Action, Events, Violation
 
 MESSAGES_MAX = 20_000
-"""More in one simulation are a storm: messages that beget more than one message each."""
+"""More messages in one simulation indicate a storm, in which each message causes more than one new message."""
 
 
 class Machine(Protocol):
-    """A process, or a part of one, on a host. All that it wants to keep when the host crashes is on its disk."""
+    """A `Machine` is a process, or part of one, on a host. Only the state on its disk survives a crash."""
 
     def start(self) -> None:
-        """The host has started, or started again."""
+        """Start the machine when its host boots or restarts."""
         ...
 
     def stop(self) -> None:
-        """The host crashes."""
+        """Stop the machine because its host has crashed."""
         ...
 
     def receive(self, message: Any) -> None:
-        """A message comes from the machine of the same name on another host."""
+        """Handle a message from the machine of the same name on another host."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Rates:
-    """What goes wrong, and how often. Probabilities, but for times in seconds.
+    """`Rates` sets the frequency of each fault. The values are probabilities, except for times in seconds.
 
-    loss, duplication, delay_s (the mean), late (a message takes up to 50 times as long): of messages.
-    nemesis_s: mean time between two faults of hosts or links. crash_point: a crash before an effect of a machine.
-    delicate: the same, before an effect that is rare and would do most harm by halves. aim: of a fault, to befall the
-    host that matters most. skew: clocks run up to so much too fast or too slow. slow_disk: a sync takes up to 50 times
-    as long. contention: how little the random waits of hosts differ.
+    - `loss`, `duplication` and `late` apply to messages. `delay_s` is their mean latency, and a late one takes up to 50
+      times as long.
+    - `nemesis_s` is the mean time between host or link faults.
+    - `crash_point` is the chance of a crash before a machine's side effect. `delicate` is the same for rare effects
+      that do the most harm if left incomplete.
+    - `aim` is the chance that a fault targets the most important host.
+    - `skew` is the largest fraction by which a clock runs fast or slow.
+    - `slow_disk` is the chance that an fsync takes up to 50 times as long.
+    - `contention` is how similar the hosts' randomized timeouts are.
     """
 
     loss: float = 0.0
@@ -61,7 +66,7 @@ class Rates:
 
     @classmethod
     def drawn(cls, events: Events) -> Rates:
-        """Each is sometimes nothing, sometimes bad."""
+        """Return random fault rates, in which each probability is sometimes zero and sometimes high."""
         rng = events.rng
 
         def some(most: float) -> float:
@@ -83,7 +88,7 @@ class Rates:
 
 
 class Host:
-    """One computer. number: from 1. life: counts its starts."""
+    """A `Host` is one simulated computer. `number` starts at 1, and `life` increases with each crash."""
 
     def __init__(self, cluster: Cluster, number: int) -> None:
         self.cluster = cluster
@@ -97,7 +102,7 @@ class Host:
         self._clock = 1.0
 
     def start(self) -> None:
-        """Come up, with empty memory."""
+        """Boot the host with a new random clock drift, and start its machines."""
         cluster = self.cluster
         self.up = True
         self.paused = False
@@ -107,7 +112,7 @@ class Host:
             machine.start()
 
     def crash(self) -> None:
-        """Go down; what was not synced is at the mercy of the disks."""
+        """Crash the host and stop its machines. Their disks may lose writes that were not fsynced."""
         self.cluster.note(self.name, "crashes")
         self.cluster.counts["crashes"] += 1
         self.up = False
@@ -116,13 +121,13 @@ class Host:
             machine.stop()
 
     def pause(self) -> None:
-        """Stand still, as a process that was stopped: nothing is done, but messages gather and time passes."""
+        """Suspend the host as SIGSTOP would. Messages and timers queue up while time passes."""
         self.cluster.note(self.name, "pauses")
         self.cluster.counts["pauses"] += 1
         self.paused = True
 
     def resume(self) -> None:
-        """Go on."""
+        """Resume a paused host, and run the timers and deliver the messages that have queued up."""
         self.cluster.note(self.name, "resumes")
         self.paused = False
         missed, self._missed = self._missed, []
@@ -130,11 +135,11 @@ class Host:
             self.do(self.life, action)
 
     def later(self, delay_s: float, action: Action) -> None:
-        """Do something after so much time of this host's clock, if it has not crashed by then."""
+        """Schedule an action after a delay on this host's clock. A crash before then cancels it."""
         self.cluster.events.after(delay_s * self._clock, partial(self.do, self.life, action))
 
     def do(self, life: int, action: Action) -> None:
-        """Do it now, or when the host no longer pauses; not at all in another life."""
+        """Run an action now, or on resuming if the host is paused. Drop it if the host has crashed since `life`."""
         if not self.up or self.life != life:
             return
         if self.paused:
@@ -143,7 +148,10 @@ class Host:
             action()
 
     def deliver(self, machine: str, message: Any) -> None:
-        """A message arrives."""
+        """Pass a message to the named machine.
+
+        It is queued if the host is paused, and otherwise dropped if it is down.
+        """
         if self.paused:
             self._missed.append(partial(self.deliver, machine, message))
         elif self.up:
@@ -151,7 +159,7 @@ class Host:
 
 
 class Cluster:
-    """All hosts and the network between them. counts: what happened how often."""
+    """A `Cluster` holds all hosts and the network between them. `counts` tallies the events by kind."""
 
     def __init__(
         self, seed: int, hosts: int, rates: Rates | None, trace: Callable[[str], None] | None
@@ -160,30 +168,30 @@ class Cluster:
         self.rates = rates or Rates.drawn(self.events)
         self.counts: Counter[str] = Counter()
         self.favourite: Callable[[], int | None] = lambda: None
-        """The number of the host whose faults tell most, such as a leader's."""
+        """This returns the number of the host whose faults reveal the most, such as the leader."""
         self._trace = trace
         self._cut: set[tuple[int, int]] = set()
         self.hosts = {number: Host(self, number) for number in range(1, hosts + 1)}
 
     @property
     def traced(self) -> bool:
-        """Whether anyone listens to `note`."""
+        """Return whether tracing is enabled."""
         return self._trace is not None
 
     def note(self, who: str, what: object) -> None:
-        """Say what happens, if anyone listens."""
+        """Write a timestamped event to the trace, if tracing is enabled."""
         if self._trace is not None:
             self._trace(f"{self.events.now_s:9.4f} {who}: {what}")
 
     def start(self) -> None:
-        """Start every host, and let faults begin."""
+        """Start every host, and begin injecting faults."""
         for host in self.hosts.values():
             host.start()
         if self.rates.nemesis_s:
             self._plan_fault()
 
     def heal(self) -> None:
-        """No more faults: links work, and every host is up."""
+        """Stop injecting faults, restore all links, and resume or restart every host."""
         self.note("cluster", "heals")
         self.rates = Rates()
         self._cut.clear()
@@ -194,7 +202,10 @@ class Cluster:
                 host.start()
 
     def send(self, sender: int, to: int, machine: str, message: Any, delay_s: float | None = None) -> None:
-        """Carry a message: perhaps never, perhaps twice, perhaps late. delay_s: how long it takes, if that is known."""
+        """Send a message over the simulated network, which may lose, duplicate or delay it.
+
+        `delay_s` overrides the random latency. Raises Violation in a message storm.
+        """
         rates, rng = self.rates, self.events.rng
         self.counts["messages"] += 1
         if self.counts["messages"] > MESSAGES_MAX:
@@ -210,13 +221,13 @@ class Cluster:
             self.events.after(self._delay_s(), deliver)
 
     def reaches(self, sender: int, to: int) -> bool:
-        """Whether a failure detector on one host would hear of another now."""
+        """Return whether a heartbeat from host `sender` would currently reach host `to`."""
         return self.hosts[sender].up and not self.hosts[sender].paused and (sender, to) not in self._cut
 
     def crash_point(self, host: Host, *, delicate: bool = False) -> bool:
-        """Perhaps crash the host now, between two of its effects. Returns whether it did.
+        """Crash a host at random between two side effects, and schedule its restart. Return whether it crashed.
 
-        delicate: whether it is one of the effects that Rates calls so.
+        `delicate` marks a rare effect that is harmful if left incomplete, which has a crash rate of its own.
         """
         rates = self.rates
         if (
@@ -230,7 +241,7 @@ class Cluster:
         return False
 
     def ambush(self, host: Host) -> None:
-        """Something of consequence begins on this host: perhaps nobody, or only some, hear of it for a while."""
+        """At random, cut some or all outgoing links of a host for a while, just as it begins something important."""
         rng = self.events.rng
         if self.events.chance(0.4 * self.rates.aim):
             reached = rng.choice((0.0, 0.5))
@@ -238,7 +249,7 @@ class Cluster:
             self._cut_links(((host.number, other) for other in deaf), 2 * rng.random())
 
     def disk_delay_s(self) -> float:
-        """How long a sync takes."""
+        """Return a random fsync latency."""
         rng = self.events.rng
         delay_s = 0.004 * rng.random()
         return delay_s * 50 if self.rates.slow_disk and rng.random() < self.rates.slow_disk else delay_s
@@ -252,7 +263,7 @@ class Cluster:
         self.events.after(self.events.rng.expovariate(1 / self.rates.nemesis_s), self._fault)
 
     def _fault(self) -> None:
-        """Something goes wrong, and is over some time later."""
+        """Inject a temporary fault on a random or the targeted host, and schedule the next one, unless healed."""
         if not self.rates.nemesis_s:
             return
         self._plan_fault()
@@ -260,6 +271,7 @@ class Cluster:
         self._befall(self.hosts[number or self.events.rng.randint(1, len(self.hosts))])
 
     def _befall(self, host: Host) -> None:
+        """Crash or pause a host, cut its outgoing or incoming links, or partition the network, for a random time."""
         rng, duration_s = self.events.rng, self._duration_s()
         match rng.randrange(6):
             case 0 | 1 if host.up:
@@ -278,12 +290,12 @@ class Cluster:
                 self._cut_links(links, duration_s)
 
     def _duration_s(self) -> float:
-        """How long a fault lasts: often too short for anyone to notice that it was there."""
+        """Return a random fault duration, which is often too short for other hosts to notice."""
         rng = self.events.rng
         return rng.expovariate(1 / rng.choice((0.01, 0.1, 0.5, 2.0)))
 
     def _cut_links(self, links: Iterable[tuple[int, int]], duration_s: float) -> None:
-        """Cut the links of these pairs (from, to)."""
+        """Cut the directed links between these (from, to) pairs, and restore them after `duration_s`."""
         cut = set(links) - self._cut
         self.note("network", f"is cut: {sorted(cut)}")
         self.counts["partitions"] += 1

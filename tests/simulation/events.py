@@ -1,7 +1,7 @@
-"""What every simulation is made of: virtual time and seeded randomness.
+"""This module provides the virtual time and seeded randomness on which the simulations are built.
 
-Promises: all that happens follows from the seed. Nothing sleeps; a virtual hour takes as long as its events take.
-Leaves to others: machines, faults, and what must hold.
+The seed determines the whole run. Nothing sleeps, so a virtual hour takes only as long as its events. Other modules
+define the machines, faults and invariants.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ Action = Callable[[], None]
 
 
 class Violation(AssertionError):  # noqa: N818  (it is no error of the program's, but what the simulation looks for)
-    """Something that must always hold does not."""
+    """An invariant of the simulation was violated."""
 
 
 class Events:
-    """Actions at virtual times, in seconds. Those of the same time happen in the order in which they were planned."""
+    """`Events` is a queue of actions at virtual times, in seconds. Simultaneous actions run in scheduling order."""
 
     def __init__(self, seed: int) -> None:
         self.rng = random.Random(seed)
@@ -28,16 +28,16 @@ class Events:
         self._count = itertools.count()
 
     def after(self, delay_s: float, action: Action) -> None:
-        """Plan an action."""
+        """Schedule an action after a virtual delay."""
         heapq.heappush(self._planned, (self.now_s + delay_s, next(self._count), action))
 
     def run(self, until_s: float) -> None:
-        """Let everything happen that is planned up to then."""
+        """Run all actions scheduled up to `until_s`, and advance the virtual clock to that time."""
         while self._planned and self._planned[0][0] <= until_s:
             self.now_s, _, action = heapq.heappop(self._planned)
             action()
         self.now_s = until_s
 
     def chance(self, probability: float) -> bool:
-        """True this often. A probability of 0 draws nothing, so that it changes nothing else."""
+        """Return True with this probability. A probability of 0 draws no number, so it does not affect later draws."""
         return probability > 0 and self.rng.random() < probability

@@ -1,4 +1,4 @@
-"""This is the state of a replication group in the simulation `groups`, with the requests that only it has."""
+"""This module models a replication group's state for `groups.py`, and defines the simulation-only requests."""
 
 from __future__ import annotations
 
@@ -9,12 +9,15 @@ from dataclasses import dataclass, field
 from .events import Violation
 
 KEYS = 3
-"""Rows of each group."""
+"""Each group has this many rows."""
 
 
 @dataclass(slots=True, eq=False)
 class Change:
-    """A transaction that adds itself to groups. began, acknowledged: when. read: group, row and version of each."""
+    """A `Change` is a transaction that writes one row in each of `groups`.
+
+    `began_s` and `acknowledged_s` are virtual times. `read` lists the group, row and version of each of its reads.
+    """
 
     id: str
     groups: Sequence[str]
@@ -22,14 +25,14 @@ class Change:
     acknowledged_s: float = math.inf
     read: list[tuple[str, int, int]] = field(default_factory=list)
     is_prepared: bool = False
-    """Whether its PREPARE TRANSACTION was acknowledged."""
+    """This is True once its PREPARE TRANSACTION was acknowledged."""
     is_wanted: bool = True
-    """Whether its user then commits it."""
+    """This says whether its user will commit the prepared transaction, rather than roll it back."""
 
 
 @dataclass(frozen=True, slots=True)
 class Write:
-    """Change a row in the open transaction, once nobody else has it locked."""
+    """This request writes a row in the open transaction, once no other transaction has it locked."""
 
     group: str
     change: Change
@@ -38,7 +41,7 @@ class Write:
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """Lock a row for reading, once nobody changes it. Gives its version."""
+    """This request takes a shared lock on a row, once it has no writer, and returns the row's version."""
 
     group: str
     key: int
@@ -46,21 +49,21 @@ class Share:
 
 @dataclass(frozen=True, slots=True)
 class Follow:
-    """What a replica shows once it has caught up with whoever is the primary now."""
+    """This request returns the commits that a replica shows after catching up with the current primary."""
 
     group: str
 
 
 @dataclass(frozen=True, slots=True)
 class Read:
-    """What the open transaction sees."""
+    """This request returns the commits in the open transaction's snapshot."""
 
     group: str
 
 
 @dataclass(slots=True, eq=False)
 class Open:
-    """A transaction in a group, open or prepared. key: the row that it has locked. seen: its version then."""
+    """This is an open or prepared transaction in one group. `key` is its locked row, and `seen` that row's version."""
 
     change: Change | None = None
     key: int = -1
@@ -71,9 +74,12 @@ class Open:
 
 @dataclass(slots=True)
 class Group:
-    """shown: what is committed, in order. versions: of each row, who has made them. holds: until when, by asker;
-    those that a commit has overtaken are gone. deposed: askers whose transaction an earlier primary has still.
-    All times are by its clock, which is ahead by `ahead_s`."""
+    """A `Group` is the state of one modeled replication group.
+
+    `shown` lists the committed transactions in order, and `versions` the writers of each row. `holds` maps each session
+    to the expiry of its commit pause; a pause that a commit has overtaken is removed. `deposed` has the sessions whose
+    transactions still exist on a former primary. All times are on the group's clock, which is ahead by `ahead_s`.
+    """
 
     shown: list[Change] = field(default_factory=list)
     versions: list[list[Change]] = field(default_factory=lambda: [[] for _ in range(KEYS)])
@@ -88,13 +94,13 @@ class Group:
     ahead_s: float = 0.0
 
     def is_locked(self, key: int, asker: int, *, shares: bool = False) -> bool:
-        """Whether another transaction has a row. shares: those that only read it are not in the way."""
+        """Return whether another transaction has locked a row. With `shares`, shared locks do not count."""
         others = [one for who, one in self.open.items() if who != asker]
         others += [one for name, one in self.prepared.items() if name not in self.lost_locks]
         return any(one.key == key and not (shares and one.change is None) for one in others)
 
     def apply(self, one: Open, now_s: float) -> None:
-        """A transaction commits."""
+        """Commit a transaction's write and decision record. Raises Violation for a lost update."""
         if one.note:
             self.decisions[one.note] = (True, now_s)
         if one.change is not None:

@@ -1,19 +1,18 @@
-"""Commits and reads over groups of nodes: the engine's own rules (`engine/transactions/distributed`), against groups
-that are models.
+"""This simulation runs the engine's distributed commit and snapshot protocols against modeled replication groups.
 
-A group does what it is asked in one step, may make the asker wait, and its primary may be lost: then open transactions
-and holds are gone, and what is committed or prepared is not. One that is cut off goes on for those who are with it.
-Answers get lost; coordinators go away at any point. The clock of each group jumps, forth and back. A reader may
-have a replica look in the place of a primary, a while after that has begun to hold its commits.
+The protocols are in `engine/transactions/distributed`. A group handles a request atomically, or makes it wait. A
+failover loses its open transactions and commit pauses, but nothing committed or prepared. A partitioned primary keeps
+serving its clients. Responses get lost, coordinators fail at any point, and each group's clock jumps in both
+directions. A reader may take its snapshot on a replica, some time after the primary has paused commits.
 
-What must hold (anything else raises Violation):
-- a reader sees each transaction in all groups that it reads or in none;
-- he sees all that was acknowledged before he began, and of what he sees, all that was acknowledged before that began;
-- transactions that lock what they read could have run one after the other, also those that change nothing;
-- a transaction that a user has prepared ends as that user decides;
-- no transaction overwrites what it has not seen, and in the end each is in all of its groups or in none.
+Breaking one of these invariants raises Violation:
+- A reader sees each transaction in all the groups that it reads, or in none.
+- A reader sees everything acknowledged before it began, or before any transaction that it sees began.
+- Transactions that lock their reads are serializable, including read-only ones.
+- A transaction that a user has prepared ends as that user decides.
+- No update is lost, and each transaction finally commits in all of its groups or in none.
 
-Leaves to others: what a group does inside (`wal.py`, `raft.py`, `memtable.py`).
+`wal.py`, `raft.py` and `memtable.py` simulate the internals of a group.
 """
 
 from __future__ import annotations
@@ -53,55 +52,55 @@ from .group_model import KEYS, Change, Follow, Group, Open, Read, Share, Write
 GROUPS = (HOME, "b", "c")
 CLIENTS = 6
 ENDS_S, SETTLED_S = 10.0, 50.0
-"""Until then things go wrong; until then all that is left must be settled."""
+"""Faults stop at the first of these times, and all transactions must be resolved by the second."""
 
 HOLD_S = 0.5
 LOCK_TIMEOUT_S = 2.0
 RETRY_S = 0.02
 STALL_S = 0.8
 FORGETS_S = 6.0
-"""So long it takes from one look for decisions that can be forgotten to the next."""
+"""Old commit decisions are purged at this interval."""
 JUMP_S = 15.0
-"""By so much a clock is wrong at most."""
+"""This is the largest error of a clock."""
 
 
 class Bug(Enum):
-    """What is done wrong."""
+    """These bugs can be injected, and the simulation must detect each."""
 
     NOTHING_HELD = auto()
-    """Commits go on while somebody looks at the groups."""
+    """Commits are not paused while a reader takes its snapshots."""
     PREPARES_NOT_HELD = auto()
-    """Transactions are prepared meanwhile, and so may be decided."""
+    """Transactions can be prepared, and so be decided, while commits are paused."""
     EXPIRY_UNNOTICED = auto()
-    """Who holds too long takes what he sees for one moment."""
+    """A reader whose commit pause has expired still treats its snapshots as consistent."""
     WATCH_MISSES_COMMITS = auto()
     """The first attempt, which pauses nothing, is confirmed although there was a commit."""
     CONFIRMED_EARLY = auto()
     """In the first attempt, a group confirms its snapshot before the others have theirs."""
     PREPARED_IGNORED = auto()
-    """What is decided, and not yet committed in all groups, is not finished before it is read."""
+    """A transaction that is decided but not yet committed in all groups is not completed before a read."""
     DECIDED_FIRST = auto()
     """The deciding group commits before the others are prepared."""
     LOCKS_FORGOTTEN = auto()
-    """A new primary does not take up the locks of what is prepared."""
+    """A new primary does not reacquire the locks of prepared transactions."""
     REFUSED_BY_WORD = auto()
-    """A refused transaction is rolled back, and nothing keeps its coordinator from deciding."""
+    """An aborted transaction is rolled back without an abort record, so its coordinator can still commit it."""
     FORGOTTEN_EARLY = auto()
-    """A decision is forgotten as soon as it is seen, even if somebody is still prepared by it."""
+    """A decision is purged as soon as it is seen, even if a prepared transaction still depends on it."""
     READERS_NOT_ASKED = auto()
-    """A transaction commits whatever has become of it in groups that it has only read."""
+    """A transaction commits without the votes of the groups that it has only read."""
     DEPOSED_VOTES = auto()
-    """A primary that has not heard of the next one says that the locks are there."""
+    """A deposed primary that is unaware of its successor votes that the locks are still held."""
     HOLD_BY_CLOCK = auto()
-    """A hold counts as whole if its time is not over, by a clock that may have gone back."""
+    """A commit pause counts as unbroken if it has not expired, by a clock that may have gone back."""
     FORGOTTEN_BY_CLOCK = auto()
-    """A decision is forgotten when it is old by the time that was noted with it, by a clock that may have gone back."""
+    """A decision is purged by the age of its timestamp, which comes from a clock that may have gone back."""
     REPLICA_BEHIND = auto()
-    """A replica shows what it has, which may lack the last commit."""
+    """A replica is read without catching up, so it may lack the last commit."""
     REPLICA_LATE = auto()
-    """A replica looks when it is known already that nothing prepared is decided."""
+    """A replica takes its snapshot only after the check that no prepared transaction is decided."""
     PREPARED_DECISION_UNLOCKED = auto()
-    """A transaction that a user has prepared can still be refused."""
+    """Recovery can still abort a transaction that a user has prepared."""
     DECIDER_ENDED_LAST = auto()
     """COMMIT PREPARED commits the other groups before the deciding one."""
     OUTCOME_ASSUMED = auto()
@@ -109,11 +108,11 @@ class Bug(Enum):
 
 
 class GoneError(Exception):
-    """The asker has ended."""
+    """The coordinator has crashed."""
 
 
 class Simulation:
-    """bug: a fault to plant."""
+    """A `Simulation` is one seeded run. `bug` is a bug to inject."""
 
     def __init__(self, seed: int, bug: Bug | None = None, trace: Callable[[str], None] | None = None) -> None:
         self.counts: Counter[str] = Counter()
@@ -125,10 +124,10 @@ class Simulation:
         self._askers = 0
         self._delay_s = self._events.rng.choice((0.001, 0.01, 0.1))
         self._stalls = self._events.rng.choice((0.0, 0.01, 0.03))
-        """Which share of the messages is very late, while others overtake it."""
+        """This fraction of the messages is delayed so long that others overtake them."""
 
     def run(self) -> None:
-        """Live through it all. Raises Violation."""
+        """Run the simulation to its end, and check the invariants. Raises Violation."""
         for _ in range(CLIENTS):
             self._events.after(self._events.rng.random(), self._live)
         self._events.after(1.0, self._settle)
@@ -145,10 +144,10 @@ class Simulation:
             if change.is_prepared and (change in self._groups[HOME].shown) != change.is_wanted:
                 raise Violation("a prepared transaction has not ended as its user decided")
 
-    # Askers
+    # Clients and background tasks
 
     def _live(self) -> None:
-        """A client does something, and later something else."""
+        """Start a client's next random write transaction or snapshot read, and repeat when it ends."""
         rng, now_s = self._events.rng, self._events.now_s
         if now_s > ENDS_S:
             return
@@ -162,7 +161,7 @@ class Simulation:
             self._start(self._read(groups), self._live)
 
     def _change(self, change: Change, groups: Sequence[str]) -> Steps[None]:
-        """groups: those that it changes, and those that it only reads."""
+        """Lock a random row in each group, and then commit or prepare. `groups` includes those that are only read."""
         for group in sorted(groups):
             key = self._events.rng.randrange(KEYS)
             if group in change.groups:
@@ -188,7 +187,10 @@ class Simulation:
         self.counts["committed"] += 1
 
     def _end_prepared(self, name: str) -> Steps[None]:
-        """A user ends what the metadata group lists, perhaps twice at once, or while it is still being prepared."""
+        """Commit or roll back a user's prepared transaction that the metadata group lists.
+
+        This may run twice concurrently, or while the transaction is still being prepared.
+        """
         change = self._changes[int(public_name(name))]
         for group in others_of(name) if self._bug is Bug.DECIDER_ENDED_LAST and change.is_prepared else ():
             yield End(group, name, change.is_wanted)
@@ -240,7 +242,7 @@ class Simulation:
                 )
 
     def _settle(self) -> None:
-        """What seems to have been prepared long ago is settled."""
+        """Periodically resolve the prepared transactions that seem abandoned, and let users finish their own."""
         for place, group in self._groups.items():
             for name in group.prepared:
                 if place == HOME and others_of(name) and self._events.chance(0.6):
@@ -251,7 +253,7 @@ class Simulation:
         self._events.after(0.5, self._settle)
 
     def _forget_decisions(self, known: set[str]) -> None:
-        """Forget those that nobody is prepared by. known: those that were there at the last look."""
+        """Periodically purge the decisions that no prepared transaction needs and that were `known` a round ago."""
         prepared = {name for group in self._groups.values() for name in group.prepared}
         for group in self._groups.values():
             for name, (_, decided_s) in list(group.decisions.items()):
@@ -261,7 +263,7 @@ class Simulation:
                 if self._bug is Bug.FORGOTTEN_EARLY or (is_old and name not in prepared):
                     del group.decisions[name]
         left = {name for group in self._groups.values() for name in group.decisions}
-        is_hasty = self._bug in (Bug.FORGOTTEN_EARLY, Bug.FORGOTTEN_BY_CLOCK)  # These need not wait.
+        is_hasty = self._bug in (Bug.FORGOTTEN_EARLY, Bug.FORGOTTEN_BY_CLOCK)  # These bugs need no wait.
         self._events.after(0.1 if is_hasty else FORGETS_S, partial(self._forget_decisions, left))
 
     def _jump(self) -> None:
@@ -283,7 +285,7 @@ class Simulation:
         self.counts["failover"] += 1
         self._events.after(self._events.rng.expovariate(2.0), self._lose_primary)
 
-    # Asking
+    # Request delivery
 
     def _start(self, steps: Steps[None], then: Callable[[], None]) -> None:
         self._askers += 1
@@ -292,7 +294,7 @@ class Simulation:
     def _go_on(
         self, asker: int, steps: Steps[None], then: Callable[[], None], step: Callable[[], Any]
     ) -> None:
-        """Let an asker have an answer, and carry his next question."""
+        """Resume a coordinator with a response, and deliver its next request, with random delays and failures."""
         rng, is_faulty = self._events.rng, self._events.now_s < ENDS_S
         try:
             if is_faulty and rng.random() < 0.005:
@@ -301,7 +303,7 @@ class Simulation:
         except (StopIteration, Error, GoneError) as end:
             if isinstance(end, Error):
                 self.counts["failed"] += 1
-            # Its sessions end, which the groups notice in a while.
+            # Its sessions end, which the groups notice after a delay.
             self._events.after(rng.random(), partial(self._forget, asker))
             self._events.after(0.0 if isinstance(end, StopIteration) else rng.random(), then)
             return
@@ -337,15 +339,15 @@ class Simulation:
         return rng.uniform(0, STALL_S) if rng.random() < self._stalls else rng.expovariate(1 / self._delay_s)
 
     def _forget(self, asker: int, group: str | None = None) -> None:
-        """The sessions of an asker have ended."""
+        """Drop a disconnected coordinator's open transactions, in one group or in all."""
         for name in GROUPS if group is None else (group,):
             self._groups[name].open.pop(asker, None)
-            # Holds stay until they are over: nobody tells them.
+            # Commit pauses stay until they expire, since a disconnect does not release them.
 
     # Groups
 
     def _answer(self, asker: int, wanted: Any) -> Any:
-        """What a group answers; _WAIT if the asker has to wait."""
+        """Execute a request in its group, and return the response, or `_WAIT` if the request is blocked."""
         group = self._groups[wanted.group]
         now_s = self._clock_s(group)
         match wanted:
@@ -401,7 +403,7 @@ class Simulation:
             case PauseCommits(_, attempt):
                 if not attempt and self._events.chance(0.3):
                     raise LockTimeoutError("the group is busy")
-                # A hold that a commit has overtaken does not come back.
+                # A pause that a commit has overtaken is not renewed.
                 if asker not in group.open or asker in group.holds:
                     group.holds[asker] = now_s + HOLD_S if attempt else -math.inf
                 group.open[asker] = Open(shown=tuple(group.shown))
@@ -417,7 +419,7 @@ class Simulation:
         return None
 
     def _must_wait(self, group: Group, *, is_prepare: bool = False) -> bool:
-        """Whether a commit has to wait for those who hold; if their time is over, it overtakes them."""
+        """Return whether a commit must wait for a commit pause. If all pauses have expired, invalidate them."""
         if self._bug is Bug.NOTHING_HELD or (is_prepare and self._bug is Bug.PREPARES_NOT_HELD):
             return False
         if any(ends_s > self._clock_s(group) for ends_s in group.holds.values()):
@@ -438,15 +440,18 @@ class Simulation:
         return group.open[asker]
 
     def _is_noted(self, group: Group, name: str, asker: int) -> bool:
-        """Whether another transaction, open or prepared, has written this name."""
+        """Return whether another open or prepared transaction has written the decision record with this name."""
         if name in group.prepared and self._bug is not Bug.PREPARED_DECISION_UNLOCKED:
             return True
         return any(one.note == name for who, one in group.open.items() if who != asker)
 
-    # What must hold
+    # Invariants
 
     def _check(self, began_s: float, found: Mapping[str, Sequence[Change]]) -> None:
-        """began_s: when the reader did. found: what he sees, by group."""
+        """Raise Violation unless a reader's snapshot is atomic and includes all earlier acknowledged commits.
+
+        `began_s` is when the reader began, and `found` lists the transactions that it sees in each group.
+        """
         self._note(f"who began at {began_s:.3f} reads {list(found)}")
         shown = {change for changes in found.values() for change in changes}
         latest_s = max([began_s, *(change.began_s for change in shown)])
@@ -460,7 +465,10 @@ class Simulation:
                     )
 
     def _check_order(self) -> None:
-        """Each comes behind those whose versions it has read or replaced, and before those that replace these."""
+        """Raise Violation if the committed transactions are not serializable, because their dependencies form a cycle.
+
+        Each follows those whose versions it read or replaced, and precedes those that replace these versions.
+        """
         order: TopologicalSorter[Change] = TopologicalSorter()
         for group in self._groups.values():
             for versions in group.versions:
@@ -492,7 +500,7 @@ _WAIT = object()
 def _following(
     steps: Steps[None], groups: Sequence[str], found: dict[str, Sequence[Change]], *, is_late: bool
 ) -> Generator[Any, Any, None]:
-    """A cut in which replicas of these groups look behind each hold, as the engine's `moments.py` has them do."""
+    """Run the snapshot protocol, reading replicas of `groups` after each commit pause begins, as the engine does."""
     go_on = partial(steps.send, None)
     while True:
         try:
@@ -512,7 +520,7 @@ def _following(
 
 
 def _decided_first(steps: Steps[Sequence[str]]) -> Generator[Any, Any, None]:
-    """A commit whose questions come in the wrong order."""
+    """Run a two-phase commit in the wrong order, with the decision before the prepares."""
     noted = next(steps)
     yield noted
     prepares = []

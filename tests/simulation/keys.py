@@ -1,11 +1,11 @@
-"""The real key maps and compaction on one shard, with the statements of three sessions interleaved by a seed.
+"""This simulation runs the real key maps and compaction on one shard, interleaving three sessions by a seed.
 
-Sessions also take turns whenever compaction waits, and before and after it has moved rows in its open transaction.
-There is one thread, so a statement that would have to wait is canceled. Each session writes the rows of its own tenant.
+Sessions also run whenever compaction waits, and before and after it has moved rows in its open transaction. There is
+one thread, so a statement that would have to wait is canceled. Each session writes the rows of its own tenant.
 
-What must hold (anything else raises Violation):
-- an insert fails exactly if its key exists;
-- reads by key, by index and by a scan give the rows that the session has written.
+Breaking one of these invariants raises Violation:
+- An insert fails if and only if its key exists.
+- Reads by key, by index and by a scan return the rows that the session has written.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _WOULD_WAIT = ("57014", "55P03")
 
 
 class Bug(Enum):
-    """What is done wrong."""
+    """These bugs can be injected, and the simulation must detect each."""
 
     STALE_MAP = auto()
     """A map still covers the rowids that a checkpoint has freed."""
@@ -46,7 +46,7 @@ class Bug(Enum):
 
 @dataclass
 class Client:
-    """committed, rows: the values of its tenant by id, outside and inside its transaction."""
+    """A `Client` is a session with its tenant's expected values by ID: `committed`, and `rows` in its transaction."""
 
     session: Session
     tenant: int
@@ -60,7 +60,7 @@ def _cancel(*_):
 
 
 class Simulation:
-    """One run, determined by its seed."""
+    """A `Simulation` is one run, which its seed determines."""
 
     def __init__(self, seed, bug=None, trace=lambda _: None):
         self.counts = Counter()
@@ -145,7 +145,7 @@ class Simulation:
         self._trace("compaction has ended")
 
     def _step_of_round(self):
-        if self._bug is not None:  # It might fail, rather than do damage.
+        if self._bug is not None:  # With an injected bug, the round might fail rather than corrupt data.
             return
         self._trace("a round goes on")
         if next(self._round, None) is None:
@@ -171,10 +171,10 @@ class Simulation:
         for _ in range(self._random.randrange(4)):
             self.counts["statements during compaction"] += self._statement()
 
-    # Sequences that chance seldom produces
+    # Sequences that rarely occur at random
 
     def _free_tail(self):
-        """Has a checkpoint free the last row group, which the maps cover."""
+        """Make a checkpoint free the last row group, which the key maps cover."""
         client = self._end_all()
         self._checkpoint()
         self._execute(client, f"INSERT INTO t SELECT {TENANTS}, range, 0 FROM range({IDS})")
@@ -194,7 +194,7 @@ class Simulation:
     # Sessions
 
     def _end_all(self):
-        """Commits all transactions, and returns any client."""
+        """Commit all transactions, and return a random client."""
         for client in self._clients:
             while client.state != "idle":
                 self._end(client)
@@ -206,7 +206,7 @@ class Simulation:
         client.state = "prepared"
 
     def _statement(self):
-        """Has a session run a statement, and returns whether it did so without waiting."""
+        """Run a random statement in a random session. Return False if it would block or conflicts, and roll back."""
         client = self._random.choice(self._clients)
         actions = (self._insert, self._update, self._delete, self._read, self._begin, self._end)
         (action,) = self._random.choices(
@@ -236,7 +236,7 @@ class Simulation:
 
     def _end(self, client):
         if client.state == "prepared":
-            if self._shared.pins.refused is None:  # It cannot be canceled at every point.
+            if self._shared.pins.refused is None:  # COMMIT PREPARED cannot be canceled everywhere.
                 self._execute(client, f"COMMIT PREPARED '{client.tenant}'")
                 client.state = "idle"
         elif self._random.random() < 0.4:
@@ -268,7 +268,7 @@ class Simulation:
         client.rows |= dict.fromkeys(ids, 0)
 
     def _some_rows(self, client):
-        """Returns a condition, for a point statement or for DuckDB, and the ids that it selects."""
+        """Return a random WHERE condition, for a point statement or a DuckDB scan, and the IDs that it selects."""
         bound = self._random.randrange(IDS)
         if self._random.random() < 0.5:
             return f"id = {bound}", client.rows.keys() & {bound}

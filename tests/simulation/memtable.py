@@ -1,14 +1,14 @@
-"""The engine's memtable and row cache on a real shard, with lookups, commits and flushes interleaved by a seed.
+"""This simulation runs the memtable and row cache on a real shard, interleaving lookups, commits and flushes.
 
-They release their locks only around calls of DuckDB. So before and after each such call other actions take a turn, and
-the call may fail.
+These release their locks only around calls to DuckDB. So other actions, chosen by the seed, run before and after each
+such call, and the call may fail.
 
-What must hold (anything else raises Violation):
-- a lookup gives a row that was the latest at some time while it ran;
-- after a flush, DuckDB has each row as it was at some time since the flush began;
-- a filtered scan has the rows of its moment, whether it skips the flush or overlays a pinned memtable;
-- replaying the WAL records, merged or one by one, gives the same rows;
-- the cache stays within its limit.
+Breaking one of these invariants raises Violation:
+- A lookup returns a row that was the latest at some time while it ran.
+- After a flush, DuckDB has each row as it was at some time since the flush began.
+- A filtered scan returns the rows of its snapshot, whether it skips the flush or overlays a pinned memtable.
+- Replaying the WAL records, merged or one by one, gives the same rows.
+- The cache stays within its limit.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ DEEPEST = 3
 
 
 class Bug(Enum):
-    """What is done wrong."""
+    """These bugs can be injected, and the simulation must detect each."""
 
     FILL_IGNORES_CHANGES = auto()
     FLUSH_LEAVES_CACHE = auto()
@@ -55,7 +55,7 @@ class Simulation:
         self.counts = Counter()
         self._pick, self._bug, self._trace = random.Random(seed), bug, trace
         self._states = [{}]
-        """The rows after each commit."""
+        """This lists the table's rows after each commit."""
         self._wal = []
         self._depth = 0
         self._is_flushing = False
@@ -124,7 +124,7 @@ class Simulation:
 
     def _act(self):
         actions = [self._lookup] * 8 + [self._commit] * 6
-        if not self._is_flushing:  # These would wait.
+        if not self._is_flushing:  # These actions would block during a flush.
             actions += [self._flush] * 2 + [
                 self._snapshot,
                 self._scan,
@@ -170,7 +170,7 @@ class Simulation:
         self._expect(self._stored() in self._states[began:], "a flush gave other rows")
 
     def _snapshot(self):
-        """As `Transactions.frozen`: others commit only once the writes are set aside."""
+        """Freeze and flush the memtable as `Transactions.frozen` does, and check that later commits are left out."""
         self._is_flushing = True
         try:
             with self._memtable.frozen():
@@ -182,7 +182,10 @@ class Simulation:
             self._is_flushing = False
 
     def _scan(self, pin=None):
-        """Reads the rows that have a recent value in one column. pin: ends once the snapshot has begun."""
+        """Scan for a recent value in a random column, and check the rows.
+
+        `pin` is released once the snapshot begins.
+        """
         at, recent = self._pick.randrange(3), [row for rows in self._states[-4:] for row in rows.values()]
         field, value = self._layout.fields[at], self._pick.choice(recent or [(0, 0, 0)])[at]
         self._is_flushing = True
@@ -206,7 +209,7 @@ class Simulation:
 
     def _pinned_scan(self):
         self._flush()
-        if self._memtable.is_empty:  # A checkpoint's mutex keeps commits away until the pin.
+        if self._memtable.is_empty:  # A checkpoint's mutex blocks commits until the pin.
             with ExitStack() as pin:
                 pin.enter_context(self._memtable.pinned())
                 for _ in range(3):
@@ -214,7 +217,10 @@ class Simulation:
                 self._scan(pin)
 
     def _bulk_write(self):
-        """As `ShardStore.apply`. Its locks keep commits away, so it gives up if one came during its flush."""
+        """Flush, and update all rows directly in DuckDB, as `ShardStore.apply` does.
+
+        A real bulk write locks out commits, so the update is skipped if one occurred during the flush.
+        """
         before = len(self._states)
         self._flush()
         if len(self._states) == before:

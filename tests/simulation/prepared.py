@@ -1,15 +1,15 @@
-"""Recovery of prepared transactions: the real engine on real files, driven by one thread and one seed.
+"""This simulation tests the recovery of prepared transactions, with the real engine and files, in one thread.
 
 Transactions are prepared, committed and rolled back among ordinary commits and checkpoints, while logging by reference
 is switched on and off as in an upgrade. A crash copies the directory at a random crash point, and the run continues
 with that copy.
 
-What must hold after every step (anything else raises Violation):
-- the tables have exactly the committed writes, each once;
-- exactly the unfinished prepared transactions exist and hold their locks, and finished ones leave no rows;
-- a step that crashed has happened completely or not at all.
+Breaking one of these invariants after any step raises Violation:
+- The tables have exactly the committed writes, each once.
+- Exactly the unfinished prepared transactions exist and hold their locks, and finished ones leave no rows.
+- A step that crashed has taken effect completely or not at all.
 
-Leaves to others: torn writes (`wal.py`), failovers (`tests/engine/transactions/test_prepared.py`).
+`wal.py` covers torn writes, and `tests/engine/transactions/test_prepared.py` covers failovers.
 """
 
 from __future__ import annotations
@@ -39,14 +39,14 @@ from duckraft.engine.transactions.prepared import Head, ending_rows
 from .events import Violation
 
 TABLES = {"a": "", "b": "PRIMARY KEY"}
-"""Each has at most one prepared transaction, of the same name."""
+"""Each table has at most one prepared transaction, which is named after it."""
 STEPS = 16
 
 Rows = list[tuple[int, int]]
 
 
 class Bug(Enum):
-    """What is done wrong."""
+    """These bugs can be injected, and the simulation must detect each."""
 
     REPLAY_EXECUTES_PREPARED = auto()
     """Recovery executes the records that PREPARE TRANSACTION refers to."""
@@ -89,14 +89,14 @@ _PATCHES: Mapping[Bug, tuple[object, str, object]] = {
 
 @dataclass(frozen=True)
 class Model:
-    """By table: its committed rows, and its rows if its prepared transaction commits."""
+    """A `Model` holds each table's expected committed rows, and its rows if its prepared transaction commits."""
 
     committed: dict[str, Rows]
     prepared: dict[str, Rows]
 
 
 class Simulation:
-    """One run."""
+    """A `Simulation` is one run, which its seed determines."""
 
     def __init__(self, seed: int, bug: Bug | None = None, trace: Callable[[str], None] | None = None) -> None:
         self.counts: Counter[str] = Counter()
@@ -106,10 +106,10 @@ class Simulation:
         self._model = Model({table: [] for table in TABLES}, {})
         self._next_key = 0
         self._crash_in = 0
-        """How many crash points are still to be reached before the directory is copied."""
+        """The directory is copied after this many more crash points."""
 
     def run(self) -> None:
-        """Raises Violation."""
+        """Run the random steps, and then finish the remaining prepared transactions. Raises Violation."""
         with ExitStack() as stack:
             folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
             self._path, self._copy = folder / "data", folder / "crashed"
@@ -145,7 +145,7 @@ class Simulation:
         model, table = self._model, self._rng.choice(list(TABLES))
         is_upgraded = self._rng.random() < 0.8
         self._database.gateway.transactions.prepared.may_log_once = lambda: is_upgraded
-        if self._rng.random() < 0.15:  # As the checkpoint of another shard does.
+        if self._rng.random() < 0.15:  # This mimics the checkpoint of another shard.
             self._database.gateway.transactions.staged.discard()
         if self._rng.random() < 0.15:
             self._finish("CHECKPOINT", model)
@@ -158,6 +158,7 @@ class Simulation:
             self._finish(f"PREPARE TRANSACTION '{table}'", after)
 
     def _ending(self, table: str) -> tuple[str, Model]:
+        """Return a random COMMIT PREPARED or ROLLBACK PREPARED for a table, and the expected state after it."""
         prepared = dict(self._model.prepared)
         rows = prepared.pop(table)
         if self._rng.random() < 0.25:
@@ -165,7 +166,7 @@ class Simulation:
         return f"COMMIT PREPARED '{table}'", Model(self._model.committed | {table: rows}, prepared)
 
     def _write(self, table: str) -> Rows:
-        """Begin a transaction whose writes do not commute; the rows that it sees afterwards."""
+        """Begin a transaction, run writes that do not commute, and return the rows that it should then see."""
         rng, rows = self._rng, self._model.committed[table]
         level = rng.choice(("READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"))
         if level != "REPEATABLE READ" and rng.random() < 0.5:
@@ -185,7 +186,10 @@ class Simulation:
         return rows
 
     def _write_by_key(self, table: str, level: str) -> Rows:
-        """As `_write`, with point statements. Each shape takes a write set once DuckDB has run it."""
+        """Begin a transaction, run point writes, and return the rows that it should then see.
+
+        Each statement shape uses a write set only after DuckDB has run it once.
+        """
         insert, update, delete = (
             f"INSERT INTO {table} VALUES ({{}}, 1)",
             f"UPDATE {table} SET v = v + v WHERE k = {{}}",
@@ -208,7 +212,7 @@ class Simulation:
         return list(rows.items())
 
     def _finish(self, sql: str, after: Model) -> None:
-        """Run the statement that makes a step durable, and perhaps crash during or after it."""
+        """Run the statement that makes a step durable, sometimes crash during or after it, and check the state."""
         self.counts[sql.partition(" '")[0].lower()] += 1
         crashes = self._rng.random() < 0.3
         self._crash_in = self._rng.randint(1, 8) if crashes else 0

@@ -1,10 +1,10 @@
-"""A cluster of Raft servers from one seed: clients, faults of all kinds, then quiet, in which it must recover.
+"""This simulation runs a seeded Raft cluster with clients and faults, and then checks that it recovers.
 
     Simulation(7).run()         # raises Violation if anything that must hold does not
 
-Clients propose commands, read, change the membership and move the leadership on any server they like. What must hold
-at every moment is in `raft_oracle.py`. Once the faults end, within a bounded time there must be a leader whose members
-all apply what is proposed then: nobody is stuck, whatever happened before.
+Clients propose commands, read, change the membership and transfer the leadership on any server. `raft_oracle.py` checks
+the safety invariants. Within a bounded time after the faults end, there must be a leader whose members all apply new
+proposals, whatever happened before.
 """
 
 from __future__ import annotations
@@ -30,24 +30,24 @@ from .raft_server import NAME, Server
 
 HOSTS = 6
 FAULTS_S = 5.0
-"""Virtual seconds with faults."""
+"""Faults are injected for this many virtual seconds."""
 
 SETTLING_S = 20.0
-"""Virtual seconds without faults, within which the cluster must have recovered."""
+"""The cluster must recover within this many virtual seconds without faults."""
 
 SLOW_EVERY = 4
-"""One in so many clusters has links on which entries take their time by their length."""
+"""One in this many clusters has bandwidth-limited links."""
 
 QUIESCING = 3
 """In clusters whose seed leaves this remainder by 5, clients pause for long enough that servers quiesce."""
 _CLIENT_S, _PAUSE_S = 0.06, 2.0
 
 MIXES = ((50, 40, 3, 2), (40, 20, 30, 10), (20, 75, 5, 5), (10, 5, 75, 10))
-"""How often clients propose, read, change the membership, and move the leadership."""
+"""Each mix weights proposals, reads, membership changes and leadership transfers."""
 
 
 Request = partial[None]
-"""One of the functions below, but for the server that is asked."""
+"""A request is one of the functions below, with all arguments bound except the server."""
 
 
 def _propose(commands: Sequence[bytes], raft: Raft) -> None:
@@ -68,7 +68,7 @@ def _transfer(to: int, raft: Raft) -> None:
 
 
 class Simulation:
-    """Up to five voters, and other servers that may join them."""
+    """A `Simulation` has up to five voters, and other servers that may join them."""
 
     def __init__(
         self,
@@ -121,7 +121,7 @@ class Simulation:
         return self.cluster.counts
 
     def run(self) -> None:
-        """Live through it all. Raises Violation, also for what the core itself found to be impossible."""
+        """Run the fault and recovery phases. Raises Violation, also if an internal check of the Raft core fails."""
         events = self.cluster.events
         with planted(self.bug):
             try:
@@ -139,7 +139,7 @@ class Simulation:
         self.counts["committed"] += len(self.oracle.committed)
 
     def send(self, message: Message) -> None:
-        """Have the network carry a message."""
+        """Send a Raft message over the simulated network, subject to any bandwidth limit."""
         delay_s = None
         if self._links is not None and isinstance(message, Append):
             delay_s = self._links.delay_s(message, self.cluster.events.now_s, self.cluster.rates.delay_s)
@@ -148,20 +148,20 @@ class Simulation:
         self.cluster.send(message.sender, message.to, NAME, self.packed(message), delay_s)
 
     def sending_s(self, messages: Sequence[Message]) -> float:
-        """How long it keeps a server to send these."""
+        """Return how long sending these messages keeps a server busy."""
         return 0.0 if self._links is None else sum(map(making_s, messages))
 
     def packed(self, message: Message) -> Message | bytes:
-        """What goes over the network."""
+        """Return a message in the form that crosses the network, which by default is the message itself."""
         return message
 
     def unpacked(self, message: Message | bytes) -> Message:
-        """The message that was packed."""
+        """Return the message for a network payload, which by default is the payload itself."""
         assert not isinstance(message, bytes)
         return message
 
     def _client(self) -> None:
-        """Somebody asks for something, over and over."""
+        """Issue a random client request and schedule the next, until the fault phase ends."""
         events = self.cluster.events
         if events.now_s > FAULTS_S:
             return
@@ -171,7 +171,10 @@ class Simulation:
         self._ask(ask())
 
     def _ask(self, request: Request) -> None:
-        """Ask some server, preferably one that leads or believes so; if it refuses at once, ask another one soon."""
+        """Submit a request to a random server, favoring apparent leaders.
+
+        Retry soon if it is unavailable or refuses.
+        """
         events = self.cluster.events
         leaders = [server for server in self.servers if server.raft.is_leader]
         asked = leaders if leaders and events.rng.random() < 0.5 else self.servers
@@ -205,12 +208,12 @@ class Simulation:
         return partial(_transfer, self.cluster.events.rng.randint(1, len(self.servers)))
 
     def _recover(self) -> None:
-        """See that a leader is found and all catch up, and then that whatever any member proposes is committed."""
+        """Wait until a leader is elected and all members catch up, and then until a proposal from each is committed."""
         self._wait_for("there is a leader, and all members have applied all it has", self._is_settled)
         self._wait_for("what each member proposes is committed", self._is_each_heard)
 
     def _lose_quiescent_leader(self) -> None:
-        """See that an idle cluster falls silent, and still replaces a leader that crashes."""
+        """Check that an idle cluster quiesces, and still replaces a leader that crashes."""
         voters = self.leader().raft.log.memberships.latest.voters
         if len(voters) < 3 or self.leader().raft.log.memberships.latest.learners:
             return
@@ -222,9 +225,9 @@ class Simulation:
         self.counts["quiescent leaders lost"] += 1
 
     def _is_each_heard(self) -> bool:
-        """Whether commands from all members are committed; those that are not are proposed again.
+        """Return whether a command from every member is committed and applied, and propose the missing ones again.
 
-        Who is a member may still change: by what clients asked for before.
+        Earlier client requests may still change the membership.
         """
         members = sorted(self.leader().raft.log.memberships.latest.members)
         committed = {entry.data for entry in self.oracle.committed}
@@ -235,7 +238,7 @@ class Simulation:
         return not missing and self._is_settled()
 
     def _wait_for(self, what: str, holds: Callable[[], bool]) -> None:
-        """Let time pass until this holds. Raises Violation if it takes too long."""
+        """Advance virtual time until a condition holds. Raises Violation after `SETTLING_S`."""
         events = self.cluster.events
         end_s = events.now_s + SETTLING_S
         while events.now_s < end_s:
@@ -253,7 +256,7 @@ class Simulation:
         return leader.id if leader.is_leader else None
 
     def leader(self) -> Server:
-        """The leader of the latest term."""
+        """Return the leader with the highest term, or an arbitrary server if there is no leader."""
         return max(self.servers, key=lambda each: each.raft.term if each.raft.is_leader else 0)
 
     def _is_settled(self) -> bool:

@@ -1,7 +1,7 @@
-"""Faults to plant into the Raft core and its driver, each of which the simulation must find.
+"""This module defines bugs to inject into the Raft core and its driver, each of which the simulation must find.
 
-Those of the core are made by replacing one function of it while the simulation runs; those of the driver are switches
-in `raft_server.py`. Nothing in the core knows of them.
+A bug in the core replaces one of its functions during the run, and a bug in the driver is a switch in `raft_server.py`.
+The core has no hooks for them.
 """
 
 from __future__ import annotations
@@ -24,47 +24,47 @@ from duckraft.engine.consensus.raft.state import Next, ReadState
 
 
 class Bug(Enum):
-    """What is done wrong."""
+    """These bugs can be injected, and the simulation must detect each."""
 
     VOTE_NOT_PERSISTED = auto()
-    """A server that starts again does not know for whom it voted."""
+    """A restarted server has forgotten its vote."""
     TERM_NOT_PERSISTED = auto()
-    """A server that starts again knows neither term nor vote."""
+    """A restarted server has forgotten both its term and its vote."""
     REPLY_BEFORE_SYNC = auto()
-    """A server says that it has entries, or that it votes, before that is durable."""
+    """A server acknowledges entries or grants a vote before that is durable."""
     PRE_VOTE_COUNTED = auto()
-    """A candidate takes a late grant of PreVote, which has the term it is in by now, for a vote."""
+    """A candidate counts a late PreVote grant, which carries its current term, as a real vote."""
     LOG_NOT_COMPARED = auto()
     """A server votes for candidates whose log lacks entries that it has."""
     OLDER_TERM_COUNTED = auto()
     """A leader commits entries of earlier terms as soon as a quorum has them (Figure 8 of the paper)."""
     COMMIT_NOT_BOUNDED = auto()
-    """A follower commits all the leader has committed, whether or not its log agrees up to there."""
+    """A follower adopts the leader's commit index, whether or not its log matches up to there."""
     APPEND_TRUNCATES = auto()
-    """A follower removes what it has behind an Append, though the Append may be an old one."""
+    """A follower truncates its log after an Append's entries, although the Append may be stale."""
     READ_WITHOUT_ROUND = auto()
-    """A leader serves reads without asking whether it still is one."""
+    """A leader serves reads without confirming that it is still the leader."""
     READ_BEFORE_COMMIT = auto()
     """A leader serves reads before it has committed an entry of its term, when it does not know what is committed."""
     CHANGE_BEFORE_COMMIT = auto()
     """A leader changes the membership before it has committed an entry of its term."""
     CHANGES_TOGETHER = auto()
-    """A leader changes the membership while the change before is not committed."""
+    """A leader changes the membership while the previous change is uncommitted."""
     CHANGE_IGNORED = auto()
-    """A follower goes on with the membership it had, until it starts again."""
+    """A follower keeps its old membership until it restarts."""
     COMMIT_AHEAD_OF_DISK = auto()
-    """The commit index that is kept covers entries that are written behind it, and take the place of others."""
+    """The persisted commit index covers entries that are written after it and that replace other entries."""
     NO_FLOW_CONTROL = auto()
-    """Entries are long, a leader sends many of them to who has not got the last ones, and short messages pass them."""
+    """A leader sends many large entries without waiting for acknowledgments, and short messages overtake them."""
     QUIESCES_EARLY = auto()
     """A leader quiesces although a follower lacks entries."""
     DETECTOR_IGNORED = auto()
-    """A quiescent server stays so when the failure detector no longer vouches for the others."""
+    """A server stays quiescent when the failure detector no longer reports its peers as live."""
 
 
 @contextmanager
 def planted(bug: Bug | None) -> Iterator[None]:
-    """Have the core do it wrong."""
+    """Patch a bug into the Raft core for the duration of the block. A driver bug, or None, patches nothing."""
     patch = _PATCHES.get(bug) if bug is not None else None
     if patch is None:
         yield

@@ -1,6 +1,6 @@
-"""The disk of a simulated Raft server: loses what was not synced when its host crashes, or only the end of it.
+"""This module simulates a Raft server's disk, which in a crash loses a suffix of the writes since the last fsync.
 
-Leaves to others: the files of the real one (`engine/consensus/raft/disk_log.py`), which has tests of its own.
+The real files (`engine/consensus/raft/disk_log.py`) have their own tests.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ Write = HardState | Snapshot | Entry
 
 
 class Disk:
-    """What was written, in order, and what of it is durable."""
+    """A `Disk` holds the durable Raft state, and the later writes in order."""
 
     def __init__(self, first: Snapshot) -> None:
         self._durable = Persisted(HardState(), first)
@@ -24,7 +24,7 @@ class Disk:
     def write(
         self, hard_state: HardState | None, snapshot: Snapshot | None, entries: Sequence[Entry]
     ) -> None:
-        """Hand all this to the operating system."""
+        """Buffer a hard state, snapshot and log entries, as a write without fsync does."""
         if hard_state is not None:
             self._unsynced.append(hard_state)
         if snapshot is not None:
@@ -32,49 +32,49 @@ class Disk:
         self._unsynced.extend(entries)
 
     def sync(self) -> None:
-        """Make durable what was written."""
+        """Make all buffered writes durable."""
         if self._unsynced:
             self._durable = after(self._durable, self._unsynced)
             self._unsynced = []
 
     def crash(self, rng: random.Random) -> None:
-        """Of what was not synced, only a beginning is there later: the write behind it was torn."""
+        """Simulate a crash with a torn write: keep a random prefix of the unsynced writes, and lose the rest."""
         del self._unsynced[rng.randint(0, len(self._unsynced)) :]
         self.sync()
 
     @property
     def replaces(self) -> bool:
-        """Whether what is not synced would take the place of something that is durable."""
+        """Return whether an unsynced log entry would overwrite a durable one."""
         last = self.last[1]
         return any(isinstance(each, Entry) and each.index <= last for each in self._unsynced)
 
     @property
     def last(self) -> tuple[int, int]:
-        """Term and index of the last entry that is durable."""
+        """Return the term and index of the last durable entry."""
         durable = self._durable
         last = durable.entries[-1] if durable.entries else durable.snapshot
         return last.term, last.index
 
     @property
     def membership(self) -> Membership:
-        """The latest one that is durable."""
+        """Return the latest durable membership."""
         for entry in reversed(self._durable.entries):
             if entry.kind is EntryKind.MEMBERSHIP:
                 return decode_membership(entry.data)
         return self._durable.snapshot.membership
 
     def has(self, entry: Entry) -> bool:
-        """Whether an entry that is committed is durable, by itself or in a snapshot."""
+        """Return whether a committed entry is durable, in the log or in a snapshot."""
         at = entry.index - self._durable.snapshot.index - 1
         return at < 0 or (at < len(self._durable.entries) and self._durable.entries[at] == entry)
 
     def read(self) -> Persisted:
-        """What is found when the server starts."""
+        """Return the durable Raft state, which a starting server finds."""
         return self._durable
 
 
 def after(before: Persisted, writes: Sequence[Write]) -> Persisted:
-    """What a server has that had `before` and then wrote all this."""
+    """Return the persisted Raft state that results from applying `writes` to `before`."""
     hard_state, snapshot, entries = before.hard_state, before.snapshot, list(before.entries)
     for write in writes:
         match write:

@@ -1,7 +1,7 @@
-"""Links on which messages take their time by their length, and a load that is more than they can carry.
+"""This module simulates bandwidth-limited links, and a load that exceeds their capacity.
 
-Entries go one behind the other on a link, and what it has no room for is dropped; all else is short and passes by.
-Promises: of a cluster that lacks nothing but bandwidth, the leader stays, and what it takes is committed soon.
+Appends queue on a link, and are dropped if the queue is full. Other messages are short and bypass it. In a cluster that
+lacks only bandwidth, the leader must stay, and the entries that it accepts must commit soon.
 """
 
 from __future__ import annotations
@@ -22,23 +22,26 @@ COMMITTED_WITHIN_S = 5.0
 _PROPOSED_S = 0.002
 _BYTES_PER_S = 100_000
 _WAITING_BYTES_MAX = 130_000
-"""Of messages that wait on a link."""
+"""This limits the bytes queued on a link."""
 _SENT_BYTE_S = 1 / 100_000
-"""A server does nothing else while it makes a message."""
+"""Encoding a message blocks its server for this long per byte."""
 ENTRY_BYTES, LONG_ENTRY_BYTES = 500, 12_000
 WINDOW_BYTES = 4_000
 UNCOMMITTED_BYTES_MAX = 64_000
 
 
 class Links:
-    """Those of a cluster. overtaking: whether an Append without entries passes those that have some."""
+    """`Links` models a cluster's link bandwidth. `overtaking` lets an empty Append bypass those with entries."""
 
     def __init__(self, *, overtaking: bool) -> None:
         self._overtaking = overtaking
         self._free_s: dict[tuple[int, int], float] = {}
 
     def delay_s(self, message: Append, now_s: float, delay_s: float) -> float | None:
-        """When a message arrives; None if it is dropped. delay_s: of one that has no bytes."""
+        """Queue an Append on its link, and return its delivery delay, or None if it is dropped.
+
+        `delay_s` is the latency of an empty message.
+        """
         size = _size_bytes(message)
         if self._overtaking and not size:
             return delay_s
@@ -51,12 +54,12 @@ class Links:
 
 
 def making_s(message: object) -> float:
-    """How long a server needs to make a message."""
+    """Return how long a server takes to encode a message."""
     return _size_bytes(message) * _SENT_BYTE_S if isinstance(message, Append) else 0.0
 
 
 def flood(world: Simulation) -> None:
-    """Propose more than the links can carry, and see that nothing stops. Raises Violation."""
+    """Overload the links with proposals. Raise Violation if the leader is deposed or its entries do not commit."""
     events, leader = world.cluster.events, world.leader().raft
     size = LONG_ENTRY_BYTES if world.bug is Bug.NO_FLOW_CONTROL else ENTRY_BYTES
     end_s = events.now_s + LOAD_S

@@ -1,17 +1,15 @@
-"""What must always hold in a cluster of Raft servers (Figure 3 of the paper, and linearizable reads).
+"""This module checks Raft's safety properties (Figure 3 of the paper) and the linearizability of reads.
 
-It sees every server from above, and remembers what was ever committed, by whomever and for however short a time.
-Each rule is checked when something happens that could break it, and only for what happened, which says as much as
-comparing all logs after every step:
-
-- one leader in a term; one vote of each server in a term;
-- log matching: entries of one index and term are the same, and so are those before them. That follows by induction from
-  their having the same entry before them, which is looked at when an entry enters a log;
-- leader completeness: who becomes leader has every entry that was committed by then;
-- what is committed is so for good: by what is on the disks, nobody without it could be elected from now on. This finds
-  what would need several more elections, with the right faults between them, to do harm;
-- state machine safety: servers apply the same entry at an index, one index after the other;
-- a read sees all that any server had applied, and all that any read had seen, when it was asked for.
+The oracle observes all servers, and remembers every entry that any of them ever committed. Each property is checked
+incrementally on the events that could break it, which is equivalent to comparing all logs after every step:
+- Election safety: a term has one leader, and each server votes once per term.
+- Log matching: entries with the same index and term are equal, and so are their predecessors. This follows by induction
+  from checking the preceding entry on each append.
+- Leader completeness: a new leader has every entry committed so far.
+- Durability: given the disks' contents, no server that lacks a committed entry could be elected. This finds bugs that
+  would need several more elections, with the right faults between them, to do harm.
+- State machine safety: servers apply the same entry at each index, in index order.
+- Linearizability: a read sees all that any server had applied, and any read had seen, when it was requested.
 """
 
 from __future__ import annotations
@@ -27,18 +25,18 @@ from .raft_disk import Disk
 
 
 def digest(before: int, entry: Entry) -> int:
-    """What stands for all that was applied, with one more entry."""
+    """Extend the running checksum of all applied entries by one entry."""
     return crc32(entry.data, before)
 
 
 class Oracle:
-    """What is known of one cluster. committed: all entries that any server has applied, in order."""
+    """An `Oracle` checks one cluster. `committed` lists, in order, all entries that any server has applied."""
 
     def __init__(self, disks: Mapping[int, Disk]) -> None:
         self._disks = disks
         self.committed: list[Entry] = []
         self._committed_in: list[int] = []
-        """For each of them, the term of the server that applied it first: it was committed by then."""
+        """This holds, for each entry, the term of the server that applied it first, by which it was committed."""
         self.leaders: dict[int, int] = {}
         self._votes: dict[tuple[int, int], int] = {}
         self._entries: dict[tuple[int, int], tuple[int | None, Entry]] = {}
@@ -47,12 +45,11 @@ class Oracle:
         self._seen = 0
 
     def leads(self, raft: Raft) -> None:
-        """A server has become leader."""
+        """Record a new leader. Raises Violation if its term has another leader or it lacks a committed entry."""
         other = self.leaders.setdefault(raft.term, raft.id)
         if other != raft.id:
             raise Violation(f"{other} and {raft.id} lead in term {raft.term}")
-        # What is committed in later terms says nothing, whatever term the entry is of: a deposed leader need not
-        # know it.
+        # Ignore entries committed in later terms, whatever their own term: a deposed leader need not have them.
         known = zip(reversed(self.committed), reversed(self._committed_in), strict=True)
         last = next((entry for entry, term in known if term < raft.term), None)
         if last is None or last.index < raft.log.first_index:
@@ -63,14 +60,14 @@ class Oracle:
             )
 
     def votes(self, reply: VoteReply) -> None:
-        """A server answers a request for its vote."""
+        """Record a granted vote. Raises Violation if the server has voted for another candidate in that term."""
         if reply.granted and not reply.pre:
             voted = self._votes.setdefault((reply.sender, reply.term), reply.to)
             if voted != reply.to:
                 raise Violation(f"{reply.sender} votes for {voted} and {reply.to} in term {reply.term}")
 
     def appends(self, raft: Raft, entries: Sequence[Entry]) -> None:
-        """Entries have entered a log."""
+        """Record entries appended to a server's log, and check the log matching property. Raises Violation."""
         previous = raft.log.term_at(entries[0].index - 1)
         for entry in entries:
             known = self._entries.setdefault((entry.index, entry.term), (previous, entry))
@@ -84,7 +81,7 @@ class Oracle:
                 self._check_safe(self.committed[-1])
 
     def applies(self, raft: Raft, after: int, entries: Sequence[Entry]) -> None:
-        """A server applies entries. after: the index of the one it applied before."""
+        """Record the entries that a server applies after index `after`. Raises Violation for a gap or a divergence."""
         server = raft.id
         for entry in entries:
             after += 1
@@ -103,7 +100,7 @@ class Oracle:
                 )
 
     def _check_safe(self, entry: Entry) -> None:
-        """If every host crashed now, nobody could be elected who lacks this committed entry."""
+        """Raise Violation if, after a crash of all hosts, a server that lacks this committed entry could be elected."""
         for number, disk in self._disks.items():
             membership = disk.membership
             if number in membership.voters and not disk.has(entry):
@@ -117,18 +114,18 @@ class Oracle:
                     )
 
     def restores(self, server: int, snapshot: Snapshot, digest_: int) -> None:
-        """A server restores a snapshot. digest_: of the state that it holds."""
+        """Raise Violation unless a restored snapshot, whose state has the checksum `digest_`, matches the commits."""
         if snapshot.index > len(self.committed):
             raise Violation(f"{server} restores a snapshot at {snapshot.index}, which nobody has committed")
         if digest_ != self._digests[snapshot.index]:
             raise Violation(f"{server} restores another state at {snapshot.index} than was committed")
 
     def begins_read(self, context: int) -> None:
-        """A client asks to read."""
+        """Record the start of a read, with the lowest log index that it may observe."""
         self._reads[context] = max(len(self.committed), self._seen)
 
     def reads(self, server: int, context: int, index: int) -> None:
-        """A server serves a read at this index, which it has applied."""
+        """Record a read served at the applied log index `index`. Raises Violation if it is stale."""
         floor = self._reads[context]
         if index < floor:
             raise Violation(

@@ -1,4 +1,4 @@
-"""A Raft server on a simulated host: the driver that the core's documentation asks for, in virtual time."""
+"""This module drives the Raft core on a simulated host, in virtual time, as the core's documentation requires."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _STATE = struct.Struct("<Q50x")
 
 
 class Server:
-    """The machine `raft` of a host: a Raft server and a state machine that knows a digest of what it has applied."""
+    """A `Server` is a host's Raft server, with a state machine that holds a checksum of the applied entries."""
 
     def __init__(self, world: Simulation, host: Host, disk: Disk) -> None:
         self.world = world
@@ -41,7 +41,7 @@ class Server:
         self._load()
 
     def _load(self) -> None:
-        """Memory as it is when the host starts."""
+        """Rebuild the server's in-memory state from its disk, as at startup."""
         persisted = self.disk.read()
         self.chance = Chance(self.cluster)
         self.raft = Raft(self.host.number, self.world.settings, self.chance, persisted)
@@ -69,13 +69,13 @@ class Server:
             self.do(partial(self.raft.step, unpacked))
 
     def do(self, call: Call, refused: Call = lambda: None) -> None:
-        """Call the core, at once or when the disk is done, and do what follows. refused: called if it refuses."""
+        """Call the Raft core, now or after the pending fsync, and process its output. `refused` handles a refusal."""
         self._calls.append((call, refused))
         if not self._busy:
             self._go_on()
 
     def ask(self, call: Call, refused: Call) -> None:
-        """Propose or read for a client. A leader is asked at once, even while the disk is busy."""
+        """Submit a client's proposal or read. A leader takes it at once, even while its disk is busy."""
         if self._busy and self.raft.is_leader:
             self.cluster.counts["asked while busy"] += 1
             self._make(call, refused)
@@ -93,13 +93,16 @@ class Server:
             self.do(self.raft.tick)
 
     def _detect_failures(self) -> None:
-        """A detector that looks now and then, and so misses short faults."""
+        """Allow quiescence only if all members can reach this server.
+
+        This runs sporadically, so it misses short faults.
+        """
         members = self.raft.log.memberships.latest.members
         self.cluster.counts["quiescent"] += self.raft.is_quiescent
         self.raft.allow_quiescence(all(self.cluster.reaches(one, self.raft.id) for one in members))
 
     def _go_on(self) -> None:
-        """Make the calls that wait, and do what is ready, until there is nothing or the disk is to be waited for."""
+        """Run the queued calls of the Raft core and process its output, until it is idle or must wait for an fsync."""
         raft, life = self.raft, self.host.life
         while self._calls:
             self._make(*self._calls.popleft())
@@ -117,7 +120,7 @@ class Server:
                     self.cluster.ambush(self.host)
             if self.world.bug is Bug.REPLY_BEFORE_SYNC:
                 self._send(ready.replies)
-            # These two need not come in any order.
+            # Sending and writing may happen in either order.
             steps = (partial(self._send, ready.messages), partial(self._write, ready))
             first = self.cluster.events.rng.random() < 0.5
             steps[first]()
@@ -135,7 +138,7 @@ class Server:
             ready = self._next_ready()
 
     def _next_ready(self) -> Ready | None:
-        if self.world.seed % 2:  # Half of the clusters tell of commits later, as that of the database does.
+        if self.world.seed % 2:  # Half of the clusters announce commits late, as the database's does.
             self.raft.shows(self.applied)
         return self.raft.ready()
 
@@ -161,7 +164,7 @@ class Server:
         self.disk.write(hard_state, ready.snapshot, ready.entries)
 
     def _synced(self, ready: Ready) -> None:
-        # What takes the place of other entries, or of the whole log, must not be taken for them if it is torn.
+        # A torn write that replaces entries, or the whole log, must not be mistaken for what it replaces.
         if self.cluster.crash_point(self.host, delicate=self.disk.replaces):
             return
         self.disk.sync()
@@ -172,7 +175,7 @@ class Server:
             self._go_on()
 
     def _finish(self, ready: Ready) -> None:
-        """What may be done once all is durable."""
+        """Finish a batch of Raft output that is now durable: send replies, apply entries, serve reads and compact."""
         if self.cluster.crash_point(self.host):
             return
         if self.world.bug is not Bug.REPLY_BEFORE_SYNC:
@@ -211,7 +214,7 @@ class Server:
 
 
 class Chance(random.Random):
-    """The random waits of a server, which differ less when there is contention, so that many campaign together."""
+    """This generates a server's random timeouts, which vary less under contention, so that many campaign at once."""
 
     def __init__(self, cluster: Cluster) -> None:
         super().__init__(cluster.events.rng.getrandbits(32))
@@ -222,7 +225,7 @@ class Chance(random.Random):
 
 
 def described(call: Call) -> str:
-    """A call of the core, for the trace."""
+    """Format a call of the Raft core for the trace."""
     if isinstance(call, partial):
         told = [str(argument) for argument in call.args if not isinstance(argument, Raft)]
         return f"{call.func.__name__.strip('_')} {', '.join(told)}"

@@ -1,19 +1,18 @@
-"""Rows that move while they are in use: the engine's own rules (`engine/cluster/resharding/protocol`), against sites
-that are models.
+"""This simulation runs the engine's online resharding protocol (`engine/cluster/resharding/protocol`) on models.
 
-One task after the other takes the tables from the home or from groups to the home or to groups, by the same key or
-another; some are paused, cancelled or reversed. Meanwhile clients change and read rows, and primaries are lost.
+A site is the metadata group or a replication group. Successive tasks move the tables between sites, by the same shard
+key or another, and some are paused, canceled or reversed. Meanwhile clients read and write rows, and primaries fail.
 
-What must hold (anything else raises Violation):
-- each row is once in the site where the layout has it, as the last commit has left it;
-- a change finds the rows that the ledger has; a query finds all that was acknowledged before it began, or at a replica
-  that need not catch up, what there once was;
-- when nothing goes wrong any more the task ends, though clients go on, and no fence or shadow is left. One that stays
+Breaking one of these invariants raises Violation:
+- Each row exists once, at the site that the layout assigns, as the last commit left it.
+- A write finds the rows of the reference history. A query sees everything acknowledged before it began or, on a replica
+  that need not catch up, some earlier state.
+- After the faults stop, the task ends although clients continue, and leaves no fence or shadow table. A task that stays
   paused leaves no fence.
 
-Leaves to others: the sites (`resharding_sites.py`), the coordinator and the faults of its requests
-(`resharding_mover.py`), clients (`resharding_clients.py`). Not simulated: constraints, definitions that change, tables
-that are copied to all sites, and commits that a failover takes back.
+`resharding_sites.py` models the sites, `resharding_mover.py` the coordinator and its request faults, and
+`resharding_clients.py` the clients. Constraints, DDL, tables copied to all sites, and commits undone by a failover are
+not simulated.
 """
 
 from __future__ import annotations
@@ -33,13 +32,16 @@ from .resharding_world import GROUPS, Life, Stage, Task, World
 
 CLIENTS, NODES = 4, 3
 SETTLED_S = 60.0
-"""Until then the last task must have ended."""
+"""The last task must have ended by this time."""
 LOOKS_S, TAKES_OVER_S = 0.1, 0.3
-"""So long it may take until a user looks at a task again, and until a new primary of the home does."""
+"""These are the longest delays until a user checks a task again, and until a new metadata primary resumes it."""
 
 
 class Simulation:
-    """bug: a fault to plant. aim: a kind of request and what is to befall it, in the place of those of the seed."""
+    """A `Simulation` is one seeded run.
+
+    `bug` is a bug to inject. `aim` overrides the seed's choice of a request kind and the fault that targets it.
+    """
 
     def __init__(
         self,
@@ -57,7 +59,7 @@ class Simulation:
         self._is_settled = False
 
     def run(self) -> None:
-        """Live through it all. Raises Violation."""
+        """Run the simulation to its end, and check the invariants. Raises Violation."""
         world, rng = self._world, self._world.rng
         habits = Habits(rng.choice((0.04, 0.1)), rng.choice((0.0, 0.05, 0.3)), rng.choice((0.0, 0.0, 0.2)))
         nodes = [Node(world.catalog) for _ in range(NODES)]
@@ -89,7 +91,7 @@ class Simulation:
     # Tasks
 
     def _administer(self) -> Life[None]:
-        """Begin tasks, interfere with them, and give each primary of the home its coordinator."""
+        """Start resharding tasks, issue random user commands on them, and start a coordinator per metadata primary."""
         world, mover = self._world, None
         while True:
             if world.task is None:
@@ -112,7 +114,7 @@ class Simulation:
         self._is_settled = True
 
     def _interfere(self, task: Task) -> None:
-        """A user may say something. One who finds the tables fenced is more likely to."""
+        """Randomly pause, resume, cancel, reverse or confirm a task. Fenced tables make a pause or cancel likelier."""
         world, luck = self._world, self._world.rng.random()
         share = self._meddling * (5 if world.sites[HOME].shown.is_fenced else 1)
         if task.is_paused:

@@ -1,8 +1,9 @@
-"""The users of the tables in the simulation of resharding, on nodes that hear of a new layout late.
+"""This module simulates the clients during resharding, on nodes that learn of a new layout late.
 
-A statement is planned by its node's catalog, and let in or refused by each site as the engine's `fencing.py` and
-`stale_plans.py` have it. What it finds there is held against the ledger.
-Leaves to others: how a commit is decided, and how several groups come to show one moment (`groups.py`).
+A statement is planned from its node's catalog, and each site admits or rejects it by the rules of the engine's
+`fencing.py` and `stale_plans.py`. The rows that it finds are checked against the reference history.
+
+`groups.py` simulates commit decisions and consistent snapshots across groups.
 """
 
 from __future__ import annotations
@@ -21,16 +22,16 @@ from .resharding_world import Catalog, Entry, Life, World
 RETRY_S = 0.015
 LOCK_TIMEOUT_S, FENCE_TIMEOUT_S = 0.06, 0.6
 LINGERS_S = 0.2
-"""So long somebody may be held up between two steps."""
+"""A client may stall for this long between two steps."""
 
 
 class GivenUpError(Exception):
-    """A statement or a transaction has failed, and has done nothing."""
+    """A statement or transaction has failed without any effect."""
 
 
 @dataclass(slots=True)
 class Node:
-    """confirmed: by group, the version at which it was up to date, which here is the group's last switch."""
+    """A `Node` caches the catalog. `confirmed` maps each group to its last confirmed version, here its last cutover."""
 
     catalog: Catalog
     confirmed: dict[str, int] = field(default_factory=dict)
@@ -38,7 +39,10 @@ class Node:
 
 @dataclass(frozen=True, slots=True)
 class Statement:
-    """verb: "rekey" is an update of both keys. row: what is inserted, or gives these."""
+    """A `Statement` is a planned read or write.
+
+    The `verb` "rekey" updates both keys. `row` is the row to insert, or supplies the new values.
+    """
 
     verb: str
     lock: Lock
@@ -49,7 +53,11 @@ class Statement:
 
 @dataclass(frozen=True, slots=True)
 class Habits:
-    """think_s: between two transactions, at most. keyless, wide: the share of statements with no keys, or hundreds."""
+    """These parameters describe the clients' workload.
+
+    `think_s` is the longest pause between transactions. `keyless` and `wide` are the fractions of statements with no
+    keys and with hundreds.
+    """
 
     think_s: float
     keyless: float
@@ -57,7 +65,7 @@ class Habits:
 
 
 class Client:
-    """One session."""
+    """A `Client` simulates one session."""
 
     def __init__(self, world: World, node: Node, habits: Habits) -> None:
         self._world = world
@@ -65,7 +73,7 @@ class Client:
         self._habits = habits
 
     def live(self, goes_on: Callable[[], bool]) -> Life[None]:
-        """One transaction or query after the other."""
+        """Run random transactions and queries, one after another, until the callback returns False."""
         world, node, rng = self._world, self._node, self._world.rng
         while goes_on():
             yield rng.random() * self._habits.think_s
@@ -91,7 +99,7 @@ class Client:
                 return one.family == family and one.id % parts == key % parts
 
             return Statement(verb, Lock(family, None), layout.sites, is_wanted, row)
-        # Keys that no row has are locked and noted like any other.
+        # Keys that no row has are locked and recorded like any other.
         more = (
             rng.choice((70, 120, 300, KEYS_AT_ONCE + 76))
             if verb != "read" and rng.random() < self._habits.wide
@@ -110,10 +118,13 @@ class Client:
         world = self._world
         return world.rng.random() * LINGERS_S if world.rng.random() < share else world.travel_s()
 
-    # Being let in
+    # Admission
 
     def _enter(self, site: Site, plan: Catalog, lock: Callable[[], bool] = lambda: True) -> Life[None]:
-        """Return in the moment in which a site lets a statement in, and it has its lock. Raises GivenUpError."""
+        """Wait until a site admits a statement and grants its lock.
+
+        Raises `GivenUpError` for a stale plan or a timeout.
+        """
         world, node = self._world, self._node
         began_s, has_waited = world.events.now_s, False
         told = self._version_for(site, plan)
@@ -143,7 +154,10 @@ class Client:
     # Reading
 
     def _read(self, plan: Catalog) -> Life[None]:
-        """At primaries. It takes no lock, so a switch may come between being let in and the snapshot."""
+        """Run and check a query on primaries.
+
+        It takes no lock, so a cutover may come between admission and snapshot.
+        """
         world, began_s = self._world, self._world.events.now_s
         query = self._plan(plan.layout, "read", has_key=world.rng.random() < 0.5)
         sites, marks = [world.sites[name] for name in query.sites], []
@@ -159,7 +173,7 @@ class Client:
         world.counts["read"] += 1
 
     def _read_replica(self, plan: Catalog) -> Life[None]:
-        """At one that has caught up since the query began, or else at one that may show any past."""
+        """Run and check a query on a replica that has caught up since the query began or, for a weak read, may lag."""
         world, rng = self._world, self._world.rng
         query = self._plan(plan.layout, "read", has_key=True)
         site = world.sites[query.sites[0]]
@@ -178,7 +192,7 @@ class Client:
         world.check_seen(shown.rows, query.is_wanted, began_s)
         world.counts["read at a replica"] += 1
 
-    # Changing
+    # Writing
 
     def _change(self, plan: Catalog) -> Life[None]:
         world, rng, number = self._world, self._world.rng, next(self._world.numbers)
@@ -217,7 +231,7 @@ class Client:
     def _commit(
         self, number: int, layout: Layout, statements: Sequence[Statement], held: dict[str, list[Lock]]
     ) -> Life[None]:
-        """It is decided now. Several sites show it one after the other."""
+        """Record a commit in the reference history, and then apply it at its sites one by one."""
         world, before = self._world, self._world.ledger[-1].rows
         entry = Entry(self._outcome(before, statements))
         world.ledger.append(entry)
@@ -236,7 +250,7 @@ class Client:
         world.counts["committed in several sites" if len(held) > 1 else "committed"] += 1
 
     def _outcome(self, rows: frozenset[Row], statements: Sequence[Statement]) -> frozenset[Row]:
-        """All rows behind these statements, each of which must find at its sites what the ledger has."""
+        """Return all rows after these statements, checking that each finds the expected rows at its sites."""
         world = self._world
         for one in statements:
             there = (row for name in one.sites for row in world.sites[name].shown.rows)
@@ -253,10 +267,10 @@ class Client:
         return rows
 
     def _end(self, number: int, site: Site, locks: Sequence[Lock]) -> Life[None]:
-        """A commit shows: its keys are noted, then its locks go."""
+        """Finish an applied commit at a site: record its keys for the resharding task, and then release its locks."""
         world = self._world
         if world.is_faulty and world.rng.random() < 0.01:
-            world.counts["commit in doubt"] += 1  # The replay has applied it, which notes nothing.
+            world.counts["commit in doubt"] += 1  # WAL replay has applied it, which records no keys.
             if world.bug is not Bug.CLAIM_OUTLIVES_DOUBT:
                 site.claimed = None
         elif world.bug is Bug.NOTED_LATE:

@@ -1,6 +1,6 @@
-"""The faults that can be planted in the simulation of resharding: each breaks one rule of its design.
+"""This module lists the bugs to inject into the resharding simulation. Each breaks one rule of the design.
 
-Leaves to others: where they take effect (`resharding_sites.py`, `resharding_mover.py`, `resharding_clients.py`).
+They take effect in `resharding_sites.py`, `resharding_mover.py` and `resharding_clients.py`.
 """
 
 from __future__ import annotations
@@ -9,55 +9,55 @@ from enum import Enum, auto
 
 
 class Bug(Enum):
-    """What is done wrong."""
+    """These bugs can be injected, and the simulation must detect each."""
 
     FENCE_NOT_DURABLE = auto()
-    """A group's fence goes with its primary."""
+    """A group's fence is lost in a failover."""
     SHADOW_NOT_DURABLE = auto()
-    """A write to a shadow is answered before other nodes have it."""
+    """A write to a shadow table is acknowledged before it is replicated."""
     NO_EPOCH_CHECK = auto()
-    """A site that is claimed does what any attempt asks for."""
+    """A claimed site accepts requests from any attempt."""
     CLAIM_INHERITED = auto()
-    """A new primary goes on with the claim of the one before, without its keys."""
+    """A new primary keeps its predecessor's claim, without the recorded keys."""
     CLAIM_OUTLIVES_DOUBT = auto()
-    """A commit of unknown outcome, whose keys are not noted, does not end the claim."""
+    """A commit of unknown outcome, whose keys are not recorded, does not end the claim."""
     NOTED_EARLY = auto()
-    """Keys are noted before the commit shows."""
+    """Written keys are recorded before the commit is visible."""
     NOTED_LATE = auto()
-    """Keys are noted when the locks have gone."""
+    """Written keys are recorded after the locks are released."""
     WHOLE_LOCK_UNNOTED = auto()
-    """A change that names no keys is not noted."""
+    """A write that names no keys is not recorded."""
     PREPARED_IGNORED = auto()
-    """A fence does not wait for what is prepared."""
+    """A fence does not wait for prepared transactions."""
     NOT_TRIMMED = auto()
-    """A group that is kept keeps the rows that have left, too."""
+    """A group that keeps its table does not delete the rows that have moved away."""
     SWAPPED_TWICE = auto()
-    """A site swaps as often as it is asked to."""
+    """A site swaps its table and shadow table again for a repeated request."""
     OLD_SWAP_UNFENCES = auto()
-    """A swap that is done already lifts the fence of a later switch."""
+    """A repeated swap request lifts the fence of a later cutover."""
     DROP_UNNOTED = auto()
-    """A site does not keep the epoch by which its shadows were dropped."""
+    """A site does not store the epoch in which its shadow tables were dropped."""
     NO_COMPARISON = auto()
-    """Only the first attempt compares; the next ones follow."""
+    """Only the first attempt compares the tables; later ones only copy new writes."""
     NO_LAST_REPAIR = auto()
-    """What is taken behind the fences is not made good."""
+    """The written keys that are collected after fencing are not copied."""
     TAKEN_AGAIN = auto()
-    """A Take whose answer is lost is sent again."""
+    """A `Take` request whose response is lost is retried."""
     DECIDED_WITHOUT_LOCK = auto()
-    """A node that is the home's primary a second time decides by what it had fenced the first time."""
+    """A re-elected metadata primary decides the cutover on the basis of its fence from an earlier term."""
     UNFENCED_IN_DOUBT = auto()
-    """The fences are lifted when a decision has failed, which may be made all the same."""
+    """The fences are lifted after a failed decision, which may have taken effect anyway."""
     CONCLUDED_EARLY = auto()
     """The tables are opened before all sites have swapped."""
     PAUSED_BEHIND_FENCES = auto()
-    """A task that is paused does not claim once more."""
+    """A paused task does not claim the sites again, which would lift their fences."""
     NO_CHECK_BEHIND_FENCE = auto()
-    """Who has waited at a fence goes on without another look at the version."""
+    """A statement that has waited at a fence continues without rechecking the version."""
     NO_CHECK_OF_PLAN = auto()
-    """A node that has caught up sends what it had planned before."""
+    """A node that has refreshed its catalog still sends its stale plan."""
     NO_CHECK_BEHIND_SNAPSHOT = auto()
-    """A query that was let in takes its snapshot whatever has happened since."""
+    """An admitted query takes its snapshot without checking for a fence or cutover since."""
     REPLICA_WITHOUT_NUMBER = auto()
-    """A replica answers whichever switch it has seen last."""
+    """A replica serves a read regardless of the last cutover that it has applied."""
     REPLICA_IGNORES_FENCE = auto()
-    """A replica answers behind a fence, where it may have the rows of a swap and not yet its number."""
+    """A fenced replica serves a read, although it may have a swap's rows without its cutover number."""

@@ -1,8 +1,10 @@
-"""The coordinator in the simulation of resharding: it carries what the engine's rules ask to the sites.
+"""This module simulates the resharding coordinator, which delivers the engine's protocol requests to the sites.
 
-Requests and answers get lost, requests arrive long after they were given up, and the coordinator pauses, dies, or is
-deposed and goes on. Each simulation aims one fault at one kind of request, since most are harmless at most of them.
-Leaves to others: what sites do (`resharding_sites.py`), what users want of a task (`resharding.py`).
+Requests and responses get lost, requests arrive long after their timeout, and the coordinator stalls, dies, or
+continues after being deposed. Each run targets one kind of request with one fault, since most combinations are
+harmless.
+
+`resharding_sites.py` models the sites, and `resharding.py` the user commands on a task.
 """
 
 from __future__ import annotations
@@ -42,15 +44,19 @@ FAULTS = ("request lost", "request late", "answer lost", "stalled", "deposed", "
 FENCE_TRIES, FENCE_AGAIN_S = 3, 0.01
 REST_S = 0.03
 LATE_S = 1.0
-"""So long after it was given up a request may arrive, and so long a deposed coordinator may sleep."""
+"""A request may arrive this long after its timeout, and a deposed coordinator may stall for as long."""
 
 _NEEDS_NO_LOG = ("Take", "Read", "Compare", "Fence", "Unfence")
-"""What a deposed primary of the home still answers itself."""
+"""A deposed metadata primary still answers these requests locally."""
 
 
 @dataclass(frozen=True, slots=True)
 class Weather:
-    """aimed: the share of the requests of one kind that meet one fault. others: that of all which meet any."""
+    """These are the fault rates of a run.
+
+    A fraction `aimed` of the requests of `kind` suffers `fault`. A fraction `others` of all requests suffers a random
+    fault.
+    """
 
     kind: str
     fault: str
@@ -63,7 +69,7 @@ class DiedError(Exception):
 
 
 class Mover:
-    """The coordinator of one term of the home's primary. is_at_rest: it has done all that its task needs."""
+    """A `Mover` is the coordinator for one term of the metadata primary. `is_at_rest` means that it has paused."""
 
     def __init__(self, world: World, weather: Weather) -> None:
         self.term = world.term
@@ -71,13 +77,13 @@ class Mover:
         self._world = world
         self._weather = weather
         self._fate = world.rng.choice(("dies", "is cut off", "leads again"))
-        """What becomes of it when its term is over."""
+        """This says what happens to the coordinator when its term ends."""
         self._epoch = self._switch = 0
         self._fenced = 0
-        """How many sites it has fenced in this round."""
+        """This counts the sites fenced in this round."""
 
     def live(self) -> Life[None]:
-        """Work on the task that there is, attempt after attempt. One that is deposed begins no other."""
+        """Work on the current task, retrying failed attempts, until it ends or the coordinator is deposed."""
         world = self._world
         with suppress(DiedError):
             while world.term == self.term and world.task is not None:
@@ -123,7 +129,7 @@ class Mover:
         while task.is_paused and self._world.is_faulty:
             yield REST_S
         if task.is_paused:
-            raise DiedError  # Nobody will resume it.
+            raise DiedError  # No user will resume the task.
         self.is_at_rest = False
 
     def _drop(self, route: Route) -> Life[None]:
@@ -134,10 +140,13 @@ class Mover:
             world.task = None
             world.counts["task ended"] += 1
 
-    # What the rules ask
+    # Protocol requests
 
     def _carry_out(self, steps: Steps[Any], task: Task, *, may_stop: bool = False) -> Life[None]:
-        """may_stop: whether a pause or the end of the task fails whatever is asked next."""
+        """Run a protocol generator, executing its requests and passing back their results or errors.
+
+        With `may_stop`, the next request fails once the task is paused or ending.
+        """
         go_on, route = partial(steps.send, None), task.route
         while True:
             try:
@@ -187,7 +196,10 @@ class Mover:
         return None
 
     def _claim(self, name: str, epoch: int, route: Route) -> None:
-        """A new shadow is as a fill may leave it: rows of any age, each not at all, once or twice."""
+        """Claim a site.
+
+        A new shadow table is filled as a backfill might leave it: with stale, missing or double rows.
+        """
         world, site, filled = self._world, self._world.sites[name], []
         if site.shadow is None and name in route.move.targets:
             copies = world.rng.choice(((0,), (1,), (1,), (2,), (0, 1, 1, 2)))
@@ -218,7 +230,7 @@ class Mover:
         return rows
 
     def _compare(self, wanted: Compare, route: Route) -> Life[dict[int, int]]:
-        """Each site is looked at in a moment of its own."""
+        """Return the hash buckets that differ between sources and shadow tables, reading each site at its own time."""
         world, given = self._world, (self._epoch, route, wanted.scope)
         world.counts["compared by rows" if wanted.bits == rules.WHOLE_HASH else "compared by buckets"] += 1
         world.counts["compared behind fences"] += self._fenced > 0
@@ -241,7 +253,7 @@ class Mover:
         world.counts["fence timed out"] += 1
         return False
 
-    # The home's catalog
+    # The metadata group's catalog
 
     def _have_decided(self, route: Route) -> Life[None]:
         try:
@@ -279,12 +291,15 @@ class Mover:
         else:
             task.route, task.back, task.stage, task.attempts = task.back, None, Stage.FOLLOWING, 0
 
-    # The way to a site
+    # Request delivery
 
     def _send(
         self, kind: str, name: str, act: Callable[[], Found], alone: Callable[[], Any] = lambda: None
     ) -> Life[Found]:
-        """What a site answers. alone: what a home's primary answers that is cut off. Raises errors.Error."""
+        """Deliver a request to a site, subject to injected faults, and return its response. Raises errors.Error.
+
+        `alone` returns the response of a metadata primary that is partitioned off.
+        """
         world, weather = self._world, self._weather
         yield world.travel_s()
         fault, luck = None, world.rng.random()
@@ -310,7 +325,7 @@ class Mover:
         return answer
 
     def _strike(self, fault: str, kind: str, name: str, act: Callable[[], object]) -> Life[None]:
-        """Have something go wrong before a request arrives. Raises errors.Error if it does not arrive in time."""
+        """Inject a fault before a request arrives. Raises errors.Error if the request is lost or late."""
         world, rng = self._world, self._world.rng
         world.tell(f"attempt {self._epoch}: {kind} at {name!r}: {fault}")
         world.counts[fault] += 1
@@ -340,7 +355,7 @@ def _lost() -> OperationalError:
 
 
 def _differing(due: Sequence[Row], there: Sequence[Row], bits: int) -> dict[int, int]:
-    """The buckets that differ, with the number of rows on the side that has more."""
+    """Return the hash buckets whose rows differ, each with the larger of its two row counts."""
     if sorted(due) == sorted(there):
         return {}
     balance = Counter(due)
@@ -350,7 +365,7 @@ def _differing(due: Sequence[Row], there: Sequence[Row], bits: int) -> dict[int,
 
 
 def _backwards(steps: Steps[None]) -> Steps[None]:
-    """The same questions, the last one first."""
+    """Yield a protocol's requests with the last one moved to the front."""
     *swaps, conclusion = steps
     for wanted in (conclusion, *swaps):  # noqa: UP028  (a tuple takes no answers)
         yield wanted

@@ -1,8 +1,9 @@
-"""The databases of the simulation of resharding, as models: what is in their logs, and what only a primary knows.
+"""This module models the databases (sites) of the resharding simulation: their logs and their primaries' memory.
 
-A site does what it is asked in one step. A failover keeps rows, shadows, the epoch, a group's fence and what is
-prepared; it takes the claim with its keys, open transactions and the home's fence.
-Leaves to others: who asks, and when (`resharding_mover.py`, `resharding_clients.py`).
+A site handles a request atomically. Rows, shadow tables, the epoch, a group's fence and prepared transactions survive a
+failover. The claim with its recorded keys, open transactions and the metadata group's fence do not.
+
+`resharding_mover.py` and `resharding_clients.py` send the requests.
 """
 
 from __future__ import annotations
@@ -19,11 +20,11 @@ from .events import Violation
 from .resharding_faults import Bug
 
 KEYS = 6
-"""So many values of a shard key have rows."""
+"""This many values of a shard key have rows."""
 
 
 class Row(NamedTuple):
-    """id: its identity, and the hash of that. keys: two columns by which it can be sharded. stamp: no other has it."""
+    """A `Row` has an `id` that is also its hash, two possible shard `keys`, and a `stamp` that marks its version."""
 
     family: int
     id: int
@@ -33,24 +34,24 @@ class Row(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """column: which of a row's keys is the shard key. owners: by its value, the site."""
+    """A `Layout` places rows. `column` selects the shard key, and `owners` maps each of its values to a site."""
 
     column: int
     owners: tuple[str, ...]
 
     @property
     def sites(self) -> tuple[str, ...]:
-        """Those that have rows."""
+        """Return the sorted names of the sites that own some key."""
         return tuple(sorted(set(self.owners)))
 
     def site_of(self, row: Row) -> str:
-        """Where a row belongs."""
+        """Return the name of the site that owns a row."""
         return self.owners[row.keys[self.column]]
 
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """From where to where rows go. kept: the groups that gain none, and so write nothing anew."""
+    """A `Route` moves rows from one layout to another. `kept` lists the groups that gain no rows and rewrite none."""
 
     old: Layout
     new: Layout
@@ -58,7 +59,7 @@ class Route:
     move: Move
 
     def select(self, rows: Iterable[Row], scope: Scope) -> list[Row]:
-        """Those of a scope."""
+        """Return the rows that match a scope's table family, keys and hash buckets."""
         found = [row for row in rows if row.family == scope.family]
         if scope.keys is not None:
             keys = set(scope.keys)
@@ -69,12 +70,12 @@ class Route:
 
 
 def bucket_of(row: Row, bits: int) -> int:
-    """The lowest bits of its hash."""
+    """Return a row's hash bucket: the lowest `bits` bits of its hash."""
     return row.id & ((1 << bits) - 1)
 
 
 class Shown(NamedTuple):
-    """What a site shows as of one record of its log. switch: the last one for which it has swapped."""
+    """This is a site's visible state as of one log record. `switch` numbers the last cutover that it has applied."""
 
     rows: tuple[Row, ...]
     switch: int = 0
@@ -82,13 +83,13 @@ class Shown(NamedTuple):
 
 
 class Lock(NamedTuple):
-    """Of a family's rows on a site. keys: None for all."""
+    """A `Lock` covers a table family's rows with the given `keys` at one site, or all of them if `keys` is None."""
 
     family: int
     keys: frozenset[int] | None
 
     def meets(self, other: Lock) -> bool:
-        """Whether two transactions cannot have both."""
+        """Return whether two locks conflict."""
         return self.family == other.family and (
             self.keys is None or other.keys is None or not self.keys.isdisjoint(other.keys)
         )
@@ -96,10 +97,13 @@ class Lock(NamedTuple):
 
 @dataclass(slots=True)
 class Site:
-    """log: replicas show any of its records. claimed: the epoch for which this primary keeps `written`.
+    """A `Site` models the metadata group or one replication group.
 
-    locks: by transaction, open or `prepared`; each of them has the catalog's, too. queued_s: until then a fence waits
-    for that lock, and newcomers behind it. unsent: the shadow without a write that only the primary has.
+    - A replica may show any record of `log`.
+    - `claimed` is the epoch for which this primary records keys in `written`.
+    - `locks` holds the locks of each open or `prepared` transaction, each of which also holds the catalog lock.
+    - Until `queued_s`, a fence waits for the catalog lock, and new transactions queue after it.
+    - `unsent` is the shadow table without a write that is not yet replicated.
     """
 
     name: str
@@ -116,11 +120,11 @@ class Site:
 
     @property
     def shown(self) -> Shown:
-        """What the primary shows."""
+        """Return the state visible on the primary."""
         return self.log[-1]
 
     def fail_over(self) -> None:
-        """Another node is the primary, or the same one anew."""
+        """Simulate a failover or re-election, discarding the state that only the primary's memory held."""
         self.locks = {who: locks for who, locks in self.locks.items() if who in self.prepared}
         self.written = {}
         if self.bug is not Bug.CLAIM_INHERITED:
@@ -131,7 +135,7 @@ class Site:
             self.lift()
 
     def lift(self) -> None:
-        """There is no fence from now on."""
+        """Lift the site's fence, if it has one."""
         if self.shown.is_fenced:
             self._append(self.shown._replace(is_fenced=False))
 
@@ -142,7 +146,7 @@ class Site:
     # For transactions
 
     def lock(self, transaction: int, wanted: Lock, now_s: float) -> bool:
-        """Whether a transaction has got it; else it has to wait."""
+        """Try to grant a lock to a transaction. Return False if it must wait."""
         if transaction not in self.locks and now_s < self.queued_s:
             return False
         for who, locks in self.locks.items():
@@ -152,31 +156,34 @@ class Site:
         return True
 
     def apply(self, removed: Collection[Row], added: Iterable[Row]) -> None:
-        """A commit shows."""
+        """Make a commit's removed and added rows visible, in a new log record."""
         rows, switch, is_fenced = self.shown
         self._append(Shown((*(row for row in rows if row not in removed), *added), switch, is_fenced))
 
     def note(self, locks: Iterable[Lock]) -> None:
-        """Keep the keys that a transaction has locked, if somebody follows."""
+        """Record a transaction's locked keys as written, if a resharding attempt has claimed the site."""
         for family, keys in locks if self.claimed is not None else ():
             if keys is not None or self.bug is not Bug.WHOLE_LOCK_UNNOTED:
                 known = self.written.get(family, frozenset())
                 self.written[family] = None if keys is None or known is None else known | keys
 
     def release(self, transaction: int) -> None:
-        """It has ended."""
+        """Release the locks of a finished transaction, and forget that it was prepared."""
         self.locks.pop(transaction, None)
         self.prepared.discard(transaction)
 
-    # For tasks. All raise OperationalError for what they refuse.
+    # For resharding tasks. A rejected request raises OperationalError.
 
     def check(self, epoch: int) -> None:
-        """Refuse an attempt for which this primary is not claimed."""
+        """Raise OperationalError unless the attempt with this epoch has claimed the current primary."""
         if self.claimed is None or (self.claimed != epoch and self.bug is not Bug.NO_EPOCH_CHECK):
             raise OperationalError("the site is not claimed by this attempt")
 
     def claim(self, epoch: int, filled: Sequence[Row]) -> None:
-        """filled: what a new shadow has at first."""
+        """Claim the site for a newer attempt, start recording written keys, and lift any fence.
+
+        `filled` holds the initial rows of the shadow table, if it must be created.
+        """
         if epoch <= self.epoch and self.bug is not Bug.NO_EPOCH_CHECK:
             raise OperationalError("a later attempt has been here")
         self.epoch = self.claimed = epoch
@@ -186,13 +193,13 @@ class Site:
         self.lift()
 
     def take(self, epoch: int) -> Written:
-        """The keys that were noted since the last time."""
+        """Return and clear the keys written since the last call."""
         self.check(epoch)
         written, self.written = self.written, {}
         return written
 
     def leaving(self, epoch: int, route: Route, scope: Scope) -> list[Row]:
-        """The rows that some shadow is to have."""
+        """Return this site's rows in a scope that must be copied to some shadow table."""
         self.check(epoch)
         rows = route.select(self.shown.rows, scope)
         return (
@@ -200,12 +207,12 @@ class Site:
         )
 
     def arrived(self, epoch: int, route: Route, scope: Scope) -> list[Row]:
-        """The rows that this shadow has."""
+        """Return the rows in a scope that this site's shadow table has."""
         self.check(epoch)
         return route.select(self.shadow or (), scope)
 
     def write(self, epoch: int, route: Route, scope: Scope, pieces: Sequence[Row]) -> None:
-        """Replace rows of the shadow."""
+        """Replace the shadow table's rows in a scope with those of `pieces` that belong to this site."""
         gone = set(self.arrived(epoch, route, scope))
         if self.bug is Bug.SHADOW_NOT_DURABLE:
             self.unsent = self.shadow
@@ -213,7 +220,10 @@ class Site:
         self.shadow += [row for row in pieces if route.new.site_of(row) == self.name]
 
     def fence(self, epoch: int, queued_s: float) -> bool:
-        """Whether it is fenced; else newcomers wait until `queued_s`."""
+        """Fence the site and return True.
+
+        If locks are held, block new transactions until `queued_s` and return False.
+        """
         self.check(epoch)
         if self.locks.keys() - (self.prepared if self.bug is Bug.PREPARED_IGNORED else set()):
             self.queued_s = queued_s
@@ -227,7 +237,10 @@ class Site:
         self.lift()
 
     def swap(self, switch: int, route: Route) -> None:
-        """Carry out a decision, in two records: its rows, then its number."""
+        """Apply a cutover once: swap in the shadow table, or delete the rows that have moved away.
+
+        One log record has the rows. A second has the cutover's number, and lifts the fence.
+        """
         before = self.shown
         if switch <= before.switch and self.bug is not Bug.SWAPPED_TWICE:
             if self.bug is Bug.OLD_SWAP_UNFENCES:
@@ -246,7 +259,7 @@ class Site:
         self.claimed = None
 
     def drop(self, epoch: int) -> None:
-        """Forget the task, but for its epoch."""
+        """Drop the task's shadow table, claim and fence, and store the epoch so that older requests are rejected."""
         if epoch <= self.epoch:
             raise OperationalError("a later attempt has been here")
         if self.bug is not Bug.DROP_UNNOTED:

@@ -1,7 +1,7 @@
-"""What all in the simulation of resharding share: the sites, the home's catalog, time, and the ledger of what is true.
+"""This module holds the resharding simulation's shared state: sites, catalog, time and the reference history.
 
-Whoever acts is a generator that yields how long it waits.
-Leaves to others: what they do (`resharding_mover.py`, `resharding_clients.py`), and the faults (`resharding.py`).
+Each actor is a generator that yields how long it waits. `resharding_mover.py` and `resharding_clients.py` define the
+actors, and `resharding.py` the faults.
 """
 
 from __future__ import annotations
@@ -25,24 +25,27 @@ Life = Generator[float, None, Found]
 
 GROUPS = ("b", "c", "d")
 ENDS_S = 2.0
-"""Until then things go wrong, and tasks begin."""
+"""Faults occur and new tasks begin until this time."""
 TRAVEL_S = 0.008
-"""So long a message takes at most, unless it is held up."""
+"""This is the highest latency of a message that is not deliberately delayed."""
 
 
 class Stage(Enum):
-    """Of a task."""
+    """A `Stage` is a phase of a resharding task."""
 
     MOVING = auto()
     DECIDED = auto()
     FOLLOWING = auto()
-    """The old side is kept up to date, for the way back."""
+    """The old placement is kept up to date, so that the move can be reversed."""
     DROPPING = auto()
 
 
 @dataclass(slots=True)
 class Task:
-    """back: the way back, if it can be reversed. attempts: how many have caught up on this route."""
+    """A `Task` is a resharding task.
+
+    `back` is the reverse route, if it is reversible. `attempts` counts the attempts that have caught up on `route`.
+    """
 
     route: Route
     back: Route | None
@@ -53,7 +56,10 @@ class Task:
 
 @dataclass(frozen=True, slots=True)
 class Catalog:
-    """What nodes plan by. switch: the last decision's number. switches: by group, the last it had a part in."""
+    """A `Catalog` is the metadata from which nodes plan statements.
+
+    `switch` numbers the last cutover decision, and `switches` maps each group to the last one that involved it.
+    """
 
     layout: Layout
     switch: int = 0
@@ -63,14 +69,18 @@ class Catalog:
 
 @dataclass(slots=True)
 class Entry:
-    """All rows there are behind a commit."""
+    """An `Entry` of the reference history holds all rows after a commit."""
 
     rows: frozenset[Row]
     acknowledged_s: float = math.inf
 
 
 class World:
-    """term: of the home's primary. epoch: the last one given. unapplied: commits that not all of their sites show."""
+    """A `World` holds the shared state of one run.
+
+    `term` is that of the metadata primary, and `epoch` the last one assigned. `unapplied` counts the commits that are
+    not yet visible at all their sites.
+    """
 
     def __init__(self, seed: int, bug: Bug | None, trace: Callable[[str], None] | None) -> None:
         self.events = Events(seed)
@@ -83,7 +93,7 @@ class World:
         self.catalog = Catalog(self.some_layout(rng.randrange(2)))
         self.task: Task | None = None
         self.held_up: dict[str, list[Callable[[], None]]] = {}
-        """By site, requests that arrive when they could do most harm: just behind its next fence or drop."""
+        """These requests, by site, are delayed until they can do the most harm: just after its next fence or drop."""
         self.term = self.epoch = self.unapplied = 0
         rows = [self.some_row(rng.randrange(self.families)) for _ in range(rng.choice((6, 12, 20)))]
         self.ledger = [Entry(frozenset(rows), -math.inf)]
@@ -95,21 +105,21 @@ class World:
 
     @property
     def is_faulty(self) -> bool:
-        """Whether things still go wrong."""
+        """Return whether faults are still being injected."""
         return self.events.now_s < ENDS_S
 
     def some_layout(self, column: int) -> Layout:
-        """At home, or over one to three groups."""
+        """Return a random layout, in the metadata group or across one to three replication groups."""
         sites = [HOME] if self.rng.random() < 0.3 else self.rng.sample(GROUPS, self.rng.randint(1, 3))
         return Layout(column, tuple(self.rng.choices(sites, k=KEYS)))
 
     def some_row(self, family: int) -> Row:
-        """One that never was there."""
+        """Return a new row with a unique ID and random keys."""
         number = next(self.numbers)
         return Row(family, number, (self.rng.randrange(KEYS), self.rng.randrange(KEYS)), number)
 
     def start(self, life: Life[object], after_s: float = 0.0) -> None:
-        """Let somebody act."""
+        """Schedule an actor, a generator that yields the delays between its steps."""
 
         def go_on() -> None:
             if (delay_s := next(life, None)) is not None:
@@ -118,25 +128,26 @@ class World:
         self.events.after(after_s, go_on)
 
     def travel_s(self) -> float:
-        """How long the next message takes."""
+        """Return a random message latency."""
         return self.rng.random() * TRAVEL_S
 
     def fail_over(self, name: str) -> None:
-        """A site loses its primary; the home loses the coordinator with it."""
+        """Fail over a site's primary. In the metadata group, this also deposes the coordinator."""
         self.tell(f"{name!r} fails over")
         self.counts["failover"] += 1
         self.sites[name].fail_over()
         self.term += name == HOME
 
     def tell(self, what: str) -> None:
-        """For the trace."""
+        """Write a timestamped event to the trace, if tracing is enabled."""
         if self.trace is not None:
             self.trace(f"{self.events.now_s:7.3f} {what}")
 
-    # What must hold
+    # Invariants
 
     def check_seen(self, rows: Iterable[Row], is_wanted: Callable[[Row], bool], began_s: float) -> None:
-        """The wanted rows are as some commit has left them, and none is lacking that was acknowledged by then."""
+        """Raise Violation unless the matching rows equal a committed state with all commits acknowledged by `began_s`.
+        """
         seen = sorted(filter(is_wanted, rows))
         later, is_due = None, False
         for entry in reversed(self.ledger):
@@ -146,12 +157,12 @@ class World:
                     break
                 if there == seen:
                     return
-            # Of commits with the same rows the oldest has made them, and it alone says when they are due.
+            # Among commits with the same rows, the oldest wrote them, and alone determines when they must be visible.
             later, is_due = there, entry.acknowledged_s < began_s
         raise Violation(f"a statement {_difference(seen, list(filter(is_wanted, self.ledger[-1].rows)))}")
 
     def check_places(self) -> None:
-        """Each row is once where it belongs, and nowhere else. Says nothing in the middle of a commit or a switch."""
+        """Raise Violation unless each row exists exactly once, at its owner. Skip this during a commit or cutover."""
         if self.unapplied or self.catalog.is_closed:
             return
         for name, site in self.sites.items():

@@ -1,10 +1,11 @@
-"""Restoring the home database and its groups to one time, although the clock of each process is wrong in its own way.
+"""This simulation tests point-in-time recovery of the metadata group and replication groups under clock skew.
 
-The rule: whoever asks or answers tells the latest time that it knows, and no commit gets an earlier one. So what is
-logged up to any time has all that it was caused by, as after a crash of all nodes, and `groups.commits.settle` ends
-what is prepared. The clocks and the steps of commits are the product's; logs are lists.
-What must hold at every time: each transaction is in all its groups or none, is there if it was acknowledged by then,
-and has no value of a sequence that the home database would give out again.
+Each request and response carries its sender's latest timestamp, and no commit gets an earlier one. So the logs up to
+any time are causally complete, as after a crash of all nodes, and `two_phase_commit.settle` resolves the prepared
+transactions. The clocks and the commit protocol are the real ones, and the logs are lists.
+
+At every recovery target, each transaction must be in all its groups or none, must be present if it was acknowledged by
+then, and must have no sequence value that the metadata group would issue again.
 """
 
 from __future__ import annotations
@@ -35,11 +36,11 @@ GROUPS = ("a", "b", "c")
 _NODES, _TRANSACTIONS, _AT_ONCE = 3, 12, 3
 _SKEW_US = 5_000
 _LOST, _GONE, _JUMPS = 0.05, 0.02, 0.02
-"""How often an answer is lost, a coordinator goes away, and a clock jumps."""
+"""These are the probabilities of a lost response, a coordinator crash and a clock jump."""
 
 
 class Bug(Enum):
-    """Faults that it must find."""
+    """These bugs can be injected, and the simulation must detect each."""
 
     REQUESTS_TELL_NO_TIME = auto()
     ANSWERS_TELL_NO_TIME = auto()
@@ -49,14 +50,14 @@ class Bug(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Reserve:
-    """Have the home database note that the value of a sequence is given out."""
+    """This request makes the metadata group log that a sequence value was issued."""
 
     group: str = HOME
 
 
 @dataclass(frozen=True, slots=True)
 class Logged:
-    """What a database has committed for a transaction."""
+    """This is a timestamped record that a group has logged for a transaction."""
 
     time_us: int
     transaction: str
@@ -64,7 +65,7 @@ class Logged:
 
 
 class Simulation:
-    """One seed."""
+    """A `Simulation` is one run, which its seed determines."""
 
     def __init__(
         self, seed: int, bug: Bug | None = None, trace: Callable[[str], None] = lambda _: None
@@ -82,7 +83,7 @@ class Simulation:
         self._acknowledged_us: dict[str, int] = {}
 
     def run(self) -> None:
-        """Commit, then restore to each time at which something was logged. Raises Violation."""
+        """Run interleaved commits, and then check a restore to every logged timestamp. Raises Violation."""
         waiting = [self._transact(f"t{number}") for number in range(_TRANSACTIONS)]
         while waiting:
             self._now_us += self._random.randrange(200)
@@ -99,7 +100,7 @@ class Simulation:
         return self._random.randint(-_SKEW_US, _SKEW_US)
 
     def _transact(self, transaction: str) -> Generator[None, None, None]:
-        """Lets others go on between any two steps."""
+        """Commit a transaction in random groups, yielding between steps so that others can interleave."""
         node = f"n{self._random.randrange(_NODES)}"
         changed = self._changed[transaction] = self._random.sample(
             (HOME, *GROUPS), self._random.randint(1, 3)
@@ -131,7 +132,7 @@ class Simulation:
         clock, log = self._clocks[wanted.group], self._logs[wanted.group]
         if self._bug is not Bug.REQUESTS_TELL_NO_TIME:
             clock.advance_to(self._clocks[node].last_us)
-        if not isinstance(wanted, RecordDecision):  # That is a part of the commit.
+        if not isinstance(wanted, RecordDecision):  # The decision is logged as part of the commit.
             log.append(Logged(clock.next_us(), transaction, wanted))
             self._trace(f"{self._now_us} {log[-1]}")
         return _has(log, transaction, Commit)
@@ -149,7 +150,7 @@ class Simulation:
         self.counts["restored"] += 1
 
     def _is_there(self, logs: dict[str, list[Logged]], group: str, transaction: str) -> bool:
-        """Whether a group shows a transaction, once what is prepared there is settled."""
+        """Return whether a transaction is committed in a restored group, after resolving it if it is prepared."""
         asked = [one.ask for one in logs[group] if one.transaction == transaction]
 
         def answer(wanted: StepRequest) -> bool:

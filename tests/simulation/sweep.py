@@ -1,6 +1,6 @@
-"""Many simulations, one seed after the other, in one process or several, until one of them finds something.
+"""This module runs a simulation for consecutive seeds, in one process or several, until it finds a violation.
 
-Leaves to others: what is simulated, and how it is asked for (`__main__.py`).
+`__main__.py` provides the command line and chooses the simulation.
 """
 
 from __future__ import annotations
@@ -16,25 +16,25 @@ from typing import Protocol
 from .events import Violation
 
 _TOGETHER = 20
-"""Seeds that a worker gets at once."""
+"""A worker gets this many seeds at a time."""
 
 
 class Simulated(Protocol):
-    """One simulation."""
+    """This is the interface of one simulation run."""
 
     @property
     def counts(self) -> Counter[str]:
-        """What happened how often."""
+        """Return how often each kind of event occurred."""
         ...
 
     def run(self) -> None:
-        """Live through it all. Raises Violation."""
+        """Run the simulation to its end. Raises Violation."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """What came of a simulation, or of all up to this seed. violation: what did not hold, if anything."""
+    """A `Result` is the outcome of one run, or of all up to `seed`. `violation` describes any broken invariant."""
 
     seed: int
     counts: Counter[str]
@@ -42,7 +42,7 @@ class Result:
 
 
 def live_through(simulated: Callable[..., Simulated], bug: Enum | None, seed: int) -> Result:
-    """Run the simulation of one seed."""
+    """Run the simulation for one seed, and return its event counts and any violation."""
     simulation = simulated(seed, bug)
     violation = None
     try:
@@ -55,15 +55,15 @@ def live_through(simulated: Callable[..., Simulated], bug: Enum | None, seed: in
 def sweep(
     live: Callable[[int], Result], first: int, count: int | None, seconds: float | None, workers: int
 ) -> Result:
-    """Run simulations from the seed `first` on, `count` of them or for so long; the first violation ends it.
+    """Run seeds from `first` until `count`, `seconds` or a violation is reached, and return the combined result.
 
-    live: runs one; with several workers it has to be one that can be pickled.
+    `live` runs one seed, and must be picklable if there are several workers.
     """
     end_s = None if seconds is None else time.monotonic() + seconds
     end = None if count is None else first + count
     counts: Counter[str] = Counter()
     seed = first
-    with ProcessPoolExecutor(workers) as pool:  # Starts no process before there is something to do.
+    with ProcessPoolExecutor(workers) as pool:  # The pool starts no process until it gets work.
         while True:
             stop = seed + (1 if workers == 1 else workers * _TOGETHER)
             seeds = range(seed, stop if end is None else min(stop, end))

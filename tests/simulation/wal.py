@@ -1,11 +1,12 @@
-"""The real commit path, WAL and recovery of three shards, on a disk that may lose power at any system call.
+"""This simulation runs the real commit path, WAL and recovery of three shards, with power loss at any system call.
 
 Overlapping commits are stopped after logging and released in reverse order, while checkpoints and open loads compete
 for the WAL. The process may also be killed, even during recovery, and the disk may be full.
 
-What must hold, live and after every crash (anything else raises Violation): the shards have all acknowledged commits
-and a prefix of those in progress, each completely, once, and in WAL order.
-Leaves to others: torn writes of DuckDB's files, which change only in checkpoints, between the watched calls.
+While running and after every crash, the shards must have all acknowledged commits and a prefix of those in progress,
+each completely, once, and in WAL order. Anything else raises Violation.
+
+Torn writes of DuckDB's files are not simulated. Those files change only in checkpoints, between the watched calls.
 """
 
 from __future__ import annotations
@@ -46,17 +47,17 @@ from .events import Violation
 SHARDS = (REFERENCE_SHARD, 0, 1)
 STEPS = 30
 _HEAD_START_S = 0.02
-"""How long a thread gets to overtake one that it should wait for."""
+"""A thread gets this long to overtake one that it should wait for."""
 DATABASE = "0123456789abcdef0123456789abcdef"
 
 Row = tuple[int, int]
-"""A shard, and the number of a transaction that has put a row there."""
+"""A row is a shard and the number of the transaction that inserted there."""
 _KEY = (('"number"', "INTEGER"),)
 _LAYOUT = RowLayout(("main", "t"), '"main"."t"', _KEY, _KEY, "false")
 
 
 def table(number: int) -> str:
-    """The table of a shard, for SQL."""
+    """Return the qualified SQL name of a shard's test table."""
     return shard.qualified(number, "main", "t")
 
 
@@ -65,7 +66,7 @@ def file_of(files: Path, number: int) -> Path:
 
 
 def make_files(files: Path) -> None:
-    """The shards' files, with empty tables."""
+    """Create a directory with the shards' DuckDB files, each with an empty table."""
     files.mkdir()
     with duck.open_instance(threads=1) as instance:
         for number in SHARDS:
@@ -75,7 +76,7 @@ def make_files(files: Path) -> None:
 
 
 class Bug(Enum):
-    """What is done wrong."""
+    """These bugs can be injected, and the simulation must detect each."""
 
     NO_FSYNC = auto()
     """A commit is acknowledged before it is durable."""
@@ -84,7 +85,7 @@ class Bug(Enum):
     CHECKPOINT_OVERTAKES = auto()
     """A checkpoint does not wait for the commits in progress."""
     LOOP_TRUSTS_WAKE_UP = auto()
-    """A commit on the event loop takes any wake-up for its fsync."""
+    """A commit on the event loop mistakes any wake-up for the completion of its fsync."""
     LOOP_IGNORES_EARLIER = auto()
     """A commit on the event loop does not announce its wait for an earlier one, which the same loop must finish."""
     TRUNCATES_OTHER_SHARDS = auto()
@@ -109,7 +110,7 @@ _PATCHES: Mapping[Bug, tuple[object, str, object]] = {
 
 
 class Node:
-    """The shards, open. logs, files: the directories of the WAL and of their files."""
+    """A `Node` opens and recovers the shards. `logs` and `files` are the directories of the WAL and the shard files."""
 
     def __init__(self, logs: Path, files: Path, segment_bytes: int) -> None:
         self.transactions = Transactions(lambda _: nullcontext())
@@ -126,13 +127,13 @@ class Node:
             raise
 
     def rows(self) -> list[Row]:
-        """By shard, in the order of their commits."""
+        """Return all committed rows, ordered by shard and then by commit."""
         self.transactions.show()
         queries = [f"SELECT {number}, number FROM {table(number)} ORDER BY rowid" for number in SHARDS]
         return [row for query in queries for row in duck.rows(self.instance, query)]
 
     def begin(self, rows: Sequence[Row], *, is_load: bool) -> Transaction:
-        """Insert rows in a new transaction. is_load: log them ahead of the commit."""
+        """Insert rows in a new transaction and return it. `is_load` writes them to the WAL ahead of the commit."""
         transaction = self.transactions.begin("test")
         for home, number in rows:
             connection = self.instance.cursor()
@@ -157,7 +158,7 @@ class Node:
         return transaction
 
     def close(self) -> None:
-        """Without a checkpoint. A process that was killed only gives up what it had open."""
+        """Close the WAL and the shards without a checkpoint. After a simulated kill, this only releases resources."""
         with suppress(KilledError):
             self.wal.log.close()
         for store in self.transactions.stores.values():
@@ -166,7 +167,7 @@ class Node:
 
 
 class Simulation:
-    """One run."""
+    """A `Simulation` is one seeded run."""
 
     def __init__(self, seed: int, bug: Bug | None = None, trace: Callable[[str], None] | None = None) -> None:
         self.counts: Counter[str] = Counter()
@@ -182,7 +183,7 @@ class Simulation:
         self._is_killed = False
 
     def run(self) -> None:
-        """Raises Violation."""
+        """Run the random steps and a final restart, checking the rows after each. Raises Violation."""
         with ExitStack() as stack:
             folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
             self._logs, self._files = folder / "wal", folder / "files"
@@ -322,11 +323,14 @@ class Simulation:
                 self._count("commit on the loop" if task.gi_frame is None else "commit moved to a thread")
                 complete(task)
                 self._committed += self._in_progress.pop(0)
-            for append in appends:  # The writer is late for those that have moved to a thread.
+            for append in appends:  # The WAL writer runs late for commits that moved to a thread.
                 append()
 
     def _step_on_loop(self, task):
-        """Return what a task waits for next, or BLOCKING if it has ended."""
+        """Advance a commit task by one step, and return what it waits for next, or BLOCKING if it has ended.
+
+        Raises Violation if the step would block the event loop.
+        """
 
         def check(is_over):
             if not is_over:
@@ -339,7 +343,7 @@ class Simulation:
             return next(task, BLOCKING)
 
     def _log_commit(self, pool: ThreadPoolExecutor, releases: ExitStack) -> Future[Any] | None:
-        """Start a commit that stops after its record is appended; None if the disk was full."""
+        """Start a commit that stops after its WAL append. Return its future, or None if the disk was full."""
         transaction, rows = self._open.pop()
         stopped, released = threading.Event(), threading.Event()
 

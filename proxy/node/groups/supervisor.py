@@ -80,7 +80,10 @@ class Supervisor:
         self._repeating.interval_s = _STEADY_POLL_S if is_steady else _POLL_S
 
     def _stop(self, ids: list[str]) -> None:
-        """Stop processes one at a time: a transaction paused by one's quiesce would keep another from draining."""
+        """Stop the given replication groups' child processes, and wait for each to exit.
+
+        They stop one at a time, because a transaction paused by one's quiesce would keep another from draining.
+        """
         for process in [self._processes.pop(id_) for id_ in ids]:
             process.ask_to_stop()
             process.wait()

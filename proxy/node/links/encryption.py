@@ -93,7 +93,7 @@ class Encryption:
         return plain
 
     async def close(self) -> None:
-        """End all connections at once."""
+        """Abort all of the node's TLS connections, and wait about a second at most for them to close."""
         for _ in range(_CLOSE_POLLS):
             # Abort in every round, because an abandoned handshake may have completed meanwhile.
             for end in list(self._open):

@@ -67,7 +67,10 @@ class Link:
         return self._short is not None
 
     def send(self, channel: int, payload: bytes, *, in_order: bool) -> None:
-        """Send a message on a best-effort basis, from any thread. `in_order` queues a short one after long ones."""
+        """Send a message to the peer on a best-effort basis, from any thread.
+
+        `in_order` queues a short message after the long ones, which it could otherwise overtake.
+        """
         wire = self._bulk if in_order or len(payload) > SHORT_BYTES else self._short
         if wire is None or not wire.send(channel, payload):
             self._contact.dropped += 1

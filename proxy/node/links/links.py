@@ -322,7 +322,10 @@ class Links:
         return self._wait_for(dial())
 
     def _wait_for(self, work: Coroutine[Any, Any, T]) -> T:
-        """Run a coroutine on the event loop and wait for its result."""
+        """Run a coroutine on the event loop from another thread, and return its result.
+
+        Raises OperationalError (57P01) if the node is shutting down.
+        """
         invariant(
             threading.current_thread() is not self._thread, "a message handler waits for its own thread"
         )

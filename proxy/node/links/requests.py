@@ -123,7 +123,10 @@ class Answer(Iterator[bytes]):
 
 
 def ask(sock: socket.socket, request: bytes, timeout_s: float) -> Answer:
-    """Send a request and return the response, which owns the socket. `timeout_s` applies to each piece."""
+    """Send a request to a peer over a connected socket, and return the streamed response, which owns the socket.
+
+    `timeout_s` limits the wait for each piece of the response.
+    """
     answer = Answer(sock)
     sock.settimeout(timeout_s)
     with _translate_socket_errors():

@@ -171,7 +171,10 @@ class CsvReader(LineReader):
         return (value, may_be_null and value == self._null), position, newlines
 
     def may_be_plain(self, block: bytes) -> bool:
-        """Return whether quotes are where Arrow's reader expects them, and all columns treat NULL alike."""
+        """Return whether Arrow's fast CSV reader may parse a block.
+
+        Quotes must be where that reader expects them, and no column may have FORCE_NULL or FORCE_NOT_NULL.
+        """
         if any(self._never_null) or any(self._null_in_quotes):
             return False
         if self._quote not in block:
@@ -198,7 +201,10 @@ class CsvReader(LineReader):
         return read_arrow(block, names, self._options, self._newline, quote=True)
 
     def lines(self, block: bytes, count: int) -> pa.Array | None:
-        """Return the number of each row's last line, or None if the block does not have `count` rows."""
+        """Return the input line number on which each CSV row of a block ends, and advance the line counter.
+
+        Return None if the block does not have `count` rows.
+        """
         import numpy as np
 
         if self._quote not in block:

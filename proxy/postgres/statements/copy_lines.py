@@ -116,7 +116,7 @@ class LineReader:
     def error(
         self, line: int, message: str, *, column: str | None = None, sqlstate: str = "22P04"
     ) -> DataError:
-        """Return the error for an invalid line."""
+        """Return a DataError for an invalid line of COPY data, naming the table, the line and any column."""
         return bad_line(self._table, line, message, column=column, sqlstate=sqlstate)
 
     def _recoded(self, data: bytes, *, last: bool) -> bytes:

@@ -91,7 +91,10 @@ class CopyIn(Statement):
         self._read(data, last=False)
 
     def finish(self) -> int:
-        """Insert the spooled rows and return their count. If it raises errors.Error, no row is inserted."""
+        """Finish COPY FROM STDIN: parse the remaining data, insert all buffered rows, and return their count.
+
+        If this raises errors.Error, no row is inserted.
+        """
         self._read(b"", last=True)
         if blank := self._reader.blank_lines if isinstance(self._reader, CsvReader) else []:
             self._state.tell(skipped(f'COPY "{self._text.name[-1]}"', len(blank), min(blank)))
@@ -128,7 +131,7 @@ class CopyIn(Statement):
             self._state.tell(column_order_notice(f'COPY "{self._text.name[-1]}"', header, names, hint))
 
     def abort(self) -> None:
-        """Discard the spool and ignore further data."""
+        """Discard the buffered rows of a COPY FROM STDIN, and ignore further data. The transaction is not affected."""
         if self._spool is not None:
             self._spool.close()
         self._reader = self._spool = None

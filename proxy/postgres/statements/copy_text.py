@@ -78,7 +78,7 @@ class TextReader(LineReader):
                 return fields
 
     def may_be_plain(self, block: bytes) -> bool:
-        """Return whether the block has no escaped delimiter or newline."""
+        """Return whether Arrow's fast CSV reader may parse a block, which must have no escaped delimiter or newline."""
         escaped = (b"\\" + special for special in (self._delimiter, b"\n", b"\r"))
         return b"\\" not in block or not any(each in block for each in escaped)
 

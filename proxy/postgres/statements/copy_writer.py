@@ -56,7 +56,7 @@ class RowWriter:
         self._before = self.signature
 
     def start(self) -> bytes:
-        """Return the header message, or no bytes if there is no header."""
+        """Return the CopyData message with the column names. This default has no header, and returns no bytes."""
         return b""
 
     def rows(self, rows: Sequence[Row]) -> bytes:
@@ -121,7 +121,7 @@ class TextWriter(RowWriter):
         self._special = "[\\\\\b\f\n\r\t\v" + re.escape(options.delimiter) + "]"
 
     def start(self) -> bytes:
-        """Return the header message, or no bytes if no header was requested."""
+        """Return the CopyData message with the column names, or no bytes without the HEADER option."""
         if not self._options.header:
             return b""
         return self._messages([pa.array([name.encode()], pa.large_binary()) for name in self._names])
@@ -160,7 +160,7 @@ class CsvWriter(TextWriter):
         self._forced = [ALL_COLUMNS in forced or column.name.lower() in forced for column in columns]
 
     def start(self) -> bytes:
-        """Return the header message, if any. FORCE_QUOTE does not apply to it."""
+        """Return the CopyData message with the column names, or no bytes without HEADER. FORCE_QUOTE is ignored."""
         forced, self._forced = self._forced, [False] * len(self._forced)
         names = super().start()
         self._forced = forced

@@ -65,7 +65,10 @@ def begins_or_ends(sql: str) -> bool:
 
 
 def find_discard(state: ClientState, sql: str) -> Statement:
-    """Parse DISCARD ALL | PLANS | SEQUENCES | TEMP | TEMPORARY. Raises ProgrammingError."""
+    """Parse DISCARD ALL, PLANS, SEQUENCES or TEMP into an executable statement. Raises ProgrammingError.
+
+    Discarding plans or sequences is a no-op.
+    """
     words = Words(sql, "DISCARD ALL | PLANS | SEQUENCES | TEMP | TEMPORARY")
     words.expect("DISCARD")
     what = words.take_one("ALL", "PLANS", "SEQUENCES", "TEMP", "TEMPORARY")

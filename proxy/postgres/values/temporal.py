@@ -30,7 +30,7 @@ _MICROSECOND = timedelta(microseconds=1)
 
 
 def date_text(days: int) -> str:
-    """Format a date given in days since 1970."""
+    """Format days since 1970 as PostgreSQL's ISO date text, including `infinity` and BC dates."""
     if abs(days) == INFINITE_DAYS:
         return "infinity" if days > 0 else "-infinity"
     year, rest = _civil(days)
@@ -161,7 +161,7 @@ def parse_date(text: str) -> int | None:
 
 
 def parse_timestamp(text: str) -> tuple[int, int | None] | None:
-    """Parse a timestamp into its local time and its UTC offset in seconds, which is None if absent.
+    """Parse a timestamp into local microseconds since 1970 and its UTC offset in seconds, which is None if absent.
 
     Return None for an unknown format. Raises ValueError if the date or time does not exist.
     """
@@ -261,7 +261,10 @@ def _with_era(year: int, rest: str) -> str:
 
 
 def _offset_us(micros: int, zone: tzinfo) -> int:
-    """Return a zone's UTC offset. A year outside Python's range uses its equivalent in another 400-year cycle."""
+    """Return a time zone's UTC offset in microseconds at the given timestamp.
+
+    A year outside Python's range uses its equivalent in another 400-year cycle.
+    """
     cycle_us = _CYCLE_DAYS * DAY_US
     near = micros
     if not _FIRST_US + DAY_US <= micros <= _LAST_US - DAY_US:
