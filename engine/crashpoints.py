@@ -72,14 +72,14 @@ def _die_if_due(name: str, armed: str) -> None:
         with suppress(FileNotFoundError):
             Path(armed[1:], name).unlink()
             os.kill(os.getpid(), signal.SIGKILL)
-    elif name == armed and next(_reached) == _due:
+    elif name == armed and next(_hit_counter) == _target_hits:
         os.kill(os.getpid(), signal.SIGKILL)
 
 
 _armed: str | None = None
-_due = 0
-_reached = itertools.count(1)  # next() is atomic, so two threads never get the same count.
+_target_hits = 0
+_hit_counter = itertools.count(1)  # next() is atomic, so two threads never get the same count.
 if os.environ.get(VARIABLE, "").startswith("@"):
     _armed = os.environ[VARIABLE]
 elif VARIABLE in os.environ:
-    _armed, _due = parse(os.environ[VARIABLE])
+    _armed, _target_hits = parse(os.environ[VARIABLE])

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from .admin.measurements.metrics import DATABASE_METRICS
 from .catalog.model import Table, UniqueKey
-from .dispatch.reconnection import when_up
+from .dispatch.reconnection import connect_when_up
 from .errors import InterfaceError, OperationalError, ProgrammingError
 from .forking import guard_against_fork
 from .gateway.gateway import Gateway
@@ -55,14 +55,14 @@ class Database:
         self.gateway = gateway
         self._plans: PlanCache | None = None
         self._sessions: list[Session] = []
-        self._numbers: Iterator[int] = itertools.count(1) if main is None else main._numbers
+        self._session_numbers: Iterator[int] = itertools.count(1) if main is None else main._session_numbers
         """The databases of a server share the session counter, because clients cancel statements by session number."""
         self._main = main
         self._closed = False
         self._lock = threading.Lock()
         guard_against_fork(self)
         gateway.open_alerts_session = self._alerts_session
-        gateway.moot_alerts = partial(_inactive_alerts, gateway)
+        gateway.inactive_alerts = partial(_inactive_alerts, gateway)
         gateway.monitor.watch(DATABASE_METRICS, gateway)
         gateway.open_session = self._internal_session
         gateway.statistics.locate = partial(_locate, gateway)
@@ -73,9 +73,9 @@ class Database:
         gateway.transactions.on_changed = gateway.compactor.wake
         gateway.catalogs.on_tables = gateway.compactor.wake_for_sorted
         gateway.catalogs.on_options = self._wake_jobs
-        gateway.catalogs.on_archive = self._follow_archive
+        gateway.catalogs.on_archive = self._apply_archive_settings
         if gateway.catalog.archive.location:
-            self._follow_archive()
+            self._apply_archive_settings()
         self._resume()
         if gateway.catalog.standby is not None:
             from .backup.standby.standby import Standby  # Imported lazily: few databases are standbys.
@@ -148,14 +148,14 @@ class Database:
         """Open a session for `client`. None stands for the program that embeds the database."""
         if self._closed:
             raise InterfaceError("the database is closed")
-        return when_up(self.gateway, lambda _: self._new_session(client))
+        return connect_when_up(self.gateway, lambda _: self._new_session(client))
 
     def _new_session(self, client: Client | None) -> Session:
         """Create and register a session under the next number. Raises InterfaceError after `close`."""
         with self._lock:
             if self._closed:
                 raise InterfaceError("the database is closed")
-            session = Session(self, f"s{next(self._numbers)}", client)
+            session = Session(self, f"s{next(self._session_numbers)}", client)
             self._sessions = [known for known in self._sessions if not known.closed]
             self._sessions.append(session)
             return session
@@ -212,7 +212,7 @@ class Database:
 
         return SubscriptionService(gateway, self.session)
 
-    def _follow_archive(self) -> None:
+    def _apply_archive_settings(self) -> None:
         """Start or stop WAL archiving to match the catalog's archive settings."""
         from .backup.archiver import Archiver  # Imported lazily: few databases have an archive.
 

@@ -18,13 +18,13 @@ from .errors import InterfaceError
 _guarded: WeakKeyDictionary[Any, Callable[[Any], None] | None] = WeakKeyDictionary()
 
 
-def guard_against_fork(thing: Any, release: Callable[[Any], None] | None = None) -> None:
+def guard_against_fork(instance: Any, release: Callable[[Any], None] | None = None) -> None:
     """Register an object that a forked child must not use.
 
     `release` is called in the child to drop its copies of resources, such as descriptors. It must not affect the
     parent.
     """
-    _guarded[thing] = release
+    _guarded[instance] = release
 
 
 class _Inherited:
@@ -64,7 +64,7 @@ def _fork_error() -> InterfaceError:
     )
 
 
-def disable_inherited(thing: Any) -> None:
+def disable_inherited(instance: Any) -> None:
     """Make an inherited object raise InterfaceError on use in a forked child, and never be freed.
 
     Release callbacks use this for unregistered objects.
@@ -72,20 +72,20 @@ def disable_inherited(thing: Any) -> None:
     import ctypes
 
     # The object must never be freed, even at exit: DuckDB would wait for threads that the child does not have.
-    ctypes.pythonapi.Py_IncRef(ctypes.py_object(thing))
-    if hasattr(thing, "__dict__"):  # DuckDB's objects have no __dict__, and only our objects call them.
-        kind = type(thing)
-        thing.__class__ = type(kind.__name__, (_Inherited, kind), {})
+    ctypes.pythonapi.Py_IncRef(ctypes.py_object(instance))
+    if hasattr(instance, "__dict__"):  # DuckDB's objects have no __dict__, and only our objects call them.
+        kind = type(instance)
+        instance.__class__ = type(kind.__name__, (_Inherited, kind), {})
 
 
-def _in_child() -> None:
+def _disable_all_in_child() -> None:
     """Release and disable every guarded object. This runs in the child right after a fork."""
-    things = dict(_guarded)
+    instances = dict(_guarded)
     _guarded.clear()
-    for thing, release in things.items():
+    for instance, release in instances.items():
         if release is not None:
-            release(thing)
-        disable_inherited(thing)
+            release(instance)
+        disable_inherited(instance)
 
 
-os.register_at_fork(after_in_child=_in_child)
+os.register_at_fork(after_in_child=_disable_all_in_child)

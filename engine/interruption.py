@@ -254,12 +254,12 @@ class Running:
         """
         self.was_decided = True
         if self._state is _State.STOPPABLE and not is_stoppable:
-            self._become(_State.DECIDED)
+            self._set_state(_State.DECIDED)
 
     def allow_cancel(self) -> None:
         """Make the statement cancelable again for a reversible step. Raises QueryCanceledError if it was canceled."""
         if self._state is _State.DECIDED:
-            self._become(_State.STOPPABLE)
+            self._set_state(_State.STOPPABLE)
         self.check()
 
     def hold(self) -> _State:
@@ -320,7 +320,7 @@ class Running:
                 self._noticed_cpu_s = self.cpu_s
             self._state = _State.OVER
 
-    def _become(self, state: _State) -> None:
+    def _set_state(self, state: _State) -> None:
         """Set the cancellation state under the lock."""
         with self._lock:
             self._state = state
@@ -361,7 +361,7 @@ def is_cancel_requested() -> bool:
     return running is not None and running.error is not None
 
 
-def decide() -> None:
+def forbid_cancel() -> None:
     """Make this thread's statement uncancelable, before it takes an irreversible step.
 
     Raises QueryCanceledError if it was already canceled.
@@ -381,7 +381,7 @@ def note_commit(*, is_stoppable: bool = False) -> None:
         running.note_commit(is_stoppable=is_stoppable)
 
 
-def renew() -> None:
+def reset_cancel() -> None:
     """Clear the cancellation state of this thread's statement, which was rolled back and will be retried."""
     running = _current.get()
     if running is not None:
@@ -418,7 +418,7 @@ def wake_on_cancel(wake: Callable[[], None]) -> AbstractContextManager[None]:
     return nullcontext() if running is None else running.wake_on_cancel(wake)
 
 
-def notice() -> QueryCanceledError | None:
+def acknowledge_cancel() -> QueryCanceledError | None:
     """Acknowledge an interrupt of DuckDB. Return the statement's cancellation error, or None if it has none."""
     running = _current.get()
     if running is None or running.error is None:
@@ -459,12 +459,12 @@ class Watchdog:
 
     def reset(self) -> None:
         """Forget all deadlines and the thread, which does not exist in a forked child."""
-        self._due: dict[Expiring, float] = {}
+        self._deadlines: dict[Expiring, float] = {}
         self._changed = threading.Condition()
         self._wakes_at = 0.0
         self._alive = False
 
-    def watch(self, one: Expiring, at: float) -> None:
+    def watch(self, target: Expiring, at: float) -> None:
         """Schedule an object to expire at `at` (`time.monotonic`). Raises OperationalError if no thread can start."""
         with self._changed:
             if not self._alive:
@@ -472,32 +472,32 @@ class Watchdog:
                 self._alive = True
             elif at < self._wakes_at:
                 self._changed.notify()
-            self._due[one] = at
+            self._deadlines[target] = at
 
-    def forget(self, one: Expiring) -> None:
+    def forget(self, target: Expiring) -> None:
         """Cancel an object's deadline. Its `expire` may be running concurrently."""
         with self._changed:
-            self._due.pop(one, None)
+            self._deadlines.pop(target, None)
 
     def _run(self) -> None:
         """Call `expire` on each object at its deadline, until the watchdog has been idle for a while."""
         while (expired := self._next()) is not None:
-            for one in expired:
-                one.expire()
+            for target in expired:
+                target.expire()
 
     def _next(self) -> list[Expiring] | None:
         """Wait for the next deadline and return the expired objects, or None after being idle for a while."""
         with self._changed:
             now = time.monotonic()
-            self._wakes_at = min(self._due.values(), default=now + _LINGER_S)
-            came = self._wakes_at <= now or self._changed.wait(self._wakes_at - now)
-            if not came and not self._due:
+            self._wakes_at = min(self._deadlines.values(), default=now + _LINGER_S)
+            is_woken = self._wakes_at <= now or self._changed.wait(self._wakes_at - now)
+            if not is_woken and not self._deadlines:
                 self._alive = False
                 return None
             now = time.monotonic()
-            expired = [one for one, at in self._due.items() if at <= now]
-            for one in expired:
-                del self._due[one]
+            expired = [target for target, at in self._deadlines.items() if at <= now]
+            for target in expired:
+                del self._deadlines[target]
             return expired
 
 

@@ -86,19 +86,19 @@ _VERSION_ATTRIBUTES = ("__replace__",) if sys.version_info >= (3, 13) else ()
 class _Blueprint:
     """A blueprint builds `made`, a slotted copy of a class with stand-ins for what `dataclasses` would add."""
 
-    def __init__(self, written: type, *, frozen: bool, eq: bool) -> None:
-        self._written, self._frozen, self._eq = written, frozen, eq
-        self._body = {k: v for k, v in vars(written).items() if k not in ("__dict__", "__weakref__")}
-        self._body["__qualname__"] = written.__qualname__
+    def __init__(self, original: type, *, frozen: bool, eq: bool) -> None:
+        self._original, self._frozen, self._eq = original, frozen, eq
+        self._body = {k: v for k, v in vars(original).items() if k not in ("__dict__", "__weakref__")}
+        self._body["__qualname__"] = original.__qualname__
         # Without a docstring, `dataclasses` would inspect the class's signature to generate one.
-        self._body["__doc__"] = written.__doc__ or written.__name__
-        fields = tuple(name for name, kind in written.__annotations__.items() if not _is_class_var(kind))
+        self._body["__doc__"] = original.__doc__ or original.__name__
+        fields = tuple(name for name, kind in original.__annotations__.items() if not _is_class_var(kind))
         self._added = [*_COMMON_ATTRIBUTES, *_VERSION_ATTRIBUTES, *(_FROZEN_ATTRIBUTES if frozen else ())]
         if eq:
             self._added += ["__eq__", "__hash__"] if frozen else ["__eq__"]
-        stand_ins = {name: _StandIn(self, name) for name in self._added}
+        placeholders = {name: _Placeholder(self, name) for name in self._added}
         own = {name: value for name, value in self._body.items() if name not in fields}
-        self.made = self._class({**stand_ins, **own, "__slots__": fields})
+        self.made = self._class({**placeholders, **own, "__slots__": fields})
 
     def complete(self, wanted: str) -> None:
         """Generate a deferred dataclass method, and install it on the class in place of its placeholder.
@@ -107,13 +107,13 @@ class _Blueprint:
         """
         found: dict[str, object]
         if wanted == "__init__":
-            found = {wanted: _initializer(self.made, self._fields(), frozen=self._frozen)}
+            found = {wanted: _compile_init(self.made, self._fields(), frozen=self._frozen)}
         else:
             options = {"init": False, "frozen": self._frozen, "eq": self._eq, "slots": True}
             twin = dataclasses.dataclass(**options)(self._class(self._body))
             found = {name: vars(twin)[name] for name in self._added if name != "__init__"}
         for name, value in found.items():
-            if isinstance(vars(self.made)[name], _StandIn):
+            if isinstance(vars(self.made)[name], _Placeholder):
                 setattr(self.made, name, value)
 
     def _fields(self) -> dict[str, dataclasses.Field[Any]]:
@@ -126,10 +126,10 @@ class _Blueprint:
 
     def _class(self, body: dict[str, Any]) -> Any:
         """Create a class from `body`, with the original's name, bases and metaclass."""
-        return type(self._written)(self._written.__name__, self._written.__bases__, body)
+        return type(self._original)(self._original.__name__, self._original.__bases__, body)
 
 
-class _StandIn:
+class _Placeholder:
     """This descriptor replaces itself with the real class attribute on first lookup."""
 
     def __init__(self, blueprint: _Blueprint, name: str) -> None:
@@ -153,33 +153,33 @@ class _FromFactory:
         return "<factory>"
 
 
-def _initializer(made: type, fields: Mapping[str, dataclasses.Field[Any]], *, frozen: bool) -> object:
+def _compile_init(made: type, fields: Mapping[str, dataclasses.Field[Any]], *, frozen: bool) -> object:
     """Compile the `__init__` of a class with slots.
 
     `dataclasses` generates it only together with the other methods of a frozen class. This version also avoids looking
     up the slots on each call, so instances take a third less time to create.
     """
-    known: dict[str, Any] = {"_from_factory": _FromFactory(), "__name__": made.__module__}
-    by_place, lines = ["_self"], []
-    by_name: list[str] = []
+    namespace: dict[str, Any] = {"_from_factory": _FromFactory(), "__name__": made.__module__}
+    positional, lines = ["_self"], []
+    keyword_only: list[str] = []
     for name, field in fields.items():
         value = parameter = name
         if field.default_factory is not dataclasses.MISSING:
-            known[f"_make_{name}"], parameter = field.default_factory, f"{name}=_from_factory"
+            namespace[f"_make_{name}"], parameter = field.default_factory, f"{name}=_from_factory"
             value = f"_make_{name}()" + (f" if {name} is _from_factory else {name}" if field.init else "")
         elif field.default is not dataclasses.MISSING:
-            known[f"_default_{name}"], parameter = field.default, f"{name}=_default_{name}"
+            namespace[f"_default_{name}"], parameter = field.default, f"{name}=_default_{name}"
             value = name if field.init else f"_default_{name}"
         elif not field.init:
             continue
         if field.init:
-            (by_name if field.kw_only is True else by_place).append(parameter)
-        known[f"_set_{name}"] = vars(made)[name].__set__
+            (keyword_only if field.kw_only is True else positional).append(parameter)
+        namespace[f"_set_{name}"] = vars(made)[name].__set__
         lines.append(f"_set_{name}(_self, {value})" if frozen else f"_self.{name} = {value}")
     lines.append("_self.__post_init__()" if hasattr(made, "__post_init__") else "pass")
-    parameters = [*by_place, "*", *by_name] if by_name else by_place
-    exec(f"def __init__({', '.join(parameters)}): {'; '.join(lines)}", known)
-    function = known["__init__"]
+    parameters = [*positional, "*", *keyword_only] if keyword_only else positional
+    exec(f"def __init__({', '.join(parameters)}): {'; '.join(lines)}", namespace)
+    function = namespace["__init__"]
     function.__qualname__ = f"{made.__qualname__}.__init__"
     types = {name: made.__annotations__[name] for name, field in fields.items() if field.init}
     function.__annotations__ = {**types, "return": None}

@@ -48,14 +48,14 @@ def _close_instance(gateway: Gateway) -> None:
 
     Raises DirectoryInUseError if a statement still uses them after `RELEASE_WAIT_S`.
     """
-    ends_s = time.monotonic() + RELEASE_WAIT_S
+    deadline_s = time.monotonic() + RELEASE_WAIT_S
     gateway.transactions.memory.attach(None, gateway.transactions.memory.setting)
     while True:
         for session in gateway.sessions.members():
             session.abort_for_restart()
         if duck.try_close(gateway.instance_in_any_state):
             break
-        if time.monotonic() > ends_s:
+        if time.monotonic() > deadline_s:
             raise DirectoryInUseError("a statement that was canceled is still using the shard files")
         time.sleep(_POLL_S)
     gc.collect()  # The traceback of an error may refer to an Arrow stream.

@@ -22,7 +22,7 @@ from .storage.archive.objects import Objects
 from .storage.archive.timeline import BaseBackup, timelines
 
 _TRANSACTION = re.compile(r"[0-9a-f]{16}-[0-9a-f]{4}-[0-9a-f]{8}")
-_Place = str | os.PathLike[str]
+_Location = str | os.PathLike[str]
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,14 +39,14 @@ class Listed:
 
 
 def restore(
-    archive: _Place,
-    path: _Place,
+    archive: _Location,
+    path: _Location,
     *,
     to: str | datetime | None = None,
     before: str | None = None,
     follow: bool = False,
     timeline: str | None = None,
-    key_file: _Place | None = None,
+    key_file: _Location | None = None,
     threads: int | None = None,
     memory_limit: str | None = None,
 ) -> Restoration:
@@ -79,7 +79,7 @@ def restore(
             threads=threads,
             memory_limit=memory_limit,
         )
-    objects = Objects.open(os.fspath(archive), key).patient(interruption.check)
+    objects = Objects.open(os.fspath(archive), key).with_retries(interruption.check)
     transaction = before if to is None else to if _TRANSACTION.fullmatch(str(to)) else None
     if transaction is not None:
         found, position = position_of(objects, str(transaction), timeline)
@@ -91,7 +91,7 @@ def restore(
 
 
 def list_backups(
-    archive: _Place, *, timeline: str | None = None, key_file: _Place | None = None
+    archive: _Location, *, timeline: str | None = None, key_file: _Location | None = None
 ) -> list[Listed]:
     """List an archive's base backups, oldest first, the groups' after their cluster's. Raises duckraft.Error."""
     key = None if key_file is None else os.fspath(key_file)

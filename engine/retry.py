@@ -21,13 +21,13 @@ class Retry:
     """This holds the deadline of one loop. A loop that does work between its attempts uses it directly."""
 
     def __init__(self, timeout_s: float | None, pause_s: float = _PAUSE_S) -> None:
-        self._ends_s = math.inf if timeout_s is None else time.monotonic() + timeout_s
+        self._deadline_s = math.inf if timeout_s is None else time.monotonic() + timeout_s
         self._pause_s = pause_s
 
     @property
     def is_over(self) -> bool:
         """Return whether the deadline has passed."""
-        return time.monotonic() >= self._ends_s
+        return time.monotonic() >= self._deadline_s
 
     def pause(self) -> None:
         """Wait before the next attempt. Raises QueryCanceledError."""

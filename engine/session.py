@@ -36,7 +36,7 @@ from .executor.privileges import permission
 from .executor.queries import fragments, queries
 from .executor.remote.read_consistency import catch_up
 from .executor.settings import emulated_settings, invalidation, on_commit, paths, profiling
-from .gateway.results.query_start import Always, WantsArrow
+from .gateway.results.query_start import AlwaysArrow, WantsArrow
 from .gateway.results.result import Result
 from .gateway.services.sessions import Client
 from .interruption import Running
@@ -71,7 +71,7 @@ _NAMES_BY_STRING = re.compile(
     rf"|\s*show\s+(?:{'|'.join(UNRESERVED_LISTS)})\b"
 )
 """This matches statements that may name a table by a string literal, or by the keyword of a SHOW list."""
-_REMEMBERED_RERUNS = 32
+_MAX_RERUN_HASHES = 32
 _SCAN_LIMIT_CHARS = 20_000
 """Text beyond this many characters is assumed to contain only values."""
 
@@ -128,9 +128,9 @@ class Session(StatementLifecycle, DeprecatedLookups):
         self.context = Context(database.gateway, lambda: database.plans, pipeline.run, name)
         self.context.client = self.client
         self.context.translate_nested = self._translate_and_resolve
-        self.context.in_duckdb = self._in_duckdb
+        self.context.in_duckdb = self._to_duckdb_sql
         self.context.resolved = self._resolved
-        self.context.to_bind = self._to_bind
+        self.context.to_bind = self._bindable_sql
         self.context.subscribe = _subscribe
         self.is_counted = True
         """The session's statements are reported to the monitor if this is true."""
@@ -156,19 +156,19 @@ class Session(StatementLifecycle, DeprecatedLookups):
 
         `parameters` is a sequence for `?` and `$1`, or a mapping for `$name`. `rows` can be read once, as the table
         `INPUT_ROWS`. `arrow` decides from a query's columns whether to return Arrow; a known single-shard query honours
-        only `query_start.Always`. `written` is the client's text, if `sql` is its rewrite in DuckDB's dialect.
+        only `query_start.AlwaysArrow`. `written` is the client's text, if `sql` is its rewrite in DuckDB's dialect.
         """
         if self._closed:
             raise InterfaceError("the session is closed")
         if not isinstance(sql, str):
             raise TypeError(f"statement must be a str, not {type(sql).__name__}")
         self.resume()
-        is_alone = rows is None and self.transaction is None
+        is_autocommit = rows is None and self.transaction is None
         try:
             return self._execute(sql, parameters, rows, arrow, written)
         except QueryCanceledError as error:
             was_aborted = self._reconnection.is_due() and error.sqlstate == "40001"
-            if not (was_aborted and is_alone and is_repeatable(self.context, Statement(sql))):
+            if not (was_aborted and is_autocommit and is_repeatable(self.context, Statement(sql))):
                 raise
         self.resume()  # A restart of DuckDB aborted the statement, which is retried once.
         return self._execute(sql, parameters, rows, arrow, written)
@@ -214,7 +214,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         is_translated: bool,
     ) -> tuple[str, Result]:
         """Translate and run a statement, and return its final text and its result."""
-        execution, was_alone = self.context.execution, not self.in_transaction
+        execution, was_autocommit = self.context.execution, not self.in_transaction
         try:
             if self._closed:
                 raise InterfaceError("the session was closed concurrently")
@@ -237,10 +237,10 @@ class Session(StatementLifecycle, DeprecatedLookups):
             self.context.notices.clear()
             execution.fail(error)
             running.end()
-            if was_alone and self.in_transaction:  # The client would not know that it must roll back.
+            if was_autocommit and self.in_transaction:  # The client would not know that it must roll back.
                 with suppress(Error):
                     self.context.connections.transactions.roll_back()
-            if (reported := self._reported(running, error)) is error:
+            if (reported := self._client_error(running, error)) is error:
                 raise
             raise reported from (error if is_bug(error) else None)
         finally:
@@ -261,8 +261,8 @@ class Session(StatementLifecycle, DeprecatedLookups):
             if result.tag == "SELECT" and result.runs_again and not result.comes_as_arrow:
                 result.again = partial(self._execute_again, sql, parameters, written)
                 result.query = sql
-        if profiling.FORMAT in self.context.kept:
-            profiling.watch(self.context, sql, result)
+        if profiling.FORMAT in self.context.emulated_settings:
+            profiling.write_when_finished(self.context, sql, result)
         if result.streaming:
             self._results.add(result)
 
@@ -307,8 +307,8 @@ class Session(StatementLifecycle, DeprecatedLookups):
     def _execute_again(self, sql: str, parameters: Parameters, written: str, types: Sequence[str]) -> Result:
         """Rerun a query to get Arrow of the given types, without repeating its notices."""
         notices = self.take_notices()
-        self.context.rerun_for_arrow = (hash(sql), *self.context.rerun_for_arrow)[:_REMEMBERED_RERUNS]
-        result = self.execute(sql, parameters, arrow=Always(types), written=written)
+        self.context.rerun_for_arrow = (hash(sql), *self.context.rerun_for_arrow)[:_MAX_RERUN_HASHES]
+        result = self.execute(sql, parameters, arrow=AlwaysArrow(types), written=written)
         self.context.notices.clear()
         self.context.notices.extend(notices)
         return result
@@ -351,7 +351,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
     def _run_resolved(self, sql: str, parameters: Parameters, rows: pa.RecordBatchReader | None) -> Result:
         """Run resolved SQL through the pipeline, with any uploaded `rows` readable as a table."""
         context = self.context
-        if rows is None and not context.kept:
+        if rows is None and not context.emulated_settings:
             return context.run(sql, parameters)
         if rows is not None and self.client.node:
             if isinstance(received := fragments.receive_rows(context, sql, rows), Result):
@@ -365,9 +365,9 @@ class Session(StatementLifecycle, DeprecatedLookups):
     def resolution(self, sql: str, *, only_names: bool = False) -> Translation | None:
         """Rewrite SQL to need no session search path or settings. None means unchanged. Raises errors.Error."""
         context = self.context
-        is_usual = context.search_path is None and not context.kept
+        has_defaults = context.search_path is None and not context.emulated_settings
         if self.client.node or (
-            is_usual
+            has_defaults
             and _NAMES_BY_STRING.match(sql) is None
             and (only_names or _SESSION_FUNCTIONS.search(sql, 0, _SCAN_LIMIT_CHARS) is None)
         ):
@@ -388,9 +388,9 @@ class Session(StatementLifecycle, DeprecatedLookups):
 
         The list is empty after `SET python_enable_replacements = false`, and in a failed transaction.
         """
-        is_off = self.context.kept.get(emulated_settings.REPLACEMENTS) == emulated_settings.Value(
-            "false", "BOOLEAN"
-        )
+        is_off = self.context.emulated_settings.get(
+            emulated_settings.REPLACEMENTS
+        ) == emulated_settings.Value("false", "BOOLEAN")
         if is_off or self.transaction_state == "failed":
             return []
         self.set_aside()
@@ -411,7 +411,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         """Set the search path, whether or not its schemas exist. Raises errors.Error."""
         if path is not self.context.search_path:
             self.set_aside()
-            paths.take_path(self.context, path)
+            paths.store_path(self.context, path)
 
     def _prepare_lookup(self) -> None:
         """Let the replica catch up and detach the open result, so that a name can be looked up."""
@@ -428,7 +428,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         self.resume()
         return translation(self.context, sql, parameters)
 
-    def _to_bind(self, sql: str) -> str:
+    def _bindable_sql(self, sql: str) -> str:
         """Return SQL with PostgreSQL-only syntax and names rewritten for DuckDB to bind. Raises errors.Error."""
         from .postgres.dialect.translation import in_duckdb
 
@@ -436,13 +436,13 @@ class Session(StatementLifecycle, DeprecatedLookups):
             self.set_aside()  # Binding needs the connection that the open result reads from.
         return self._resolved(sql if (made := in_duckdb(sql, self.context.dialect)) is None else made.text)
 
-    def _in_duckdb(self, sql: str) -> str:
+    def _to_duckdb_sql(self, sql: str) -> str:
         """Return SQL translated from the session's dialect to DuckDB's, or unchanged if it needs no translation."""
         return sql if (translation := self.translation(sql)) is None else translation.text
 
     def _translate_and_resolve(self, sql: str) -> str:
         """Translate a client's SQL to DuckDB's dialect and resolve its names. Raises errors.Error."""
-        return self._resolved(self._in_duckdb(sql))
+        return self._resolved(self._to_duckdb_sql(sql))
 
     def _resolved(self, sql: str) -> str:
         """Return SQL rewritten so that it does not depend on the session's search path or settings."""

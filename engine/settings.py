@@ -19,14 +19,14 @@ from .parser.consistency import Consistency
 from .parser.dialect import Dialect
 from .parser.isolation import Isolation, isolation_level
 from .parser.setting_values import (
-    Values,
+    SettingType,
     boolean,
     duration,
+    http_url,
     masked_url,
     matching,
     one_of,
     size_bytes,
-    web_address,
 )
 
 REVOCABLE_READS = "duckraft_revocable_reads"
@@ -36,9 +36,9 @@ ALL_NODES = "all"
 UNNAMED = "none"
 HEARTBEATS_MISSED = 3
 """The failure timeout spans at least this many heartbeats, so that one late heartbeat causes no failover."""
-FAILURE_TIMEOUT_LEAST_MS = 100
+MIN_FAILURE_TIMEOUT_MS = 100
 """No node joins an election sooner than this, whichever value of the setting it knows."""
-_NAME_CHARACTERS_MAX = 63
+_MAX_NAME_CHARS = 63
 _MODE = regex(r"\s*(?:(sync|async)|semi[ _-]?sync\s*(?:\(\s*([1-9]\d?)\s*\))?)\s*", re.IGNORECASE)
 
 
@@ -75,7 +75,7 @@ class Setting:
 
     name: str
     default: str
-    values: Values
+    values: SettingType
     description: str = ""
     is_global: bool = False
     shown: Callable[[str], str] = str
@@ -88,21 +88,21 @@ class Setting:
         if self.is_fixed:
             raise ProgrammingError(f'parameter "{self.name}" cannot be changed', sqlstate="55P02")
         if (text := self.values.read(value, self.name)) is None:
-            raise invalid(self.name, value, f"Valid values: {self.values.takes}.")
+            raise invalid_value_error(self.name, value, f"Valid values: {self.values.takes}.")
         return text
 
 
-def invalid(name: str, value: str, hint: str | None = None) -> ProgrammingError:
+def invalid_value_error(name: str, value: str, hint: str | None = None) -> ProgrammingError:
     """Return the error for a value that a setting does not take."""
     return ProgrammingError(f'invalid value for "{name}": "{value}"', sqlstate="22023", hint=hint)
 
 
 @lru_cache
-def replication(value: str) -> tuple[ReplicationMode, int]:
+def parse_replication_mode(value: str) -> tuple[ReplicationMode, int]:
     """Parse `replication_mode` into the mode and SEMI_SYNC's replica count. Raises ProgrammingError (22023)."""
     found = _MODE.fullmatch(value)
     if found is None:
-        raise invalid(
+        raise invalid_value_error(
             "replication_mode",
             value,
             "Use sync, async, or semi sync (k), where k (1 to 99) replicas must acknowledge a commit.",
@@ -114,7 +114,7 @@ def replication(value: str) -> tuple[ReplicationMode, int]:
 
 def _mode(value: str, _name: str) -> str:
     """Return the canonical text of a `replication_mode` value. Raises ProgrammingError (22023)."""
-    mode, replicas = replication(value)
+    mode, replicas = parse_replication_mode(value)
     return f"{mode} ({replicas})" if replicas else str(mode)
 
 
@@ -126,7 +126,7 @@ def _isolation(value: str, _name: str) -> str | None:
 def _cluster_name(value: str, _name: str) -> str | None:
     """Return a trimmed cluster name (`none` if blank), or None if it is too long or unprintable."""
     name = value.strip() or UNNAMED
-    return name if len(name) <= _NAME_CHARACTERS_MAX and name.isprintable() else None
+    return name if len(name) <= _MAX_NAME_CHARS and name.isprintable() else None
 
 
 def by_name(*settings: Setting) -> dict[str, Setting]:
@@ -144,7 +144,7 @@ SESSION_SETTINGS = by_name(
     Setting(
         "default_transaction_isolation",
         "read committed",
-        Values(", ".join(Isolation), _isolation),
+        SettingType(", ".join(Isolation), _isolation),
         "Isolation level of new transactions",
     ),
     Setting("default_transaction_read_only", "off", boolean(), "Whether new transactions are read-only"),
@@ -222,7 +222,7 @@ CLUSTER_SETTINGS = by_name(
     Setting(
         "replication_mode",
         "semi sync (1)",
-        Values("sync, semi sync (k), async", _mode),
+        SettingType("sync, semi sync (k), async", _mode),
         "What a commit waits for: all in-sync replicas, k replicas, or only the primary (a failover may lose it). "
         "Tables can override it",
     ),
@@ -232,7 +232,7 @@ CLUSTER_SETTINGS = by_name(
     Setting(
         "failure_timeout",
         "500ms",
-        duration(f"{FAILURE_TIMEOUT_LEAST_MS}ms", "1min"),
+        duration(f"{MIN_FAILURE_TIMEOUT_MS}ms", "1min"),
         f"Time without a heartbeat before an election; at least {HEARTBEATS_MISSED} heartbeats",
     ),
     Setting(
@@ -288,14 +288,14 @@ CLUSTER_SETTINGS = by_name(
     Setting(
         "alert_webhook",
         "none",
-        Values("an HTTP or HTTPS URL, none", web_address),
+        SettingType("an HTTP or HTTPS URL, none", http_url),
         "URL that receives alerts; SHOW ALERT_WEBHOOK shows it unmasked",
         shown=masked_url,
     ),
     Setting(
         "cluster_name",
         UNNAMED,
-        Values(f"a line of up to {_NAME_CHARACTERS_MAX} characters, none", _cluster_name),
+        SettingType(f"a line of up to {_MAX_NAME_CHARS} characters, none", _cluster_name),
         "Cluster name in alerts; defaults to the cluster ID",
     ),
 )

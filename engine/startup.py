@@ -34,8 +34,8 @@ def open_gateway(
     try:
         directory = DataDirectory.open(path, create=True) if path is not None else None
         if directory is None or not directory.has_catalog:
-            return _new(directory, instance, shards or DEFAULT_SHARDS)
-        return _existing(directory, instance, shards)
+            return _create_database(directory, instance, shards or DEFAULT_SHARDS)
+        return _open_existing(directory, instance, shards)
     except BaseException:
         instance.close()
         if directory is not None:
@@ -43,7 +43,7 @@ def open_gateway(
         raise
 
 
-def _new(directory: DataDirectory | None, instance: duck.Connection, shards: int) -> Gateway:
+def _create_database(directory: DataDirectory | None, instance: duck.Connection, shards: int) -> Gateway:
     """Create a database with an empty catalog and WAL, and return its gateway."""
     store = CatalogStore(directory.path) if directory is not None else MemoryCatalogStore()
     catalog = Catalog(uuid.uuid4().hex, 1, shards)
@@ -55,7 +55,7 @@ def _new(directory: DataDirectory | None, instance: duck.Connection, shards: int
     return gateway
 
 
-def _existing(directory: DataDirectory, instance: duck.Connection, shards: int | None) -> Gateway:
+def _open_existing(directory: DataDirectory, instance: duck.Connection, shards: int | None) -> Gateway:
     """Load, upgrade and recover the database in a directory, and return its gateway.
 
     `shards`, if given, becomes the default shard count, except on a standby.

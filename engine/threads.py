@@ -47,12 +47,12 @@ def run_in_background(work: Callable[[], _T], name: str) -> Callable[[], _T]:
 
     If no thread can be started, `work` itself is returned, and so runs when the result is needed.
     """
-    made: list[_T] = []
+    results: list[_T] = []
     failed: list[BaseException] = []
 
     def do() -> None:
         try:
-            made.append(work())
+            results.append(work())
         except BaseException as error:
             failed.append(error)
 
@@ -60,7 +60,7 @@ def run_in_background(work: Callable[[], _T], name: str) -> Callable[[], _T]:
         thread.join()
         if failed:
             raise failed[0]
-        return made[0]
+        return results[0]
 
     try:
         thread = start_thread(do, name=name)

@@ -20,13 +20,13 @@ from functools import partial
 from typing import TYPE_CHECKING, NoReturn, cast
 
 from duckraft.engine.errors import Error, OperationalError, QueryCanceledError
-from duckraft.engine.gateway.services.access_control import LOST
+from duckraft.engine.gateway.services.access_control import LOGIN_REVOKED
 from duckraft.engine.tasks import complete
 
 from .direct import DirectSocket
-from .server import Address, Listening
-from .sockets import await_handshake, encrypted, keep_alive
-from .wire_protocol import Fatal, M, WireProtocol
+from .server import Address, ListenerState
+from .sockets import keep_alive, pause_for_handshake, start_tls
+from .wire_protocol import ConnectionLost, Fatal, M, WireProtocol
 
 if TYPE_CHECKING:
     from duckraft.engine.session import Session
@@ -35,36 +35,32 @@ if TYPE_CHECKING:
     from .server import Server
 
 _PAUSE_POLL_S = 0.1
-_LONG_S = 0.5
+_SOCKET_RECLAIM_S = 0.5
 """If a worker has not read the socket for this long, the event loop takes the socket back."""
 
 _CLOSE_TIMEOUT_S = 5.0
 """A client has this long to read the error that ends its connection."""
 
-_GATHERED_BYTES = 1 << 16
+_OUTPUT_BUFFER_BYTES = 1 << 16
 """Buffered output of this size is sent without waiting for `flush`."""
-_UNJOINED_BYTES = 2 * _GATHERED_BYTES
+_VECTORED_WRITE_BYTES = 2 * _OUTPUT_BUFFER_BYTES
 """From this size on, pieces go to the event loop as they are: joining them costs more than a vectored write."""
-
-
-class ConnectionLost(Exception):  # noqa: N818  (not an error of ours)
-    """The client has disconnected, or must be disconnected."""
 
 
 class Connection(asyncio.Protocol, WireProtocol[M]):
     """This is the base class of each protocol's connections. `server` creates them, and the event loop calls them.
 
-    `has_place` is true while the connection occupies one of the server's connection slots.
+    `has_slot` is true while the connection occupies one of the server's connection slots.
     """
 
-    has_place = False
+    has_slot = False
     is_heard = False
     """This is true once the client has sent any data."""
 
     def __init__(self, server: Server) -> None:
         self.server = server
         self.served = server.databases.main
-        self.listening = Listening(self.protocol, Address())
+        self.listening = ListenerState(self.protocol, Address())
         self.last_used_at = time.monotonic()
         self.is_local = False
         """This is true for a Unix socket."""
@@ -80,7 +76,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
         self._is_gone = False
         """This is true once the event loop has reported the disconnect. `lost` may be set earlier."""
         self._is_logged_in = False
-        self._retiring = False
+        self._is_draining = False
         self._is_cancelled = False
         """This is true if a cancel arrived since the last statement began to wait for RESUME."""
         self._received_bytes = 0
@@ -88,15 +84,15 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
         self._is_full = False
         """This is true while reading is paused because the inbox is full."""
         self._direct: DirectSocket | None = None
-        self._is_owned = False
+        self._worker_has_socket = False
         """This is true while the worker, instead of the event loop, is responsible for reading the socket."""
         self._is_reading = False
         """This is true while the worker is in a direct read."""
         self._owned_at = 0.0
-        self._was_answered_at_once = False
+        self._used_fast_path = False
         self._writable = True
-        self._gathered: list[Piece] = []
-        self._gathered_bytes = 0
+        self._output: list[Piece] = []
+        self._output_bytes = 0
         self._handed_bytes = 0
         self._timer: asyncio.TimerHandle | None = None
         """This timer ends the connection if the client does not log in, or does not read its final error."""
@@ -121,7 +117,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
         """Return the session's name, or None if there is no session yet."""
         return None if self._session is None else self._session.name
 
-    def hang_up(self) -> None:
+    def terminate(self) -> None:
         """Terminate the connection at an administrator's request. Any thread may call this."""
         error = OperationalError("terminating connection due to administrator command", sqlstate="57P01")
         self.server.loop.call_soon_threadsafe(self._end, error)
@@ -129,7 +125,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
     def terminate_if_revoked(self) -> None:
         """Terminate the connection if its user was dropped or may no longer log in. Runs in the event loop."""
         if self._is_logged_in and self.server.database.gateway.access.is_lost(self.client()):
-            self._end(OperationalError(LOST, sqlstate="57P01"))
+            self._end(OperationalError(LOGIN_REVOKED, sqlstate="57P01"))
 
     def _finish_login(self) -> None:
         """Mark the client as logged in and stop its timeout. Disconnect it if its user was revoked."""
@@ -158,20 +154,20 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
 
         `more` directly follows `data`, and must not be modified afterwards. Raises ConnectionLost.
         """
-        self._gathered += (data, *more)
-        self._gathered_bytes += len(data) + (sum(map(len, more)) if more else 0)
-        if self._gathered_bytes >= _GATHERED_BYTES:
+        self._output += (data, *more)
+        self._output_bytes += len(data) + (sum(map(len, more)) if more else 0)
+        if self._output_bytes >= _OUTPUT_BUFFER_BYTES:
             self.flush()
 
     def flush(self) -> None:
         """Send the buffered output. Raises ConnectionLost."""
-        if not self._gathered:
+        if not self._output:
             return
-        pieces, size = self._gathered, self._gathered_bytes
-        self._gathered, self._gathered_bytes = [], 0
+        pieces, size = self._output, self._output_bytes
+        self._output, self._output_bytes = [], 0
         if threading.get_ident() == self.server.thread:
             self._write(b"".join(pieces))
-        elif size >= _UNJOINED_BYTES and not self._is_owned:
+        elif size >= _VECTORED_WRITE_BYTES and not self._worker_has_socket:
             self._hand_to_loop(pieces, size)
         elif data := self._write_directly(b"".join(pieces)):
             self._hand_to_loop([data], len(data))
@@ -191,7 +187,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
     def receive(self) -> M:
         """Wait in a worker for the next message of an exchange. Raises ConnectionLost or errors.Error."""
         self.flush()
-        while self._is_owned and not self._inbox:
+        while self._worker_has_socket and not self._inbox:
             self._read_directly()
         with self._changed:
             while not self._inbox:
@@ -201,7 +197,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
             message = self._inbox.popleft()
         self._resume_reading_later()
         if isinstance(message, Fatal):
-            self._leave(message.error)
+            self._end_from_worker(message.error)
         return message
 
     def peek(self, ahead: int = 0) -> M | None:
@@ -228,10 +224,10 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
         if self._session is not None:
             self._session.cancel(why)
 
-    def retire(self) -> None:
+    def close_when_idle(self) -> None:
         """Close the connection for shutdown as soon as it has no work in progress. Runs in the event loop."""
         with self._changed:
-            self._retiring = True
+            self._is_draining = True
             starts, self._working = not self._working, True
         if starts:
             self.server.workers.start(self._work)
@@ -296,8 +292,8 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
         if self.lost:
             return
         # Only a worker waits for a client that does not read its answers.
-        if not self._working and self._writable and (answer := self.answer_at_once(data)) is not None:
-            self._was_answered_at_once = True
+        if not self._working and self._writable and (answer := self.try_fast_path(data)) is not None:
+            self._used_fast_path = True
             if isinstance(answer, bytes):
                 self._write(answer)
             else:
@@ -355,7 +351,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
 
     def accept_encryption(self, answer: bytes) -> None:
         """Send the reply that accepts a TLS request, and start the handshake. Runs in the event loop."""
-        await_handshake(self.transport)
+        pause_for_handshake(self.transport)
         self._write(answer)
         self._upgrade = asyncio.ensure_future(self.encrypt())
 
@@ -364,7 +360,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
         transport, context = self.transport, self.server.tls
         if transport is None or context is None:
             return False
-        found = await encrypted(transport, self, context, begun)
+        found = await start_tls(transport, self, context, begun)
         if found is None:
             self.connection_lost(None)
             return False
@@ -384,11 +380,9 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
             limits = self.server.limits
             self._is_full = len(self._inbox) >= limits.inbox or self._received_bytes >= limits.inbox_bytes
         if starts:
-            if (
-                not self._was_answered_at_once
-            ):  # Otherwise the next message is likely to be for the loop again.
+            if not self._used_fast_path:  # Otherwise the next message is likely to be for the loop again.
                 self._lend_socket()
-            self._was_answered_at_once = False
+            self._used_fast_path = False
             self.server.workers.start(self._work)
         self._pause_or_resume()
 
@@ -400,7 +394,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
     def _after_task(self) -> None:
         """Send a finished task's reply, and handle what arrived meanwhile. Runs in the event loop."""
         self.flush()
-        if self._inbox or self.lost or self._retiring:
+        if self._inbox or self.lost or self._is_draining:
             self.server.workers.start(self._work)
         else:
             self._working = False
@@ -416,14 +410,18 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
             return
         if self._direct is None:
             self._direct = DirectSocket(transport.get_extra_info("socket"))
-        self._is_owned, self._owned_at = True, time.monotonic()
+        self._worker_has_socket, self._owned_at = True, time.monotonic()
 
     def watch(self) -> None:
         """Take the socket back from a long-running worker, to detect disconnects. Runs in the event loop."""
         with self._changed:
-            if not self._is_owned or self._is_reading or time.monotonic() - self._owned_at < _LONG_S:
+            if (
+                not self._worker_has_socket
+                or self._is_reading
+                or time.monotonic() - self._owned_at < _SOCKET_RECLAIM_S
+            ):
                 return
-            self._is_owned = False
+            self._worker_has_socket = False
         self._pause_or_resume()
 
     def _pause_or_resume(self) -> None:
@@ -431,19 +429,19 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
         transport = self.transport
         if transport is None or transport.is_closing():
             return
-        wanted = not self._is_full and not self._is_owned
+        wanted = not self._is_full and not self._worker_has_socket
         if wanted != transport.is_reading():
             transport.resume_reading() if wanted else transport.pause_reading()
 
     def _read_directly(self) -> bool:
         """Read the socket briefly and handle any input; False if no work is left. Raises ConnectionLost."""
         with self._changed:
-            if not self._is_owned or self._inbox:
+            if not self._worker_has_socket or self._inbox:
                 return True
             self._is_reading = True
         direct = self._direct
         data = direct.read() if direct is not None else None
-        answer = self.answer_at_once(data) if data else None  # Then the loop can answer the next as well.
+        answer = self.try_fast_path(data) if data else None  # Then the loop can answer the next as well.
         if isinstance(answer, bytes):
             self.send(answer)
             self.flush()
@@ -465,9 +463,9 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
     def _release_worker(self) -> bool:
         """Release the worker and return the socket to the event loop. Return False if there is more work."""
         with self._changed:
-            if self._inbox or self.lost or (self._retiring and not self.is_under_way()):
+            if self._inbox or self.lost or (self._is_draining and not self.has_work_in_progress()):
                 return False
-            was_owned, self._is_owned = self._is_owned, False
+            was_owned, self._worker_has_socket = self._worker_has_socket, False
             self._working = False
             self.last_used_at = time.monotonic()
         if was_owned:
@@ -477,7 +475,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
     def _write_directly(self, data: bytes) -> bytes:
         """Write from a worker without blocking, and return the unsent bytes. Raises ConnectionLost."""
         direct, transport = self._direct, self.transport
-        if not self._is_owned or direct is None or transport is None or self._handed_bytes:
+        if not self._worker_has_socket or direct is None or transport is None or self._handed_bytes:
             return data
         if transport.get_write_buffer_size():
             return data
@@ -494,7 +492,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
             first()
             while (message := self._take()) is not None:
                 if isinstance(message, Fatal):
-                    self._leave(message.error)
+                    self._end_from_worker(message.error)
                 else:
                     self.handle(message)
         except ConnectionLost:
@@ -523,15 +521,15 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
                     message = self._inbox.popleft()
                     break
             self.flush()
-            if self._retiring and not self.is_under_way():
+            if self._is_draining and not self.has_work_in_progress():
                 why = "terminating connection due to shutdown"
-                self._leave(OperationalError(why, sqlstate="57P01", retryable=True))
-            if (not self._is_owned or not self._read_directly()) and self._release_worker():
+                self._end_from_worker(OperationalError(why, sqlstate="57P01", retryable=True))
+            if (not self._worker_has_socket or not self._read_directly()) and self._release_worker():
                 return None
         self._resume_reading_later()
         return message
 
-    def _leave(self, error: Error | None) -> NoReturn:
+    def _end_from_worker(self, error: Error | None) -> NoReturn:
         """Send the final error, if any, and end the connection. Runs in a worker."""
         if error is not None:
             self.refuse(error)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from duckraft.engine.gateway.services.server import Listener, Pool
 
 if TYPE_CHECKING:
-    from .server import Listening, Server
+    from .server import ListenerState, Server
 
 
 class Control:
@@ -74,19 +74,19 @@ class Control:
 
     def shutdown(self, *, wait_for_clients: bool) -> None:
         """Stop the server. With `wait_for_clients`, first wait until all clients have disconnected."""
-        ask = partial(self._server.ask_to_stop, wait_for_clients=wait_for_clients)
+        ask = partial(self._server.request_stop, wait_for_clients=wait_for_clients)
         self._server.loop.call_soon_threadsafe(ask)
 
     def disconnect(self, session: str) -> bool:
         """Disconnect the client of a session. Return False if no connection has that session."""
         for connection in list(self._server.connections):
             if connection.session_name == session:
-                connection.hang_up()
+                connection.terminate()
                 return True
         return False
 
 
-def _tls(server: Server, listening: Listening) -> str:
+def _tls(server: Server, listening: ListenerState) -> str:
     """Return whether TLS is `off`, `offered` or `required` on a listener. With a certificate, HTTP is HTTPS."""
     if server.tls is None or listening.address.path:
         return "off"

@@ -21,11 +21,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, unquote
 
-from duckraft.engine.access.roles import THE_DATABASE
+from duckraft.engine.access.roles import DATABASE_OBJECT
 from duckraft.engine.admin import console
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError
-from duckraft.engine.gateway.services.databases import MAIN, Permit
+from duckraft.engine.gateway.services.databases import MAIN, PermissionCheck
 from duckraft.engine.retry import Retry
 from duckraft.engine.storage.directory import file_error, sync_directory, sync_tree
 
@@ -39,10 +39,10 @@ NAMES_OF_MAIN = (MAIN, "postgres", console.DATABASE)
 
 DATABASES_MAX = 100
 """The number is limited because each open database uses threads and file descriptors."""
-LEAVING_S = 5.0
+DISCONNECT_WAIT_S = 5.0
 """Clients have this long to leave a database. One that has just closed its socket may still be registered."""
 _POLL_S = 0.01
-_ASIDE = ".aside"
+_TEMPORARY_SUFFIX = ".aside"
 """This suffix marks a directory that is being created or deleted. Database directories contain no dot."""
 
 
@@ -75,19 +75,20 @@ class Databases:
         """Return whether a name belongs to the main database or an additional one."""
         return name.lower() in self._names or name.lower() in NAMES_OF_MAIN
 
-    def enter(self, connection: Connection[Any], name: str, of_main: Collection[str]) -> None:
+    def enter(self, connection: Connection[Any], name: str, main_aliases: Collection[str]) -> None:
         """Attach a client that has no session yet to the named database. Raises errors.Error.
 
-        The names in `of_main` select the main database for this client, unless an additional database has that name.
+        The names in `main_aliases` select the main database for this client, unless an additional database has that
+        name.
         """
         if name.lower() not in self._names:
-            self.main.gateway.access.check_database(name, (*of_main, *self._names.values()))
-            if name.lower() in map(str.lower, of_main):
+            self.main.gateway.access.check_database(name, (*main_aliases, *self._names.values()))
+            if name.lower() in map(str.lower, main_aliases):
                 return
         with self._lock:
-            connection.served = self._opened(name)
+            connection.served = self._get_or_open(name)
 
-    def create(self, name: str, owner: str, template: str | None, permit: Permit | None) -> None:
+    def create(self, name: str, owner: str, template: str | None, permit: PermissionCheck | None) -> None:
         """Create an empty database or a copy of `template`, which `permit` must allow. Raises errors.Error."""
         with self._lock:
             if self.exists(name):
@@ -107,7 +108,7 @@ class Databases:
             self._names = {**self._names, name.lower(): name}
             self._sync()
 
-    def drop(self, name: str, permit: Permit | None, *, force: bool) -> None:
+    def drop(self, name: str, permit: PermissionCheck | None, *, force: bool) -> None:
         """Drop a database and its files. `force` disconnects its clients. Raises errors.Error."""
         if name.lower() in NAMES_OF_MAIN:
             raise ProgrammingError(
@@ -119,11 +120,11 @@ class Databases:
             name = self._known(name)
             # Open it only for the privilege check, since a damaged database cannot be opened.
             if permit is not None:
-                permit(self._opened(name).catalog.access)
+                permit(self._get_or_open(name).catalog.access)
             self._close(name, force=force)
             path = None if self._path is None else _directory(self._path, name)
             if path is not None:
-                with _files(f'cannot remove "{path}"'):
+                with _translate_os_errors(f'cannot remove "{path}"'):
                     shutil.rmtree(_temporary_path(path), ignore_errors=True)
                     path.rename(_temporary_path(path))
             self._names = {key: known for key, known in self._names.items() if known != name}
@@ -145,10 +146,10 @@ class Databases:
         """Return the names of the databases on disk, and delete the temporary directories left by a crash."""
         if self._path is None or not self._path.exists():
             return []
-        with _files(f'cannot read "{self._path}"'):
+        with _translate_os_errors(f'cannot read "{self._path}"'):
             entries = [entry for entry in self._path.iterdir() if entry.is_dir()]
         for entry in entries:
-            if entry.name.endswith(_ASIDE):
+            if entry.name.endswith(_TEMPORARY_SUFFIX):
                 shutil.rmtree(entry, ignore_errors=True)
         return [unquote(one.name) for one in entries if one == _directory(self._path, unquote(one.name))]
 
@@ -159,7 +160,7 @@ class Databases:
             raise ProgrammingError(f'database "{name}" does not exist', sqlstate="3D000")
         return known
 
-    def _opened(self, name: str) -> Database:
+    def _get_or_open(self, name: str) -> Database:
         """Return an additional database by name, opening it on first use. Raises if it does not exist."""
         name = self._known(name)
         if name.lower() not in self._open and self._path is not None:
@@ -171,7 +172,7 @@ class Databases:
         """Open a new or copied database at `path` (None for in memory), set its owner and return it."""
         database = self.main.open_beside(name, path)
         try:
-            database.gateway.access.change(lambda access: access.with_owner(THE_DATABASE, owner))
+            database.gateway.access.change(lambda access: access.with_owner(DATABASE_OBJECT, owner))
         except BaseException:
             database.close()
             raise
@@ -181,7 +182,7 @@ class Databases:
         """Create a database's directory, empty or copied from a template, and rename it into place."""
         path = _directory(parent, name)
         try:
-            with _files(f'cannot create "{path}"'):
+            with _translate_os_errors(f'cannot create "{path}"'):
                 parent.mkdir(0o700, exist_ok=True)
                 sync_directory(parent.parent)
                 shutil.rmtree(_temporary_path(path), ignore_errors=True)
@@ -194,7 +195,7 @@ class Databases:
             shutil.rmtree(_temporary_path(path), ignore_errors=True)
             raise
 
-    def _close_template(self, name: str, permit: Permit | None) -> None:
+    def _close_template(self, name: str, permit: PermissionCheck | None) -> None:
         """Close a template database, so that its files are complete and do not change."""
         if name.lower() in NAMES_OF_MAIN or (self._path is None and self.exists(name)):
             raise NotSupportedError(
@@ -203,7 +204,7 @@ class Databases:
                 "copy any other database, use EXPORT DATABASE and IMPORT DATABASE.",
             )
         if permit is not None:
-            permit(self._opened(name).catalog.access)
+            permit(self._get_or_open(name).catalog.access)
         self._close(self._known(name), force=False)
 
     def _close(self, name: str, *, force: bool) -> None:
@@ -211,9 +212,9 @@ class Databases:
         served = self._open.get(name.lower())
         if served is None:
             return
-        retry = Retry(LEAVING_S, _POLL_S)
+        retry = Retry(DISCONNECT_WAIT_S, _POLL_S)
         for connection in self._clients(served) if force else ():
-            connection.hang_up()
+            connection.terminate()
         while count := max(len(self._clients(served)), _sessions_of_clients(served)):
             if retry.is_over:
                 raise OperationalError(
@@ -233,7 +234,7 @@ class Databases:
     def _sync(self) -> None:
         """Make a create or drop durable by an fsync of the `databases` directory, if there is one."""
         if self._path is not None:
-            with _files(f'cannot fsync "{self._path}"'):
+            with _translate_os_errors(f'cannot fsync "{self._path}"'):
                 sync_directory(self._path)
 
 
@@ -250,11 +251,11 @@ def _directory(parent: Path, name: str) -> Path:
 
 def _temporary_path(path: Path) -> Path:
     """Return the `.aside` path under which a database directory is built or deleted."""
-    return path.with_name(path.name + _ASIDE)
+    return path.with_name(path.name + _TEMPORARY_SUFFIX)
 
 
 @contextmanager
-def _files(what: str) -> Iterator[None]:
+def _translate_os_errors(what: str) -> Iterator[None]:
     """Convert an OSError in the block to a database error whose message begins with `what`."""
     try:
         yield

@@ -29,14 +29,14 @@ from .tracing import tracing
 if TYPE_CHECKING:
     from duckraft.engine.database import Database
 
-    from .server import Accepted, Address, Server
+    from .server import Address, ClientProtocol, Server
 
 log = logging.getLogger("duckraft.serve")
 
 Announce = Callable[[str, "Address"], None]
 """This callback receives a protocol's name and the address at which its clients can now connect."""
 
-_STOPPING = (signal.SIGTERM, signal.SIGINT)
+_STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
 _RESERVED_FILES = 512
 """This many file descriptors are reserved for shards, logs and the process itself."""
 
@@ -98,7 +98,7 @@ def serve_clients(
     """
     import uvloop
 
-    handlers = {number: signal.getsignal(number) for number in _STOPPING}
+    handlers = {number: signal.getsignal(number) for number in _STOP_SIGNALS}
     try:
         with tracing(database.gateway), asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
             runner.run(_serve(database, options, announce, begin, end, warms_up=warms_up))
@@ -116,7 +116,7 @@ def stop_on_failure(failures: list[Error], server: Server) -> None:
     def stop(failure: Error) -> None:
         failures.append(failure)
         with suppress(RuntimeError):  # The event loop has ended.
-            server.loop.call_soon_threadsafe(server.ask_to_stop)
+            server.loop.call_soon_threadsafe(server.request_stop)
 
     supervisor = server.database.gateway.transactions.supervisor
     supervisor.on_failure = stop
@@ -142,7 +142,7 @@ async def _serve(
     from .postgres.connection import PostgresConnection
     from .server import Address, Server
 
-    listeners: list[tuple[type[Accepted], Address]] = [
+    listeners: list[tuple[type[ClientProtocol], Address]] = [
         *((PostgresConnection, Address.parse(text)) for text in options.postgres),
         *((LinesConnection, Address.parse(text)) for text in options.lines),
     ]
@@ -169,28 +169,28 @@ async def _serve(
     database.gateway.server = Control(server, lambda: reload(server, options))
     _on_signals(server.loop, lambda: _stop(server))
     waits = False
-    watched = None
+    http_server = None
     try:
         if warms_up:
-            await server.beside(partial(_warm_up, database, for_postgres=bool(options.postgres)))
+            await server.run_blocking(partial(_warm_up, database, for_postgres=bool(options.postgres)))
         begin(server)
         database.gateway.alerts.start()
         for kind, address in listeners:
-            at_first = partial(_make_catalog, database) if kind is PostgresConnection else None
-            announce(kind.protocol, await server.listen(kind, address, at_first))
+            on_first_client = partial(_make_catalog, database) if kind is PostgresConnection else None
+            announce(kind.protocol, await server.listen(kind, address, on_first_client))
         if http is not None:
             from .http.server import PROTOCOL, HttpServer
 
-            watched = HttpServer(server, http)
-            announce(PROTOCOL, watched.address)
+            http_server = HttpServer(server, http)
+            announce(PROTOCOL, http_server.address)
         server.workers.start(partial(_warm_up, database))
-        waits = await server.stop_asked
+        waits = await server.stop_requested
         log.info("stopping: %d clients", len(server.connections))
-        await server.beside(end)
+        await server.run_blocking(end)
     finally:
         await server.stop(wait_for_clients=waits)
-        if watched is not None:
-            await server.beside(watched.close)
+        if http_server is not None:
+            await server.run_blocking(http_server.close)
 
 
 def _warm_up(database: Database, *, for_postgres: bool = False) -> None:
@@ -236,21 +236,21 @@ def reload(server: Server, options: ClientOptions) -> None:
     server.tls = _tls(options)
     _note_certificates(server.database, options)
     if options.certificate is not None:
-        server.log_ins.authentication.certificate_hash = certificate_hash(options.certificate)
+        server.logins.authentication.certificate_hash = certificate_hash(options.certificate)
 
 
 def _stop(server: Server) -> None:
     """Handle a signal: the first requests a graceful shutdown, and the next forces it."""
     server.was_signaled = True
-    if server.stop_asked.done():
+    if server.stop_requested.done():
         server.hurry()
     else:
-        server.ask_to_stop()
+        server.request_stop()
 
 
 def _on_signals(loop: asyncio.AbstractEventLoop, stop: Callable[[], None]) -> None:
     """Make the event loop call `stop` on SIGTERM and SIGINT."""
-    for number in _STOPPING:
+    for number in _STOP_SIGNALS:
         loop.add_signal_handler(number, stop)
 
 
@@ -258,5 +258,5 @@ def _raise_file_limit(wanted: int) -> None:
     """Raise the soft limit on open files to `wanted`, or to the hard limit if that is lower."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft != resource.RLIM_INFINITY and soft < wanted:
-        most = wanted if hard == resource.RLIM_INFINITY else min(wanted, hard)
-        resource.setrlimit(resource.RLIMIT_NOFILE, (most, hard))
+        limit = wanted if hard == resource.RLIM_INFINITY else min(wanted, hard)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (limit, hard))

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from duckraft.engine.database import Database
 
 _NETWORK_BITS = 64
-_WRONG = frozenset({"28P01", "28000", "08P01"})
+_FAILED_LOGIN_SQLSTATES = frozenset({"28P01", "28000", "08P01"})
 """Password guessing produces these SQLSTATEs."""
 
 
@@ -49,7 +49,7 @@ class Logins:
 
     def failed(self, user: str, address: str, error: Error) -> None:
         """Record a failed login. A rate-limited attempt is not a guess, and does not extend the delay."""
-        if error.sqlstate in _WRONG and not is_rate_limited(error):
+        if error.sqlstate in _FAILED_LOGIN_SQLSTATES and not is_rate_limited(error):
             self._limit.failed(user, client_origin(address))
 
     def succeeded(self, user: str, address: str) -> None:
@@ -62,7 +62,7 @@ def is_rate_limited(error: Error) -> bool:
 
     Such attempts are not audited, because a persistent client would push everything else out of the audit log.
     """
-    return error.sqlstate in _WRONG and error.retryable
+    return error.sqlstate in _FAILED_LOGIN_SQLSTATES and error.retryable
 
 
 def client_origin(address: str) -> str:

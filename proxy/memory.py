@@ -13,7 +13,7 @@ import sys
 
 _TRIM_THRESHOLD, _MMAP_THRESHOLD = -1, -3
 """These are parameters of `mallopt`."""
-_KEPT_BYTES = 1 << 20
+_RETAINED_BYTES = 1 << 20
 _OLDEST_GENERATION = 2
 _MANY_MODULES = 50
 
@@ -22,8 +22,8 @@ def limit_malloc_retention() -> None:
     """Limit the free memory that each malloc arena retains to 1 MB. Do nothing without glibc."""
     mallopt = getattr(ctypes.CDLL(None), "mallopt", None)
     if mallopt is not None:
-        mallopt(_TRIM_THRESHOLD, _KEPT_BYTES)
-        mallopt(_MMAP_THRESHOLD, _KEPT_BYTES)
+        mallopt(_TRIM_THRESHOLD, _RETAINED_BYTES)
+        mallopt(_MMAP_THRESHOLD, _RETAINED_BYTES)
 
 
 def trim_malloc() -> None:

@@ -32,17 +32,17 @@ class PendingConnections(Generic[T]):
 
     def leave(self, one: T) -> None:
         """Remove a connection that has closed or authenticated, if it is in the set."""
-        place = self._places.pop(one, None)
-        if place is not None:
-            del self._by_origin[place][one]
-            if not self._by_origin[place]:
-                del self._by_origin[place]
+        origin = self._places.pop(one, None)
+        if origin is not None:
+            del self._by_origin[origin][one]
+            if not self._by_origin[origin]:
+                del self._by_origin[origin]
 
-    def next_to_evict(self, may_go: Callable[[T], bool] = lambda _: True) -> T | None:
+    def next_to_evict(self, is_evictable: Callable[[T], bool] = lambda _: True) -> T | None:
         """Return the oldest unauthenticated connection of the address with the most, or else of any address.
 
-        Only those that `may_go` accepts count. Return None if there are none.
+        Only those that `is_evictable` accepts count. Return None if there are none.
         """
         largest = max(self._by_origin.values(), key=len, default={})
-        found = next(filter(may_go, largest), None)
-        return next(filter(may_go, self._places), None) if found is None else found
+        found = next(filter(is_evictable, largest), None)
+        return next(filter(is_evictable, self._places), None) if found is None else found

@@ -18,8 +18,8 @@ FREE_FAILURES_OF_USER = 3
 """An address may fail this many times for one user before it has to wait."""
 FREE_FAILURES_OF_ADDRESS = 20
 _WAIT_MAX_S = 60.0
-_FORGOTTEN_AFTER_S = 600.0
-_REMEMBERED = 10_000
+_EXPIRY_S = 600.0
+_MAX_ENTRIES = 10_000
 
 _Key = tuple[str, str]
 """A key is (address, user), where an empty user stands for all users."""
@@ -40,7 +40,7 @@ class RateLimit:
 
     def __init__(self, now: Callable[[], float]) -> None:
         self._now = now
-        self._known: BoundedCache[_Key, _Failures] = BoundedCache(_REMEMBERED)
+        self._known: BoundedCache[_Key, _Failures] = BoundedCache(_MAX_ENTRIES)
         self._lock = threading.Lock()
 
     def check(self, user: str, address: str) -> None:
@@ -75,7 +75,7 @@ class RateLimit:
     def _recent(self, key: _Key) -> _Failures | None:
         """Return a key's failed logins, or None if it has none or they have expired, which deletes them."""
         found = self._known.get(key)
-        if found is not None and self._now() - found.last_at > _FORGOTTEN_AFTER_S:
+        if found is not None and self._now() - found.last_at > _EXPIRY_S:
             del self._known[key]
             return None
         return found

@@ -18,7 +18,7 @@ from duckraft.engine import interruption
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.tasks import Task, complete
 
-PATIENCE_S = 0.1
+SWEEP_INTERVAL_S = 0.1
 """A task moves to a thread after one to two such periods, since timeouts are enforced only there."""
 
 _ONCE = select.EPOLLIN | select.EPOLLONESHOT
@@ -82,7 +82,7 @@ class Scheduler:
         else:
             self._suspended.add(one)
             if self._sweeper is None:
-                self._sweeper = self._loop.call_later(PATIENCE_S, self._sweep)
+                self._sweeper = self._loop.call_later(SWEEP_INTERVAL_S, self._sweep)
             if type(wait) is int:
                 self._watch(wait, one)
             else:
@@ -127,7 +127,7 @@ class Scheduler:
                 self._move(one)
             one.is_old = True
         self._readers = {number: one for number, one in self._readers.items() if one in self._suspended}
-        self._sweeper = self._loop.call_later(PATIENCE_S, self._sweep) if self._suspended else None
+        self._sweeper = self._loop.call_later(SWEEP_INTERVAL_S, self._sweep) if self._suspended else None
 
     def _move(self, one: Scheduled) -> None:
         """Take a task off the event loop, and have its owner complete it in a worker thread."""

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
     from .connection import Connection
 
-__all__ = ["RUN_WHILE_PAUSED", "SWEEP_S", "Accepted", "Address", "Listening", "Server"]
+__all__ = ["RUN_WHILE_PAUSED", "SWEEP_S", "Address", "ClientProtocol", "ListenerState", "Server"]
 
 RUN_WHILE_PAUSED = frozenset({StatementKind.ADMIN, StatementKind.SHOW_CATALOG})
 """These statements run while the server is paused. RESUME is one of them."""
@@ -53,8 +53,8 @@ _MIN_PENDING_LOGINS = 100
 
 
 @dataclass(slots=True)
-class Listening:
-    """A `Listening` holds a listener's address and statistics.
+class ListenerState:
+    """A `ListenerState` holds a listener's address and statistics.
 
     The event loop and workers update the counters without a lock, so a few concurrent updates may be lost. `at_first`
     runs in a worker when the first client connects. `connections` counts the open connections that are not in
@@ -73,7 +73,7 @@ class Listening:
     sent_bytes: int = 0
 
 
-class Accepted(Protocol):
+class ClientProtocol(Protocol):
     """This is the interface of the `asyncio.Protocol` that a listener creates for each socket.
 
     `is_whole_session` means that a session uses a single socket. Otherwise a client needs new sockets to finish its
@@ -82,7 +82,7 @@ class Accepted(Protocol):
 
     protocol: ClassVar[str]
     is_whole_session: ClassVar[bool]
-    listening: Listening
+    listening: ListenerState
 
     def __init__(self, server: Server) -> None: ...
 
@@ -110,7 +110,7 @@ class Server:
         self.limits = limits if limits is not None else Limits()
         self.tls = tls
         self.requires_tls = requires_tls
-        self.log_ins = Logins(database, certificate_hash)
+        self.logins = Logins(database, certificate_hash)
         self.workers = Workers()
         self._executor = ThreadPoolExecutor(1, "duckraft-stopping")
         # Start this thread now, so that the server can stop even if it can no longer create threads.
@@ -130,11 +130,11 @@ class Server:
         """This lock guards the three attributes above."""
         self.shared: dict[str, Any] = {}
         """This holds the state that a protocol's connections share, by protocol name."""
-        self.listener_states: list[Listening] = []
+        self.listener_states: list[ListenerState] = []
         self.may_run = threading.Event()
         """This event is set while statements may run. PAUSE clears it."""
         self.may_run.set()
-        self.stop_asked: asyncio.Future[bool] = self.loop.create_future()
+        self.stop_requested: asyncio.Future[bool] = self.loop.create_future()
         """This resolves when shutdown is requested. Its result is whether to wait for clients to disconnect."""
         self.was_signaled = False
         """This is true once SIGTERM or Ctrl-C has been received."""
@@ -143,17 +143,19 @@ class Server:
         self._listeners: list[tuple[asyncio.Server, str, bool]] = []
         """Each entry has the listener, its Unix socket path if any, and its `is_whole_session`."""
         self._stopping = False
-        database.gateway.access.on_lost = self._on_lost
+        database.gateway.access.on_login_revoked = self._on_role_revoked
         self._empty = asyncio.Event()
         self._sweeper = self.loop.call_later(SWEEP_S, self._sweep)
 
-    async def listen(self, kind: type[Accepted], address: Address, at_first: Work | None = None) -> Address:
+    async def listen(
+        self, kind: type[ClientProtocol], address: Address, on_first_client: Work | None = None
+    ) -> Address:
         """Accept connections of class `kind` at an address, and return the address with its actual port.
 
-        `at_first` runs in a worker when the first client connects. Raises OperationalError if the address is in use or
-        not permitted.
+        `on_first_client` runs in a worker when the first client connects. Raises OperationalError if the address is in
+        use or not permitted.
         """
-        listening = Listening(kind.protocol, address, at_first)
+        listening = ListenerState(kind.protocol, address, on_first_client)
 
         def make() -> Any:
             connection = kind(self)
@@ -191,10 +193,10 @@ class Server:
         role = self.database.catalog.access.find(user)
         return {**self.settings, **({} if role is None else role.settings)}
 
-    def ask_to_stop(self, *, wait_for_clients: bool = False) -> None:
+    def request_stop(self, *, wait_for_clients: bool = False) -> None:
         """Ask the server's owner to stop it. Repeated calls have no effect. Runs in the event loop."""
-        if not self.stop_asked.done():
-            self.stop_asked.set_result(wait_for_clients)
+        if not self.stop_requested.done():
+            self.stop_requested.set_result(wait_for_clients)
 
     @property
     def is_stopping(self) -> bool:
@@ -205,7 +207,7 @@ class Server:
         """Register a new connection. Return the error to reject it with, or None if it is accepted."""
         listening = connection.listening
         listening.accepted += 1
-        refused = self._refusal(connection)
+        refused = self._accept_or_reject(connection)
         if refused is None:
             if listening.at_first is not None:
                 self.workers.start(listening.at_first)
@@ -214,7 +216,7 @@ class Server:
             listening.refused += 1
         return refused
 
-    def _refusal(self, connection: Connection[Any]) -> Error | None:
+    def _accept_or_reject(self, connection: Connection[Any]) -> Error | None:
         """Register a connection and return None, or return the error if the server is stopping or full.
 
         If this makes too many pending logins, one of them is evicted.
@@ -229,12 +231,12 @@ class Server:
         with self._lock:
             self.connections.add(connection)
             self._pending_logins.join(connection, connection.address)
-            most = max(_MIN_PENDING_LOGINS, self.limits.connections)
-            first = self._pending_logins.next_to_evict() if len(self._pending_logins) > most else None
-            if first is not None:
-                self._pending_logins.leave(first)
-        if first is not None:
-            first.evict()
+            limit = max(_MIN_PENDING_LOGINS, self.limits.connections)
+            victim = self._pending_logins.next_to_evict() if len(self._pending_logins) > limit else None
+            if victim is not None:
+                self._pending_logins.leave(victim)
+        if victim is not None:
+            victim.evict()
         return None
 
     def admit(self, connection: Connection[Any], *, is_superuser: bool = False) -> Error | None:
@@ -242,29 +244,29 @@ class Server:
 
         Superusers have a few extra slots, so that they can investigate when all others are taken.
         """
-        places = self.limits.connections + is_superuser * SUPERUSER_SLOTS
+        max_slots = self.limits.connections + is_superuser * SUPERUSER_SLOTS
         with self._lock:
             # A client that disconnected during login would never release its slot.
-            if connection.is_limited and not connection.has_place and not connection.lost:
-                if self._places >= places and not self._free_slot():
-                    return self._too_many()
+            if connection.is_limited and not connection.has_slot and not connection.lost:
+                if self._places >= max_slots and not self._free_slot():
+                    return self._too_many_clients_error()
                 self._places += 1
-                connection.has_place = True
+                connection.has_slot = True
             self._pending_logins.leave(connection)
         return None
 
     def _free_slot(self) -> bool:
         """Evict a client that got its slot without a login and has stayed silent. Return whether there was one."""
-        longest = time.monotonic() - self.limits.login_timeout_s
+        cutoff = time.monotonic() - self.limits.login_timeout_s
         for one in list(self.connections):
-            if one.has_place and not one.is_heard and one.last_used_at < longest:
-                one.has_place = False
+            if one.has_slot and not one.is_heard and one.last_used_at < cutoff:
+                one.has_slot = False
                 self._places -= 1
                 self.loop.call_soon_threadsafe(one.evict)
                 return True
         return False
 
-    def _too_many(self) -> Error:
+    def _too_many_clients_error(self) -> Error:
         """Return the error for a client that exceeds the connection limit (53300)."""
         return OperationalError(
             "too many clients already",
@@ -273,7 +275,7 @@ class Server:
             retryable=True,
         )
 
-    def _on_lost(self) -> None:
+    def _on_role_revoked(self) -> None:
         """Disconnect the clients whose role can no longer log in. Any thread may call this."""
 
         def look() -> None:
@@ -288,8 +290,8 @@ class Server:
         with self._lock:
             self.connections.discard(connection)
             self._pending_logins.leave(connection)
-            self._places -= connection.has_place
-            connection.has_place = False
+            self._places -= connection.has_slot
+            connection.has_slot = False
         if not self.connections:
             self._empty.set()
 
@@ -306,7 +308,7 @@ class Server:
         if wait_for_clients:
             await self._await_clients(None)
         for connection in list(self.connections):
-            connection.retire()
+            connection.close_when_idle()
         await self._await_clients(self.limits.drain_timeout_s)
         self._sweeper.cancel()
         self.hurry()
@@ -315,8 +317,8 @@ class Server:
         for end in self.at_end:
             await end()
         self.scheduler.close()
-        await self.beside(self.workers.close)
-        await self.beside(self.databases.close)
+        await self.run_blocking(self.workers.close)
+        await self.run_blocking(self.databases.close)
         self.database.gateway.databases = None
 
     def _stop_listening(self, *, of_whole_sessions: bool) -> None:
@@ -330,7 +332,7 @@ class Server:
                 if path:
                     Path(path).unlink(missing_ok=True)
 
-    async def beside(self, work: Work) -> None:
+    async def run_blocking(self, work: Work) -> None:
         """Run blocking startup or shutdown work on the reserved thread."""
         await self.loop.run_in_executor(self._executor, work)
 
@@ -353,13 +355,13 @@ class Server:
     def _sweep(self) -> None:
         """Run the periodic upkeep: retry queued work, reclaim sockets from busy workers and end idle connections."""
         self._sweeper = self.loop.call_later(SWEEP_S, self._sweep)
-        self.workers.try_again()
+        self.workers.retry_backlog()
         for connection in list(self.connections):
             connection.watch()
         idle_s = self.limits.idle_timeout_s
         if idle_s is not None:
-            longest = time.monotonic() - idle_s
-            for connection in self._idle_since(longest):
+            cutoff = time.monotonic() - idle_s
+            for connection in self._idle_since(cutoff):
                 connection.expire()
 
     def _idle_since(self, moment: float) -> Iterable[Connection[Any]]:

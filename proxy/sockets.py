@@ -21,7 +21,7 @@ def keep_alive(client: socket.socket) -> None:
             client.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
 
 
-def await_handshake(transport: asyncio.Transport | None) -> None:
+def pause_for_handshake(transport: asyncio.Transport | None) -> None:
     """Pause reading a client's socket until the TLS handshake takes it over.
 
     Call this before telling the client to start TLS. Its handshake could otherwise be parsed as a protocol message.
@@ -55,7 +55,7 @@ class _EarlyDataBuffer(asyncio.Protocol):
             protocol.connection_lost(None)
 
 
-async def encrypted(
+async def start_tls(
     transport: asyncio.Transport, protocol: asyncio.Protocol, context: ssl.SSLContext, begun: bytes = b""
 ) -> asyncio.Transport | None:
     """Run the server's TLS handshake, and return the new transport, or None if it fails or times out.
@@ -74,9 +74,9 @@ async def encrypted(
             # The loop installs the transport's new protocol in one iteration, and notifies it in the next.
             await asyncio.sleep(0)
             await asyncio.sleep(0)
-            taker: Any = transport.get_protocol()
-            taker.get_buffer(len(begun))[: len(begun)] = begun
-            taker.buffer_updated(len(begun))
+            tls_protocol: Any = transport.get_protocol()
+            tls_protocol.get_buffer(len(begun))[: len(begun)] = begun
+            tls_protocol.buffer_updated(len(begun))
         found = await handshake
     if found is None or transport.is_closing() or early.is_over:
         transport.abort()

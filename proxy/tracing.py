@@ -35,7 +35,7 @@ _CLOSE_S = 2.0
 log = logging.getLogger("duckraft.tracing")
 
 
-def wanted_exporter(environment: Mapping[str, str]) -> str:
+def configured_exporter(environment: Mapping[str, str]) -> str:
     """Return the configured exporter's name, such as `otlp` or `console`, or "" if tracing is off."""
     if environment.get("OTEL_SDK_DISABLED", "").lower() == "true":
         return ""
@@ -47,7 +47,7 @@ def wanted_exporter(environment: Mapping[str, str]) -> str:
 @contextmanager
 def tracing(gateway: Gateway) -> Iterator[None]:
     """Trace a database's statements during the block, if the environment enables tracing."""
-    name = wanted_exporter(os.environ)
+    name = configured_exporter(os.environ)
     provider = _provider(name, "" if gateway.cluster is None else gateway.cluster.node) if name else None
     if provider is None:
         yield
@@ -67,7 +67,7 @@ def tracing(gateway: Gateway) -> Iterator[None]:
 def _provider(exporter: str, node: str) -> TracerProvider | None:
     """Return a tracer provider, or log a warning and return None if it cannot be created."""
     try:
-        return _made_provider(exporter, node)
+        return _create_provider(exporter, node)
     except ImportError:
         log.warning("tracing is disabled: it requires OpenTelemetry; pip install 'duckraft[opentelemetry]'")
     except ValueError as error:
@@ -75,17 +75,17 @@ def _provider(exporter: str, node: str) -> TracerProvider | None:
     return None
 
 
-def _made_provider(exporter: str, node: str) -> TracerProvider:
+def _create_provider(exporter: str, node: str) -> TracerProvider:
     """Create a tracer provider. Raises ImportError for a missing package, or ValueError for a bad setting."""
     from opentelemetry.sdk.resources import OTELResourceDetector, Resource
     from opentelemetry.sdk.trace import TracerProvider
     from opentelemetry.sdk.trace.export import BatchSpanProcessor
 
-    about = {"service.name": "duckraft", "service.version": __version__}
+    attributes = {"service.name": "duckraft", "service.version": __version__}
     if node:
-        about["service.instance.id"] = node
+        attributes["service.instance.id"] = node
     # Service attributes from the environment take precedence.
-    resource = Resource.create(about).merge(OTELResourceDetector().detect())
+    resource = Resource.create(attributes).merge(OTELResourceDetector().detect())
     provider = TracerProvider(resource=resource, shutdown_on_exit=False)
     provider.add_span_processor(BatchSpanProcessor(_exporter(exporter)))
     return provider

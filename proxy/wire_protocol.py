@@ -46,7 +46,7 @@ class WireProtocol(Generic[M]):
         """Return the messages that these bytes complete. Runs in the event loop. Raises errors.Error."""
         raise NotImplementedError
 
-    def urgent(self, message: M) -> bool:  # noqa: ARG002  (for those who take some)
+    def handle_urgent(self, message: M) -> bool:  # noqa: ARG002  (for those who take some)
         """Handle a message at once if it must bypass the queue, and return whether it did. Runs in the event loop."""
         return False
 
@@ -54,12 +54,12 @@ class WireProtocol(Generic[M]):
         """Parse bytes into the messages to queue, handling urgent ones at once."""
         messages: list[M | Fatal] = []
         try:
-            messages += (message for message in self.parse(data) if not self.urgent(message))
+            messages += (message for message in self.parse(data) if not self.handle_urgent(message))
         except Error as error:
             messages.append(Fatal(error))
         return messages
 
-    def answer_at_once(self, _data: bytes, /) -> bytes | Task[None] | None:
+    def try_fast_path(self, _data: bytes, /) -> bytes | Task[None] | None:
         """Answer a request on the fast path, or do nothing and return None.
 
         Return the reply if no wait is needed, or a task that sends the reply if only short waits are. This runs in the
@@ -88,7 +88,7 @@ class WireProtocol(Generic[M]):
         """Return whether the client has an open explicit transaction."""
         raise NotImplementedError
 
-    def is_under_way(self) -> bool:
+    def has_work_in_progress(self) -> bool:
         """Return whether the client has work in progress that a graceful shutdown should wait for."""
         return self.in_transaction
 
@@ -97,3 +97,7 @@ class WireProtocol(Generic[M]):
 
     def ended(self) -> None:
         """Release the protocol's own resources after the connection has ended. Runs in a worker."""
+
+
+class ConnectionLost(Exception):  # noqa: N818  (not an error of ours)
+    """The client has disconnected, or must be disconnected."""

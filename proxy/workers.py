@@ -37,7 +37,7 @@ class Workers:
 
     def __init__(self, idle_s: float = 10.0) -> None:
         self._idle_s = idle_s
-        self._given: queue.SimpleQueue[Work | None] = queue.SimpleQueue()
+        self._queue: queue.SimpleQueue[Work | None] = queue.SimpleQueue()
         self._idle = 0
         self._closed = False
         self._lock = threading.Lock()
@@ -61,33 +61,33 @@ class Workers:
     def start(self, work: Work) -> None:
         """Run `work` in another thread. Its exceptions are reported through `threading.excepthook`."""
         with self._lock:
-            self._begin(work)
+            self._dispatch(work)
             self._adapt_switch_interval()
 
     def _adapt_switch_interval(self) -> None:
         """Raise Python's thread switch interval while many workers are busy, and restore it afterwards."""
-        is_crowded = len(self._threads) - self._idle > BUSY_THRESHOLD and not self._closed
-        if is_crowded and self._usual_switch_s is None:
+        is_busy = len(self._threads) - self._idle > BUSY_THRESHOLD and not self._closed
+        if is_busy and self._usual_switch_s is None:
             self._usual_switch_s = sys.getswitchinterval()
             sys.setswitchinterval(BUSY_SWITCH_INTERVAL_S)
-        elif not is_crowded and self._usual_switch_s is not None:
+        elif not is_busy and self._usual_switch_s is not None:
             sys.setswitchinterval(self._usual_switch_s)
             self._usual_switch_s = None
 
-    def try_again(self) -> None:
+    def retry_backlog(self) -> None:
         """Retry starting threads for the queued work."""
         with self._lock:
             for _ in range(len(self._backlog)):
-                self._begin(self._backlog.popleft())
+                self._dispatch(self._backlog.popleft())
 
-    def _begin(self, work: Work) -> None:
+    def _dispatch(self, work: Work) -> None:
         """Give work to an idle or new thread, or queue it if none can be started.
 
         The caller holds the lock, so that `close` sees every started thread.
         """
         if self._idle:
             self._idle -= 1
-            self._given.put(work)
+            self._queue.put(work)
             return
         try:
             self._threads.add(start_thread(self._run, work, name="duckraft-worker"))
@@ -102,7 +102,7 @@ class Workers:
             self._closed = True
             threads = list(self._threads)
             for _ in range(self._idle):
-                self._given.put(None)
+                self._queue.put(None)
             self._idle = 0
             self._adapt_switch_interval()
         for thread in threads:
@@ -132,7 +132,7 @@ class Workers:
             self._adapt_switch_interval()
         while True:
             with suppress(queue.Empty):
-                return self._given.get(timeout=self._idle_s)
+                return self._queue.get(timeout=self._idle_s)
             with self._lock:
                 if self._idle > 1:
                     self._idle -= 1

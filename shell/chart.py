@@ -14,7 +14,7 @@ from decimal import Decimal
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import Column, Row
 
-from .formats.cells import cut, display_width, pad, show_controls
+from .formats.cells import display_width, pad, show_controls, truncate
 
 _COLOURS = ("cyan", "orange", "green", "magenta", "red", "blue")
 _CODES = {"blue": 34, "orange": 33, "green": 32, "red": 31, "magenta": 35, "cyan": 36}
@@ -23,9 +23,9 @@ _TICKS_APART_CHARS = 18
 """Each x-axis label of a line chart gets this many characters."""
 _COLUMNS_PER_LINE = 5
 """This ratio makes a line chart about twice as wide as it is high."""
-_SMALLEST = (16, 8)
+_MIN_PLOT_SIZE = (16, 8)
 """plotext needs at least this many columns and lines."""
-_LAST_S = datetime(9999, 12, 31, tzinfo=UTC).timestamp()
+_MAX_TIMESTAMP_S = datetime(9999, 12, 31, tzinfo=UTC).timestamp()
 """Labels are capped here, because infinity arrives as `datetime.max`, whose timestamp rounds out of range."""
 
 
@@ -61,11 +61,11 @@ def draw(chart: Chart, columns: int, lines: int, colour: bool) -> str:
 
     It is at most `columns` wide. `lines` limits the height of a line chart or the number of bars.
     """
-    points = [_position(place) for place in chart.places]
+    points = [_position(x_value) for x_value in chart.places]
     known = [point for point in points if point is not None]
-    if len(known) > 1 and len(known) >= sum(place is not None for place in chart.places):
-        return _lines(chart, points, columns, lines, colour)
-    return _bars(chart, columns, lines, colour)
+    if len(known) > 1 and len(known) >= sum(x_value is not None for x_value in chart.places):
+        return _line_chart(chart, points, columns, lines, colour)
+    return _bar_chart(chart, columns, lines, colour)
 
 
 def _is_numeric(values: Sequence[object]) -> bool:
@@ -84,17 +84,17 @@ def _number(value: object) -> float | None:
     return number if math.isfinite(number) else None
 
 
-def _position(place: object) -> float | None:
+def _position(x_value: object) -> float | None:
     """Return a value's coordinate on a numeric or time axis, or None if it has none."""
-    match place:
+    match x_value:
         case bool():
             return None
         case int() | float() | Decimal():
-            return _number(place)
+            return _number(x_value)
         case datetime():
-            return (place if place.tzinfo else place.replace(tzinfo=UTC)).timestamp()
+            return (x_value if x_value.tzinfo else x_value.replace(tzinfo=UTC)).timestamp()
         case date():
-            return datetime.combine(place, time(), UTC).timestamp()
+            return datetime.combine(x_value, time(), UTC).timestamp()
         case _:
             return None
 
@@ -105,10 +105,10 @@ def _distinct(names: Sequence[str]) -> list[str]:
     return [f"{name}_{count}" if count else name for name, count in zip(names, counts, strict=True)]
 
 
-def _bars(chart: Chart, columns: int, lines: int, colour: bool) -> str:
+def _bar_chart(chart: Chart, columns: int, lines: int, colour: bool) -> str:
     """Render a bar chart, with the bars of each category on consecutive lines."""
     shown = max(lines // len(chart.series), 1)
-    places = ["NULL" if place is None else show_controls(str(place)) for place in chart.places[:shown]]
+    places = ["NULL" if x_value is None else show_controls(str(x_value)) for x_value in chart.places[:shown]]
     numbers = [value for values in chart.series.values() for value in values if value is not None]
     low, high = min(0.0, *numbers, 0.0), max(0.0, *numbers, 0.0)
     texts = {
@@ -119,11 +119,11 @@ def _bars(chart: Chart, columns: int, lines: int, colour: bool) -> str:
     place_width = min(max(map(display_width, places)), max(columns // 3, 1))
     bar_width = max(columns - place_width - value_width - 2, 1)
     drawn = _legend(chart, colour)
-    for row, place in enumerate(places):
+    for row, x_value in enumerate(places):
         for number, (name, values) in enumerate(chart.series.items()):
-            label = pad(cut(place, place_width) if number == 0 else "", place_width)
+            label = pad(truncate(x_value, place_width) if number == 0 else "", place_width)
             bar = _bar(values[row], low, high, bar_width)
-            drawn.append(f"{label} {_painted(bar, number, colour)} {texts[name][row]:>{value_width}}")
+            drawn.append(f"{label} {_colorize(bar, number, colour)} {texts[name][row]:>{value_width}}")
     left_out = len(chart.places) - len(places)
     if left_out:
         drawn.append(f"… and {left_out:,} more {'row' if left_out == 1 else 'rows'}")
@@ -134,7 +134,9 @@ def _legend(chart: Chart, colour: bool) -> list[str]:
     """Return the legend line, or no lines if there is only one series."""
     if len(chart.series) == 1:
         return []
-    names = (_painted("█ ", number, colour) + show_controls(name) for number, name in enumerate(chart.series))
+    names = (
+        _colorize("█ ", number, colour) + show_controls(name) for number, name in enumerate(chart.series)
+    )
     return ["  ".join(names)]
 
 
@@ -159,12 +161,12 @@ def _format_number(value: float) -> str:
     return f"{value:,.2f}" if 0.1 <= abs(value) < 1e9 else f"{value:.3g}"
 
 
-def _painted(text: str, number: int, colour: bool) -> str:
+def _colorize(text: str, number: int, colour: bool) -> str:
     """Wrap text in the ANSI color of series `number`, or return it unchanged if color is off."""
     return f"\x1b[{_CODES[_COLOURS[number % len(_COLOURS)]]}m{text}\x1b[0m" if colour else text
 
 
-def _lines(chart: Chart, points: Sequence[float | None], columns: int, lines: int, colour: bool) -> str:
+def _line_chart(chart: Chart, points: Sequence[float | None], columns: int, lines: int, colour: bool) -> str:
     """Render a line chart with one line per series, sorted by x value."""
     import plotext
 
@@ -172,7 +174,7 @@ def _lines(chart: Chart, points: Sequence[float | None], columns: int, lines: in
     plotext.clear_figure()
     plotext.limit_size(False, False)
     height = min(lines - len(legend), columns // _COLUMNS_PER_LINE)
-    plotext.plot_size(max(columns, _SMALLEST[0]), max(height, _SMALLEST[1]))
+    plotext.plot_size(max(columns, _MIN_PLOT_SIZE[0]), max(height, _MIN_PLOT_SIZE[1]))
     plotext.theme("clear")
     for number, values in enumerate(chart.series.values()):
         known = sorted(
@@ -181,14 +183,14 @@ def _lines(chart: Chart, points: Sequence[float | None], columns: int, lines: in
             if point is not None and value is not None
         )
         if known:
-            across, up = zip(*known, strict=True)
-            plotext.plot(across, up, marker="braille", color=_COLOURS[number % len(_COLOURS)])
-    first = next(place for place in chart.places if place is not None)
+            xs, ys = zip(*known, strict=True)
+            plotext.plot(xs, ys, marker="braille", color=_COLOURS[number % len(_COLOURS)])
+    first = next(x_value for x_value in chart.places if x_value is not None)
     if isinstance(first, date):
         marks = _ticks(
             [point for point in points if point is not None], max(columns // _TICKS_APART_CHARS, 2)
         )
-        plotext.xticks(marks, _times(marks))
+        plotext.xticks(marks, _time_labels(marks))
     text: str = plotext.build()
     drawn = text if colour else plotext.uncolorize(text)
     return "\n".join([*legend, drawn.rstrip("\n"), ""])
@@ -202,9 +204,9 @@ def _ticks(points: Sequence[float], count: int) -> list[float]:
     return [low + (high - low) * number / (count - 1) for number in range(count)]
 
 
-def _times(marks: Sequence[float]) -> list[str]:
+def _time_labels(marks: Sequence[float]) -> list[str]:
     """Format timestamps as short axis labels, with a precision that suits their range."""
-    moments = [datetime.fromtimestamp(min(mark, _LAST_S), UTC) for mark in marks]
+    moments = [datetime.fromtimestamp(min(mark, _MAX_TIMESTAMP_S), UTC) for mark in marks]
     spread_s = marks[-1] - marks[0]
     form = "%Y-%m-%d" if spread_s > 3 * 86_400 else "%m-%d %H:%M" if spread_s > 43_200 else "%H:%M:%S"
     return [moment.strftime(form) for moment in moments]

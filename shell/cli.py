@@ -285,7 +285,7 @@ class _Duckraft(click.Group):
         return super().shell_complete(ctx, incomplete) or [CompletionItem(incomplete, type="file")]
 
 
-def whole_command() -> click.Group:
+def command_tree() -> click.Group:
     """Return the whole command tree, which shell completion and the manual page need."""
     options = [one for one in shell_command.params if isinstance(one, click.Option)]
     return _Duckraft(
@@ -304,7 +304,7 @@ def run(arguments: Sequence[str]) -> int:
     try:
         with orderly_termination():
             name = "duckraft" if chosen is shell_command else f"duckraft {chosen.name}"
-            defaults = _configured(arguments) if chosen is shell_command else None
+            defaults = _configured_defaults(arguments) if chosen is shell_command else None
             code = chosen.main(list(arguments), prog_name=name, standalone_mode=False, default_map=defaults)
     except Error as error:
         click.echo(describe(error), err=True)
@@ -317,7 +317,7 @@ def run(arguments: Sequence[str]) -> int:
     return int(code or 0)
 
 
-def _configured(arguments: Sequence[str]) -> dict[str, Any] | None:
+def _configured_defaults(arguments: Sequence[str]) -> dict[str, Any] | None:
     """Return the user's configured option defaults, or None outside a terminal, so that scripts are portable."""
     if "--no-rc" in arguments or not sys.stdout.isatty():
         return None
@@ -332,9 +332,9 @@ def _handle_broken_pipe(work: Callable[[], int]) -> int:
         return work()
     except BrokenPipeError:
         # Send the buffered output to /dev/null, so that Python's flush at exit does not fail again.
-        nowhere = os.open(os.devnull, os.O_WRONLY)
-        os.dup2(nowhere, 1)
-        os.close(nowhere)
+        devnull = os.open(os.devnull, os.O_WRONLY)
+        os.dup2(devnull, 1)
+        os.close(devnull)
         return exit_codes.BROKEN_PIPE
 
 
@@ -350,17 +350,17 @@ def _open_closed_streams() -> None:
 
 def _complete(instruction: str) -> int:
     """Print the tab completions that bash or another system shell has requested, and return the exit code."""
-    from .configuration.completion import answer
+    from .configuration.completion import print_completions
 
-    return answer(whole_command(), instruction)
+    return print_completions(command_tree(), instruction)
 
 
 def main() -> None:
     """Run this process's command line, or answer a tab completion request, and exit with the resulting code."""
     try:
         _open_closed_streams()
-        asked = os.environ.get("_DUCKRAFT_COMPLETE")
-        code = run(sys.argv[1:]) if asked is None else _complete(asked)
+        instruction = os.environ.get("_DUCKRAFT_COMPLETE")
+        code = run(sys.argv[1:]) if instruction is None else _complete(instruction)
     except Exception as error:
         click.echo(describe(as_error(error)), err=True)
         code = exit_codes.BUG

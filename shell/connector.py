@@ -17,21 +17,21 @@ if TYPE_CHECKING:
 
 
 def open_database(
-    place: Path | str | None, shards: int | None, settings: Settings
+    location: Path | str | None, shards: int | None, settings: Settings
 ) -> tuple[Database | RemoteDatabase, Path | str | None]:
     """Open a database, and return it with its location in a form fit for display. Raises Error, OSError."""
-    if isinstance(place, str):
+    if isinstance(location, str):
         from duckraft.proxy.client import connect_remote
 
         if shards is not None:
             raise ProgrammingError("--shards applies only to an in-process database", sqlstate="22023")
-        remote = connect_remote(place, _ask_password if sys.stdin.isatty() else None)
+        remote = connect_remote(location, _ask_password if sys.stdin.isatty() else None)
         return remote, remote.url
-    if settings.read_only and isinstance(place, Path) and not place.exists():
+    if settings.read_only and isinstance(location, Path) and not location.exists():
         raise ProgrammingError(
-            f"no database found in {place}, and --read-only does not create one", sqlstate="3D000"
+            f"no database found in {location}, and --read-only does not create one", sqlstate="3D000"
         )
-    database = _open_embedded(place, shards)
+    database = _open_embedded(location, shards)
     if settings.safe and database.gateway.access.has_users:
         database.close()
         raise ProgrammingError(
@@ -39,10 +39,10 @@ def open_database(
             sqlstate="0A000",
             hint="Run `duckraft serve` and connect as a user without file privileges.",
         )
-    return database, place
+    return database, location
 
 
-def _open_embedded(place: Path | None, shards: int | None) -> Database:
+def _open_embedded(location: Path | None, shards: int | None) -> Database:
     """Open an embedded database.
 
     DuckDB starts in a thread while Python imports the engine. The two are independent and take about equally long.
@@ -55,7 +55,7 @@ def _open_embedded(place: Path | None, shards: int | None) -> Database:
     instance = run_in_background(lambda: initialize_instance(bare()), "duckraft-furnishing")
     from duckraft.engine.database import Database
 
-    return Database.open(place, shards=shards, instance_of=instance)
+    return Database.open(location, shards=shards, instance_of=instance)
 
 
 def _ask_password(user: str) -> str:

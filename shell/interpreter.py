@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from duckraft.proxy.client import RemoteDatabase, RemoteSession
 
 SYNTAX_ERROR = "42601"
-_STOPPED = ("57014", "55P03")
+_TIMEOUT_SQLSTATES = ("57014", "55P03")
 """These SQLSTATEs report a canceled statement and a lock wait that timed out."""
 
 _COPIES_STREAM = re.compile(r"\s*COPY\b(?:[^']|'[^']*')*?\b(?:FROM\s+STDIN|TO\s+STDOUT)\b", re.IGNORECASE)
@@ -148,7 +148,7 @@ class Interpreter:
                 self._run_item(Statement("", *source.unfinished.end))
             if source.branches:
                 self.output.problem("\\if without \\endif", source.name)
-                self._failed(exit_codes.USAGE)
+                self._record_failure(exit_codes.USAGE)
         finally:
             self.source = outer
             if source.unfinished is not None and is_typed:
@@ -205,17 +205,17 @@ class Interpreter:
                 self._run_command(item)
         except Error as error:
             self._report_error(error, place)
-            self._failed(self._exit_code_of(error))
+            self._record_failure(self._exit_code_of(error))
         except BrokenPipeError:
             raise
         except (CommandError, OSError) as error:
             self.output.problem(describe_os_error(error), place)
-            self._failed(exit_codes.USAGE)
+            self._record_failure(exit_codes.USAGE)
         except (Quit, StopScript):
             raise
         except Exception as error:
             self._report_error(as_error(error), place)
-            self._failed(exit_codes.SQL_ERROR)
+            self._record_failure(exit_codes.SQL_ERROR)
 
     def _run_statements(self, statement: Statement) -> None:
         """Substitute shell variables in a statement, and run and print each statement of the resulting text."""
@@ -276,9 +276,9 @@ class Interpreter:
 
     def _exit_code_of(self, error: Error) -> int:
         """Return an error's exit code: server unreachable, timeout or SQL error. This may first reconnect."""
-        if self._is_cut_off(error):
+        if self._is_unreachable(error):
             return exit_codes.NO_DATABASE
-        if error.sqlstate in _STOPPED and "timeout" in error.message:
+        if error.sqlstate in _TIMEOUT_SQLSTATES and "timeout" in error.message:
             return exit_codes.TIMEOUT
         return exit_codes.SQL_ERROR
 
@@ -319,7 +319,7 @@ class Interpreter:
         self._reconnect(reconnection.RECONNECT_TIMEOUT_S)
         return was_in_transaction
 
-    def _is_cut_off(self, error: Error) -> bool:
+    def _is_unreachable(self, error: Error) -> bool:
         """Return whether the server is unreachable after `error`.
 
         An interactive shell first tries to reconnect, unless `error` was itself a failed connection attempt.
@@ -333,14 +333,14 @@ class Interpreter:
                 self.output.notice(f"{error.message}. The shell will try to reconnect at the next statement.")
         return self.session.closed
 
-    def _reconnect(self, patience_s: float = 0.0) -> None:
+    def _reconnect(self, timeout_s: float = 0.0) -> None:
         """Open a new session, and report the state that was lost with the old one. Raises Error."""
         lost = self.session
-        self.session = reconnection.reconnect(self._new_session, patience_s, self.output.notice)
+        self.session = reconnection.reconnect(self._new_session, timeout_s, self.output.notice)
         message = f"Reconnected. {self._session_objects.lose(lost.transaction_state)}"
         self.output.notice(message.rstrip())
 
-    def _failed(self, exit_code: int) -> None:
+    def _record_failure(self, exit_code: int) -> None:
         """Record the exit code if this is the first failure. Raises StopScript if `stop_on_error` is set."""
         if self.exit_code == exit_codes.SUCCESS:
             self.exit_code = exit_code

@@ -28,11 +28,11 @@ if TYPE_CHECKING:
     from duckraft.engine.session import Session
     from duckraft.proxy.client import RemoteSession
 
-AFTER_S = 0.5
-_EVERY_S = 0.2
+SHOW_AFTER_S = 0.5
+_POLL_INTERVAL_S = 0.2
 _FINAL_POLL_TIMEOUT_S = 1.0
 """A finished statement waits at most this long for its final statistics."""
-_LINES_AROUND = 3
+_RESERVED_LINES = 3
 _ECHO_COLUMNS = 3
 """These columns are reserved for the terminal's `^C` echo, which would stay on screen if it wrapped."""
 _NARROW_COLUMNS = 50
@@ -71,23 +71,23 @@ class LiveView:
     def __init__(
         self, session: Session | RemoteSession, open_session: Callable[[], Session | RemoteSession]
     ) -> None:
-        self._question = _progress_query(session)
+        self._progress_sql = _progress_query(session)
         self._open_session = open_session
         self._begun_at = time.monotonic()
         self._steps: list[Step] = []
         self._lock = threading.Lock()
         self._live: Live | None = None
         self._is_hidden = False
-        self._over = threading.Event()
+        self._finished = threading.Event()
         self._thread: threading.Thread | None = None
         self._polling_session: Session | RemoteSession | None = None
 
     def tick(self) -> None:
-        """Start polling and displaying a statement's progress once it has run for `AFTER_S`, unless hidden.
+        """Start polling and displaying a statement's progress once it has run for `SHOW_AFTER_S`, unless hidden.
 
         The waiting thread calls this repeatedly.
         """
-        if self._thread is None and not self._is_hidden and time.monotonic() - self._begun_at >= AFTER_S:
+        if self._thread is None and not self._is_hidden and time.monotonic() - self._begun_at >= SHOW_AFTER_S:
             try:
                 self._thread = start_thread(self._poll, name="duckraft-live-view", daemon=True)
             except Error:  # The statement goes on without a view.
@@ -111,7 +111,7 @@ class LiveView:
         Otherwise return "".
         """
         self.hide()
-        self._over.set()
+        self._finished.set()
         if self._thread is None:
             return ""
         spent_s = time.monotonic() - self._begun_at
@@ -132,7 +132,7 @@ class LiveView:
                 return
             self._live = Live(
                 console=console,
-                get_renderable=lambda: self._drawn(console.width, console.height),
+                get_renderable=lambda: self._render(console.width, console.height),
                 refresh_per_second=8,
                 transient=True,
                 redirect_stdout=False,
@@ -140,9 +140,9 @@ class LiveView:
             )
             self._live.start()
 
-    def _drawn(self, columns: int, lines: int) -> RenderableType:
+    def _render(self, columns: int, lines: int) -> RenderableType:
         """Render the latest progress and the elapsed time to fit a terminal of this size."""
-        bars = bars_of(self._steps, max(lines - _LINES_AROUND, 1))
+        bars = bars_of(self._steps, max(lines - _RESERVED_LINES, 1))
         return draw(bars, time.monotonic() - self._begun_at, columns)
 
     def _poll(self) -> None:
@@ -151,12 +151,12 @@ class LiveView:
         with suppress(Error), self._open_session() as session:
             self._polling_session = session
             while True:
-                is_last = self._over.is_set()
-                result = session.execute(self._question)
+                is_last = self._finished.is_set()
+                result = session.execute(self._progress_sql)
                 self._steps = [Step(*row) for row in result.fetchall()]
                 if is_last:
                     return
-                self._over.wait(_EVERY_S)
+                self._finished.wait(_POLL_INTERVAL_S)
 
 
 def _progress_query(session: Session | RemoteSession) -> str:

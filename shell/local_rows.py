@@ -13,7 +13,7 @@ from duckraft.engine.errors import Notice
 from duckraft.engine.session import Session
 from duckraft.engine.types import Column, Row, quote_identifier, quote_string
 
-_ROWS_AT_ONCE = 2048
+_FETCH_ROWS = 2048
 
 
 class LocalFile:
@@ -44,7 +44,7 @@ class LocalFile:
         texts = ", ".join(f"CAST({quote_identifier(column.name)} AS VARCHAR)" for column in columns)
         batch: list[str] = []
         size = 0
-        for rows in self._read(columns, f"CAST(to_json([{texts}]) AS VARCHAR)", _ROWS_AT_ONCE):
+        for rows in self._read(columns, f"CAST(to_json([{texts}]) AS VARCHAR)", _FETCH_ROWS):
             for (row,) in rows:
                 if batch and size + len(row) > batch_characters:
                     yield batch

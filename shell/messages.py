@@ -19,20 +19,20 @@ _LINE_COLUMNS = 80
 """The line with an error is trimmed to this width, because the caret would be misplaced if it wrapped."""
 
 
-def describe(error: Error, statement: str = "", place: str = "") -> str:
+def describe(error: Error, statement: str = "", location: str = "") -> str:
     """Format an error as uncolored text: SQLSTATE, message, the SQL line with a caret, detail and hint.
 
-    `statement` is the text that its position refers to. `place` is an optional location such as `load.sql:12:8`.
+    `statement` is the text that its position refers to. `location` is an optional location such as `load.sql:12:8`.
     """
-    lines = [f"{place or 'ERROR'}{': ' if place else ' '}{error.sqlstate}: {error.message}"]
+    lines = [f"{location or 'ERROR'}{': ' if location else ' '}{error.sqlstate}: {error.message}"]
     if error.position is not None and "\nLINE " not in error.message:
-        lines += _pointer(statement, error.position)
-    return visible("\n".join([*lines, *_detail_and_hint(error)]))
+        lines += _caret_lines(statement, error.position)
+    return escape_controls("\n".join([*lines, *_detail_and_hint(error)]))
 
 
 def describe_notice(notice: Notice) -> str:
     """Format `notice` in a few lines, without color."""
-    return visible("\n".join([f"{notice.severity}: {notice.message}", *_detail_and_hint(notice)]))
+    return escape_controls("\n".join([f"{notice.severity}: {notice.message}", *_detail_and_hint(notice)]))
 
 
 def _detail_and_hint(report: Error | Notice) -> list[str]:
@@ -41,7 +41,7 @@ def _detail_and_hint(report: Error | Notice) -> list[str]:
     return [*detail, f"HINT: {report.hint}"] if report.hint else detail
 
 
-def visible(text: str) -> str:
+def escape_controls(text: str) -> str:
     """Escape the control characters that a terminal would interpret, except line breaks and tabs."""
     if text.isprintable():
         return text
@@ -58,9 +58,9 @@ def describe_os_error(error: Exception) -> str:
     return f"{error.filename}: {reason}" if error.filename else reason
 
 
-def _pointer(statement: str, position: int) -> list[str]:
+def _caret_lines(statement: str, position: int) -> list[str]:
     """Return the line of `statement` with the one-based `position`, and a line with a caret under it."""
-    from .formats.cells import cut, display_width, show_controls
+    from .formats.cells import display_width, show_controls, truncate
 
     offset = position - 1
     if not 0 <= offset <= len(statement):
@@ -70,17 +70,17 @@ def _pointer(statement: str, position: int) -> list[str]:
     before = statement[start:offset]
     after = statement[offset : len(statement) if end < 0 else end].removesuffix("\r")
     head = f"LINE {statement.count(chr(10), 0, offset) + 1}: "
-    room = _LINE_COLUMNS - len(head)
-    after = show_controls(after[: room + 1])
-    most = max(room * 2 // 3, room - display_width(after))
-    shown = show_controls(before[-room - 1 :])
-    if display_width(shown) > most:
-        while display_width(shown) >= most:
+    free_columns = _LINE_COLUMNS - len(head)
+    after = show_controls(after[: free_columns + 1])
+    max_width = max(free_columns * 2 // 3, free_columns - display_width(after))
+    shown = show_controls(before[-free_columns - 1 :])
+    if display_width(shown) > max_width:
+        while display_width(shown) >= max_width:
             shown = shown[1:]
         shown = f"…{shown}"
     marked = head + shown
-    room -= display_width(shown)
-    return [marked + cut(after, room), " " * display_width(marked) + "^"]
+    free_columns -= display_width(shown)
+    return [marked + truncate(after, free_columns), " " * display_width(marked) + "^"]
 
 
 def choose_colour(when: str) -> None:

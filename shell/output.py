@@ -21,7 +21,7 @@ from .formats import BINARY_FORMATS, BY_SUFFIX, FORMATS, Screen, Style, table_na
 from .formats.batch import Batch
 from .formats.batch_reader import batches, wants_arrow
 from .formats.theme import MONO, THEMES, Theme
-from .messages import coloured, describe, describe_notice, visible, wants_colour
+from .messages import coloured, describe, describe_notice, escape_controls, wants_colour
 from .settings import Settings
 
 if TYPE_CHECKING:
@@ -59,22 +59,22 @@ class Output:
 
     def redirect_next(self, target: str) -> None:
         """Send only the next result to a file or `|program`. Raises OSError."""
-        self.end_next()
+        self.close_one_shot()
         self._next = Destination(target)
 
     @contextmanager
     def as_one_result(self) -> Iterator[None]:
         """Keep a one-result redirection (`.once`) open for all output of the block, then close it. Raises OSError."""
-        kept, following, self._next = self._redirection, self._next, None
-        self._redirection = following or kept
+        previous, following, self._next = self._redirection, self._next, None
+        self._redirection = following or previous
         try:
             yield
         finally:
-            self._redirection = kept
+            self._redirection = previous
             if following is not None:
                 following.close()
 
-    def end_next(self) -> None:
+    def close_one_shot(self) -> None:
         """Close the file or pipe of a one-result redirection, if any. Raises OSError if flushing it fails."""
         destination, self._next = self._next, None
         if destination is not None:
@@ -82,7 +82,7 @@ class Output:
 
     def close(self) -> None:
         """Close all redirections. Raises OSError if the last rows cannot be written."""
-        self.end_next()
+        self.close_one_shot()
         destination, self._redirection = self._redirection, None
         if destination is not None:
             destination.close()
@@ -104,7 +104,7 @@ class Output:
             else:
                 self._print(result, check_cancelled)
         finally:
-            self.end_next()
+            self.close_one_shot()
 
     def _print(self, result: Result, check_cancelled: Callable[[], None]) -> None:
         """Stream a result to the row stream in the selected text format, followed at the prompt by its row count."""
@@ -135,8 +135,8 @@ class Output:
             result.is_live,
         )
         pieces = form.render(result.columns, counted(), style)
-        shown = pieces if style.screen is None or form.paints else map(visible, pieces)
-        is_whole = self._write_at_once(shown) if result.is_live else self._write(shown)
+        shown = pieces if style.screen is None or form.paints else map(escape_controls, pieces)
+        is_whole = self._write_unbuffered(shown) if result.is_live else self._write(shown)
         if destination is not None:
             destination.has_rows = True
         if is_whole and self.interactive and form.counts_rows and not settings.quiet:
@@ -189,7 +189,7 @@ class Output:
         """
         stream, size, settings = self.rows_stream, _terminal_size(self.rows_stream), self.settings
         if size is not None:
-            pieces = self._announced(pieces)
+            pieces = self._hiding_progress(pieces)
         # Safe mode has no pager, because pagers can write files and run programs.
         if self.interactive and size is not None and settings.pager != "off" and not settings.safe:
             from .pager import pager_command, write_paged
@@ -202,14 +202,14 @@ class Output:
         stream.flush()
         return True
 
-    def _write_at_once(self, pieces: Iterable[str]) -> bool:
+    def _write_unbuffered(self, pieces: Iterable[str]) -> bool:
         """Write and flush each piece of text to the row stream immediately, without a pager, and return True."""
-        for piece in self._announced(pieces):
+        for piece in self._hiding_progress(pieces):
             self.rows_stream.write(piece)
             self.rows_stream.flush()
         return True
 
-    def _announced(self, pieces: Iterable[str]) -> Iterator[str]:
+    def _hiding_progress(self, pieces: Iterable[str]) -> Iterator[str]:
         """Yield the pieces, calling `before_text` ahead of each so that any progress view is removed."""
         for piece in pieces:
             self.before_text()
@@ -236,11 +236,11 @@ class Output:
 
     def drawing(self, draw: Callable[[int, int, bool], str]) -> None:
         """Print a drawing to the row stream. `draw` receives the width, the height and whether to use color."""
-        columns, lines = _terminal_size(self.rows_stream) or _USUAL_SIZE
+        columns, lines = _terminal_size(self.rows_stream) or _DEFAULT_SIZE
         try:
             self._write([draw(columns, max(lines - _LINES_AROUND_DRAWING, 4), self._theme() is not MONO)])
         finally:
-            self.end_next()
+            self.close_one_shot()
 
     @property
     def columns(self) -> int | None:
@@ -255,12 +255,12 @@ class Output:
 
     def text(self, text: str) -> None:
         """Print a shell command's text where query results go: standard output, or the current redirection."""
-        shown = visible(text) if self.rows_stream.isatty() else text
+        shown = escape_controls(text) if self.rows_stream.isatty() else text
         self._write([shown + "\n"])
 
     def notice(self, text: str) -> None:
         """Print an informational message to standard error."""
-        self._print_to_stderr(visible(text))
+        self._print_to_stderr(escape_controls(text))
 
     def _print_to_stderr(self, text: str) -> None:
         """Remove any progress view, and write and flush a line to standard error."""
@@ -276,10 +276,10 @@ class Output:
         """Print a notice or warning from the database."""
         self._print_diagnostic(describe_notice(notice))
 
-    def problem(self, message: str, place: str = "") -> None:
+    def problem(self, message: str, location: str = "") -> None:
         """Print an error from outside the database, such as a file or command error."""
-        message = visible(message)
-        self._print_diagnostic(f"{place}: ERROR: {message}" if place else f"ERROR: {message}")
+        message = escape_controls(message)
+        self._print_diagnostic(f"{location}: ERROR: {message}" if location else f"ERROR: {message}")
 
     def _print_diagnostic(self, error_text: str) -> None:
         """Print an error or warning to standard error, with its severity highlighted if color is on."""
@@ -295,7 +295,7 @@ _LINES_AROUND_ROWS = 9
 
 _LINES_AROUND_DRAWING = 4
 """These lines are reserved for the statement and the prompt."""
-_USUAL_SIZE = (80, 24)
+_DEFAULT_SIZE = (80, 24)
 
 
 def _is_file(stream: TextIO) -> bool:

@@ -18,7 +18,7 @@ from typing import TextIO
 from .formats.cells import display_width
 
 _COLOUR = re.compile(r"\x1b\[[\d;]*m")
-_OPTIONS_OF_LESS = "RSX"
+_LESS_OPTIONS = "RSX"
 """These options pass colors through, cut long lines rather than wrap them, and leave the last page on screen."""
 
 
@@ -38,18 +38,18 @@ def write_paged(
     Return False if the user quit the pager early.
     """
     rest = iter(pieces)
-    kept: list[str] = []
-    if not always and _fits(rest, kept, size):
-        stream.write("".join(kept))
+    buffered: list[str] = []
+    if not always and _fits(rest, buffered, size):
+        stream.write("".join(buffered))
         stream.flush()
         return True
-    environment = {"LESS": _OPTIONS_OF_LESS, **os.environ}
+    environment = {"LESS": _LESS_OPTIONS, **os.environ}
     pager = subprocess.Popen(
         command, shell=True, stdin=subprocess.PIPE, env=environment, encoding="utf-8", errors="replace"
     )
     assert pager.stdin is not None
     try:
-        for piece in chain(kept, rest):
+        for piece in chain(buffered, rest):
             pager.stdin.write(piece)
         return True
     except BrokenPipeError:  # The user quit the pager.
@@ -60,19 +60,19 @@ def write_paged(
         pager.wait()
 
 
-def _fits(pieces: Iterator[str], kept: list[str], size: os.terminal_size) -> bool:
-    """Return whether all pieces and the next prompt fit on screen. Consumed pieces are appended to `kept`."""
+def _fits(pieces: Iterator[str], buffered: list[str], size: os.terminal_size) -> bool:
+    """Return whether all pieces and the next prompt fit on screen. Consumed pieces are appended to `buffered`."""
     lines = 1
     for piece in pieces:
-        kept.append(piece)
+        buffered.append(piece)
         lines += piece.count("\n")
         if lines <= size.lines:
-            lines += sum(_folds(line, size.columns) for line in piece.split("\n"))
+            lines += sum(_wrapped_lines(line, size.columns) for line in piece.split("\n"))
         if lines > size.lines:
             return False
     return True
 
 
-def _folds(line: str, columns: int) -> int:
+def _wrapped_lines(line: str, columns: int) -> int:
     """Return how many extra terminal lines a line takes when it wraps."""
     return max(display_width(_COLOUR.sub("", line)) - 1, 0) // max(columns, 1)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from duckraft.engine.planner.explain import TIERS
 from duckraft.engine.planner.tier import Tier
 
-from .messages import visible
+from .messages import escape_controls
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -49,7 +49,7 @@ def _visible(value: Any) -> Any:
     """Return a plan value with the control characters in all its strings escaped."""
     match value:
         case str():
-            return visible(value)
+            return escape_controls(value)
         case dict():
             return {name: _visible(one) for name, one in value.items()}
         case list() | tuple():
@@ -64,7 +64,7 @@ def _tree(values: Values) -> Tree:
 
     tier = values["tier"]
     title = values["statement"] if tier == "change" else tier.capitalize()
-    tree = Tree(_line((title, f"bold {_COLOURS[tier]}"), (_titled(values), "")), guide_style="dim")
+    tree = Tree(_line((title, f"bold {_COLOURS[tier]}"), (_title_suffix(values), "")), guide_style="dim")
     if "reason" in values:
         tree.add(_labelled("why", values["reason"]))
     if "incremental_views" in values:
@@ -129,13 +129,13 @@ def _shard_table(shards: list[Values]) -> RenderableType:
     table.add_column("node")
     for head in known.values():
         table.add_column(head, justify="right")
-    most_ms = max((shard.get("work_ms", 0) for shard in shards), default=0)
-    if most_ms:
+    max_ms = max((shard.get("work_ms", 0) for shard in shards), default=0)
+    if max_ms:
         table.add_column(no_wrap=True)
     for shard in shards:
         cells = [f"{shard[name]:,}" if name in shard else "-" for name in known]
-        if most_ms:
-            cells.append("█" * max(round(shard.get("work_ms", 0) / most_ms * _BAR_CHARS), 1))
+        if max_ms:
+            cells.append("█" * max(round(shard.get("work_ms", 0) / max_ms * _BAR_CHARS), 1))
         table.add_row(str(shard["shard"]), shard["node"], *cells)
     return table
 
@@ -152,7 +152,7 @@ def _table_line(table: Values) -> RenderableType:
     return _line((table["name"], "cyan"), (f": {shards} ", ""), (f"({table['reason']})", "dim"))
 
 
-def _titled(values: Values) -> str:
+def _title_suffix(values: Values) -> str:
     """Return the words after a plan's title that explain its execution strategy, or "" for sharded DML."""
     if values["tier"] == "change":
         return "" if values["tables"] else ": no sharded table is involved"

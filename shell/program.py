@@ -21,7 +21,7 @@ from .steps import Step, run_steps
 
 
 def run_program(
-    place: Path | str | None,
+    location: Path | str | None,
     shards: int | None,
     steps: Sequence[Step],
     settings: Settings,
@@ -30,7 +30,7 @@ def run_program(
 ) -> int:
     """Run the shell and return its exit code. Raises KeyboardInterrupt, SystemExit, BrokenPipeError.
 
-    `place` is a database directory, a server URL, or None for an in-memory database.
+    `location` is a database directory, a server URL, or None for an in-memory database.
     """
     interactive = not steps and sys.stdin.isatty()
     _write_utf8_to_pipes()
@@ -42,7 +42,7 @@ def run_program(
         return exit_codes.USAGE
     try:
         with no_garbage_collection():
-            shell = _open_shell(place, shards, settings, output)
+            shell = _open_shell(location, shards, settings, output)
     except Error as error:
         output.error(error)
         return exit_codes.NO_DATABASE
@@ -56,12 +56,12 @@ def run_program(
 
 
 def _open_shell(
-    place: Path | str | None, shards: int | None, settings: Settings, output: Output
+    location: Path | str | None, shards: int | None, settings: Settings, output: Output
 ) -> Interpreter:
     """Open the database and return an interpreter with a session on it. Close the database if that fails."""
-    database, place = open_database(place, shards, settings)
+    database, location = open_database(location, shards, settings)
     try:
-        return Interpreter(database, settings, output, place)
+        return Interpreter(database, settings, output, location)
     except BaseException:
         database.close()
         raise

@@ -74,13 +74,13 @@ class SessionObjects:
 
 
 def reconnect(
-    open_session: Callable[[], AnySession], patience_s: float, say: Callable[[str], None]
+    open_session: Callable[[], AnySession], timeout_s: float, notify: Callable[[str], None]
 ) -> AnySession:
     """Retry until a session opens, and return it.
 
-    Raises OperationalError after `patience_s`, or at once if authentication fails.
+    Raises OperationalError after `timeout_s`, or at once if authentication fails.
     """
-    end = time.monotonic() + patience_s
+    end = time.monotonic() + timeout_s
     has_reported = False
     while True:
         try:
@@ -89,7 +89,7 @@ def reconnect(
             if time.monotonic() >= end or str(error.sqlstate).startswith("28"):
                 raise
         if not has_reported:
-            say(f"No server is reachable. Retrying for {patience_s:.0f} s; press Ctrl-C to stop.")
+            notify(f"No server is reachable. Retrying for {timeout_s:.0f} s; press Ctrl-C to stop.")
             has_reported = True
         time.sleep(_PAUSE_S)
 

@@ -132,10 +132,12 @@ def _print_summary(done: Restoration, took_s: float, *, follows: bool) -> None:
         else "Archiving is off in the copy. When it replaces the original, use SET GLOBAL archive to start a new "
         "timeline."
     )
-    ways = [
+    next_steps = [
         ("Run as a local cluster:", f"duckraft cluster up --nodes 3 --from {place}"),
         ("Run as the first node of a cluster:", f"duckraft start --name n1 --data DIR --from {place}"),
     ]
     if not done.groups:  # Replication groups need a cluster, even if it has only one node.
-        ways.insert(0, ("Run as a single server:", f"duckraft serve {shlex.quote(str(home_in(done.path)))}"))
-    print_table(ways)
+        next_steps.insert(
+            0, ("Run as a single server:", f"duckraft serve {shlex.quote(str(home_in(done.path)))}")
+        )
+    print_table(next_steps)

@@ -29,13 +29,13 @@ def _signals() -> list[signal.Signals]:
 
 
 def run_cancellable(
-    work: Callable[[], None], cancel: Callable[[], None], meanwhile: Callable[[], None] = lambda: None
+    work: Callable[[], None], cancel: Callable[[], None], on_tick: Callable[[], None] = lambda: None
 ) -> None:
     """Run `work` in a separate thread, so that signals can cancel it, and wait for it, propagating its exception.
 
     On Ctrl-C or termination, call `cancel`, wait for the work to stop, and raise KeyboardInterrupt or SystemExit (128 +
     signal). `cancel` is called repeatedly, since it has no effect while the work is between two steps. The main thread
-    calls `meanwhile` periodically while it waits.
+    calls `on_tick` periodically while it waits.
     """
     if threading.current_thread() is not threading.main_thread():
         work()
@@ -62,7 +62,7 @@ def run_cancellable(
             if caught:
                 cancel()
             else:
-                meanwhile()
+                on_tick()
         thread.join()
     finally:
         # SIGINT is restored last, so that a KeyboardInterrupt cannot skip the other handlers.

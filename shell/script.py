@@ -103,9 +103,9 @@ class Reader:
         if self._read_to < len(text):
             yield from self._items(text, at_end)
         if at_end and self._statement is not None:
-            yield self._cut(text, self._statement, self._statement_end)
+            yield self._extract_statement(text, self._statement, self._statement_end)
         done = self._read_to if self._statement is None else self._statement
-        self._count(done)
+        self._advance_location(done)
         self._text = self._text[done:]
         self._read_to -= done
         self._statement_end -= done
@@ -131,13 +131,15 @@ class Reader:
                 continue
             if lexeme.text == ";":
                 if self._statement is not None:
-                    yield self._cut(text, self._statement, lexeme.start)
+                    yield self._extract_statement(text, self._statement, lexeme.start)
             elif self._begins_command(text, lexeme):
                 if self._statement is not None:
-                    yield replace(self._cut(text, self._statement, lexeme.start), finished=False)
+                    yield replace(
+                        self._extract_statement(text, self._statement, lexeme.start), finished=False
+                    )
                 line = _COMMAND_LINE.match(text, lexeme.start)
                 position = lexeme.end if line is None else line.end()
-                command = self._cut(text, lexeme.start, position)
+                command = self._extract_statement(text, lexeme.start, position)
                 yield CommandLine(command.text, command.line, command.column)
             elif self._statement is None:
                 self._statement = lexeme.start
@@ -155,13 +157,13 @@ class Reader:
             and not text[text.rfind("\n", 0, lexeme.start) + 1 : lexeme.start].rpartition("\r")[2].strip()
         )
 
-    def _cut(self, text: str, start: int, end: int) -> Statement:
+    def _extract_statement(self, text: str, start: int, end: int) -> Statement:
         """Return `text[start:end]` with its source location, and end the unfinished statement."""
         self._statement = None
-        self._count(start)
+        self._advance_location(start)
         return Statement(text[start:end].rstrip(), self._line, self._column)
 
-    def _count(self, offset: int) -> None:
+    def _advance_location(self, offset: int) -> None:
         """Advance the line and column counters to `offset`, which never decreases."""
         lines = self._text.count("\n", self._counted_to, offset)
         if lines:

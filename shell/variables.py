@@ -16,7 +16,9 @@ from duckraft.engine.types import quote_identifier, quote_string
 
 from .settings import Settings
 
-USE = re.compile(r""":(?:\{\?(?P<whether>\w+)\}|'(?P<string>\w+)'|"(?P<name>\w+)"|(?P<plain>\w+))""")
+VARIABLE_REFERENCE = re.compile(
+    r""":(?:\{\?(?P<whether>\w+)\}|'(?P<string>\w+)'|"(?P<name>\w+)"|(?P<plain>\w+))"""
+)
 """This matches a variable reference."""
 
 _OPENING, _CLOSING = ("(", "[", "{"), (")", "]", "}")
@@ -88,7 +90,7 @@ def expand(text: str, variables: Mapping[str, str]) -> Expanded:
     replaced: list[tuple[int, int, int]] = []
     missing: list[str] = []
     taken_to = length = 0
-    for use in _uses(text):
+    for use in _references(text):
         value = value_of(use, variables)
         if value is None:
             missing.append(use[str(use.lastgroup)])
@@ -102,7 +104,7 @@ def expand(text: str, variables: Mapping[str, str]) -> Expanded:
     return Expanded("".join([*pieces, text[taken_to:]]), tuple(replaced), tuple(missing))
 
 
-def _uses(text: str) -> list[re.Match[str]]:
+def _references(text: str) -> list[re.Match[str]]:
     """Return the variable references in a statement."""
     found: list[re.Match[str]] = []
     is_subscript: list[bool] = []
@@ -119,7 +121,7 @@ def _uses(text: str) -> list[re.Match[str]]:
             elif lexeme.text in _CLOSING and is_subscript:
                 is_subscript.pop()
             elif _ends_with_one_colon(lexeme.text) and not (follows_value and lexeme.text == ":"):
-                use = USE.match(text, lexeme.end - 1)
+                use = VARIABLE_REFERENCE.match(text, lexeme.end - 1)
                 if use is not None and not (is_subscript and is_subscript[-1]):
                     found.append(use)
         before = lexeme

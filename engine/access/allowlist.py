@@ -5,7 +5,7 @@ Anything not listed is masked, so there is no need to know every secret option o
 
 from __future__ import annotations
 
-from .builtin import HARMLESS_TABLES, LOCAL_SETTINGS, MONITORING, OPERATORS_SETTINGS
+from .builtin import LOCAL_SETTINGS, MONITORING, OPERATOR_SETTINGS, SAFE_TABLE_FUNCTIONS
 
 
 def words(text: str) -> frozenset[str]:
@@ -15,7 +15,7 @@ def words(text: str) -> frozenset[str]:
 
 SETTINGS = (
     LOCAL_SETTINGS
-    | OPERATORS_SETTINGS
+    | OPERATOR_SETTINGS
     | words(
         """
         duckraft_binding duckraft_catalog_version duckraft_switches duckraft_revocable_reads
@@ -37,7 +37,11 @@ SETTINGS = (
 )
 """These settings, and other words that follow SET, have values that are safe to show."""
 
-CALLS = HARMLESS_TABLES | MONITORING | words("enable_logging disable_logging truncate_duckdb_logs checkpoint")
+CALLS = (
+    SAFE_TABLE_FUNCTIONS
+    | MONITORING
+    | words("enable_logging disable_logging truncate_duckdb_logs checkpoint")
+)
 """The arguments of these CALL and PRAGMA targets are safe to show."""
 
 FLAGS = words(
@@ -49,7 +53,7 @@ FLAGS = words(
 )
 """These option words take no value, or are followed by another option word."""
 
-SHOWN = words(
+SAFE_OPTIONS = words(
     """
     ADMIN AS GROUP LIMIT OWNER RENAME ROLE UNTIL USER
     PROVIDER REGION SCOPE TYPE URL_STYLE USE_SSL

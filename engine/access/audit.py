@@ -25,11 +25,11 @@ FILE = "audit.jsonl"
 FILES = 5
 """This many rotated files are retained."""
 MAX_BYTES = 16 * 1024 * 1024
-REMEMBERED = 1000
+MAX_RECENT_ENTRIES = 1000
 """`duckraft.audit` shows this many recent entries."""
 
-_LONGEST_STATEMENT = 10_000
-_LONGEST_NAME = 200
+_MAX_STATEMENT_CHARS = 10_000
+_MAX_NAME_CHARS = 200
 
 
 class AuditLog:
@@ -39,8 +39,8 @@ class AuditLog:
         self._file = None if directory is None else JsonLines(directory / FILE, max_bytes, FILES)
         self._now = now
         self._lock = threading.Lock()
-        known = [] if self._file is None else self._file.last(REMEMBERED)
-        self._last: deque[dict[str, Any]] = deque(known, REMEMBERED)
+        known = [] if self._file is None else self._file.last(MAX_RECENT_ENTRIES)
+        self._last: deque[dict[str, Any]] = deque(known, MAX_RECENT_ENTRIES)
 
     def entries(self) -> list[dict[str, Any]]:
         """Return the recent entries, oldest first."""
@@ -52,8 +52,8 @@ class AuditLog:
         entry = {
             "at": datetime.fromtimestamp(self._now(), UTC).isoformat(timespec="milliseconds"),
             "event": event,
-            **{name: value[:_LONGEST_NAME] for name, value in about.items()},
-            "statement": masked(statement)[:_LONGEST_STATEMENT],
+            **{name: value[:_MAX_NAME_CHARS] for name, value in about.items()},
+            "statement": masked(statement)[:_MAX_STATEMENT_CHARS],
             "outcome": outcome,
         }
         with self._lock:

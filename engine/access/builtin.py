@@ -17,7 +17,7 @@ def _names(text: str) -> frozenset[str]:
     return frozenset(text.split())
 
 
-READING_FILES = _names(
+FILE_READERS = _names(
     """
     read_csv read_csv_auto read_json read_json_auto read_json_objects read_json_objects_auto read_ndjson
     read_ndjson_auto read_ndjson_objects read_parquet parquet_scan read_text read_blob read_duckdb glob sniff_csv
@@ -27,7 +27,7 @@ READING_FILES = _names(
 )
 """These table functions read files."""
 
-HARMLESS_TABLES = _names(
+SAFE_TABLE_FUNCTIONS = _names(
     """
     range generate_series unnest repeat repeat_row json_each json_tree
     duckdb_columns duckdb_constraints duckdb_databases duckdb_dependencies duckdb_functions duckdb_indexes
@@ -55,7 +55,7 @@ MONITORING = _names(
 LOGS = _names("duckdb_logs duckdb_logs_parsed")
 """These functions are for superusers only, because they show raw statement texts, including passwords and keys."""
 
-REFUSED_SCALARS = _names(
+SUPERUSER_SCALARS = _names(
     "getenv write_log which_secret parse_duckdb_log_message json_serialize_plan index_key"
 )
 """These scalar functions are for superusers only, because they reach outside the database or bind SQL text."""
@@ -76,7 +76,7 @@ LOCAL_SETTINGS = _names(
 )
 """These settings affect only the session's own results."""
 
-OPERATORS_SETTINGS = _names(
+OPERATOR_SETTINGS = _names(
     """
     threads worker_threads external_threads memory_limit max_memory max_temp_directory_size
     preserve_insertion_order disabled_optimizers
@@ -96,8 +96,8 @@ def is_hidden_setting(name: str) -> bool:
 
 def privilege_to_call(name: str) -> Privilege | bool | None:
     """Return the privilege that a table function needs, True if it needs a superuser, or None if it needs nothing."""
-    if name in HARMLESS_TABLES:
+    if name in SAFE_TABLE_FUNCTIONS:
         return None
-    if name in READING_FILES:
+    if name in FILE_READERS:
         return Privilege.READ_FILES
     return Privilege.MONITOR if name in MONITORING else True

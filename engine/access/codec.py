@@ -20,10 +20,10 @@ if TYPE_CHECKING:
 
 def access_to_json(access: Access) -> dict[str, Any]:
     """Encode a database's roles, grants, owners and row-level security as a JSON object."""
-    made = {"made": access.made} if access.made else {}
+    identity_count = {"made": access.made} if access.made else {}
     secured = [{"object": list(key), **asdict(one)} for key, one in sorted(access.row_security.items())]
     return {
-        **made,
+        **identity_count,
         **({"row_security": secured} if secured else {}),
         "roles": [_role_to_json(role) for _, role in sorted(access.roles.items())],
         "grants": [
@@ -42,14 +42,16 @@ def access_from_json(value: Any) -> Access:
     grants: dict[Object, dict[str, frozenset[TablePrivilege]]] = {}
     for each in _list(value["grants"]):
         granted = grants.setdefault(_object(each["object"]), {})
-        granted[_text(each["role"])] = frozenset(TablePrivilege(right) for right in _list(each["rights"]))
+        granted[_text(each["role"])] = frozenset(
+            TablePrivilege(privilege) for privilege in _list(each["rights"])
+        )
     roles = [_role_from_json(role) for role in _list(value["roles"])]
     owners = {_object(each["object"]): _text(each["role"]) for each in _list(value["owners"])}
-    made = value.get("made", 0)
-    if not isinstance(made, int):
+    identity_count = value.get("made", 0)
+    if not isinstance(identity_count, int):
         raise ValueError("role count is not a number")
     secured = {_object(each["object"]): _row_security(each) for each in _list(value.get("row_security", []))}
-    return Access({role.name: role for role in roles}, grants, owners, made, secured)
+    return Access({role.name: role for role in roles}, grants, owners, identity_count, secured)
 
 
 def _row_security(value: Any) -> RowSecurity:
@@ -109,7 +111,7 @@ def _role_from_json(value: Any) -> Role:
         connection_limit=_limit(value["connection_limit"]),
         valid_until=None if until is None else datetime.fromisoformat(_text(until)),
         members_of=frozenset(_text(name) for name in _list(value["members_of"])),
-        system=frozenset(Privilege(right) for right in _list(value["system"])),
+        system=frozenset(Privilege(privilege) for privilege in _list(value["system"])),
         settings={_text(name): _text(setting) for name, setting in dict(value.get("settings", {})).items()},
         identity=_text(value.get("identity", "")),
         statement_limit_ms=_limit(value.get("statement_limit_ms")),

@@ -15,19 +15,19 @@ from ..lazy import regex
 from ..parser.lexer import significant
 from ..parser.text_cache import cached_by_text
 from ..storage import duck
-from .builtin import READING_FILES
+from .builtin import FILE_READERS
 
 SCHEMA = "memory.duckraft_closed"
 """This schema holds the blocking macros."""
 
-_BLOCKED = READING_FILES | {"json_execute_serialized_sql"}
+_BLOCKED = FILE_READERS | {"json_execute_serialized_sql"}
 """`json_execute_serialized_sql` is included because it runs its argument on a separate connection."""
 _STEMS = ("read_", "parquet_", "glob", "sniff_", "json_execute_")
 """Every name in `_BLOCKED` contains one of these."""
 _NAMES = tuple(regex(rf"{name}\b") for name in sorted(_BLOCKED))
 """Each name has its own pattern, since a literal prefix is fast to search for and a large INSERT may say `global`."""
-_PLACES = frozenset({"MAIN", "SYSTEM"})
-_REFUSAL = "is not a table in this database, and reading files requires the READ FILES privilege"
+_QUALIFIERS = frozenset({"MAIN", "SYSTEM"})
+_DENIED_MESSAGE = "is not a table in this database, and reading files requires the READ FILES privilege"
 
 
 def create_blocking_macros(instance: duck.Connection) -> None:
@@ -38,7 +38,7 @@ def create_blocking_macros(instance: duck.Connection) -> None:
         duck.execute(
             instance,
             f"""CREATE OR REPLACE MACRO {SCHEMA}.{name}(files) AS TABLE FROM system.main.range(
-                CAST(system.main.error(concat('"', CAST(files AS VARCHAR), '" {_REFUSAL}')) AS BIGINT))""",
+                CAST(system.main.error(concat('"', CAST(files AS VARCHAR), '" {_DENIED_MESSAGE}')) AS BIGINT))""",
         )
 
 
@@ -57,10 +57,10 @@ def check(sql: str) -> None:
     if not any(stem in folded for stem in _STEMS) or not any(name.search(folded) for name in _NAMES):
         return
     lexemes = significant(sql)
-    for place, dot, function in zip(lexemes, lexemes[1:], lexemes[2:], strict=False):
+    for qualifier, dot, function in zip(lexemes, lexemes[1:], lexemes[2:], strict=False):
         if (
             dot.text == "."
-            and place.identifier.upper() in _PLACES
+            and qualifier.identifier.upper() in _QUALIFIERS
             and function.identifier.lower() in _BLOCKED
         ):
             raise ProgrammingError(

@@ -16,10 +16,10 @@ from ..lazy import regex
 from ..parser.lexer import scan
 from ..parser.text_cache import cached_by_text
 from .allowlist import CLAUSES, words
-from .secret_scanner import hidden_parts
+from .secret_scanner import secret_token_indexes
 
 MASK = "'***'"
-_LONGEST = 20_000
+_MAX_SCANNED_CHARS = 20_000
 """A text that needs scanning is truncated to this many characters."""
 
 _FIRST_WORD = re.compile(r"[\s(]*(?:explain\s+(?:analyze\s+)?)?([a-z]+)")
@@ -32,7 +32,7 @@ _PLAIN_VERBS = words(
 )
 """Statements that start with these words are shown in full, unless there is a sign of a secret."""
 
-_SIGNS = tuple(
+_SECRET_PATTERNS = tuple(
     (found, regex(pattern))
     for found, pattern in (
         ("passw", "passw"),
@@ -60,33 +60,35 @@ _MAY_SET = frozenset({"update", "with"})
 
 
 @cached_by_text
-def is_plain(sql: str) -> bool:
+def is_secret_free(sql: str) -> bool:
     """Return whether a text is a query or DML with no sign of a secret, so that its parameters are safe too."""
     lowered = sql.lower()
     first = _FIRST_WORD.match(lowered)
     if first is None or first[1] not in _PLAIN_VERBS:
         return False
-    if _has_sign(lowered) or (first[1] not in _MAY_SET and "set" in lowered and _SETS.search(lowered)):
+    if _suggests_secret(lowered) or (first[1] not in _MAY_SET and "set" in lowered and _SETS.search(lowered)):
         return False
     has_comments = "/*" in lowered or "--" in lowered
-    return not has_comments or not _has_sign(_COMMENT.sub(" ", lowered))
+    return not has_comments or not _suggests_secret(_COMMENT.sub(" ", lowered))
 
 
-def _has_sign(lowered: str) -> bool:
+def _suggests_secret(lowered: str) -> bool:
     """Return whether lowercase SQL matches any pattern that suggests a password or other secret."""
-    return any(found in lowered and pattern.search(lowered) is not None for found, pattern in _SIGNS)
+    return any(
+        found in lowered and pattern.search(lowered) is not None for found, pattern in _SECRET_PATTERNS
+    )
 
 
 def masked(sql: str) -> str:
     """Return SQL text with each possible password or key replaced by `'***'`.
 
-    Unless it is a query or DML without any sign of a secret, it is also cut to `_LONGEST` characters.
+    Unless it is a query or DML without any sign of a secret, it is also cut to `_MAX_SCANNED_CHARS` characters.
     """
-    if is_plain(sql):
+    if is_secret_free(sql):
         return sql
-    text = sql[:_LONGEST]
+    text = sql[:_MAX_SCANNED_CHARS]
     lexemes = scan(text)
-    hidden = hidden_parts(text, lexemes)
+    hidden = secret_token_indexes(text, lexemes)
     pieces: list[str] = []
     position = 0
     for index, lexeme in enumerate(lexemes):

@@ -15,7 +15,7 @@ _TABLE_TYPES = frozenset({"table", "table_macro", "pragma"})
 
 
 @dataclass(frozen=True, slots=True)
-class Native:
+class NativeNames:
     """These are the case-folded names of the views, scalar functions and table functions of a new DuckDB instance."""
 
     relations: frozenset[str]
@@ -24,11 +24,11 @@ class Native:
 
 
 @cache
-def native_names() -> Native:
+def native_names() -> NativeNames:
     """Return the names of DuckDB's built-in views and functions, read once per process. Raises errors.Error."""
     with closing(duck.open_instance(1, None)) as connection:
         relations, functions = duck.rows(connection, _RELATIONS), duck.rows(connection, _FUNCTIONS)
-    return Native(
+    return NativeNames(
         frozenset(name for (name,) in relations),
         # DuckDB lists unnest only as a table function, but `x = ANY (list)` calls it too.
         frozenset(name for name, kind in functions if kind in _SCALAR_TYPES) | {"unnest"},

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from ..cache import BoundedCache
 
-_REMEMBERED = 10_000
-_LONGEST_SHAPE = 20_000
+_CACHE_SIZE = 10_000
+_MAX_SHAPE_CHARS = 20_000
 
 
 class PermissionCache:
     """The sessions of a database share this thread-safe cache of successful privilege checks."""
 
     def __init__(self) -> None:
-        self._known: BoundedCache[tuple[str, str], int] = BoundedCache(_REMEMBERED)
+        self._known: BoundedCache[tuple[str, str], int] = BoundedCache(_CACHE_SIZE)
 
     def knows(self, user: str, shape: str, version: int) -> bool:
         """Return whether a user is known to be allowed to run a statement shape at this catalog version."""
@@ -20,6 +20,6 @@ class PermissionCache:
 
     def learn(self, user: str, shape: str, version: int) -> None:
         """Record that a user may run a statement shape at this catalog version."""
-        if len(shape) > _LONGEST_SHAPE:
+        if len(shape) > _MAX_SHAPE_CHARS:
             return
         self._known[user, shape] = version

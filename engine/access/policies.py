@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from ..lazy import dataclass
-from ..parser.constraints import with_columns
+from ..parser.constraints import substitute_columns
 from ..types import quote_identifier
 
 
@@ -51,7 +51,9 @@ class RowSecurity:
         """Return a copy with a column renamed in all policies. DDL has ensured that no subquery names it."""
         names = {old: quote_identifier(new)}
         renamed = (
-            replace(one, using=with_columns(one.using, names), check=with_columns(one.check, names))
+            replace(
+                one, using=substitute_columns(one.using, names), check=substitute_columns(one.check, names)
+            )
             for one in self.policies
         )
         return replace(self, policies=tuple(renamed))

@@ -28,7 +28,7 @@ class Principal(Protocol):
         """Return whether the principal has a system privilege."""
         ...
 
-    def may_on(self, target: Object, right: TablePrivilege) -> bool:
+    def has_table_privilege(self, target: Object, privilege: TablePrivilege) -> bool:
         """Return whether the principal has a privilege on a table, view or sequence."""
         ...
 
@@ -54,9 +54,9 @@ class RolePrincipal:
         """Return whether the role has a system privilege, or the server grants it to everyone."""
         return (self.allows_files and right in FILE_PRIVILEGES) or self.access.may(self.name, right)
 
-    def may_on(self, target: Object, right: TablePrivilege) -> bool:
+    def has_table_privilege(self, target: Object, privilege: TablePrivilege) -> bool:
         """Return whether the role has a privilege on a table, view or sequence."""
-        return self.access.may_on(self.name, target, right)
+        return self.access.has_table_privilege(self.name, target, privilege)
 
     def owns(self, target: Object) -> bool:
         """Return whether the role is a superuser, the object's owner, or inherits from the owner."""
@@ -74,7 +74,7 @@ class AnonymousPrincipal:
         """Return True for every system privilege except those for files and extensions."""
         return right not in FILE_PRIVILEGES
 
-    def may_on(self, target: Object, right: TablePrivilege) -> bool:  # noqa: ARG002  (as in Principal)
+    def has_table_privilege(self, target: Object, privilege: TablePrivilege) -> bool:  # noqa: ARG002  (as in Principal)
         """Return True, because an anonymous client has every privilege on every object."""
         return True
 

@@ -38,7 +38,7 @@ COLUMN = "COLUMN "
 
 COLUMN_PRIVILEGES = (TablePrivilege.SELECT, TablePrivilege.INSERT, TablePrivilege.UPDATE)
 
-THE_DATABASE: Object = ("DATABASE", "", "")
+DATABASE_OBJECT: Object = ("DATABASE", "", "")
 """This object stands for a database created by CREATE DATABASE, so that it can have an owner."""
 
 NEW_TABLES, NEW_SEQUENCES = "NEW TABLES", "NEW SEQUENCES"
@@ -139,7 +139,7 @@ class Access:
         """Return the role of this name, or None. PUBLIC is not a role."""
         return self.roles.get(name.lower())
 
-    def find_same(self, name: str, identity: str) -> Role | None:
+    def find_by_identity(self, name: str, identity: str) -> Role | None:
         """Return the role of this name and unique id, or None if it is gone or another role has its name."""
         found = self.find(name)
         return found if found is not None and found.identity == identity else None
@@ -158,7 +158,7 @@ class Access:
         found = self.find(name)
         return found is not None and found.superuser
 
-    def acting_as(self, name: str) -> frozenset[str]:
+    def effective_roles(self, name: str) -> frozenset[str]:
         """Return the names of a role, of all roles whose privileges it inherits, and PUBLIC."""
         return self._reached(name, only_inherited=True)
 
@@ -189,7 +189,7 @@ class Access:
 
     def _with_groups(self, name: str) -> list[Role]:
         """Return the `Role` of this name and all those whose privileges it inherits."""
-        return [self.roles[one] for one in self.acting_as(name) if one in self.roles]
+        return [self.roles[one] for one in self.effective_roles(name) if one in self.roles]
 
     def statement_limit_ms(self, name: str) -> int | None:
         """Return the shortest statement time limit of a role and those that it inherits from.
@@ -212,15 +212,15 @@ class Access:
             (role.priority for role in self._with_groups(name) if role.priority), default=Priority.NORMAL
         )
 
-    def raised_allowance(self, before: Access, identity: str) -> str:
+    def raised_limit(self, before: Access, identity: str) -> str:
         """Return the name of the first limit or priority of a role that has been raised, or "" if there is none.
 
         `before` is the earlier state to compare with. The name is that of the SQL option, such as STATEMENT LIMIT.
         """
-        old, new = before._allowances(identity), self._allowances(identity)
+        old, new = before._effective_limits(identity), self._effective_limits(identity)
         return next((option for option in old if new[option] > old[option]), "")
 
-    def _allowances(self, identity: str) -> dict[str, float]:
+    def _effective_limits(self, identity: str) -> dict[str, float]:
         """Return a role's effective limits and priority by option name, with infinity for no limit."""
         name = next((role.name for role in self.roles.values() if role.identity == identity), "")
         return {
@@ -231,26 +231,28 @@ class Access:
 
     def owns(self, name: str, target: Object) -> bool:
         """Return whether a role owns an object or may act as its owner."""
-        return self.is_superuser(name) or self.owners.get(target) in self.acting_as(name)
+        return self.is_superuser(name) or self.owners.get(target) in self.effective_roles(name)
 
-    def may_on(self, name: str, target: Object, right: TablePrivilege) -> bool:
+    def has_table_privilege(self, name: str, target: Object, privilege: TablePrivilege) -> bool:
         """Return whether a role has a privilege on a table, view or sequence."""
         if self.owns(name, target):
             return True
         granted = self.grants.get(target, {})
-        return any(right in granted.get(one, ()) for one in self.acting_as(name))
+        return any(privilege in granted.get(one, ()) for one in self.effective_roles(name))
 
-    def granted_columns(self, name: str, table: Object, right: TablePrivilege) -> set[str]:
+    def granted_columns(self, name: str, table: Object, privilege: TablePrivilege) -> set[str]:
         """Return the columns on which a role has a privilege through a column-level grant."""
         return {
-            one[0].removeprefix(COLUMN) for one in self.columns_of(table) if self.may_on(name, one, right)
+            one[0].removeprefix(COLUMN)
+            for one in self.columns_of(table)
+            if self.has_table_privilege(name, one, privilege)
         }
 
     def columns_of(self, table: Object) -> list[Object]:
         """Return the keys of the column-level grants of a table, one per column that has any."""
-        return [one for one in self.grants if one[1:] == table[1:] and _whole(one) == table != one]
+        return [one for one in self.grants if one[1:] == table[1:] and _table_key(one) == table != one]
 
-    def is_subject(self, name: str, table: Object) -> bool:
+    def policies_apply(self, name: str, table: Object) -> bool:
         """Return whether a table's row-level security is enabled and a role is not exempt from it."""
         security, role = self.row_security.get(table), self.find(name)
         if (
@@ -265,14 +267,14 @@ class Access:
 
     def is_restricted(self, name: str, table: Object) -> bool:
         """Return whether policies or column privileges hide a part of a table from a role."""
-        return self.is_subject(name, table) or (
-            not self.may_on(name, table, TablePrivilege.SELECT)
-            and any(self.granted_columns(name, table, right) for right in COLUMN_PRIVILEGES)
+        return self.policies_apply(name, table) or (
+            not self.has_table_privilege(name, table, TablePrivilege.SELECT)
+            and any(self.granted_columns(name, table, privilege) for privilege in COLUMN_PRIVILEGES)
         )
 
     def restricted_tables(self, name: str) -> set[Object]:
         """Return the tables of which policies or column privileges hide a part from a role."""
-        with_columns = (_whole(one) for one in self.grants if one[0].startswith(COLUMN))
+        with_columns = (_table_key(one) for one in self.grants if one[0].startswith(COLUMN))
         return {one for one in {*self.row_security, *with_columns} if self.is_restricted(name, one)}
 
     def reader_of(self, view: Object, current_role: str) -> str:
@@ -315,9 +317,9 @@ class Access:
             TablePrivilege.TRUNCATE,
         )
         return any(
-            self.may_on(name, one, right)
+            self.has_table_privilege(name, one, privilege)
             for one in (target, *self.columns_of(target))
-            for right in privileges
+            for privilege in privileges
         )
 
     def with_role(self, role: Role) -> Access:
@@ -369,13 +371,13 @@ class Access:
         now = {role.identity: role.name for role in other.roles.values()}
         names = {role.name: now[role.identity] for role in self.roles.values() if role.identity in now}
         names[PUBLIC] = PUBLIC
-        makers = {**names, NO_USER: NO_USER}
+        creators = {**names, NO_USER: NO_USER}
         grants = {
-            (kind, schema, makers[name] if _is_default(kind) else name): {
+            (kind, schema, creators[name] if _is_default(kind) else name): {
                 names[one]: privileges for one, privileges in granted.items() if one in names
             }
             for (kind, schema, name), granted in self.grants.items()
-            if name in makers or not _is_default(kind)
+            if name in creators or not _is_default(kind)
         }
         owners = {target: names[owner] for target, owner in self.owners.items() if owner in names}
         row_security = {table: one.with_role_names(names) for table, one in self.row_security.items()}
@@ -426,11 +428,11 @@ class Access:
                 changed = changed.with_grant(target, name, privileges)
         return changed
 
-    def without_objects(self, gone: Iterable[Object]) -> Access:
+    def without_objects(self, dropped: Iterable[Object]) -> Access:
         """Remove the owners, grants and policies of dropped objects."""
-        left = set(gone)
+        left = set(dropped)
         left |= {one for one in self.grants if _is_default(one[0]) and ("SCHEMA", "main", one[1]) in left}
-        left |= {one for one in self.grants if _whole(one) in left}
+        left |= {one for one in self.grants if _table_key(one) in left}
         return replace(
             self,
             row_security={target: one for target, one in self.row_security.items() if target not in left},
@@ -463,7 +465,7 @@ def column_of(table: Object, name: str) -> Object:
     return COLUMN + name.lower(), *table[1:]
 
 
-def _whole(target: Object) -> Object:
+def _table_key(target: Object) -> Object:
     """Return the grant key of a column's table, given the column's. Other keys are returned unchanged."""
     return (RELATION, *target[1:]) if target[0].startswith(COLUMN) else target
 

@@ -28,7 +28,7 @@ _ENDING = frozenset({"", ",", ")", "]", "}", ";", "::"})
 _CONSTANTS = frozenset({"TRUE", "FALSE", "ON", "OFF", "DEFAULT", "NULL", "NONE"})
 
 _CLAUSES = frozenset(allowlist.CLAUSES.upper().split("|"))
-_BEFORE_TEXTS_OF_ALERTS = allowlist.words(
+_SAFE_ALERT_KEYWORDS = allowlist.words(
     "FOR MESSAGE LIKE ILIKE IN AND OR NOT WHEN THEN ELSE BETWEEN DATE TIMESTAMP INTERVAL SELECT"
 )
 
@@ -58,18 +58,18 @@ class _Next(Enum):
     SECRET = auto()
 
 
-def hidden_parts(text: str, lexemes: Sequence[Lexeme]) -> set[int]:
+def secret_token_indexes(text: str, lexemes: Sequence[Lexeme]) -> set[int]:
     """Return the indexes of the SQL tokens, including comments, that may hold passwords or keys."""
     significant = [index for index, lexeme in enumerate(lexemes) if lexeme.kind is not Kind.COMMENT]
     hidden: set[int] = set()
     guarded: set[int] = set()
-    for start, end in _statements(text, [lexemes[index] for index in significant]):
-        places = significant[start:end]
-        statement = [lexemes[index] for index in places]
+    for start, end in _statement_bounds(text, [lexemes[index] for index in significant]):
+        indexes = significant[start:end]
+        statement = [lexemes[index] for index in indexes]
         finder, first = _choose_finder(statement)
-        hidden.update(places[index] for index in finder(statement, first))
-        if finder is not _secrets_in_data and places:
-            guarded.update(range(places[0], places[-1] + 1))
+        hidden.update(indexes[index] for index in finder(statement, first))
+        if finder is not _secrets_in_data and indexes:
+            guarded.update(range(indexes[0], indexes[-1] + 1))
     for index, lexeme in enumerate(lexemes):
         if lexeme.kind is Kind.COMMENT:
             sign = _VALUE_IN_COMMENT if index in guarded else _CREDENTIALS
@@ -79,29 +79,29 @@ def hidden_parts(text: str, lexemes: Sequence[Lexeme]) -> set[int]:
     return hidden
 
 
-def _statements(text: str, lexemes: _Lexemes) -> Iterator[tuple[int, int]]:
+def _statement_bounds(text: str, lexemes: _Lexemes) -> Iterator[tuple[int, int]]:
     """Yield the start and end token index of each statement, even where a semicolon seems to be missing."""
     start = 0
     for index, lexeme in enumerate(lexemes):
         if lexeme.text == ";":
             yield start, index
             start = index + 1
-        elif index > start and _begins_another(text, lexemes, start, index):
+        elif index > start and _starts_new_statement(text, lexemes, start, index):
             yield start, index
             start = index
     yield start, len(lexemes)
 
 
-def _begins_another(text: str, lexemes: _Lexemes, start: int, index: int) -> bool:
+def _starts_new_statement(text: str, lexemes: _Lexemes, start: int, index: int) -> bool:
     """Return whether a statement that may contain a secret follows a data statement here, without a semicolon."""
     word = lexemes[index].upper
     before = lexemes[index - 1]
-    goes_on = before.text in (",", "(") or before.upper == "SELECT"
-    if not word or goes_on or lexemes[start].upper not in verbs.DATA_VERBS:
+    continues = before.text in (",", "(") or before.upper == "SELECT"
+    if not word or continues or lexemes[start].upper not in verbs.DATA_VERBS:
         return False
     is_first_of_line = "\n" in text[before.end : lexemes[index].start]
     if is_first_of_line and word not in _CLAUSES and word != "SET" and _is_followed_by_word(lexemes, index):
-        return verbs.closest_verb(word) not in verbs.DATA_VERBS | {word} or word in verbs.GUARDED
+        return verbs.closest_verb(word) not in verbs.DATA_VERBS | {word} or word in verbs.SENSITIVE_VERBS
     if word not in ("SET", "ATTACH", "ALTER", "CREATE"):
         return False
     following = lexemes[index + 1 : index + 6]
@@ -171,18 +171,18 @@ def _choose_ddl_finder(lexemes: _Lexemes, index: int) -> tuple[Callable[[_Lexeme
         index += 1
     if index >= len(lexemes):
         return _secrets_in_data, index
-    about = lexemes[index].upper
+    object_type = lexemes[index].upper
     is_about_secrets = any(lexeme.upper in verbs.OBJECTS for lexeme in lexemes[index + 1 : index + 3])
-    if verbs.is_about_data(about) and (about in verbs.DATA_OBJECTS or not is_about_secrets):
+    if verbs.is_data_object(object_type) and (object_type in verbs.DATA_OBJECTS or not is_about_secrets):
         return _secrets_in_data, index
     index += 1
     while index < len(lexemes) and lexemes[index].upper in verbs.MODIFIERS:
         index += 1
     if index < len(lexemes) and lexemes[index].kind in (Kind.WORD, Kind.QUOTED):
         word = lexemes[index].upper
-        is_option = word in allowlist.FLAGS | allowlist.SHOWN | allowlist.SECRET or word == "SET"
+        is_option = word in allowlist.FLAGS | allowlist.SAFE_OPTIONS | allowlist.SECRET or word == "SET"
         index += 0 if is_option else 1
-    return (_secrets_in_alert if about == "ALERT" else _secrets_in_options), index
+    return (_secrets_in_alert if object_type == "ALERT" else _secrets_in_options), index
 
 
 def _secrets_in_data(lexemes: _Lexemes, first: int) -> _Hidden:
@@ -224,7 +224,7 @@ def _secrets_in_alert(lexemes: _Lexemes, first: int) -> _Hidden:
     yield from _secrets_in_data(lexemes, first)
     for index in range(first, len(lexemes)):
         before = lexemes[index - 1]
-        if lexemes[index].kind in _TEXTS and before.upper and before.upper not in _BEFORE_TEXTS_OF_ALERTS:
+        if lexemes[index].kind in _TEXTS and before.upper and before.upper not in _SAFE_ALERT_KEYWORDS:
             yield from range(index, index + 1 if not _has_adjacent_text(lexemes, index) else len(lexemes))
 
 
@@ -342,7 +342,7 @@ def _expected_after_option(lexemes: _Lexemes, index: int) -> _Next | None:
     word = lexemes[index].upper
     if word in allowlist.FLAGS:
         return _Next.OPTION
-    if word in allowlist.SHOWN:
+    if word in allowlist.SAFE_OPTIONS:
         return _Next.ROLES if word in ("ROLE", "ADMIN") else _Next.SHOWN
     following = lexemes[index + 1] if index + 1 < len(lexemes) else None
     has_value = following is not None and (

@@ -68,7 +68,7 @@ _SWITCHES: dict[str, tuple[str, bool]] = {
     "INHERIT": ("inherits", True),
     "NOINHERIT": ("inherits", False),
 }
-_MOST_CONNECTIONS = 1_000_000
+_MAX_LIMIT = 1_000_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -203,16 +203,16 @@ def parse_access(text: str) -> AccessStatement:
         statement: AccessStatement = _grant(words, verb == "GRANT")
     elif verb == "ALTER" and words.take("DEFAULT", "PRIVILEGES"):
         words.usage = DEFAULT_USAGE
-        statement = _defaults(words)
+        statement = _default_privileges(words)
     elif verb == "ALTER" and words.take_one(*_ROLE_WORDS) is None:
         statement = _change_owner(words)
     else:
-        statement = _role(words, verb)
+        statement = _role_ddl(words, verb)
     words.finish()
     return statement
 
 
-def _role(words: Words, verb: str) -> CreateRole | AlterRole | SetForRole | DropRoles:
+def _role_ddl(words: Words, verb: str) -> CreateRole | AlterRole | SetForRole | DropRoles:
     """Parse the rest of a CREATE, ALTER or DROP of a user or role."""
     if verb == "ALTER":
         name = words.name()
@@ -272,7 +272,7 @@ def _options(words: Words) -> tuple[dict[str, Any], tuple[str, ...]]:
         elif words.take("PRIORITY"):
             changes["priority"] = _priority(words)
         elif words.take("VALID", "UNTIL"):
-            changes["valid_until"] = _time(words)
+            changes["valid_until"] = _valid_until(words)
         elif words.take("IN", "ROLE"):
             groups += _names(words)
         else:
@@ -302,7 +302,7 @@ def _limit(words: Words) -> int | None:
     words.index += 1
     if is_negative:
         return None
-    return min(int(lexeme.text[:9]), _MOST_CONNECTIONS)
+    return min(int(lexeme.text[:9]), _MAX_LIMIT)
 
 
 def _statement_limit_ms(words: Words) -> int | None:
@@ -331,7 +331,7 @@ def _priority(words: Words) -> Priority | None:
     return Priority.__members__.get(name)
 
 
-def _time(words: Words) -> datetime | None:
+def _valid_until(words: Words) -> datetime | None:
     """Consume the timestamp of VALID UNTIL, in UTC unless it has a zone. 'infinity' gives None."""
     position = words.position
     text = words.string()
@@ -349,42 +349,48 @@ def _time(words: Words) -> datetime | None:
     return found if found.tzinfo is not None else found.replace(tzinfo=UTC)
 
 
-def _grant(words: Words, gives: bool) -> GrantOnTables | GrantOnSystem | GrantRoles | RedundantGrant:
-    """Parse the rest of a GRANT of privileges or roles, or of a REVOKE if `gives` is false."""
+def _grant(words: Words, is_grant: bool) -> GrantOnTables | GrantOnSystem | GrantRoles | RedundantGrant:
+    """Parse the rest of a GRANT of privileges or roles, or of a REVOKE if `is_grant` is false."""
     columns: list[tuple[TablePrivilege, str]] = []
-    named = _granted(words, columns)
+    named = _granted_names(words, columns)
     if columns:
         words.expect("ON")
         words.take("TABLE")
-        return replace(_on_tables(words, _table_privileges(named), gives), columns=tuple(columns))
+        return replace(_on_tables(words, _table_privileges(named), is_grant), columns=tuple(columns))
     if not words.take("ON"):
         groups = tuple(named)
-        return GrantRoles(gives, groups, _grantees(words, gives))
+        return GrantRoles(is_grant, groups, _grantees(words, is_grant))
     if words.take("SYSTEM"):
-        return GrantOnSystem(gives, _system_privileges(named), _grantees(words, gives))
+        return GrantOnSystem(is_grant, _system_privileges(named), _grantees(words, is_grant))
     if words.take("ALL", "TABLES", "IN", "SCHEMA"):
-        return GrantOnTables(gives, _table_privileges(named), None, words.name(), _grantees(words, gives))
+        return GrantOnTables(
+            is_grant, _table_privileges(named), None, words.name(), _grantees(words, is_grant)
+        )
     if words.take("ALL", "SEQUENCES", "IN", "SCHEMA"):
-        rights, schema = _sequence_privileges(named), words.name()
-        return GrantOnTables(gives, rights, None, schema, _grantees(words, gives), only_sequences=True)
+        privileges, schema = _sequence_privileges(named), words.name()
+        return GrantOnTables(
+            is_grant, privileges, None, schema, _grantees(words, is_grant), only_sequences=True
+        )
     following = [lexeme.upper or lexeme.text for lexeme in words.lexemes[words.index + 1 : words.index + 2]]
     is_table = following in (["TO"], ["FROM"], [","], ["."])  # A table may be named `schema`.
     if not is_table and (kind := words.take_one("SCHEMA", "DATABASE")):
         _names(words)
-        return _redundant_grant(words, named, kind, gives)
+        return _redundant_grant(words, named, kind, is_grant)
     is_sequence = words.take_one("TABLE", "SEQUENCE") == "SEQUENCE"
-    return _on_tables(words, _sequence_privileges(named) if is_sequence else _table_privileges(named), gives)
+    return _on_tables(
+        words, _sequence_privileges(named) if is_sequence else _table_privileges(named), is_grant
+    )
 
 
-def _on_tables(words: Words, rights: tuple[TablePrivilege, ...], gives: bool) -> GrantOnTables:
+def _on_tables(words: Words, privileges: tuple[TablePrivilege, ...], is_grant: bool) -> GrantOnTables:
     """Parse the table names and grantees that end a GRANT or REVOKE on tables."""
     tables = [words.qualified_name()]
     while words.take(","):
         tables.append(words.qualified_name())
-    return GrantOnTables(gives, rights, tuple(tables), "", _grantees(words, gives))
+    return GrantOnTables(is_grant, privileges, tuple(tables), "", _grantees(words, is_grant))
 
 
-def _granted(words: Words, columns: list[tuple[TablePrivilege, str]] | None = None) -> list[str]:
+def _granted_names(words: Words, columns: list[tuple[TablePrivilege, str]] | None = None) -> list[str]:
     """Read the privileges or roles after GRANT or REVOKE. Privileges with a column list go to `columns` instead."""
     named: list[str] = []
     while not (named or columns) or words.take(","):
@@ -394,48 +400,53 @@ def _granted(words: Words, columns: list[tuple[TablePrivilege, str]] | None = No
             named[-1] += f" {words.name()}"
         if columns is not None and words.next is not None and words.next.text == "(":
             written = named.pop()
-            if not (rights := [one for one in _table_privileges([written]) if one in COLUMN_PRIVILEGES]):
+            if not (privileges := [one for one in _table_privileges([written]) if one in COLUMN_PRIVILEGES]):
                 raise _invalid_privilege([written], "a column", [*COLUMN_PRIVILEGES])
-            columns += [(right, name) for name in words.names() for right in rights]
+            columns += [(privilege, name) for name in words.names() for privilege in privileges]
     return named
 
 
-def _defaults(words: Words) -> AlterDefaultPrivileges | RedundantGrant:
+def _default_privileges(words: Words) -> AlterDefaultPrivileges | RedundantGrant:
     """Parse the rest of ALTER DEFAULT PRIVILEGES."""
-    makers: tuple[str, ...] = ()
+    creators: tuple[str, ...] = ()
     schemas: tuple[str, ...] = ()
     while not (verb := words.take_one("GRANT", "REVOKE")):
         if words.take("FOR", "ROLE") or words.take("FOR", "USER"):
-            makers += _names(words)
+            creators += _names(words)
         else:
             words.expect("IN", "SCHEMA")
             schemas += _names(words)
-    gives, named = verb == "GRANT", _granted(words)
+    is_grant, named = verb == "GRANT", _granted_names(words)
     words.expect("ON")
     if kind := words.take_one("SCHEMAS", "FUNCTIONS", "ROUTINES", "TYPES"):
-        return _redundant_grant(words, named, kind, gives)
+        return _redundant_grant(words, named, kind, is_grant)
     if words.take("SEQUENCES"):
         return AlterDefaultPrivileges(
-            gives, _sequence_privileges(named), NEW_SEQUENCES, _grantees(words, gives), makers, schemas
+            is_grant,
+            _sequence_privileges(named),
+            NEW_SEQUENCES,
+            _grantees(words, is_grant),
+            creators,
+            schemas,
         )
     words.expect("TABLES")
     return AlterDefaultPrivileges(
-        gives, _table_privileges(named), NEW_TABLES, _grantees(words, gives), makers, schemas
+        is_grant, _table_privileges(named), NEW_TABLES, _grantees(words, is_grant), creators, schemas
     )
 
 
-def _redundant_grant(words: Words, named: list[str], kind: str, gives: bool) -> RedundantGrant:
+def _redundant_grant(words: Words, named: list[str], kind: str, is_grant: bool) -> RedundantGrant:
     """Parse a GRANT of privileges that all roles have implicitly, such as USAGE on a schema.
 
     Raises NotSupportedError for other privileges or REVOKE.
     """
-    if not gives or any(name.upper() not in _IMPLICIT_PRIVILEGES[kind] for name in named):
+    if not is_grant or any(name.upper() not in _IMPLICIT_PRIVILEGES[kind] for name in named):
         raise NotSupportedError(
-            f"{'GRANT' if gives else 'REVOKE'} {', '.join(named).upper()} ON {kind} is not supported",
+            f"{'GRANT' if is_grant else 'REVOKE'} {', '.join(named).upper()} ON {kind} is not supported",
             hint=f"All roles have {_IMPLICIT_PRIVILEGES[kind][0]}."
             " Use GRANT DEFINE ON SYSTEM to allow creating objects.",
         )
-    return RedundantGrant(_grantees(words, gives))
+    return RedundantGrant(_grantees(words, is_grant))
 
 
 def _sequence_privileges(named: list[str]) -> tuple[TablePrivilege, ...]:
@@ -473,9 +484,9 @@ def _invalid_privilege(named: list[str], target: str, known: list[str]) -> Progr
     )
 
 
-def _grantees(words: Words, gives: bool) -> tuple[str, ...]:
+def _grantees(words: Words, is_grant: bool) -> tuple[str, ...]:
     """Consume TO (FROM in a REVOKE), and return the role names after it."""
-    words.expect("TO" if gives else "FROM")
+    words.expect("TO" if is_grant else "FROM")
     return _names(words)
 
 

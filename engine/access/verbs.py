@@ -20,7 +20,7 @@ DATA_VERBS = words(
     """
 )
 """These verbs start statements whose values are only data or names."""
-GUARDED = SETTING | WITH_PATH | DDL_VERBS | {"COPY"}
+SENSITIVE_VERBS = SETTING | WITH_PATH | DDL_VERBS | {"COPY"}
 """These verbs start statements that may contain secrets."""
 
 MODIFIERS = words("OR REPLACE TEMP TEMPORARY PERSISTENT LOCAL UNIQUE RECURSIVE IF NOT EXISTS")
@@ -39,15 +39,15 @@ def closest_verb(word: str) -> str:
 
     Verbs of statements that may contain secrets are preferred.
     """
-    if word in GUARDED or word in DATA_VERBS or word in OBJECTS | SCOPES | MODIFIERS:
+    if word in SENSITIVE_VERBS or word in DATA_VERBS or word in OBJECTS | SCOPES | MODIFIERS:
         return word
-    guarded, likeness = _nearest(word, GUARDED)
+    guarded, similarity = _nearest(word, SENSITIVE_VERBS)
     if sorted(word) == sorted(guarded):
         return guarded
-    of_data, likeness_of_data = _nearest(word, DATA_VERBS)
-    if likeness_of_data > max(likeness, 0.75) or sorted(word) == sorted(of_data):
-        return of_data
-    return guarded if likeness > 0.6 else word
+    data_verb, data_similarity = _nearest(word, DATA_VERBS)
+    if data_similarity > max(similarity, 0.75) or sorted(word) == sorted(data_verb):
+        return data_verb
+    return guarded if similarity > 0.6 else word
 
 
 def _nearest(word: str, known: frozenset[str]) -> tuple[str, float]:
@@ -55,13 +55,13 @@ def _nearest(word: str, known: frozenset[str]) -> tuple[str, float]:
     from difflib import SequenceMatcher  # Imported lazily: misspellings are rare.
 
     found = ((SequenceMatcher(None, word, other).ratio(), other) for other in known)
-    likeness, other = max(found)
-    return other, likeness
+    similarity, other = max(found)
+    return other, similarity
 
 
-def is_about_data(word: str) -> bool:
+def is_data_object(word: str) -> bool:
     """Return whether the word after CREATE or ALTER names an object type that has no secrets."""
     if word in DATA_OBJECTS | OBJECTS:
         return word in DATA_OBJECTS
-    likeness = _nearest(word, DATA_OBJECTS)[1]
-    return likeness > max(_nearest(word, OBJECTS)[1], 0.6)
+    similarity = _nearest(word, DATA_OBJECTS)[1]
+    return similarity > max(_nearest(word, OBJECTS)[1], 0.6)

@@ -75,10 +75,10 @@ class Verifier:
             salt, stored_key, server_key = (b64decode(found[part], validate=True) for part in (2, 3, 4))
         except ValueError:
             return None
-        is_sound = (
+        is_valid = (
             0 < iterations <= _MAX_ITERATIONS and salt and len(stored_key) == len(server_key) == _KEY_BYTES
         )
-        return cls(iterations, salt, stored_key, server_key) if is_sound else None
+        return cls(iterations, salt, stored_key, server_key) if is_valid else None
 
     def __str__(self) -> str:
         """Return PostgreSQL's format, `SCRAM-SHA-256$iterations:salt$stored key:server key`, with bytes in base64."""

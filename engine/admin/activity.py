@@ -10,7 +10,7 @@ from datetime import datetime
 
 from ..errors import Error, ProgrammingError, QueryCanceledError
 from ..gateway.gateway import Gateway
-from ..gateway.services.sessions import Member
+from ..gateway.services.sessions import SessionHandle
 from ..lazy import dataclass
 from ..threads import start_thread
 from ..transactions.transaction import State
@@ -118,7 +118,7 @@ class Activity:
 
         `by` is the calling session. Raises ProgrammingError: 42704 for an unknown id, 42809 for the caller's own.
         """
-        self._other(identifier, by).cancel()
+        self._other_session(identifier, by).cancel()
 
     def kill(self, identifier: str, *, by: str = "") -> None:
         """Abort a transaction, given its id or its session's. The session gets 57014 until it rolls back.
@@ -133,7 +133,7 @@ class Activity:
                 sqlstate="55000",
                 hint="Use ROLLBACK PREPARED with the name from SHOW TRANSACTIONS.",
             )
-        member = self._other(identifier, by, in_transaction=True)
+        member = self._other_session(identifier, by, in_transaction=True)
         member.end_transaction(
             QueryCanceledError(
                 "transaction aborted by KILL TRANSACTION",
@@ -147,7 +147,7 @@ class Activity:
 
         Raises ProgrammingError like `cancel`.
         """
-        member = self._other(session, by)
+        member = self._other_session(session, by)
         member.cancel()
         server = self._gateway.server
         if server is not None and server.disconnect(member.name):
@@ -158,7 +158,7 @@ class Activity:
         else:
             member.close()
 
-    def _other(self, identifier: str, by: str, *, in_transaction: bool = False) -> Member:
+    def _other_session(self, identifier: str, by: str, *, in_transaction: bool = False) -> SessionHandle:
         """Return the session for a session or transaction id. Raises ProgrammingError if unknown or the caller's."""
         member = self._gateway.sessions.find(identifier)
         if member is None or (in_transaction and member.transaction is None):
@@ -177,7 +177,7 @@ class Activity:
         return member
 
 
-def _close(member: Member) -> None:
+def _close(member: SessionHandle) -> None:
     """Close a terminated session, ignoring its errors."""
     with suppress(Error):  # There is no caller to report the error to.
         member.close()

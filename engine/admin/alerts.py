@@ -26,7 +26,7 @@ from ..types import Parameters
 from .activity import Activity
 from .system_tables.registry import LISTS
 
-RULES_MAX = 500
+MAX_RULES = 500
 """The number of rules is limited because all of them are evaluated periodically."""
 
 
@@ -101,11 +101,11 @@ class Alerting(Activity):
                     sqlstate="42710",
                     hint="Use CREATE OR REPLACE ALERT or ALTER ALERT.",
                 )
-            if len(known) >= RULES_MAX and rule.key not in known:
-                raise ProgrammingError(f"cannot have more than {RULES_MAX} alerts", sqlstate="54000")
+            if len(known) >= MAX_RULES and rule.key not in known:
+                raise ProgrammingError(f"cannot have more than {MAX_RULES} alerts", sqlstate="54000")
             return rules.with_rule(rule)
 
-        self._change(with_rule)
+        self._update_rules(with_rule)
 
     def alter_alert(
         self,
@@ -128,7 +128,7 @@ class Alerting(Activity):
         )
         if condition is not None:
             self._check(altered)
-        self._change(lambda rules: rules.with_rule(altered))
+        self._update_rules(lambda rules: rules.with_rule(altered))
 
     def drop_alert(self, name: str, *, if_exists: bool = False) -> None:
         """Drop a custom or built-in rule. Raises ProgrammingError (42704) if it does not exist."""
@@ -136,8 +136,8 @@ class Alerting(Activity):
         if key not in self._gateway.alerts.rules():
             if if_exists:
                 return
-            raise _unknown(name)
-        self._change(lambda rules: rules.without_rule(key, is_built_in=key in BUILT_IN))
+            raise _unknown_alert_error(name)
+        self._update_rules(lambda rules: rules.without_rule(key, is_built_in=key in BUILT_IN))
 
     def reset_alert(self, name: str) -> None:
         """Restore a built-in rule to its default. Raises ProgrammingError (42704) if it does not exist."""
@@ -147,7 +147,7 @@ class Alerting(Activity):
                 sqlstate="42704",
                 hint=f"Built-in alerts: {', '.join(BUILT_IN)}.",
             )
-        self._change(lambda rules: rules.with_default_rule(name.lower()))
+        self._update_rules(lambda rules: rules.with_default_rule(name.lower()))
 
     def silence_alert(self, name: str, for_s: float) -> None:
         """Silence an alert for `for_s` seconds; 0 ends the silence.
@@ -156,7 +156,7 @@ class Alerting(Activity):
         """
         key = self._rule(name).key
         until = ceil(time.time() + for_s) if for_s > 0 else None
-        self._change(lambda rules: rules.with_silence(key, until))
+        self._update_rules(lambda rules: rules.with_silence(key, until))
 
     def test_alert(self, name: str) -> dict[str, str]:
         """Send a test notification as if an alert had fired, and return the outcome for each recipient.
@@ -178,20 +178,20 @@ class Alerting(Activity):
             self._gateway.cluster.configure("alert_webhook", url)
             return
         checked = webhook_url(url or "")
-        self._change(lambda rules: replace(rules, webhook=checked))
+        self._update_rules(lambda rules: replace(rules, webhook=checked))
 
     def _rule(self, name: str) -> AlertRule:
         """Return the custom or built-in alert rule of this name. Raises ProgrammingError (42704)."""
         found = self._gateway.alerts.rules().get(name.lower())
         if found is None:
-            raise _unknown(name)
+            raise _unknown_alert_error(name)
         return found
 
     def _check(self, rule: AlertRule) -> None:
         """Try a rule's condition as the caller, and raise an error if it cannot run."""
         check(rule.condition, lambda sql: self._execute(sql, None))
 
-    def _change(self, change: Callable[[AlertRules], AlertRules]) -> None:
+    def _update_rules(self, change: Callable[[AlertRules], AlertRules]) -> None:
         """Apply a function to the alert rules, publish the result in the catalog, and start alert evaluation."""
         with self._gateway.write_lock:
             catalog = self._gateway.catalog
@@ -201,7 +201,7 @@ class Alerting(Activity):
         self._gateway.alerts.start()
 
 
-def _unknown(name: str) -> ProgrammingError:
+def _unknown_alert_error(name: str) -> ProgrammingError:
     """Return the error (42704) for an alert that does not exist."""
     return ProgrammingError(
         f'alert "{name}" does not exist', sqlstate="42704", hint="SHOW ALERTS lists the alerts."

@@ -13,11 +13,11 @@ from typing import TypeVar
 from ..gateway.services.backups import ArchiveStatus, BackupInfo, CommitInfo, RestoredTable, Verification
 from ..parser.words import Words
 from ..types import Row, quote_identifier, quote_string
-from .session_interface import SessionFactory, execute_alone
+from .session_interface import SessionFactory, execute_in_new_session
 
 T = TypeVar("T")
 
-Moment = datetime | timedelta | str
+PointInTime = datetime | timedelta | str
 """A point in time is given as a timestamp, an age, or a text such as `'10 minutes ago'`."""
 
 
@@ -45,7 +45,7 @@ class Backups:
         }
         for suffix, value in given.items():
             if value is not None:
-                self._rows(f"SET GLOBAL archive{suffix} = {quote_string(_span(value))}")
+                self._rows(f"SET GLOBAL archive{suffix} = {quote_string(_duration_text(value))}")
 
     def status(self) -> ArchiveStatus | None:
         """Return the archive's status, or None if there is no archive."""
@@ -67,8 +67,8 @@ class Backups:
         self,
         table: str | None = None,
         *,
-        since: Moment | None = None,
-        until: Moment | None = None,
+        since: PointInTime | None = None,
+        until: PointInTime | None = None,
         limit: int | None = None,
     ) -> list[CommitInfo]:
         """Return the archived commits, as SHOW COMMITS lists them."""
@@ -80,7 +80,9 @@ class Backups:
         )
         return [CommitInfo(*row) for row in self._rows(f"SHOW COMMITS{''.join(clauses)}")]
 
-    def restore_table(self, table: str, to: Moment | CommitInfo, *, name: str | None = None) -> RestoredTable:
+    def restore_table(
+        self, table: str, to: PointInTime | CommitInfo, *, name: str | None = None
+    ) -> RestoredTable:
         """Restore a table as of a point in time, or just before a commit, optionally under another `name`."""
         when = (
             f"BEFORE POSITION {to.position}" if isinstance(to, CommitInfo) else f"AS OF {_time_literal(to)}"
@@ -95,7 +97,7 @@ class Backups:
 
     def _rows(self, sql: str) -> list[Row]:
         """Run a statement in a new session, and return all of its rows."""
-        return execute_alone(self._open, sql).fetchall()
+        return execute_in_new_session(self._open, sql).fetchall()
 
 
 def _clause(word: str, value: T | None, written: Callable[[T], str]) -> str:
@@ -111,11 +113,11 @@ def _name(text: str) -> str:
     return ".".join(map(quote_identifier, parts))
 
 
-def _span(value: timedelta | str) -> str:
+def _duration_text(value: timedelta | str) -> str:
     """Format a timedelta as seconds, such as `1.500000s`. Text is returned unchanged."""
     return f"{value.total_seconds():f}s" if isinstance(value, timedelta) else str(value)
 
 
-def _time_literal(value: Moment) -> str:
+def _time_literal(value: PointInTime) -> str:
     """Return a point in time as an SQL string literal. A timedelta means that long ago."""
-    return quote_string(f"{_span(value)} ago" if isinstance(value, timedelta) else str(value))
+    return quote_string(f"{_duration_text(value)} ago" if isinstance(value, timedelta) else str(value))

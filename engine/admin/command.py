@@ -21,8 +21,8 @@ if TYPE_CHECKING:
 class Call:
     """A `Call` is one invocation of a command.
 
-    `session` names the calling session, and `execute` runs a statement in it. `text` is the statement. `tell` sends
-    notices to the client. `is_read_only` is true if the session may only read.
+    `session` names the calling session, and `execute` runs a statement in it. `text` is the statement. `add_notices`
+    sends notices to the client. `is_read_only` is true if the session may only read.
     """
 
     gateway: Gateway
@@ -30,7 +30,7 @@ class Call:
     execute: Callable[[str, Parameters], Result]
     arguments: Arguments
     text: str = ""
-    tell: Callable[[Iterable[Notice]], None] = lambda _: None
+    add_notices: Callable[[Iterable[Notice]], None] = lambda _: None
     in_transaction: bool = False
     is_read_only: bool = False
 

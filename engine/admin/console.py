@@ -45,18 +45,18 @@ def translated(sql: str) -> str:
     if kind is StatementKind.SHOW_CATALOG:
         _check_tail(lexemes[2:])
     elif words[:2] == ["CHECK", "TABLE"]:  # Its result quotes values of rows.
-        raise _refusal(1)
+        raise _not_allowed_error(1)
     elif kind is StatementKind.ADMIN:
         _reject_subqueries(lexemes[1:])
-    elif kind not in _ALLOWED_KINDS and not _is_setting(words) and not _is_resource(kind, words):
-        raise registry.unknown(sql) or _refusal(1)
+    elif kind not in _ALLOWED_KINDS and not _is_setting(words) and not _is_advisory_lock(kind, words):
+        raise registry.unknown(sql) or _not_allowed_error(1)
     return f"FROM duckraft.databases{sql[lexemes[1].end :]}" if is_databases else sql
 
 
 def _check_tail(tail: list[Lexeme]) -> None:
     """Raise ProgrammingError unless the rest of a SHOW follows its grammar and reads no other table."""
     if tail and tail[0].text != ";" and tail[0].upper not in _TAIL:
-        raise _refusal(tail[0].start + 1)
+        raise _not_allowed_error(tail[0].start + 1)
     _reject_subqueries(tail)
 
 
@@ -65,7 +65,7 @@ def _reject_subqueries(lexemes: list[Lexeme]) -> None:
     for before, lexeme in zip([None, *lexemes], lexemes, strict=False):
         begins = before is None or before.text == "(" or lexeme.upper in _SETS
         if lexeme.upper in _QUERIES and begins:
-            raise _refusal(lexeme.start + 1)
+            raise _not_allowed_error(lexeme.start + 1)
 
 
 def _is_setting(words: list[str]) -> bool:
@@ -74,12 +74,12 @@ def _is_setting(words: list[str]) -> bool:
     return words[:1] in (["SET"], ["RESET"]) or is_ours
 
 
-def _is_resource(kind: StatementKind, words: list[str]) -> bool:
+def _is_advisory_lock(kind: StatementKind, words: list[str]) -> bool:
     """Return whether the statement is LOCK RESOURCE or UNLOCK RESOURCE, on an advisory lock."""
     return kind is StatementKind.LOCK and words[1:2] == ["RESOURCE"]
 
 
-def _refusal(position: int) -> ProgrammingError:
+def _not_allowed_error(position: int) -> ProgrammingError:
     """Return the error for a statement that the `admin` database does not accept."""
     return ProgrammingError(
         'database "admin" accepts only admin commands, without subqueries',

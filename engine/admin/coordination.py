@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 _OWNERS = itertools.count(1)
 
 _TTL_MIN_S = 1.0
-_STEP_S = 0.05
+_POLL_S = 0.05
 """A waiter polls a lock with a TTL at this interval."""
 _WATCH_TIMEOUT_S = 60.0
 """A watch without a timeout waits this long per request for the cluster settings to change."""
@@ -99,14 +99,14 @@ class ResourceLocks:
         """
         mode = LockMode(mode)
         if ttl_s is not None:
-            _check_leased(mode, ttl_s)
+            _check_ttl(mode, ttl_s)
         holder = f"program {next(_OWNERS)}" if owner is None else owner
         self._check_may_use(name, token)
         if ttl_s is not None and token is not None:
             renewed = leased.renew(self._gateway.coordination, name, token, ttl_s)
             if renewed is not None:
                 return AdvisoryLock(name, holder, mode, self, token)
-        ends_at = None if timeout_s is None else time.monotonic() + timeout_s
+        deadline_s = None if timeout_s is None else time.monotonic() + timeout_s
         # A waiter for a lock with a TTL holds the local lock meanwhile, so that waiters are served in order.
         self._gateway.transactions.locks.acquire(
             holder,
@@ -117,7 +117,7 @@ class ResourceLocks:
         )
         taken: int | None = None
         try:
-            taken = self._take_leased(name, holder, ttl_s, token, ends_at)
+            taken = self._acquire_leased(name, holder, ttl_s, token, deadline_s)
         finally:
             if taken is None or ttl_s is not None:
                 self._gateway.transactions.locks.release(holder, _resource(name), _MODES[mode])
@@ -178,8 +178,8 @@ class ResourceLocks:
                 "release it.",
             )
 
-    def _take_leased(
-        self, name: str, holder: str, ttl_s: float | None, token: int | None, ends_at: float | None
+    def _acquire_leased(
+        self, name: str, holder: str, ttl_s: float | None, token: int | None, deadline_s: float | None
     ) -> int:
         """Acquire the lock in the coordination store, and return its token. Raises LockTimeoutError.
 
@@ -187,7 +187,7 @@ class ResourceLocks:
         """
         store, cluster = self._gateway.coordination, self._gateway.cluster
         owner = holder if cluster is None else f"{holder} on {cluster.node}"
-        for _ in attempts(None if ends_at is None else ends_at - time.monotonic(), _STEP_S):
+        for _ in attempts(None if deadline_s is None else deadline_s - time.monotonic(), _POLL_S):
             if ttl_s is None:
                 held = _holder(store, name)
                 if held is None or held.token == token:
@@ -209,7 +209,7 @@ def _holder(store: Store, name: str) -> leased.LeasedLock | None:
         return leased.holder(store, name, serializable=True)
 
 
-def _check_leased(mode: LockMode, ttl_s: float) -> None:
+def _check_ttl(mode: LockMode, ttl_s: float) -> None:
     """Raise an error if a lock with a TTL is requested in shared mode, or its TTL is out of range."""
     if mode is LockMode.SHARED:
         raise NotSupportedError("a lock with a TTL cannot be shared")
@@ -285,15 +285,17 @@ class Coordination(ResourceLocks):
 
         The iteration ends after `timeout_s` without a change, or never if that is None.
         """
-        return _changes(cluster_of(self._gateway), timeout_s)
+        return _watch_settings(cluster_of(self._gateway), timeout_s)
 
 
-def _changes(cluster: Cluster, timeout_s: float | None) -> Iterator[dict[str, str]]:
+def _watch_settings(cluster: Cluster, timeout_s: float | None) -> Iterator[dict[str, str]]:
     """Yield the cluster settings now and after each change, until `timeout_s` passes without one."""
     known = cluster.configuration()
     yield known
     while True:
-        changed = cluster.changed_configuration(known, _WATCH_TIMEOUT_S if timeout_s is None else timeout_s)
+        changed = cluster.wait_for_configuration_change(
+            known, _WATCH_TIMEOUT_S if timeout_s is None else timeout_s
+        )
         if changed is not None:
             known = changed
             yield known

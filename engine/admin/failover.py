@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from .. import interruption
 from ..consensus.coordination.groups import GroupRecords
-from ..consensus.coordination.moves import begun_move
+from ..consensus.coordination.moves import move_in_progress
 from ..errors import Error, OperationalError, ProgrammingError
 from ..parser.durations import format_duration, milliseconds
 from ..retry import attempts, until
@@ -80,10 +80,10 @@ class Failover:
 
         Raises OperationalError (57P03) on timeout.
         """
-        ends_s = time.monotonic() + timeout_s
+        deadline_s = time.monotonic() + timeout_s
         cluster_of(self._gateway).drain(node, timeout_s)
-        for _ in attempts(ends_s - time.monotonic(), _POLL_S):
-            if not (led := self._to_hand_over(node)):
+        for _ in attempts(deadline_s - time.monotonic(), _POLL_S):
+            if not (led := self._groups_to_hand_over(node)):
                 return
         raise OperationalError(
             f'''cannot drain node "{node}": it is still the primary of group {", ".join(led)}''',
@@ -92,7 +92,7 @@ class Failover:
             retryable=True,
         )
 
-    def _to_hand_over(self, node: str) -> list[str]:
+    def _groups_to_hand_over(self, node: str) -> list[str]:
         """Return the groups that a node leads and that have another live, undrained node."""
         others = {one.name for one in self.nodes() if one.state == "active"} - {node}
         states = () if self._gateway.groups is None else self._gateway.groups.states()
@@ -126,7 +126,7 @@ class Failover:
         member = next((one for one in cluster.nodes() if one.name == node), None)
         if groups is not None and member is not None:
             # This comes first, since the node may be needed for the quorum that removes it.
-            _leave(groups, member)
+            _remove_from_groups(groups, member)
         cluster.remove(node, timeout_s)
 
     def _evacuate(self, node: str, timeout_s: float) -> None:
@@ -149,13 +149,19 @@ class Failover:
 
     def _movable_groups(self, node: str) -> list[bool]:
         """Return, for each group on a node, whether the balancer will move it off that node."""
-        from ..sharding.rebalancing.rules import frees  # Imported lazily: no other command parses statements.
+        from ..sharding.rebalancing.rules import (
+            drain_would_move,
+        )  # Imported lazily: no other command parses statements.
         from .measurements.survey import survey
 
         state = survey(self._gateway).state
-        move = begun_move(cluster_of(self._gateway).store)
+        move = move_in_progress(cluster_of(self._gateway).store)
         moving = None if move is None else move.group
-        return [one.name == moving or frees(state, node, one) for one in state.groups if node in one.nodes]
+        return [
+            one.name == moving or drain_would_move(state, node, one)
+            for one in state.groups
+            if node in one.nodes
+        ]
 
     def set_recovery(self, node: str, strategy: str) -> None:
         """Set how a node rejoins after a failure.
@@ -166,7 +172,7 @@ class Failover:
         cluster_of(self._gateway).set_recovery(node, _strategy(strategy))
 
 
-def _leave(groups: Groups, node: NodeState) -> None:
+def _remove_from_groups(groups: Groups, node: NodeState) -> None:
     """Remove a drained or down node from each of its replication groups that has a primary.
 
     Raises errors.Error, with 55006 for a live node that a group needs.
@@ -174,7 +180,7 @@ def _leave(groups: Groups, node: NodeState) -> None:
     states = [one for one in groups.states() if node.name in one.nodes]
     if node.is_present:
         for state in states:
-            _check_dispensable(state, node.name)
+            _check_removable(state, node.name)
         if node.state != "draining":
             return  # The cluster will reject the removal.
     for state in states:
@@ -182,7 +188,7 @@ def _leave(groups: Groups, node: NodeState) -> None:
             groups.release(state.name, [node.name])
 
 
-def _check_dispensable(group: GroupState, node: str) -> None:
+def _check_removable(group: GroupState, node: str) -> None:
     """Raise OperationalError (55006) unless another node is known to have the group's data."""
     if group.primary is None:
         raise OperationalError(

@@ -79,7 +79,7 @@ class Grammar:
 
     def __init__(self, notation: str) -> None:
         self.notation = notation
-        self._nodes = _parse(_TOKEN.findall(notation))[0]
+        self._nodes = _parse_notation(_TOKEN.findall(notation))[0]
 
     @property
     def name(self) -> str:
@@ -101,7 +101,7 @@ class Grammar:
 
     def next_words(self, lexemes: Sequence[Lexeme]) -> set[str]:
         """Return the keywords that may follow the lexemes, or an empty set if the lexemes do not match."""
-        return _next(self._nodes, [*lexemes], 0)[1]
+        return _match_prefix(self._nodes, [*lexemes], 0)[1]
 
 
 _DEPTHS = {"(": 1, "[": 1, "{": 1, ")": -1, "]": -1, "}": -1}
@@ -109,7 +109,7 @@ _ARGUMENT_KIND_AFTER = {"=": "value", "WHEN": "expression"}
 """This maps a token to the kind of argument that follows it."""
 
 
-def _parse(tokens: list[str], closing: str = "") -> tuple[tuple[_Node, ...], list[str]]:
+def _parse_notation(tokens: list[str], closing: str = "") -> tuple[tuple[_Node, ...], list[str]]:
     """Parse the tokens of a command's syntax, such as `[A | B]`, up to the bracket `closing`.
 
     Return the grammar nodes and the tokens after that bracket.
@@ -119,7 +119,7 @@ def _parse(tokens: list[str], closing: str = "") -> tuple[tuple[_Node, ...], lis
     while tokens and tokens[0] != closing:
         token, *tokens = tokens
         if token in ("[", "{"):
-            inner, tokens = _parse(tokens, "]" if token == "[" else "}")
+            inner, tokens = _parse_notation(tokens, "]" if token == "[" else "}")
             choice = inner[0].options if len(inner) == 1 and isinstance(inner[0], _Choice) else (inner,)
             nodes.append(_Choice((*choice, ()) if token == "[" else choice))
         elif token == "|":
@@ -175,7 +175,7 @@ def _match(nodes: Sequence[_Node], words: Words, found: Arguments, text: str) ->
                     found.words.append(lexeme.identifier.upper())
                     words.index += 1
             case _Choice(options):
-                _match(_chosen(options, words), words, found, text)
+                _match(_choose_alternative(options, words), words, found, text)
 
 
 def _number(words: Words) -> int:
@@ -194,15 +194,15 @@ def _identifiers(words: Words) -> tuple[str, ...]:
     return tuple(found)
 
 
-def _chosen(options: Sequence[tuple[_Node, ...]], words: Words) -> tuple[_Node, ...]:
+def _choose_alternative(options: Sequence[tuple[_Node, ...]], words: Words) -> tuple[_Node, ...]:
     """Return the alternative that matches the next lexeme. Raises ProgrammingError if there is none."""
     for option in options:
-        if not option or _begins(option[0], words.next):
+        if not option or _can_start_with(option[0], words.next):
             return option
     raise words.error()
 
 
-def _begins(node: _Node, lexeme: Lexeme | None) -> bool:
+def _can_start_with(node: _Node, lexeme: Lexeme | None) -> bool:
     """Return whether a match of the node can begin with this lexeme."""
     if lexeme is None:
         return False
@@ -212,7 +212,7 @@ def _begins(node: _Node, lexeme: Lexeme | None) -> bool:
         case _Argument(_, "string"):
             return lexeme.kind is Kind.STRING
         case _Choice(options):
-            return any(not option or _begins(option[0], lexeme) for option in options)
+            return any(not option or _can_start_with(option[0], lexeme) for option in options)
     return True
 
 
@@ -272,7 +272,7 @@ def _values(words: Words, text: str) -> tuple[str, ...]:
     raise words.error()
 
 
-def _next(nodes: Sequence[_Node], lexemes: list[Lexeme], at: int) -> tuple[int | None, set[str]]:
+def _match_prefix(nodes: Sequence[_Node], lexemes: list[Lexeme], at: int) -> tuple[int | None, set[str]]:
     """Match grammar nodes against a statement's tokens, for completion.
 
     Return the token index after the match, and the keywords that may come next. The index is None if the tokens do not
@@ -285,14 +285,18 @@ def _next(nodes: Sequence[_Node], lexemes: list[Lexeme], at: int) -> tuple[int |
             continue
         if isinstance(node, _Choice):
             if at == len(lexemes):
-                words.update(word for option in node.options for word in _next(option, lexemes, at)[1])
+                words.update(
+                    word for option in node.options for word in _match_prefix(option, lexemes, at)[1]
+                )
                 if () not in node.options:
                     return None, words
                 continue
-            option = next((one for one in node.options if not one or _begins(one[0], lexemes[at])), None)
+            option = next(
+                (one for one in node.options if not one or _can_start_with(one[0], lexemes[at])), None
+            )
             if option is None:
                 return None, set()
-            after, inner = _next(option, lexemes, at)
+            after, inner = _match_prefix(option, lexemes, at)
             if after is None:
                 return None, inner
             at, words = after, words | inner
@@ -301,7 +305,7 @@ def _next(nodes: Sequence[_Node], lexemes: list[Lexeme], at: int) -> tuple[int |
             return None, words | (
                 {node.text} if isinstance(node, _Word) and node.text.isidentifier() else set()
             )
-        if not _begins(node, lexemes[at]):
+        if not _can_start_with(node, lexemes[at]):
             return None, set()
         at += 1
     return at, words

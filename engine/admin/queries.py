@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..lazy import dataclass
 from ..types import Parameters
-from .session_interface import SessionFactory, execute_alone
+from .session_interface import SessionFactory, execute_in_new_session
 
 if TYPE_CHECKING:
     from ..gateway.results.result import Result
@@ -35,7 +35,7 @@ class Queries:
 
     def run(self, sql: str, parameters: Parameters = None) -> Result:
         """Run a statement in a session of its own; its rows are kept in memory. Raises errors.Error."""
-        return execute_alone(self._open, sql, parameters)
+        return execute_in_new_session(self._open, sql, parameters)
 
     def route(self, sql: str, parameters: Parameters = None) -> list[Route]:
         """Return the shards that a query or write can touch, without running it. Raises errors.Error."""

@@ -103,7 +103,7 @@ _DUCKDB_WORDS = frozenset(
 )
 """A statement that starts with one of these words is never treated as a misspelled admin command."""
 
-_NEAR = 0.8
+_MIN_SIMILARITY = 0.8
 """A command is suggested only at this similarity or above, so that `SELCT` does not suggest `SET`."""
 
 BY_NAME: dict[tuple[str, ...], Command] = {command.words: command for command in COMMANDS}
@@ -153,13 +153,13 @@ def system_tables() -> list[str]:
     return [f"duckraft.{name}" for name in show.REQUIRED_PRIVILEGES]
 
 
-def incomplete(sql: str) -> ProgrammingError:
+def incomplete_command_error(sql: str) -> ProgrammingError:
     """Return the syntax error for a statement that starts like an admin command but matches none."""
     words = Words(sql, "")
     first = words.name().upper()
-    begun = [one for one in COMMANDS if one.words[0] == first]
-    named = [one for one in begun if words.next is not None and words.next.upper == one.words[-1]]
-    words.usage = " or ".join(one.notation for one in named or begun)
+    candidates = [one for one in COMMANDS if one.words[0] == first]
+    named = [one for one in candidates if words.next is not None and words.next.upper == one.words[-1]]
+    words.usage = " or ".join(one.notation for one in named or candidates)
     return words.error()
 
 
@@ -184,9 +184,9 @@ def _suggestion(words: Sequence[str]) -> str | None:
     names = [
         " ".join(one.words).removeprefix(shared) for one in COMMANDS if shared == "" or one.words[0] == "SHOW"
     ]
-    meant = words[1:] if shared else words
-    for length in range(len(meant), 0, -1):
-        near = difflib.get_close_matches(" ".join(meant[:length]), names, n=1, cutoff=_NEAR)
+    typed = words[1:] if shared else words
+    for length in range(len(typed), 0, -1):
+        near = difflib.get_close_matches(" ".join(typed[:length]), names, n=1, cutoff=_MIN_SIMILARITY)
         if near:
             return f"Did you mean {shared}{near[0]}? HELP lists all commands."
     return None

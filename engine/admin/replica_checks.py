@@ -102,7 +102,7 @@ def check_database(cluster: Cluster, timeout_s: float, *, is_group: bool) -> lis
             retryable=True,
         )
     return [
-        _compared(node.name, found.get(node.name), primary, is_group=is_group)
+        _compare_replica(node.name, found.get(node.name), primary, is_group=is_group)
         for node in nodes
         if node.name != primary.node
     ]
@@ -114,8 +114,8 @@ def check_groups(groups: Groups, timeout_s: float) -> list[ReplicaCheck]:
     Raises errors.Error, which names the group that failed.
     """
     states = groups.states()
-    led = [state.name for state in states if state.primary is not None]
-    answers = query_groups(groups, led, "CHECK REPLICAS", timeout_s)
+    with_primary = [state.name for state in states if state.primary is not None]
+    answers = query_groups(groups, with_primary, "CHECK REPLICAS", timeout_s)
     return [check for state in states for check in _group_checks(state, answers.get(state.name))]
 
 
@@ -139,7 +139,7 @@ def _group_checks(state: GroupState, answer: Sequence[Row] | Error | None) -> li
     ]
 
 
-def _compared(
+def _compare_replica(
     node: str, replica: ReplicaChecksums | None, primary: ReplicaChecksums, *, is_group: bool
 ) -> ReplicaCheck:
     """Compare a replica's checksums with the primary's, and return its differences and counts.

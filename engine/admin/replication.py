@@ -60,10 +60,10 @@ class Replication:
         if table is None:
             cluster.configure("replication_mode", mode)
             return
-        written = (
+        mode_sql = (
             "DEFAULT" if mode.lower() == "default" else CLUSTER_SETTINGS["replication_mode"].checked(mode)
         )
-        self._execute(f"ALTER TABLE {quoted_name(table)} SET REPLICATION {written}", None)
+        self._execute(f"ALTER TABLE {quoted_name(table)} SET REPLICATION {mode_sql}", None)
 
     def check(self, *, timeout_s: float = TIMEOUT_S) -> list[ReplicaCheck]:
         """Compare every replica with its primary, reading all rows. The groups' results follow the database's.
@@ -135,8 +135,8 @@ class Replication:
             raise no_such_group(name)
         _check_nodes(nodes, {one.name: one.is_present or one.name in group.nodes for one in cluster.nodes()})
         leaving = [node for node in group.nodes if node not in nodes]
-        there = {one.name for one in cluster.nodes() if one.is_present}
-        if leaving and 2 * len(there.intersection(nodes)) <= len(nodes):
+        live_nodes = {one.name for one in cluster.nodes() if one.is_present}
+        if leaving and 2 * len(live_nodes.intersection(nodes)) <= len(nodes):
             raise OperationalError(
                 f'''group "{group.name}" would have no primary: too few of {", ".join(nodes)} are reachable''',
                 sqlstate="55000",
@@ -144,7 +144,7 @@ class Replication:
             )
         records.place(name, list(dict.fromkeys([*group.nodes, *nodes])))
         # A node that is already recorded may still lack a copy, if an earlier attempt was interrupted.
-        awaited = [node for node in nodes if node not in group.nodes or (leaving and node in there)]
+        awaited = [node for node in nodes if node not in group.nodes or (leaving and node in live_nodes)]
         _wait_for_group(groups, name, awaited, timeout_s)
         groups.release(name, leaving)
         records.place(name, nodes)

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 _KEY = b"restarting"
 _LEASE_S = 30.0
-_READ = "SELECT count(*) FROM system.main.range(1)"
+_PROBE_SQL = "SELECT count(*) FROM system.main.range(1)"
 _READY_S = 15.0
 """Replicas may take this long to answer before the first restart."""
 _CONNECT_S = 2.0
@@ -73,7 +73,7 @@ def _wait_for_replicas(gateway: Gateway, timeout_s: float, restarted: Sequence[s
 
     Raises OperationalError (55000) on timeout.
     """
-    cluster, groups, ends_at = cluster_of(gateway), gateway.groups, time.monotonic() + timeout_s
+    cluster, groups, deadline_s = cluster_of(gateway), gateway.groups, time.monotonic() + timeout_s
     client = Client(node=cluster.node)
     readers: dict[str, Callable[[], PrimarySession]] = {
         f'node "{node.name}"': partial(cluster.open_reader, node.name, client, _CONNECT_S)
@@ -87,8 +87,8 @@ def _wait_for_replicas(gateway: Gateway, timeout_s: float, restarted: Sequence[s
             for node in group.nodes
         }
     for name, open_reader in readers.items():
-        for _ in attempts(ends_at - time.monotonic(), _POLL_S):
-            if (failed := _read(open_reader)) is None:
+        for _ in attempts(deadline_s - time.monotonic(), _POLL_S):
+            if (failed := _probe_replica(open_reader)) is None:
                 break
             error = failed
         else:
@@ -100,11 +100,11 @@ def _wait_for_replicas(gateway: Gateway, timeout_s: float, restarted: Sequence[s
             )
 
 
-def _read(open_reader: Callable[[], PrimarySession]) -> Error | None:
+def _probe_replica(open_reader: Callable[[], PrimarySession]) -> Error | None:
     """Run a test read on a replica, and return its error, or None on success."""
     try:
         with closing(open_reader()) as session:
-            session.execute(_READ).close()
+            session.execute(_PROBE_SQL).close()
     except Error as error:
         return error
     return None

@@ -42,7 +42,7 @@ SessionFactory = Callable[[], OpenSession]
 """This function opens a new session."""
 
 
-def execute_alone(open_session: SessionFactory, sql: str, parameters: Parameters = None) -> Result:
+def execute_in_new_session(open_session: SessionFactory, sql: str, parameters: Parameters = None) -> Result:
     """Run a statement in a session of its own. Its rows are kept in memory, since they outlive the session."""
     from ..gateway.results.result import Result
 

@@ -20,11 +20,11 @@ from ..sharding.values import name_list
 from ..types import Column, Parameters, Row, quote_identifier
 from .strategies import Strategy
 from .system_tables.distributed import (
+    describe_group_keys,
     distributed_shard_rows,
     distributed_table_rows,
     group_labels,
     groups_of,
-    holds,
 )
 from .system_tables.shards import shard_rows, table_rows
 
@@ -112,15 +112,15 @@ class Sharding:
         should share a shard with rows of equal key.
         """
         parts = _parts(name)
-        written = [f"{quote_identifier(column)} {kind}" for column, kind in columns.items()]
+        definitions = [f"{quote_identifier(column)} {kind}" for column, kind in columns.items()]
         if primary_key:
-            written.append(f"PRIMARY KEY ({name_list(primary_key)})")
+            definitions.append(f"PRIMARY KEY ({name_list(primary_key)})")
         clauses = [] if strategy is None else [strategy.clause()]
         if colocate_with is not None:
             clauses.append(f"COLOCATE WITH {quoted_name(colocate_with)}")
         exists = "IF NOT EXISTS " if if_not_exists else ""
         self._execute(
-            f"CREATE TABLE {exists}{quoted_name(parts)} ({', '.join(written)}) {' '.join(clauses)}", None
+            f"CREATE TABLE {exists}{quoted_name(parts)} ({', '.join(definitions)}) {' '.join(clauses)}", None
         )
         return self.table(parts)
 
@@ -130,16 +130,17 @@ class Sharding:
 
     def tables(self) -> list[TableInfo]:
         """Return all tables, sorted by schema and name. This counts their rows."""
-        return self._described(self._all())
+        return self._table_infos(self._all_tables())
 
     def table(self, name: Name) -> TableInfo:
         """Describe a table and count its rows. Raises ProgrammingError (42P01) if it does not exist."""
-        return self._described([self._find(name)])[0]
+        return self._table_infos([self._find(name)])[0]
 
     def shards(self, name: Name | None = None) -> list[ShardInfo]:
         """Return the shards of one or all tables, and count their rows. Raises ProgrammingError (42P01)."""
         return [
-            ShardInfo(*row) for row in self._shard_rows(self._all() if name is None else [self._find(name)])
+            ShardInfo(*row)
+            for row in self._shard_rows(self._all_tables() if name is None else [self._find(name)])
         ]
 
     def shard_for(self, name: Name, key: Any) -> Placement:
@@ -168,16 +169,16 @@ class Sharding:
                 f"value{'s' * (len(kinds) > 1)}, not {len(expressions)}",
                 sqlstate="42P17",
             )
-        asked = ", ".join(
+        casts = ", ".join(
             f"CAST(({expression}) AS {kind})" for expression, kind in zip(expressions, kinds, strict=False)
         )
-        values = self._execute(f"SELECT {asked}", parameters).fetchall()[0] if kinds else ()
+        values = self._execute(f"SELECT {casts}", parameters).fetchall()[0] if kinds else ()
         return self._placement(found, table.strategy.shard_of(values))
 
     def _find(self, name: Name) -> Table | DistributedTable:
         """Return the catalog entry of the named table, distributed or not. Raises ProgrammingError (42P01)."""
         parts = _parts(name)
-        found = self._gateway.find_table(parts) or self._gateway.find_grouped(parts)
+        found = self._gateway.find_table(parts) or self._gateway.find_distributed(parts)
         if found is None:
             raise ProgrammingError(
                 f'''sharded table "{".".join(parts)}" does not exist''',
@@ -186,12 +187,12 @@ class Sharding:
             )
         return found
 
-    def _all(self) -> list[Table | DistributedTable]:
+    def _all_tables(self) -> list[Table | DistributedTable]:
         """Return all listed tables of the catalog, each distributed one as its `DistributedTable`."""
         catalog = self._gateway.catalog
         return [catalog.grouped.get(table.key, table) for table in catalog.listed_tables()]
 
-    def _described(self, tables: Sequence[Table | DistributedTable]) -> list[TableInfo]:
+    def _table_infos(self, tables: Sequence[Table | DistributedTable]) -> list[TableInfo]:
         """Return a `TableInfo` for each table, with its shards and their row counts."""
         shards = self._shard_rows(tables)
         found: list[TableInfo] = []
@@ -200,7 +201,7 @@ class Sharding:
                 table, (row,) = one.table, distributed_table_rows(self._gateway, [one], shards)
             else:
                 table, (row,) = one, table_rows(self._gateway, [one], shards)
-            _, _, strategy, _, count, clause, _, together, _, _, rows = row
+            _, _, strategy, _, count, clause, _, colocated, _, _, rows = row
             found.append(
                 TableInfo(
                     schema=table.schema,
@@ -211,7 +212,7 @@ class Sharding:
                     clause=clause,
                     rows=rows,
                     primary_key=table.primary_key,
-                    colocated_with=tuple(together),
+                    colocated_with=tuple(colocated),
                     version=table.version,
                     replication=table.replication,
                     columns=table.columns,
@@ -224,9 +225,9 @@ class Sharding:
 
     def _shard_rows(self, tables: Sequence[Table | DistributedTable]) -> list[Row]:
         """Return the rows of `duckraft.shards` for these tables."""
-        here = [one for one in tables if isinstance(one, Table)]
+        local_tables = [one for one in tables if isinstance(one, Table)]
         with self._gateway.internal_connection() as connection:
-            rows = shard_rows(self._gateway, connection, here)
+            rows = shard_rows(self._gateway, connection, local_tables)
         return rows + distributed_shard_rows(
             self._gateway, [one for one in tables if isinstance(one, DistributedTable)]
         )
@@ -234,26 +235,26 @@ class Sharding:
     def _placement(self, one: Table | DistributedTable, number: int) -> Placement:
         """Return where a table's shard of this number is stored: in a local file or a replication group."""
         if isinstance(one, DistributedTable):
-            return _in_group(self._gateway, one, one.groups[number])
-        home = self._gateway.catalog.shard(one.placements[number])
+            return _group_placement(self._gateway, one, one.groups[number])
+        database_shard = self._gateway.catalog.shard(one.placements[number])
         return Placement(
             one.schema,
             one.name,
             number,
             one.strategy.describe_shard(number),
-            self._gateway.node_of(home.number),
-            None if one.is_reference else home.number,
-            home.file,
+            self._gateway.node_of(database_shard.number),
+            None if one.is_reference else database_shard.number,
+            database_shard.file,
         )
 
 
-def _in_group(gateway: Gateway, one: DistributedTable, group: str) -> Placement:
+def _group_placement(gateway: Gateway, one: DistributedTable, group: str) -> Placement:
     """Describe the shard that a replication group has of a table: its number, its keys and its nodes."""
     return Placement(
         one.table.schema,
         one.table.name,
         groups_of(one).index(group),
-        holds(one, group),
+        describe_group_keys(one, group),
         group_labels(gateway).get(group, group),
         None,
         None,

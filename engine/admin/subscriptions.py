@@ -12,7 +12,7 @@ from ..errors import OperationalError, ProgrammingError, QueryCanceledError
 from ..gateway.services.subscriptions import SubscriptionStatus, VerifiedTable
 from ..retry import attempts
 from ..types import quote_identifier, quote_string
-from .session_interface import SessionFactory, execute_alone
+from .session_interface import SessionFactory, execute_in_new_session
 
 _POLL_S = 0.05
 
@@ -39,7 +39,7 @@ class Subscriptions:
         """Start mirroring publications, without waiting for the copy. `connection` is a libpq string or URL."""
         names = [publications] if isinstance(publications, str) else publications
         slot = "" if slot_name is None else f", slot_name = {quote_string(slot_name)}"
-        execute_alone(
+        execute_in_new_session(
             self._open,
             f"CREATE SUBSCRIPTION {quote_identifier(name)} CONNECTION {quote_string(connection)}"
             f" PUBLICATION {', '.join(map(quote_identifier, names))}"
@@ -61,7 +61,7 @@ class Subscriptions:
 
     def verify(self, name: str) -> list[VerifiedTable]:
         """Compare the count and checksum of each table with the publisher's."""
-        rows = execute_alone(self._open, f"VERIFY SUBSCRIPTION {quote_identifier(name)}").fetchall()
+        rows = execute_in_new_session(self._open, f"VERIFY SUBSCRIPTION {quote_identifier(name)}").fetchall()
         return [VerifiedTable(*row) for row in rows]
 
     def set_connection(self, name: str, connection: str) -> None:
@@ -70,12 +70,15 @@ class Subscriptions:
 
     def drop(self, name: str, *, if_exists: bool = False) -> None:
         """Drop a subscription and its replication slot. Its tables stay."""
-        execute_alone(self._open, f"DROP SUBSCRIPTION {'IF EXISTS ' * if_exists}{quote_identifier(name)}")
+        execute_in_new_session(
+            self._open, f"DROP SUBSCRIPTION {'IF EXISTS ' * if_exists}{quote_identifier(name)}"
+        )
 
     def statuses(self) -> list[SubscriptionStatus]:
         """Return the status of every subscription, sorted by name."""
         return [
-            SubscriptionStatus(*row) for row in execute_alone(self._open, "SHOW SUBSCRIPTIONS").fetchall()
+            SubscriptionStatus(*row)
+            for row in execute_in_new_session(self._open, "SHOW SUBSCRIPTIONS").fetchall()
         ]
 
     def status(self, name: str) -> SubscriptionStatus:
@@ -109,4 +112,4 @@ class Subscriptions:
 
     def _alter(self, name: str, action: str) -> None:
         """Run ALTER SUBSCRIPTION with the given action, in a new session."""
-        execute_alone(self._open, f"ALTER SUBSCRIPTION {quote_identifier(name)} {action}")
+        execute_in_new_session(self._open, f"ALTER SUBSCRIPTION {quote_identifier(name)} {action}")

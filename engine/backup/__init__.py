@@ -13,8 +13,8 @@ recovery does the rest when the directory is opened.
   whatever fails to reach the archive, since one of them may become the primary.
 - `base_backups.py` copies the shards one at a time, each after a checkpoint, and the log makes the copies consistent. A
   busy shard is quiesced for its checkpoint (`transactions/quiesce.py`).
-- `forks.py` compares the end of the archive with the database's own log at startup. A database that was reverted to an
-  earlier state starts a new timeline.
+- `divergence.py` compares the end of the archive with the database's own log at startup. A database that was reverted
+  to an earlier state starts a new timeline.
 - `replay.py` and `point_in_time.py` produce the directory of an embedded database, from which a cluster can be
   initialized (`replication/bootstrap.py`).
 - `clusters.py`: each replication group archives next to the metadata group (`proxy/node/archive_coordinator.py`), and a

@@ -51,11 +51,11 @@ CLOSE_S = 5.0
 """A closing database waits this long for the object store."""
 _STOP_WAIT_S = 1.0
 """It then waits this long for a base backup to stop. A backup that hangs on the store no longer uses the database."""
-_PAUSE_MAX_S = 300.0
+_MAX_BACKOFF_S = 300.0
 """This is the maximum backoff between base backup attempts, each of which writes checkpoints."""
 _EXPIRY_S = 3600.0
 """Retention is applied at this interval, and after each base backup."""
-_COPY = (
+_COPIED_DIRECTORY_MESSAGE = (
     "this data directory was copied or moved and cannot write to the original's archive: run SET GLOBAL "
     "archive again to start a new timeline"
 )
@@ -116,7 +116,7 @@ class Archiver:
         self._is_closed = False
         self._thread: threading.Thread | None = None
         self._lock = threading.RLock()
-        self._backing_up = CancellableLock()
+        self._backup_lock = CancellableLock()
         # The lookup is deferred, because a forked child replaces `close`.
         self._at_exit: Callable[[], None] = lambda: self.close()
         gateway.close_archiver = self.close
@@ -140,13 +140,13 @@ class Archiver:
             fields = {**fields, "location": objects.location, "timeline": new_name(now_us())}
         elif not wanted.location:
             fields = {**fields, "timeline": "", "capture": ""}
-        if "timeline" in fields and (run := self._run) is not None and not run.relay.is_foreign:
+        if "timeline" in fields and (run := self._run) is not None and not run.relay.has_diverged:
             with suppress(Error):  # Whatever the old store does not accept now is abandoned.
                 run.shipper.flush(CLOSE_S)
         with self._gateway.write_lock:
             self._publish(replace(self._gateway.catalog.archive, **fields))
         if begins and (run := self._run) is not None:
-            with self._backing_up, run.troubles.noted("base backup"):
+            with self._backup_lock, run.troubles.track("base backup"):
                 if run.relay.base is None:
                     self._back_up(run)
             with suppress(Error):  # The replication groups' archivers report their own errors.
@@ -192,7 +192,7 @@ class Archiver:
             try:
                 remove_spools(self._directory(), but=settings.timeline)
                 if settings.location:
-                    self._begin(settings)
+                    self._start_archiving(settings)
             except Error as error:
                 self._failure = error.message
                 log.warning("could not start archiving: %s", error.message)
@@ -223,16 +223,16 @@ class Archiver:
         with suppress(Error):  # The backup itself reports the error.
             run.shipper.flush(CLOSE_S)
         self._fork_if_diverged(run)
-        with self._backing_up:
+        with self._backup_lock:
             base = self._back_up(self._active_run(), is_whole=is_whole)
         self._gateway.shared(Companions).back_up(is_whole=is_whole)
         return base
 
-    def at_rest(self) -> AbstractContextManager[int]:
+    def commits_paused(self) -> AbstractContextManager[int]:
         """Pause an embedded database's commits, and yield the visible log position. This needs the write lock."""
         source = self._active_run().source
         invariant(isinstance(source, MergedLogs), "a cluster has marks for this")
-        return cast("MergedLogs", source).at_rest()
+        return cast("MergedLogs", source).commits_paused()
 
     def status(self) -> Status:
         """Return the archive's lag, last backup and errors, combined with the replication groups' archives.
@@ -311,17 +311,17 @@ class Archiver:
                 source.end()
             raise
 
-    def _begin(self, settings: ArchiveSettings) -> None:
+    def _start_archiving(self, settings: ArchiveSettings) -> None:
         """Start WAL shipping and the backup thread for a timeline. Raises 55000 in a copied data directory."""
         spool = Spool(self._directory(), settings.timeline)
         source = None if spool.is_copy else self._source()
         if source is None:
-            raise OperationalError(_COPY, sqlstate="55000")
+            raise OperationalError(_COPIED_DIRECTORY_MESSAGE, sqlstate="55000")
         with suppress(Error):  # If the disk is full, the first segment claims the spool.
             spool.claim()
-        timeline, troubles = cache(partial(_timeline_of, settings)), ErrorTracker()
-        shipper = Shipper(source, spool, timeline, troubles)
-        self._run = _Run(settings.timeline, timeline, source, shipper, troubles, threading.Event())
+        timeline, error_tracker = cache(partial(_timeline_of, settings)), ErrorTracker()
+        shipper = Shipper(source, spool, timeline, error_tracker)
+        self._run = _Run(settings.timeline, timeline, source, shipper, error_tracker, threading.Event())
         atexit.register(self._at_exit)
         self._thread = start_thread(self._maintain, self._run, name="duckraft-archive", daemon=True)
 
@@ -349,31 +349,31 @@ class Archiver:
         """
         pause_s, next_try_s, expired = POLL_S, 0.0, None
         while not run.ended.wait(POLL_S):
-            with run.troubles.noted("history"):
+            with run.troubles.track("history"):
                 self._check_history(run)
             if not run.source.sends or run.relay.coverage is None or run.troubles.has("send"):
                 continue
-            with run.troubles.noted("chores"):
-                self._do_chores(run)
+            with run.troubles.track("chores"):
+                self._run_hooks(run)
             if time.monotonic() < next_try_s:
                 continue
-            with self._backing_up, run.troubles.noted("base backup"):
-                if self._is_due(run):
+            with self._backup_lock, run.troubles.track("base backup"):
+                if self._is_backup_due(run):
                     self._back_up(run)
-            pause_s = min(2 * pause_s, _PAUSE_MAX_S) if run.troubles.has("base backup") else POLL_S
+            pause_s = min(2 * pause_s, _MAX_BACKOFF_S) if run.troubles.has("base backup") else POLL_S
             next_try_s = time.monotonic() + pause_s - POLL_S
             retention_s = self._gateway.catalog.archive.retention_s
             state = run.relay.base, retention_s, time.monotonic() // _EXPIRY_S
             if state != expired and run.source.sends:
-                with run.troubles.noted("retention"):
-                    behind_s = self._gateway.shared(Companions).behind_s(now_us())
+                with run.troubles.track("retention"):
+                    behind_s = self._gateway.shared(Companions).max_lag_s(now_us())
                     expire(run.timeline(), retention_s + behind_s, now_us())
                     expired = state
 
     def _fork_if_diverged(self, run: _Run) -> None:
         """Start a new timeline if the archive has diverged from the database's history."""
-        if run.relay.is_foreign and run.source.sends:
-            with self._backing_up:
+        if run.relay.has_diverged and run.source.sends:
+            with self._backup_lock:
                 if not run.ended.is_set():
                     self.configure(location=self._gateway.catalog.archive.location)
 
@@ -386,12 +386,12 @@ class Archiver:
                 "is or was wrong: until it catches up, restore by transaction instead of by time"
             )
 
-    def _do_chores(self, run: _Run) -> None:
+    def _run_hooks(self, run: _Run) -> None:
         """Call each registered callback that archives additional data to the timeline."""
-        for chore in self.chores:
-            chore(run.timeline())
+        for hook in self.chores:
+            hook(run.timeline())
 
-    def _is_due(self, run: _Run) -> bool:
+    def _is_backup_due(self, run: _Run) -> bool:
         """Return whether a base backup is needed: there is none, it is too old, or a WAL gap follows it."""
         base, coverage = run.relay.base, run.relay.coverage
         if run.ended.is_set() or coverage is None:
@@ -415,7 +415,7 @@ class Archiver:
             if not run.source.sends:
                 raise not_primary("base backups run on another node")
 
-        self._do_chores(run)
+        self._run_hooks(run)
         backup = Backup(self._gateway, run.source, run.shipper, run.timeline(), check)
         run.relay.base = base = backup.take(self._directory(), is_whole=is_whole)
         return base

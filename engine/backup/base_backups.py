@@ -43,9 +43,9 @@ BUSY_TIMEOUT_S = 20.0
 QUIESCE_S = 0.5
 """New transactions are paused for at most this long so that a checkpoint can be written."""
 _BEFORE_QUIESCE_S, _QUIESCE_INTERVAL_S = 0.3, 4.0
-_COPIES = 5
+_MAX_COPY_ATTEMPTS = 5
 """A file is copied up to this many times, since an urgent checkpoint, as for DROP MACRO, does not wait for a backup."""
-_AGAIN_S = 0.02
+_RETRY_PAUSE_S = 0.02
 _FLUSH_S = 600.0
 
 _T = TypeVar("_T")
@@ -66,7 +66,7 @@ class Backup:
         self._gateway = gateway
         self._source = source
         self._shipper = shipper
-        self._timeline = timeline.patient(check)
+        self._timeline = timeline.with_retries(check)
         self._check = check
         self._id = new_name(source.now_us())
         self._numbers = itertools.count()
@@ -120,7 +120,7 @@ class Backup:
             new_bytes=sum(one.size_bytes for file in files for one in file.pieces if self._id in one.key),
         )
         if not self._has_log_from(start):
-            raise _busy("a gap appeared in the WAL during the backup")
+            raise _busy_error("a gap appeared in the WAL during the backup")
         return base
 
     def _start(self) -> int:
@@ -128,10 +128,10 @@ class Backup:
 
         Raises OperationalError (55006) on timeout.
         """
-        for _ in self._tries():
+        for _ in self._attempts():
             if self._has_log_from(start := self._source.start()):
                 return start
-        raise _busy("a transaction that wrote before the start of the archived WAL is still open")
+        raise _busy_error("a transaction that wrote before the start of the archived WAL is still open")
 
     def _has_log_from(self, position: int) -> bool:
         """Flush the WAL to the archive, and return whether it has no gap from this position on."""
@@ -143,14 +143,14 @@ class Backup:
 
     def _copy(self, store: ShardStore, directory: Path, name: str) -> ShardFile:
         """Checkpoint a shard and upload its file in pieces, again if another checkpoint changed it meanwhile."""
-        for _ in range(_COPIES):
+        for _ in range(_MAX_COPY_ATTEMPTS):
             overruns = store.overrun_backups
             with self._checkpointed(store, name) as position, (directory / name).open("rb") as file:
                 pieces = tuple(in_parallel(self._send, self._read(file)))
             if store.overrun_backups == overruns:
                 return ShardFile(store.number, name, position, pieces)
             self._known.update((piece.digest, piece) for piece in pieces)
-        raise _busy(f'"{name}" kept changing while it was being copied')
+        raise _busy_error(f'"{name}" kept changing while it was being copied')
 
     @contextmanager
     def _checkpointed(self, store: ShardStore, name: str) -> Iterator[int]:
@@ -160,7 +160,7 @@ class Backup:
         """
         next_quiesce_s = time.monotonic() + _BEFORE_QUIESCE_S
         with ExitStack() as quiesce:
-            for _ in self._tries():
+            for _ in self._attempts():
                 if time.monotonic() > next_quiesce_s:
                     quiesce.enter_context(self._gateway.transactions.quiescer.quiesced(QUIESCE_S))
                     next_quiesce_s = time.monotonic() + _QUIESCE_INTERVAL_S
@@ -169,7 +169,7 @@ class Backup:
                         quiesce.close()
                         yield position
                         return
-        raise _busy(
+        raise _busy_error(
             f'"{name}" cannot be written while a transaction that modified it, or an old reader, is open'
         )
 
@@ -196,13 +196,13 @@ class Backup:
             self._sent.append(piece.key)
         return piece
 
-    def _tries(self) -> Iterator[None]:
+    def _attempts(self) -> Iterator[None]:
         """Yield once per attempt, with pauses, for `BUSY_TIMEOUT_S`. Raises if the backup is abandoned."""
-        ends_at = time.monotonic() + BUSY_TIMEOUT_S
-        while time.monotonic() < ends_at:
+        deadline_s = time.monotonic() + BUSY_TIMEOUT_S
+        while time.monotonic() < deadline_s:
             self._check()
             yield
-            time.sleep(_AGAIN_S)
+            time.sleep(_RETRY_PAUSE_S)
 
 
 def fetch(timeline: Timeline, base: BaseBackup, directory: Path) -> None:
@@ -234,16 +234,16 @@ def fetch(timeline: Timeline, base: BaseBackup, directory: Path) -> None:
 def in_parallel(work: Callable[[_T], _R], items: Iterable[_T]) -> Generator[_R, None, None]:
     """Map `work` over items in threads, preserving order. Few items are in memory at once, and a cancel reaches all."""
     with ThreadPoolExecutor(_CONCURRENCY, "duckraft-archive-piece") as pool:
-        under_way: deque[Future[_R]] = deque()
+        in_flight: deque[Future[_R]] = deque()
         for item in items:
-            under_way.append(pool.submit(copy_context().run, work, item))
-            if len(under_way) >= _CONCURRENCY:
-                yield under_way.popleft().result()
-        while under_way:
-            yield under_way.popleft().result()
+            in_flight.append(pool.submit(copy_context().run, work, item))
+            if len(in_flight) >= _CONCURRENCY:
+                yield in_flight.popleft().result()
+        while in_flight:
+            yield in_flight.popleft().result()
 
 
-def _busy(why: str) -> OperationalError:
+def _busy_error(why: str) -> OperationalError:
     """Return the retryable error (55006) for a base backup that could not be taken now."""
     return OperationalError(
         f"could not take a base backup: {why}",

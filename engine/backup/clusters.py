@@ -35,9 +35,9 @@ from ..transactions.distributed.names import PREFIX, decider_of
 from ..transactions.distributed.steps import HOME
 from .outlines import archived_groups, group_location, outlines_from
 from .point_in_time import LATEST, Restored, Target, choose_base_backup, new_directory, restore
-from .scratch_database import ScratchPlace
+from .scratch_database import ScratchDatabase
 
-_NOT_THERE = ("22023", "58P01")
+_NOT_COVERED_SQLSTATES = ("22023", "58P01")
 """`choose_base_backup` raises these SQLSTATEs if an archive does not cover the target, or has no base backup."""
 
 
@@ -112,15 +112,15 @@ class ClusterArchive:
     ) -> dict[GroupOutline, Restored]:
         """Restore the groups next to a restored metadata group, and resolve their distributed transactions."""
         found = self._groups_at(time_us, outlines, groups_used(CatalogStore(home).load()))
-        places, restored = {HOME: home}, {}
+        directories, restored = {HOME: home}, {}
         for group, (timeline, base) in found.items():
             (home.parent / GROUPS_NAME).mkdir(0o700, exist_ok=True)
-            place = places[group.name.lower()] = group_in(home.parent, group)
+            directory = directories[group.name.lower()] = group_in(home.parent, group)
             restored[group] = restore(
-                timeline, base, place, Target(time_us), threads=threads, memory_limit=memory_limit
+                timeline, base, directory, Target(time_us), threads=threads, memory_limit=memory_limit
             )
         if self._ids:
-            _settle(places, ScratchPlace(home.parent, threads, memory_limit))
+            _resolve_prepared(directories, ScratchDatabase(home.parent, threads, memory_limit))
         return restored
 
     def _latest(self) -> tuple[Target, str]:
@@ -132,7 +132,7 @@ class ClusterArchive:
                     ends[group.name] = _end_us(*choose_base_backup(self._objects(group.id), LATEST))
                 except Error as error:
                     if (
-                        error.sqlstate not in _NOT_THERE
+                        error.sqlstate not in _NOT_COVERED_SQLSTATES
                     ):  # A new group is skipped here. If it has tables, that is reported later.
                         raise
         if not ends:
@@ -158,7 +158,7 @@ class ClusterArchive:
                     found[group] = choose_base_backup(self._objects(group.id), Target(time_us))
                     break
                 except Error as error:
-                    if error.sqlstate not in _NOT_THERE:
+                    if error.sqlstate not in _NOT_COVERED_SQLSTATES:
                         raise
                     failures.append(error)
             else:
@@ -174,21 +174,21 @@ class ClusterArchive:
     def _objects(self, id_: str) -> Objects:
         """Open the archive of the replication group with this id."""
         location = group_location(self._timeline.objects.location, self._timeline.name, id_)
-        return Objects.open(location, self._key_file).patient(interruption.check)
+        return Objects.open(location, self._key_file).with_retries(interruption.check)
 
 
-def _settle(places: Mapping[str, Path], scratch: ScratchPlace) -> None:
+def _resolve_prepared(directories: Mapping[str, Path], scratch: ScratchDatabase) -> None:
     """Commit or roll back the prepared two-phase transactions in restored groups, by the recorded decisions."""
     prepared: dict[str, list[str]] = {}
     decided: set[str] = set()
-    for group, place in places.items():
-        with scratch.opened(place) as gateway, gateway.internal_connection() as connection:
+    for group, directory in directories.items():
+        with scratch.opened(directory) as gateway, gateway.internal_connection() as connection:
             prepared[group] = [one for one in gateway.transactions.prepared.names if one.startswith(PREFIX)]
             if group != HOME and gateway.catalog.table("main", "group_decisions") is not None:
                 rows = duck.rows(connection, "SELECT id FROM group_decisions WHERE is_committed")
                 decided.update(name for (name,) in rows)
-    for group in filter(prepared.get, places):
-        with scratch.opened(places[group]) as gateway, gateway.writing() as transactions:
+    for group in filter(prepared.get, directories):
+        with scratch.opened(directories[group]) as gateway, gateway.writing() as transactions:
             for name in prepared[group]:
                 # If the deciding group still has it prepared, the user has yet to decide.
                 if name not in prepared.get(decider_of(name).lower(), ()):

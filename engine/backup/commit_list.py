@@ -16,7 +16,7 @@ from ..gateway.names import REPLACEMENT
 from ..gateway.services.backups import CommitInfo
 from ..parser.classify import classify
 from ..parser.lexer import significant
-from ..parser.target import beginning_of, name_of_target
+from ..parser.target import name_of_target, statement_prefix
 from ..parser.timestamps import datetime_of
 from ..storage.archive.changes import Commit
 from ..storage.archive.timeline import Timeline
@@ -77,7 +77,7 @@ def _summary(operation: Operation) -> Sequence[str]:
     """Return the beginning of an operation's SQL, or the stored summary of a prepared transaction."""
     if operation.sql == RUN_PREPARED:
         return StoredParts.of(operation).summary
-    return [beginning_of(operation.sql)]
+    return [statement_prefix(operation.sql)]
 
 
 @lru_cache(maxsize=1024)
@@ -100,9 +100,11 @@ def _key(name: tuple[str, ...] | None) -> _Key | None:
     """Normalize a logged table name to a lowercase (schema, name), or return None if there is no name."""
     if not name:
         return None
-    *above, last = (part.lower() for part in name)
+    *qualifiers, last = (part.lower() for part in name)
     schema = (
-        above[-1] if above and above[-1] != "memory" and not above[-1].startswith("duckraft_") else "main"
+        qualifiers[-1]
+        if qualifiers and qualifiers[-1] != "memory" and not qualifiers[-1].startswith("duckraft_")
+        else "main"
     )
     return schema, last.removesuffix(REPLACEMENT)
 

@@ -44,7 +44,7 @@ class Companions(list[Companion]):
         for one in self:
             one.back_up(is_whole=is_whole)
 
-    def behind_s(self, now_us: int) -> float:
+    def max_lag_s(self, now_us: int) -> float:
         """Return how many seconds the slowest replication group's archive is behind the given time.
 
         Retention is extended by that much, so that the latest time that all archives cover does not expire.

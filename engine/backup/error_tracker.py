@@ -25,7 +25,7 @@ class ErrorTracker:
         return "; ".join(dict.fromkeys(error.message for error in list(self._errors.values())))
 
     @contextmanager
-    def noted(self, work: str) -> Iterator[None]:
+    def track(self, work: str) -> Iterator[None]:
         """Record and suppress any exception of the block, or clear the recorded error on success."""
         try:
             yield

@@ -22,7 +22,7 @@ def own_timelines(current: Timeline, database_id: str) -> list[Timeline]:
     Those encrypted with another key are skipped. Raises errors.Error.
     """
     earlier = (one for one in timelines(current.objects) if one.name < current.name)
-    return [*(one for one in earlier if _is_of(one, database_id)), current]
+    return [*(one for one in earlier if _belongs_to(one, database_id)), current]
 
 
 def base_for(own: Sequence[Timeline], target: Target) -> tuple[Timeline, BaseBackup]:
@@ -49,7 +49,7 @@ def base_for(own: Sequence[Timeline], target: Target) -> tuple[Timeline, BaseBac
     return found[0]
 
 
-def _is_of(timeline: Timeline, database_id: str) -> bool:
+def _belongs_to(timeline: Timeline, database_id: str) -> bool:
     """Return whether a timeline's newest base backup is of this database, and has the same encryption key."""
     try:
         base = timeline.newest_base()

@@ -28,7 +28,7 @@ def outlines_from(timeline: Timeline, time_us: int | None) -> list[Outline]:
 
     None selects the latest. The first also covers earlier times. Without a cluster, the result is one empty outline.
     """
-    _, keys = _parted_at(timeline, time_us)
+    _, keys = _split_keys_at(timeline, time_us)
     return _read(timeline, keys) or [Outline()]
 
 
@@ -40,7 +40,7 @@ def expire_outlines(timeline: Timeline) -> None:
     ids = timeline.base_ids()
     if not ids:
         return
-    old, kept = _parted_at(timeline, timeline.base(ids[0]).end_us)
+    old, kept = _split_keys_at(timeline, timeline.base(ids[0]).end_us)
     if not old:
         return
     before, since = (
@@ -51,7 +51,7 @@ def expire_outlines(timeline: Timeline) -> None:
     timeline.objects.delete(old)
 
 
-def _parted_at(timeline: Timeline, time_us: int | None) -> tuple[list[str], list[str]]:
+def _split_keys_at(timeline: Timeline, time_us: int | None) -> tuple[list[str], list[str]]:
     """Return the object keys of the archived cluster configurations superseded by a time, and of the rest."""
     folder = f"{timeline.name}/{_OUTLINES}"
     names = [name for name in timeline.objects.names(folder) if name.isdecimal()]

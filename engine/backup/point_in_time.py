@@ -71,7 +71,7 @@ class Restored:
 
 
 @dataclass(frozen=True, slots=True)
-class _Span:
+class _RecoveryWindow:
     """This is the recovery window of a base backup."""
 
     timeline: Timeline
@@ -84,17 +84,19 @@ def choose_base_backup(
 ) -> tuple[Timeline, BaseBackup]:
     """Return the latest base backup from which a target can be reached, and its timeline. Raises errors.Error."""
     histories = _histories(objects, timeline)
-    spans = [span for one, bases in histories if (span := _span(one, bases, target)) is not None]
-    if not spans:
+    windows = [
+        window for one, bases in histories if (window := _recovery_window(one, bases, target)) is not None
+    ]
+    if not windows:
         raise _not_covered(objects, histories, target)
-    last = spans[-1]
+    last = windows[-1]
     if target.time_us is None:  # Ignore predecessors, which had ended when the last timeline began.
-        spans = [one for one in spans if not _is_past(one, last, histories)]
-    if len(spans) > 1:
+        windows = [one for one in windows if not _is_superseded(one, last, histories)]
+    if len(windows) > 1:
         raise DataError(
             f'the archive "{objects.location}" has several timelines for {target}',
             sqlstate="22023",
-            detail=_describe_spans(spans),
+            detail=_describe_windows(windows),
             hint="Several databases have written to this archive. Specify the timeline.",
         )
     return last.timeline, last.base
@@ -143,19 +145,19 @@ def restore(
 
     Return the position and time reached. `amend` can modify the catalog before it is saved. Raises errors.Error.
     """
-    timeline = timeline.patient(interruption.check)
-    with new_directory(path), ArchiveReplayer.open(timeline, base, path, threads, memory_limit) as replayed:
-        with Changes(timeline, base.start, replayed.gateway.scratch.path) as changes:
-            cut = _ChangesToTarget(changes, base, target)
-            replayed.apply(cut)
-        replayed.checkpoint()
-        catalog = replayed.gateway.catalog if target == LATEST else replayed.committed_catalog()
+    timeline = timeline.with_retries(interruption.check)
+    with new_directory(path), ArchiveReplayer.open(timeline, base, path, threads, memory_limit) as replayer:
+        with Changes(timeline, base.start, replayer.gateway.scratch.path) as changes:
+            selected = _ChangesToTarget(changes, base, target)
+            replayer.apply(selected)
+        replayer.checkpoint()
+        catalog = replayer.gateway.catalog if target == LATEST else replayer.committed_catalog()
         try:
             sync_directory(path / SHARDS_NAME)
         except OSError as error:
             raise file_error(error, f'could not fsync "{path}"') from None
         off = replace(catalog.archive, location="", timeline="")
-        restored = Restored(cut.position, cut.time_us, cut.resume, replayed.commits)
+        restored = Restored(selected.position, selected.time_us, selected.resume, replayer.commits)
         # The catalog is written last, because it makes the directory a database.
         copy = replace(
             catalog,
@@ -171,12 +173,12 @@ def restore(
 @contextmanager
 def new_directory(path: Path) -> Iterator[None]:
     """Let the block fill a missing or empty directory, and undo that on failure. Raises errors.Error."""
-    was_there = _check_is_free(path)
+    existed = _check_empty_or_missing(path)
     try:
         path.mkdir(0o700, exist_ok=True)
         yield
     except BaseException as error:
-        _clear(path, was_there)
+        _clear(path, existed)
         if isinstance(error, OSError):
             raise file_error(error, f'cannot restore into "{path}"') from None
         raise
@@ -199,7 +201,7 @@ class _ChangesToTarget:
 
         for change in changes.read(until=None if target == LATEST else is_enough):
             if change.position > base.end and not target.has(change.position, change.time_us):
-                self._check_is_later(change)
+                self._reject_future_timestamp(change)
                 return
             self.position, self.resume = change.position, change.resume
             self.time_us = max(self.time_us, change.time_us)
@@ -214,7 +216,7 @@ class _ChangesToTarget:
             self.position, self.resume = changes.position, changes.resume
             self.time_us = max(self.time_us, changes.until_us)
 
-    def _check_is_later(self, change: Change) -> None:
+    def _reject_future_timestamp(self, change: Change) -> None:
         """Raise DataError if a change cannot be compared with a target time because it is dated in the future."""
         if self._target.time_us is not None and change.time_us > now_us() + CLOCK_LEAD_US:
             raise DataError(
@@ -251,16 +253,18 @@ def _histories(objects: Objects, name: str | None) -> _Histories:
     return histories
 
 
-def _span(timeline: Timeline, bases: Sequence[BaseBackup], target: Target) -> _Span | None:
+def _recovery_window(
+    timeline: Timeline, bases: Sequence[BaseBackup], target: Target
+) -> _RecoveryWindow | None:
     """Return the recovery window of the latest base backup before a target, or None unless it covers it."""
     base = next((base for base in reversed(bases) if target.has(base.end, base.end_us)), None)
     reach = None if base is None else timeline.reach(base)
     if base is None or reach is None or not target.is_reached(reach.last, reach.until_us):
         return None
-    return _Span(timeline, base, reach)
+    return _RecoveryWindow(timeline, base, reach)
 
 
-def _is_past(one: _Span, last: _Span, histories: _Histories) -> bool:
+def _is_superseded(one: _RecoveryWindow, last: _RecoveryWindow, histories: _Histories) -> bool:
     """Return whether a recovery window is on a timeline that the same database's latest one has superseded.
 
     `last` is the window on that latest timeline.
@@ -273,29 +277,29 @@ def _is_past(one: _Span, last: _Span, histories: _Histories) -> bool:
 
 def _not_covered(objects: Objects, histories: _Histories, target: Target) -> DataError:
     """Return the error for a target outside the archive, with the recovery windows as its detail."""
-    spans: list[_Span] = []
+    windows: list[_RecoveryWindow] = []
     for timeline, bases in histories:
         for base in bases:
-            is_within = spans and spans[-1].timeline is timeline and base.start <= spans[-1].reach.last
+            is_within = windows and windows[-1].timeline is timeline and base.start <= windows[-1].reach.last
             if not is_within and (reach := timeline.reach(base)) is not None:
-                spans.append(_Span(timeline, base, reach))
+                windows.append(_RecoveryWindow(timeline, base, reach))
     return DataError(
         f'the archive "{objects.location}" does not cover {target}',
         sqlstate="22023",
-        detail=_describe_spans(spans),
+        detail=_describe_windows(windows),
         hint="Choose a time that the archive covers, or omit it to restore everything.",
     )
 
 
-def _describe_spans(spans: Sequence[_Span]) -> str:
+def _describe_windows(windows: Sequence[_RecoveryWindow]) -> str:
     """Return a line of text for each recovery window, with its timeline and time range."""
     return "\n".join(
         f"Timeline {one.timeline.name} covers {format_time(one.base.end_us)} to {format_time(one.reach.until_us)}."
-        for one in spans
+        for one in windows
     )
 
 
-def _check_is_free(path: Path) -> bool:
+def _check_empty_or_missing(path: Path) -> bool:
     """Return True for an empty directory and False for a missing path. Raises OperationalError otherwise."""
     try:
         if not path.exists():
@@ -311,13 +315,13 @@ def _check_is_free(path: Path) -> bool:
     )
 
 
-def _clear(path: Path, was_there: bool) -> None:
-    """Delete a directory's contents, and the directory too unless `was_there`, since it may be a mount point."""
+def _clear(path: Path, existed: bool) -> None:
+    """Delete a directory's contents, and the directory too unless `existed`, since it may be a mount point."""
     with suppress(OSError):
         for entry in path.iterdir():
             if entry.is_dir():
                 shutil.rmtree(entry)
             else:
                 entry.unlink()
-        if not was_there:
+        if not existed:
             path.rmdir()

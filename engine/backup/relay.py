@@ -21,8 +21,8 @@ from ..storage.archive.objects import pack
 from ..storage.archive.records import Encoder
 from ..storage.archive.spool import Spool
 from ..storage.archive.timeline import BaseBackup, Segment, Timeline
+from .divergence import has_diverged, last_record_headers, spooled
 from .error_tracker import log
-from .forks import differs, last_marks, spooled
 from .sources import Source
 
 IDLE_S = 60.0
@@ -31,7 +31,7 @@ SEGMENT_BYTES = 16 << 20
 REPLICA_WAIT_S, REPLICA_WAIT_BYTES = 10.0, 128 << 20
 """A replica starts spooling when the unarchived log reaches this age or size."""
 
-FOREIGN = "the database was rewound to before the end of its archive, which needs a new timeline"
+DIVERGED_MESSAGE = "the database was rewound to before the end of its archive, which needs a new timeline"
 
 
 class Relay:
@@ -41,7 +41,7 @@ class Relay:
 
     - `coverage` is what the archive is known to contain, or None before the first listing.
     - `base` is the archive's newest base backup.
-    - `is_foreign` means that the archive has records that this database never had.
+    - `has_diverged` means that the archive has records that this database never had.
     - `is_leaving` means that the node is stopping and uploads its log, since the primary may have stopped first.
     - `last_cut` marks how much of the log is in the spool or the archive.
     """
@@ -49,21 +49,21 @@ class Relay:
     def __init__(self, source: Source, spool: Spool, clock_s: Callable[[], float]) -> None:
         self.coverage: Coverage | None = None
         self.base: BaseBackup | None = None
-        self.is_foreign = self.is_leaving = False
+        self.has_diverged = self.is_leaving = False
         self.spool = spool
         self.last_cut = spool.newest or Segment(0, 0, 0)
         self._source = source
         self._clock_s = clock_s
-        self._refreshed_s = self._cut_s = self._whole_s = clock_s()
+        self._refreshed_s = self._cut_s = self._complete_at_s = clock_s()
         """These record when the store was last listed, a segment was last cut, and the archive was last complete."""
         self._times_s: dict[Segment, float] = {}
         """This records when each waiting segment was cut."""
-        self._behind_s: float | None = None
+        self._lagging_since_s: float | None = None
         """A replica has been waiting since this time for the archive to advance."""
         self._was_sender = False
         """This is true if `coverage` was refreshed after this node became the sender."""
         self._is_ended = False
-        self._cutting = threading.Lock()
+        self._cut_lock = threading.Lock()
         """This lock is held while the source is read."""
 
     @property
@@ -74,34 +74,34 @@ class Relay:
     @property
     def lag_s(self) -> float:
         """Return how long the archive may have been incomplete, at most since the database was opened."""
-        return self._clock_s() - self._whole_s
+        return self._clock_s() - self._complete_at_s
 
     def cut(self, *, even_empty: bool = False) -> None:
         """Write newly committed WAL as segments to the local upload queue, and let the log discard it.
 
         A replica does nothing while the primary keeps the archive up to date.
         """
-        with self._cutting:
+        with self._cut_lock:
             now_s = self._clock_s()
             if self._is_ended or self._can_defer_to_primary(now_s):
                 return
             even_empty = even_empty or (now_s - self._cut_s > IDLE_S and self._source.sends)
-            stretch = self._source.stretch(self.last_cut.last)
-            encoder, after, until_us = Encoder(), stretch.after, self.last_cut.until_us
-            for record in stretch.records:
+            wal_range = self._source.stretch(self.last_cut.last)
+            encoder, after, until_us = Encoder(), wal_range.after, self.last_cut.until_us
+            for record in wal_range.records:
                 encoder.add(record)
                 if record[1] > until_us:
                     until_us = record[1]
                 if encoder.size_bytes >= SEGMENT_BYTES:
                     self._spool_segment(Segment(after, record[0], until_us), encoder.take(), self._cut_s)
                     after = record[0]
-            if even_empty or not encoder.is_empty or after != stretch.after:
+            if even_empty or not encoder.is_empty or after != wal_range.after:
                 self._spool_segment(
-                    Segment(after, stretch.last, max(until_us, stretch.until_us)), encoder.take(), now_s
+                    Segment(after, wal_range.last, max(until_us, wal_range.until_us)), encoder.take(), now_s
                 )
-                self._source.release(stretch.last)
+                self._source.release(wal_range.last)
             elif not self.spool.waiting:
-                self._whole_s = now_s
+                self._complete_at_s = now_s
 
     def send(self, timeline: Timeline) -> None:
         """Upload queued WAL segments to the archive, and delete the local copies of those that it has.
@@ -109,11 +109,15 @@ class Relay:
         A replica only fills gaps, unless it is stopping.
         """
         sends = self._source.sends
-        if self.is_foreign:
+        if self.has_diverged:
             return
         # A store may charge for each request.
         pause_s = (
-            IDLE_S if sends else REPLICA_WAIT_S if self._behind_s is None and self.base is not None else 0
+            IDLE_S
+            if sends
+            else REPLICA_WAIT_S
+            if self._lagging_since_s is None and self.base is not None
+            else 0
         )
         if (
             self.coverage is None
@@ -133,12 +137,12 @@ class Relay:
                 self.coverage = coverage.with_segments([segment])
             if self._is_ended:  # The database may have been reopened while the upload was blocked.
                 return
-            self._whole_s = max(self._whole_s, self._times_s.get(segment, 0.0))
+            self._complete_at_s = max(self._complete_at_s, self._times_s.get(segment, 0.0))
             self._remove(segment)
 
     def end(self) -> None:
         """Stop spooling WAL for the archive, waiting for a read in progress. An upload may still be blocked."""
-        with self._cutting:
+        with self._cut_lock:
             self._is_ended = True
 
     def _can_defer_to_primary(self, now_s: float) -> bool:
@@ -149,31 +153,31 @@ class Relay:
         if (tip := self.tip) is not None and tip.last > self.last_cut.last:
             self.last_cut = Segment(tip.after, tip.last, max(tip.until_us, self.last_cut.until_us))
             self._source.release(tip.last)
-            self._behind_s, self._whole_s = None, max(self._whole_s, self._refreshed_s)
+            self._lagging_since_s, self._complete_at_s = None, max(self._complete_at_s, self._refreshed_s)
         if self._source.sends or self.is_leaving:
             return False
         waiting_bytes = self._source.waiting_bytes(self.last_cut.last)
         if not waiting_bytes and not self.spool.waiting:
-            self._behind_s, self._whole_s = None, now_s
+            self._lagging_since_s, self._complete_at_s = None, now_s
             return True
-        if self._behind_s is None:
-            self._behind_s = now_s
-        return now_s - self._behind_s < REPLICA_WAIT_S and waiting_bytes < REPLICA_WAIT_BYTES
+        if self._lagging_since_s is None:
+            self._lagging_since_s = now_s
+        return now_s - self._lagging_since_s < REPLICA_WAIT_S and waiting_bytes < REPLICA_WAIT_BYTES
 
-    def _spool_segment(self, segment: Segment, data: bytes, whole_s: float) -> None:
+    def _spool_segment(self, segment: Segment, data: bytes, complete_at_s: float) -> None:
         """Add a segment to the spool, first dropping the oldest ones if it is too large, which leaves a gap."""
         while self.spool.is_too_large and (waiting := self.spool.waiting):
             self._remove(waiting[0])
             log.warning(
                 "no space for the WAL up to position %d: the archive will have a gap", waiting[0].last
             )
-        self._times_s[segment] = whole_s
+        self._times_s[segment] = complete_at_s
         try:
             self.spool.add(segment, pack(data))
         except BaseException:
             del self._times_s[segment]
             raise
-        self.last_cut, self._cut_s = segment, whole_s
+        self.last_cut, self._cut_s = segment, complete_at_s
 
     def _remove(self, segment: Segment) -> None:
         """Delete a segment from the local spool, and forget when it was cut."""
@@ -207,20 +211,20 @@ class Relay:
         self.coverage, self._was_sender, self._refreshed_s = coverage, sends, now_s
 
     def _is_own(self, timeline: Timeline, segments: Sequence[Segment]) -> bool:
-        """Return whether the archive's last records match the local WAL, and set `is_foreign` if they diverge.
+        """Return whether the archive's last records match the local WAL, and set `has_diverged` if they diverge.
 
         A lagging node cannot know yet, and gets False.
         """
         first = min([self.last_cut.last, *(one.after for one in self.spool.waiting[:1])])
-        theirs = last_marks(timeline, segments, first)
-        with self._cutting:
+        archived = last_record_headers(timeline, segments, first)
+        with self._cut_lock:
             if self._is_ended:
                 return False
             rest = self._source.stretch(self.last_cut.last)
-            is_behind = rest.last < max(theirs, default=0)
-            self.is_foreign = (is_behind and rest.until_us > 0) or any(
-                differs(theirs, one) for one in chain(spooled(self.spool, theirs), [rest])
+            is_behind = rest.last < max(archived, default=0)
+            self.has_diverged = (is_behind and rest.until_us > 0) or any(
+                has_diverged(archived, one) for one in chain(spooled(self.spool, archived), [rest])
             )
-        if self.is_foreign:
-            log.warning(FOREIGN)
-        return not is_behind and not self.is_foreign
+        if self.has_diverged:
+            log.warning(DIVERGED_MESSAGE)
+        return not is_behind and not self.has_diverged

@@ -99,14 +99,14 @@ class ArchiveReplayer:
                 or len(commits) >= BATCH_COMMITS
                 or size_bytes >= BATCH_BYTES
             ):
-                self._commit(commits)
+                self._replay_batch(commits)
                 commits, size_bytes = [], 0
             if isinstance(change, CatalogChange) and change.position > self._catalog_position:
                 if self.gateway.catalog.pending is None:
                     self._before_pending = self.gateway.catalog
                 apply_catalog(self.gateway, decode_catalog(change.data), lambda: None, is_shown=False)
                 self._catalog_position = change.position
-        self._commit(commits)
+        self._replay_batch(commits)
 
     def committed_catalog(self) -> Catalog:
         """Return the catalog without pending DDL that has reached no shard, which recovery would otherwise apply.
@@ -119,8 +119,8 @@ class ArchiveReplayer:
         homes = (home for home, _ in current.pending.statements)
         if any(last_change(self.gateway.instance, home) >= current.pending.number for home in homes):
             return current
-        drawn = {one.key: one for one in current.sequences}  # Sequences may have advanced meanwhile.
-        return replace(before, sequences=tuple(drawn.get(one.key, one) for one in before.sequences))
+        sequences = {one.key: one for one in current.sequences}  # Sequences may have advanced meanwhile.
+        return replace(before, sequences=tuple(sequences.get(one.key, one) for one in before.sequences))
 
     def checkpoint(self) -> None:
         """Write all applied changes to the files. Raises errors.Error."""
@@ -139,7 +139,7 @@ class ArchiveReplayer:
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _commit(self, commits: Sequence[Commit]) -> None:
+    def _replay_batch(self, commits: Sequence[Commit]) -> None:
         """Replay commits on the shards that lack them, in one transaction each, or singly if that fails.
 
         The shards are checkpointed when enough changes have accumulated.
@@ -150,22 +150,22 @@ class ArchiveReplayer:
                 if commit.position > self._positions.get(number, 0):
                     by_shard.setdefault(number, []).append(commit)
             self._unwritten_bytes += commit.size_bytes
-        for number, lacking in by_shard.items():
+        for number, unapplied in by_shard.items():
             try:
-                self._run(number, lacking)
+                self._run(number, unapplied)
             except QueryCanceledError:
                 raise
             except Error:
                 # DuckDB cannot do everything in one transaction that it did in several.
-                for commit in lacking:
-                    self._run_alone(number, commit)
+                for commit in unapplied:
+                    self._replay_single(number, commit)
         self.commits += len(commits)
         if self._unwritten_bytes >= 4 * CHECKPOINT_BYTES:
             for store in self.gateway.transactions.stores.values():
                 store.checkpoint()  # DuckDB holds the changes in memory until a checkpoint.
             self._unwritten_bytes = 0
 
-    def _run_alone(self, number: int, commit: Commit) -> None:
+    def _replay_single(self, number: int, commit: Commit) -> None:
         """Replay one commit on one shard. Raises LogDamagedError if the commit itself cannot be applied."""
         try:
             self._run(number, [commit])
@@ -192,7 +192,7 @@ class ArchiveReplayer:
         logged = (one for commit in commits for one in commit.parts.operations_on(number))
         try:
             duck.begin(connection)
-            for operation in operations.joined(logged):
+            for operation in operations.merge_operations(logged):
                 operations.apply(connection, operation)
             duck.execute(connection, "COMMIT")
         except Error:

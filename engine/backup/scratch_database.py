@@ -23,7 +23,7 @@ from ..storage.archive.timeline import BaseBackup, Timeline
 from ..storage.directory import file_error
 from .point_in_time import Restored, Target, restore
 
-_LEAST_BYTES = 256 << 20
+_MIN_MEMORY_BYTES = 256 << 20
 _LIMITS = """
     SELECT system.main.current_setting('threads'),
         coalesce(TRY(system.main.parse_formatted_bytes(system.main.current_setting('memory_limit'))), 0)
@@ -31,7 +31,7 @@ _LIMITS = """
 
 
 @dataclass(frozen=True, slots=True)
-class ScratchPlace:
+class ScratchDatabase:
     """This holds the folder and the resource limits of a scratch database."""
 
     folder: Path
@@ -69,13 +69,13 @@ def recheck_cancel() -> None:
     An earlier step may have swallowed the cancel, or saved a catalog, although the statement itself has committed
     nothing.
     """
-    if (error := interruption.notice()) is not None:
+    if (error := interruption.acknowledge_cancel()) is not None:
         raise error
     interruption.allow_cancel()
 
 
 @contextmanager
-def scratch_place(gateway: Gateway) -> Iterator[ScratchPlace]:
+def scratch_database(gateway: Gateway) -> Iterator[ScratchDatabase]:
     """Yield a temporary folder to restore into, with reduced thread and memory limits, and then delete it.
 
     It is in the running database's scratch directory. Raises errors.Error.
@@ -88,6 +88,8 @@ def scratch_place(gateway: Gateway) -> Iterator[ScratchPlace]:
     except OSError as error:
         raise file_error(error, "could not create a directory to restore into") from None
     try:
-        yield ScratchPlace(folder, max(threads // 2, 1), f"{max(memory_bytes // 4, _LEAST_BYTES)} bytes")
+        yield ScratchDatabase(
+            folder, max(threads // 2, 1), f"{max(memory_bytes // 4, _MIN_MEMORY_BYTES)} bytes"
+        )
     finally:
         shutil.rmtree(folder, ignore_errors=True)

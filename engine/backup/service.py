@@ -29,7 +29,7 @@ class BackupService:
         self._gateway = gateway
         self._open_session = open_session
         self._archiver = gateway.shared(Archiver)
-        self._restoring = CancellableLock()
+        self._restore_lock = CancellableLock()
 
     def configure(self, **fields: str | float) -> None:
         """Change the archive settings."""
@@ -71,14 +71,14 @@ class BackupService:
 
     def verify(self, backup: str | None) -> Verification:
         """Restore a base backup, and compare it with the running database."""
-        with self._restoring:
+        with self._restore_lock:
             return verify(self._gateway, self._archiver, self._timelines(), backup)
 
     def restore_table(
         self, table: tuple[str, str], name: tuple[str, str] | None, time_us: int | None, position: int | None
     ) -> RestoredTable:
         """Restore a table as of a time or position, optionally under another name."""
-        with self._restoring:
+        with self._restore_lock:
             self._archiver.flush()
             target = Target(time_us, position)
             return restore_table(self._gateway, self._open_session, self._timelines(), target, table, name)

@@ -105,8 +105,8 @@ class JournalSource:
         entries = journal.driver.entries_after(after)
         if after < committed and (not after or not entries or entries[0].index > after + 1):
             after = journal.driver.snapshot().index  # No record spans the snapshot index.
-        coming = (one.data for one in entries if one.index > committed and one.kind is EntryKind.COMMAND)
-        if next_us := next(filter(None, map(records.time_of, coming)), 0):
+        uncommitted = (one.data for one in entries if one.index > committed and one.kind is EntryKind.COMMAND)
+        if next_us := next(filter(None, map(records.time_of, uncommitted)), 0):
             until_us = min(until_us, next_us - 1)
         entries = [entry for entry in entries if after < entry.index <= committed]
         last = next((entry.index for entry in reversed(entries) if _ends_record(entry)), after)
@@ -118,7 +118,7 @@ class JournalSource:
 
     def start(self) -> int:
         """Return a Raft index before all records of transactions that are not yet applied here."""
-        return self._journal.needed_from() - 1
+        return self._journal.oldest_needed_index() - 1
 
     def position_of(self, store: ShardStore) -> int:
         """Return the Raft index up to which a shard has applied all commits."""

@@ -25,9 +25,9 @@ from ..storage.archive.timeline import BaseBackup, Timeline
 from ..storage.checksum import Checksums, TablePart
 from .archiver import Archiver
 from .point_in_time import Target
-from .scratch_database import scratch_place
+from .scratch_database import scratch_database
 
-_SHOWN = 20
+_MAX_DIFFERENCES = 20
 
 
 def verify(gateway: Gateway, archiver: Archiver, own: Sequence[Timeline], backup: str | None) -> Verification:
@@ -36,18 +36,18 @@ def verify(gateway: Gateway, archiver: Archiver, own: Sequence[Timeline], backup
     `own` lists the database's timelines, the current one last. A backup of an earlier one is only restored. Raises
     errors.Error.
     """
-    timeline, base = _named(own, backup)
+    timeline, base = _find_backup(own, backup)
     position, expected = None, None
     if timeline == own[-1]:
         position, expected = _live_checksums(gateway, archiver)
         archiver.flush()
-    with scratch_place(gateway) as place:
-        restored = place.restore(timeline, base, Target(position=position))
-        unsettled = _unsettled(CatalogStore(place.path).load())
-        with place.opened() as past, ChecksumSnapshot(past) as snapshot:
+    with scratch_database(gateway) as scratch:
+        restored = scratch.restore(timeline, base, Target(position=position))
+        under_ddl = _tables_under_ddl(CatalogStore(scratch.path).load())
+        with scratch.opened() as past, ChecksumSnapshot(past) as snapshot:
             found = _checksums(snapshot)
     if expected is not None:
-        _compare(base, found, expected, unsettled)
+        _compare(base, found, expected, under_ddl)
     return Verification(
         backup=base.id,
         result="restored" if expected is None else "same",
@@ -58,7 +58,7 @@ def verify(gateway: Gateway, archiver: Archiver, own: Sequence[Timeline], backup
     )
 
 
-def _named(own: Sequence[Timeline], backup: str | None) -> tuple[Timeline, BaseBackup]:
+def _find_backup(own: Sequence[Timeline], backup: str | None) -> tuple[Timeline, BaseBackup]:
     """Return the timeline and base backup of an id, or the newest for None. Raises errors.Error."""
     for timeline in own[-1:] if backup is None else own:
         for id_ in reversed(timeline.base_ids()):
@@ -79,7 +79,7 @@ def _live_checksums(gateway: Gateway, archiver: Archiver) -> tuple[int, Checksum
     if cluster is not None:
         own = cluster.own_checksums()
         return own.position, own.checksums
-    with gateway.write_lock, archiver.at_rest() as position:
+    with gateway.write_lock, archiver.commits_paused() as position:
         snapshot = ChecksumSnapshot(gateway)
     with snapshot:
         return position, _checksums(snapshot)
@@ -91,7 +91,7 @@ def _checksums(snapshot: ChecksumSnapshot) -> Checksums:
         return snapshot.checksums()
 
 
-def _unsettled(catalog: Catalog) -> set[str]:
+def _tables_under_ddl(catalog: Catalog) -> set[str]:
     """Return the lowercase names of tables with DDL in progress, which recovery will finish or roll back."""
     names = set() if catalog.uncommitted is None else set(locked_names(catalog))
     for _, name in catalog.tables:
@@ -102,15 +102,15 @@ def _unsettled(catalog: Catalog) -> set[str]:
     return names
 
 
-def _compare(base: BaseBackup, found: Checksums, expected: Checksums, unsettled: set[str]) -> None:
-    """Raise LogDamagedError if restored checksums differ from the live ones, except for `unsettled` tables."""
-    parts = (part for part in sorted({*found, *expected}) if part.table.lower() not in unsettled)
+def _compare(base: BaseBackup, found: Checksums, expected: Checksums, under_ddl: set[str]) -> None:
+    """Raise LogDamagedError if restored checksums differ from the live ones, except for `under_ddl` tables."""
+    parts = (part for part in sorted({*found, *expected}) if part.table.lower() not in under_ddl)
     differing = [part for part in parts if found.get(part) != expected.get(part)]
     if differing:
-        lines = [_difference(part, found, expected) for part in differing[:_SHOWN]]
+        lines = [_difference(part, found, expected) for part in differing[:_MAX_DIFFERENCES]]
         raise LogDamagedError(
             f'rows restored from backup "{base.id}" differ from the database',
-            detail="\n".join(lines + ["…"] * bool(differing[_SHOWN:])),
+            detail="\n".join(lines + ["…"] * bool(differing[_MAX_DIFFERENCES:])),
             hint="Run BACKUP FULL to back up the current state. In a cluster, run CHECK REPLICAS first.",
         )
 

@@ -59,7 +59,7 @@ class AlertRules:
     silenced: tuple[tuple[str, int], ...] = ()
     webhook: str = ""
 
-    def in_force(self, built_in: Iterable[AlertRule]) -> dict[str, AlertRule]:
+    def active_rules(self, built_in: Iterable[AlertRule]) -> dict[str, AlertRule]:
         """Return the active rules by key: the built-in ones first, then the others in order of creation."""
         found = {rule.key: rule for rule in built_in if rule.key not in self.dropped}
         return found | {rule.key: rule for rule in self.defined}

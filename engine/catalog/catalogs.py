@@ -38,7 +38,7 @@ class Catalogs:
 
     def __init__(self, store: CatalogStore | MemoryCatalogStore, catalog: Catalog) -> None:
         self._store = store
-        self.in_force = catalog
+        self.active_rules = catalog
         """Statements use this catalog. Only this class sets it."""
         self._saved_ahead: Catalog | None = None
         self.on_roles: Callable[[], None] = lambda: None
@@ -56,7 +56,7 @@ class Catalogs:
         self._watch: Callable[[Catalog], Catalog] | None = None
 
     @property
-    def noted(self) -> Catalog | None:
+    def saved_ahead(self) -> Catalog | None:
         """Return the catalog that was saved for DDL in progress but is not current yet, or None."""
         return self._saved_ahead
 
@@ -71,40 +71,40 @@ class Catalogs:
 
     def publish(self, catalog: Catalog) -> None:
         """Save a catalog and make it current, discarding any catalog that was saved ahead."""
-        interruption.decide()
+        interruption.forbid_cancel()
         catalog = self._following(catalog)
         self._save(catalog)
         self.adopt(catalog)
 
     def note(self, catalog: Catalog) -> None:
         """Save a catalog ahead of the DDL that it describes, without making it current."""
-        interruption.decide()
-        noted = self._following(catalog)
-        self._save(noted)
-        self._saved_ahead = noted
+        interruption.forbid_cancel()
+        saved_ahead = self._following(catalog)
+        self._save(saved_ahead)
+        self._saved_ahead = saved_ahead
 
     def conclude(self, catalog: Catalog) -> None:
         """Make a catalog current and try to save it, once all shards have applied its DDL. This never raises."""
         self.adopt(self._following(catalog))
         with suppress(Error):
-            self._save(self.in_force)
+            self._save(self.active_rules)
 
     def amend(self, amended: Callable[[Catalog], Catalog]) -> None:
         """Apply a function to both the current catalog and any saved for DDL in progress, and save the result.
 
         The change thus persists whether or not that DDL completes.
         """
-        interruption.decide()
-        noted = None if self._saved_ahead is None else amended(self._saved_ahead)
-        catalog = amended(self.in_force)
-        self._save(noted or catalog)
-        self.in_force, self._saved_ahead = catalog, noted
+        interruption.forbid_cancel()
+        saved_ahead = None if self._saved_ahead is None else amended(self._saved_ahead)
+        catalog = amended(self.active_rules)
+        self._save(saved_ahead or catalog)
+        self.active_rules, self._saved_ahead = catalog, saved_ahead
 
     def adopt(self, catalog: Catalog) -> None:
         """Make an already saved catalog current, and notify listeners of changed roles, settings and tables."""
         if catalog.uncommitted is not None:
             self.uncommitted_version = catalog.version
-        before, self.in_force, self._saved_ahead = self.in_force, catalog, None
+        before, self.active_rules, self._saved_ahead = self.active_rules, catalog, None
         if before.access is not catalog.access and before.access.roles != catalog.access.roles:
             self.on_roles()
         if before.archive != catalog.archive:
@@ -117,7 +117,7 @@ class Catalogs:
     def keep(self, catalog: Catalog) -> None:
         """Write a catalog to the store as it is, even on a standby, without making it current.
 
-        `noted` returns it until a catalog is adopted.
+        `saved_ahead` returns it until a catalog is adopted.
         """
         with self.saving(catalog):
             self._store.save(catalog)
@@ -125,8 +125,8 @@ class Catalogs:
 
     def _save(self, catalog: Catalog) -> None:
         """Write a catalog to the store. A standby rejects any change but that of the archive settings."""
-        known = self.in_force
-        if known.standby is not None and replace(catalog, archive=known.archive) != known:
+        current = self.active_rules
+        if current.standby is not None and replace(catalog, archive=current.archive) != current:
             raise standby_write_error()
         with self.saving(catalog):
             self._store.save(catalog)
@@ -136,5 +136,5 @@ class Catalogs:
 
         The result also passes through the hook that `watched` has installed, if any.
         """
-        following = with_dependents(catalog, self.in_force, CREATOR_ROLE.get())
+        following = with_dependents(catalog, self.active_rules, CREATOR_ROLE.get())
         return following if self._watch is None else self._watch(following)

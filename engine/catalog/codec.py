@@ -108,7 +108,7 @@ def catalog_to_json(catalog: Catalog) -> dict[str, Any]:
         "alerts": catalog.alerts != AlertRules() and _alerts_to_json(catalog.alerts),
         "position": catalog.position,
         "prepares": catalog.prepares,
-        "grouped": [_grouped_to_json(one) for one in catalog.grouped.values()],
+        "grouped": [_distributed_to_json(one) for one in catalog.grouped.values()],
         "strays": _to_json(tuple(catalog.strays)),
         "resharding": catalog.resharding != Resharding() and _to_json(catalog.resharding),
         "uncommitted": catalog.uncommitted and _uncommitted_to_json(catalog.uncommitted),
@@ -142,21 +142,21 @@ def catalog_from_json(value: Any) -> Catalog:
         shards=_from_json(tuple[Shard, ...], _field(value, "shards", list)),
         tables={table.key: table for table in tables},
         definitions=_from_json(tuple[Definition, ...], _field(value, "definitions", list)),
-        sequences=_from_json(tuple[Sequence, ...], _list_if_there(value, "sequences")),
-        comments=_from_json(tuple[Comment, ...], _list_if_there(value, "comments")),
+        sequences=_from_json(tuple[Sequence, ...], _optional_list(value, "sequences")),
+        comments=_from_json(tuple[Comment, ...], _optional_list(value, "comments")),
         pending=None if value.get("pending") is None else _pending_from_json(value["pending"]),
         access=_access_from_json(value["access"]) if "access" in value else Access(),
         alerts=_alerts_from_json(value["alerts"]) if "alerts" in value else AlertRules(),
         position=_field(value, "position", int) if "position" in value else 0,
         prepares="prepares" in value,
-        grouped={one.table.key: one for one in map(_grouped_from_json, _list_if_there(value, "grouped"))},
-        strays=frozenset(_from_json(tuple[Stray, ...], _list_if_there(value, "strays"))),
+        grouped={one.table.key: one for one in map(_distributed_from_json, _optional_list(value, "grouped"))},
+        strays=frozenset(_from_json(tuple[Stray, ...], _optional_list(value, "strays"))),
         resharding=_from_json(Resharding, value["resharding"]) if "resharding" in value else Resharding(),
         uncommitted=_uncommitted_from_json(value["uncommitted"]) if "uncommitted" in value else None,
         archive=_from_json(ArchiveSettings, value["archive"]) if "archive" in value else ArchiveSettings(),
         standby=_from_json(Source, value["standby"]) if "standby" in value else None,
-        subscriptions=_from_json(tuple[Subscription, ...], _list_if_there(value, "subscriptions")),
-        options=dict(map(_options_from_json, _list_if_there(value, "options"))),
+        subscriptions=_from_json(tuple[Subscription, ...], _optional_list(value, "subscriptions")),
+        options=dict(map(_options_from_json, _optional_list(value, "options"))),
     )
 
 
@@ -216,7 +216,7 @@ def _to_json(value: Any) -> Any:
         return value.to_json()
     kind: Any = type(value)
     sparse, nulls = _SPARSE.get(kind, ()), _NULLS.get(kind, ())
-    named = ((name, getattr(value, name)) for name in _kinds_in(kind))
+    named = ((name, getattr(value, name)) for name in _field_types(kind))
     return {
         name: _to_json(inner)
         for name, inner in named
@@ -248,7 +248,7 @@ def _from_json(kind: Any, value: Any) -> Any:
 def _object_from_json(kind: Any, value: dict[str, Any], **decoded: Any) -> Any:
     """Build a dataclass from a JSON object and the fields that the caller has already decoded."""
     optional = _SPARSE.get(kind, ()) + _ADDED.get(kind, ())
-    for name, inner in _kinds_in(kind).items():
+    for name, inner in _field_types(kind).items():
         if name not in decoded and (name in value or name not in optional):
             try:
                 decoded[name] = _from_json(inner, value.get(name))
@@ -259,7 +259,7 @@ def _object_from_json(kind: Any, value: dict[str, Any], **decoded: Any) -> Any:
 
 
 @cache
-def _kinds_in(kind: Any) -> dict[str, Any]:
+def _field_types(kind: Any) -> dict[str, Any]:
     """Return the type hints of a dataclass's serialized fields, by name.
 
     `Table.groups` is left out, because it is stored with the `DistributedTable`.
@@ -319,7 +319,7 @@ def table_from_json(value: Any) -> Table:
     return table
 
 
-def _grouped_to_json(one: DistributedTable) -> dict[str, Any]:
+def _distributed_to_json(one: DistributedTable) -> dict[str, Any]:
     """Encode a distributed table, with its groups and any pending DDL, as a JSON object."""
     made_by = {"made_by": list(one.made_by)} if one.made_by else {}
     change = {} if one.change is None else {"change": _to_json(one.change)}
@@ -329,7 +329,7 @@ def _grouped_to_json(one: DistributedTable) -> dict[str, Any]:
     return {"table": table, "groups": list(one.groups), **made_by, **change, **pinned}
 
 
-def _grouped_from_json(value: Any) -> DistributedTable:
+def _distributed_from_json(value: Any) -> DistributedTable:
     """Decode a distributed table, with its groups and any pending DDL, from JSON.
 
     It counts as placed by the user (pinned) unless it is marked `is_free`.
@@ -364,7 +364,7 @@ def _flag(value: Any, name: str) -> bool:
     return name in value and _field(value, name, bool)
 
 
-def _list_if_there(value: Any, name: str) -> list[Any]:
+def _optional_list(value: Any, name: str) -> list[Any]:
     """Return an array field of a JSON object, or an empty list if it is missing."""
     return _field(value, name, list) if isinstance(value, dict) and name in value else []
 

@@ -20,7 +20,7 @@ def colocated(one: Table, other: Table) -> bool:
     """
     if one is other or not one.shard_key or one.placements != other.placements:
         return False
-    return are_alike(one.strategy, other.strategy)
+    return are_equivalent(one.strategy, other.strategy)
 
 
 def colocation_key(table: Table) -> object:
@@ -28,7 +28,7 @@ def colocation_key(table: Table) -> object:
     return table.placements, _without_names(table.strategy)
 
 
-def are_alike(one: Strategy, other: Strategy) -> bool:
+def are_equivalent(one: Strategy, other: Strategy) -> bool:
     """Return whether two strategies differ only in the names of their key columns."""
     return _without_names(one) == _without_names(other)
 

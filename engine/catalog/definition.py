@@ -25,7 +25,7 @@ from ..sharding import (
     from_json,
 )
 from ..types import Column
-from .colocation import are_alike
+from .colocation import are_equivalent
 from .model import REFERENCE_SHARD, Catalog, Table
 
 Evaluate = Callable[[str, str], Any]
@@ -80,7 +80,7 @@ def strategy_for(
         case "consistent hash":
             strategy = ConsistentHashStrategy(key, shards)
         case "range":
-            bounds = [_evaluated(bound, key, clause, evaluate) for bound in clause.bounds]
+            bounds = [_evaluate_bound(bound, key, clause, evaluate) for bound in clause.bounds]
             strategy = RangeStrategy(key, tuple(bounds), clause.has_maxvalue)
         case "directory":
             strategy = _directory(clause, key, evaluate)
@@ -114,9 +114,9 @@ def placements_for(
     known = [] if catalog is None else sorted(catalog.ready_tables(), key=lambda one: one.placements != first)
     for table in chain(colocated_tables, known):
         is_free = len(table.placements) == len(first) and not any(
-            home in avoided for home in table.placements
+            shard_number in avoided for shard_number in table.placements
         )
-        if is_free and are_alike(table.strategy, strategy):
+        if is_free and are_equivalent(table.strategy, strategy):
             return table.placements
     return tuple(islice((number for number in count() if number not in avoided), len(first)))
 
@@ -187,10 +187,10 @@ def _colocated_strategy(
     if not key:
         columns = {column.name.lower(): column for column in shape.columns}
         key = tuple(_key_column(name, columns, clause) for name in other.shard_key)
-    theirs = [column.type for column in other.strategy.key]
-    if [column.type for column in key] != theirs:
+    other_types = [column.type for column in other.strategy.key]
+    if [column.type for column in key] != other_types:
         raise ProgrammingError(
-            f'''shard key types must match those of "{other.name}": {", ".join(theirs)}''',
+            f'''shard key types must match those of "{other.name}": {", ".join(other_types)}''',
             sqlstate="42804",
             position=clause.position,
         )
@@ -233,7 +233,7 @@ def _key_column(name: str, columns: dict[str, Column], clause: ShardClause) -> K
     return KeyColumn(column.name, column.type)
 
 
-def _evaluated(
+def _evaluate_bound(
     bound: tuple[str, ...], key: Sequence[KeyColumn], clause: ShardClause, evaluate: Evaluate
 ) -> tuple[Any, ...]:
     """Evaluate a range bound's expressions as the key's types. Raises ProgrammingError for a wrong count."""

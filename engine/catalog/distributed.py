@@ -63,15 +63,19 @@ class ByGroup:
 
     def describe_shard(self, shard: int) -> str:
         """Return a readable description of the rows that a group stores."""
-        mine = [part for part, number in enumerate(self.numbers) if number == shard]
-        return self.parts.describe_shard(mine[0]) if len(mine) == 1 else f"{len(mine)} parts"
+        group_parts = [part for part, number in enumerate(self.numbers) if number == shard]
+        return (
+            self.parts.describe_shard(group_parts[0])
+            if len(group_parts) == 1
+            else f"{len(group_parts)} parts"
+        )
 
     def to_json(self) -> dict[str, Any]:
         """Encode the underlying strategy and each partition's group as JSON, by which co-location is compared."""
         return {**self.parts.to_json(), "numbers": list(self.numbers)}
 
 
-def placed(one: DistributedTable, groups: Sequence[str]) -> Table:
+def executor_table(one: DistributedTable, groups: Sequence[str]) -> Table:
     """Return a distributed table as a `Table` with one shard per replication group, for the executor.
 
     All copies of a reference table together are one shard. `groups` is the sorted list of the groups of all tables that
@@ -79,7 +83,7 @@ def placed(one: DistributedTable, groups: Sequence[str]) -> Table:
     """
     if one.table.is_reference:
         return replace(one.table, placements=(_FIRST_GROUP - 1,), groups=tuple(sorted(one.groups)))
-    table = _planned(one, {group: place for place, group in enumerate(groups, _FIRST_GROUP)})
+    table = _planner_table(one, {group: place for place, group in enumerate(groups, _FIRST_GROUP)})
     if isinstance(one.table.strategy, SpreadStrategy):
         table = replace(table, strategy=SpreadStrategy(len(table.placements)))
     return replace(table, groups=tuple(dict.fromkeys(one.groups)))
@@ -88,7 +92,7 @@ def placed(one: DistributedTable, groups: Sequence[str]) -> Table:
 def placed_tables(catalog: Catalog) -> dict[tuple[str, str], Table]:
     """Return all of a catalog's tables by key, each distributed one with a shard per replication group."""
     groups = sorted({group for one in catalog.grouped.values() for group in one.groups})
-    return catalog.tables | {key: placed(one, groups) for key, one in catalog.grouped.items()}
+    return catalog.tables | {key: executor_table(one, groups) for key, one in catalog.grouped.items()}
 
 
 def is_stored_with(other: Table, table: Table) -> bool:
@@ -121,21 +125,21 @@ def planner_catalog(
     """
     places = {group: place for place, group in enumerate(groups)}
     tables = {
-        key: _planned(one, places)
+        key: _planner_table(one, places)
         for key, one in catalog.grouped.items()
         if (places.keys() & set(one.groups) if one.table.is_reference else places.keys() >= set(one.groups))
     }
-    here = {
+    local_tables = {
         table.key: replace(table, strategy=SpreadStrategy(1), placements=(len(groups),))
         for table in (catalog.ready_tables() if with_others else ())
     }
-    found = here | tables
+    found = local_tables | tables
     for name in hidden:
         found.pop(("main", name), None)
     return replace(catalog, tables=found, grouped={}, sequences=(), pending=None)
 
 
-def _planned(one: DistributedTable, places: Mapping[str, int]) -> Table:
+def _planner_table(one: DistributedTable, places: Mapping[str, int]) -> Table:
     """Return a distributed table as the planner sees it: one shard per group, numbered by `places`.
 
     A reference table that some of these groups lack becomes a single shard in one that has it.

@@ -214,7 +214,7 @@ class Table:
         return self.is_reference or (bool(shard_key) and shard_key <= {name.lower() for name in columns})
 
     @property
-    def homes(self) -> tuple[int, ...]:
+    def shard_numbers(self) -> tuple[int, ...]:
         """Return the distinct database shards that store the table, in ascending order."""
         return tuple(sorted(set(self.placements)))
 
@@ -336,15 +336,15 @@ class Comment:
     @property
     def sql(self) -> str:
         """Return the statement that sets the comment."""
-        return f"{self._begin} IS {quote_string(self.text)}"
+        return f"{self._sql_prefix} IS {quote_string(self.text)}"
 
     @property
-    def undoing_sql(self) -> str:
+    def undo_sql(self) -> str:
         """Return the statement that removes the comment."""
-        return f"{self._begin} IS NULL"
+        return f"{self._sql_prefix} IS NULL"
 
     @property
-    def _begin(self) -> str:
+    def _sql_prefix(self) -> str:
         """Return the start of the comment's statement: COMMENT ON with the object's kind and quoted name."""
         parts = (self.schema, self.name, self.column) if self.column else (self.schema, self.name)
         return f"COMMENT ON {self.kind} {'.'.join(map(quote_identifier, parts))}"
@@ -482,7 +482,9 @@ class Catalog:
         """Return the next catalog version with this table added or replaced."""
         version = self.version + 1
         if not table.placements and table.key in self.grouped:
-            return self.with_grouped(replace(self.grouped[table.key], table=replace(table, version=version)))
+            return self.with_distributed(
+                replace(self.grouped[table.key], table=replace(table, version=version))
+            )
         tables = {**self.tables, table.key: replace(table, version=version)}
         return replace(self, version=version, tables=tables)
 
@@ -521,15 +523,15 @@ class Catalog:
         """Return a copy with the next version."""
         return replace(self, version=self.version + 1)
 
-    def has_grouped(self, tables: Iterable[DistributedTable]) -> bool:
+    def has_distributed(self, tables: Iterable[DistributedTable]) -> bool:
         """Return whether the catalog has these distributed tables unchanged, so results may be cached for it."""
         return all(self.grouped.get(one.table.key) == one for one in tables)
 
-    def with_grouped(self, one: DistributedTable) -> Catalog:
+    def with_distributed(self, one: DistributedTable) -> Catalog:
         """Return the next catalog version with this distributed table added or replaced."""
         return replace(self, version=self.version + 1, grouped={**self.grouped, one.table.key: one})
 
-    def without_grouped(self, one: DistributedTable) -> Catalog:
+    def without_distributed(self, one: DistributedTable) -> Catalog:
         """Return the next catalog version without this distributed table."""
         left = {key: other for key, other in self.grouped.items() if key != one.table.key}
         return replace(self, version=self.version + 1, grouped=left)

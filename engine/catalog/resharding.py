@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 TableKey = tuple[str, str]
 """A table key is the lowercase schema and name."""
 
-ENDED_TASKS = 20
+MAX_ENDED_TASKS = 20
 """This many finished tasks are retained so that their outcomes can be queried."""
 
 
@@ -196,7 +196,7 @@ class Resharding:
     def with_task(self, task: Task) -> Resharding:
         """Return a copy with a resharding task added or replaced, and without the oldest finished ones."""
         others = [other for other in self.tasks if other.number != task.number]
-        old = [other for other in others if other.stage is Stage.ENDED][:-ENDED_TASKS]
+        old = [other for other in others if other.stage is Stage.ENDED][:-MAX_ENDED_TASKS]
         tasks = [task, *(other for other in others if other not in old)]
         return replace(self, tasks=tuple(sorted(tasks, key=lambda one: one.number)))
 
@@ -206,11 +206,11 @@ class Resharding:
         The layout number increases if the tables are thereby blocked, unblocked or switched.
         """
         before = self.shadow(shadow.task)
-        is_as_before = (shadow.is_closed, shadow.switch) == (
+        is_unchanged = (shadow.is_closed, shadow.switch) == (
             (False, 0) if before is None else (before.is_closed, before.switch)
         )
         others = tuple(other for other in self.shadows if other is not before)
-        return replace(self, shadows=(*others, shadow), layout=self.layout + (not is_as_before))
+        return replace(self, shadows=(*others, shadow), layout=self.layout + (not is_unchanged))
 
     def without_shadow(self, task: int, epoch: int) -> Resharding:
         """Return this state without the record of a resharding task's table copies.

@@ -43,7 +43,7 @@ def standby_write_error() -> OperationalError:
     )
 
 
-def no_standby() -> OperationalError:
+def not_standby_error() -> OperationalError:
     """Return the error for a standby operation on a database that is not one."""
     return OperationalError(
         "the database is not a standby",

@@ -200,7 +200,7 @@ class NewerFormatError(ValueError):
 
 def encode(catalog: Catalog) -> bytes:
     """Serialize a catalog to the bytes of its file: JSON with a checksum and format number."""
-    return _enclosed(_format_of(catalog), *catalog_pieces(catalog, _AS_STORED, _CANONICAL))
+    return _wrap_encoded(_format_of(catalog), *catalog_pieces(catalog, _AS_STORED, _CANONICAL))
 
 
 def for_archive(data: bytes) -> bytes:
@@ -229,16 +229,16 @@ def _format_of(catalog: Catalog) -> int:
         return FORMAT_WITH_SUBSCRIPTIONS
     if catalog.grouped and _has_distributed_rules(catalog):
         return FORMAT_WITH_DISTRIBUTED_RULES
-    has_right = any(Privilege.BACKUP in role.system for role in catalog.access.roles.values())
-    if catalog.archive != ArchiveSettings() or catalog.standby is not None or has_right:
+    has_backup_role = any(Privilege.BACKUP in role.system for role in catalog.access.roles.values())
+    if catalog.archive != ArchiveSettings() or catalog.standby is not None or has_backup_role:
         return FORMAT_WITH_ARCHIVE
-    if _has_keys_over_shards(catalog) or any(known.kind == "TRIGGER" for known in catalog.definitions):
+    if _has_cross_shard_keys(catalog) or any(known.kind == "TRIGGER" for known in catalog.definitions):
         return FORMAT_WITH_KEYS
     if catalog.uncommitted is not None or any(sequence.identity for sequence in catalog.sequences):
         return FORMAT_WITH_KEYS
-    is_pinned_here = any(table.is_pinned for table in catalog.tables.values())
-    is_free_there = any(not one.table.is_pinned for one in catalog.grouped.values())
-    if catalog.resharding != Resharding() or is_pinned_here or is_free_there:
+    has_pinned_local = any(table.is_pinned for table in catalog.tables.values())
+    has_unpinned_distributed = any(not one.table.is_pinned for one in catalog.grouped.values())
+    if catalog.resharding != Resharding() or has_pinned_local or has_unpinned_distributed:
         return FORMAT_WITH_TASKS
     if catalog.grouped or catalog.strays:
         return FORMAT_WITH_GROUPS
@@ -271,7 +271,7 @@ def _has_distributed_rules(catalog: Catalog) -> bool:
     return not used.isdisjoint(catalog.grouped)
 
 
-def _has_keys_over_shards(catalog: Catalog) -> bool:
+def _has_cross_shard_keys(catalog: Catalog) -> bool:
     """Return whether duckraft enforces any key other than simple foreign keys between reference tables."""
     for table in catalog.tables.values():
         if table.unique_keys:
@@ -314,10 +314,10 @@ def _decode_with_format(raw: bytes) -> tuple[int, Catalog]:
 
 def _envelope(number: int, body: Any) -> bytes:
     """Return the exact bytes that a catalog file has for this format number and JSON body."""
-    return _enclosed(number, [_AS_STORED.encode(body).encode()], [_CANONICAL.encode(body).encode()])
+    return _wrap_encoded(number, [_AS_STORED.encode(body).encode()], [_CANONICAL.encode(body).encode()])
 
 
-def _enclosed(number: int, stored: Iterable[bytes], canonical: Iterable[bytes]) -> bytes:
+def _wrap_encoded(number: int, stored: Iterable[bytes], canonical: Iterable[bytes]) -> bytes:
     """Wrap an encoded catalog in the file's outer JSON object, with its checksum and format number."""
     head = f'{{"checksum": "{_checksum(number, canonical)}", "format": {number}, "catalog": '
     return b"".join([head.encode(), *stored, b"}\n"])

@@ -20,7 +20,9 @@ _PASSWORD = regex(
 _URL_PASSWORD = regex(
     r"^(\w+://[^:@/]*):[^@/]*(?=@)|(?<=[?&])(?:(?:ssl)?password|oauth_client_secret|scram_\w+_key)=[^&]*&?"
 )
-_KEPT = "a copy has kept rows that the publisher lacks, including any that were deleted while it was stale"
+_EXTRA_ROWS_NOTICE = (
+    "a copy has kept rows that the publisher lacks, including any that were deleted while it was stale"
+)
 _WITH_PASSWORD = "CONNECTION '…' with the password, which the archive does not have"
 
 
@@ -151,7 +153,7 @@ class MirroredTable:
         """Return the source table's last known columns, plus any that an interrupted copy may have added here."""
         return self.source.columns + (self.stale.former_columns if self.stale else ())
 
-    def made_stale(self, reason: str, as_of_us: int, *, is_gone: bool = False) -> MirroredTable:
+    def marked_stale(self, reason: str, as_of_us: int, *, is_gone: bool = False) -> MirroredTable:
         """Return the record marked as stale, with a reason, so that replicated changes no longer apply to it.
 
         If it is already stale, it keeps its `as_of_us`.
@@ -168,7 +170,7 @@ class MirroredTable:
         """Return the record with changed staleness fields, such as the copy error, or as it is if not stale."""
         return self if self.stale is None else replace(self, stale=replace(self.stale, **fields))
 
-    def with_former(self, published: SourceTable) -> MirroredTable:
+    def with_former_columns(self, published: SourceTable) -> MirroredTable:
         """Return a stale table's record with the publisher's columns added to those that it may have here.
 
         They are then known even if the coming copy is interrupted.
@@ -177,33 +179,37 @@ class MirroredTable:
             former_columns=tuple(dict.fromkeys(self.known_columns + published.columns))
         )
 
-    def with_source(self, now: SourceTable) -> MirroredTable:
+    def with_source(self, published: SourceTable) -> MirroredTable:
         """Return the record with the publisher's current definition of the table.
 
         If the publication's options were changed, later copies keep rows that the publisher lacks, since deletes may
         have been left out on purpose.
         """
         before = self.source
-        was_altered = before.membership == now.membership and before.options_version not in (
+        was_altered = before.membership == published.membership and before.options_version not in (
             "",
-            now.options_version,
+            published.options_version,
         )
-        begins_to_keep = now.omits_deletes and not before.omits_deletes
-        return replace(self, source=now, keeps_rows=self.keeps_rows or was_altered or begins_to_keep)
+        begins_to_keep = published.omits_deletes and not before.omits_deletes
+        return replace(self, source=published, keeps_rows=self.keeps_rows or was_altered or begins_to_keep)
 
-    def copied(self, now: SourceTable, lsn: int, generation: int, own_rows: int) -> MirroredTable:
+    def copied(self, published: SourceTable, lsn: int, generation: int, own_rows: int) -> MirroredTable:
         """Return the record of a table that was just copied, so that its replication resumes at the copy's LSN.
 
         `own_rows` counts the remaining rows that the publisher lacks.
         """
         table = self.with_staleness(start_lsn=lsn, former_columns=(), error="", hint="", staged=None)
-        if own_rows and now.omits_deletes and _KEPT not in table.notices:
-            table = replace(table, notices=(*table.notices, _KEPT))
+        if own_rows and published.omits_deletes and _EXTRA_ROWS_NOTICE not in table.notices:
+            table = replace(table, notices=(*table.notices, _EXTRA_ROWS_NOTICE))
         # Keep the old source name if a rename has yet to be applied.
-        source = replace(now, name=self.source.name) if now.name != self.name else now
-        keeps_rows = now.omits_deletes or own_rows > 0
+        source = replace(published, name=self.source.name) if published.name != self.name else published
+        keeps_rows = published.omits_deletes or own_rows > 0
         return replace(
-            table, source=source, generation=generation, copied_number=now.last_number, keeps_rows=keeps_rows
+            table,
+            source=source,
+            generation=generation,
+            copied_number=published.last_number,
+            keeps_rows=keeps_rows,
         )
 
     @property
@@ -289,7 +295,7 @@ class Subscription:
         def settled(table: MirroredTable) -> MirroredTable:
             if table.generation <= generation:
                 return replace(table, stale=None) if table.is_joining else table
-            return table if table.stale else table.made_stale("it awaits a copy", 0)
+            return table if table.stale else table.marked_stale("it awaits a copy", 0)
 
         return replace(self, tables=tuple(map(settled, self.tables)))
 

@@ -44,9 +44,9 @@ def trigger_catalog_name(trigger: str, table: str) -> str:
 
 def triggers_of(catalog: Catalog) -> list[Trigger]:
     """Return the catalog's triggers whose table and dependencies still exist, in order of creation."""
-    kept = [_trigger(one) for one in catalog.definitions if one.kind == TRIGGER]
-    objects = catalog.objects() if kept else frozenset()
-    return [one for one in kept if one.table in objects and objects.issuperset(one.definition.needs)]
+    stored = [_trigger(one) for one in catalog.definitions if one.kind == TRIGGER]
+    objects = catalog.objects() if stored else frozenset()
+    return [one for one in stored if one.table in objects and objects.issuperset(one.definition.needs)]
 
 
 def with_triggers(catalog: Catalog, triggers: list[Trigger]) -> Catalog:

@@ -163,7 +163,7 @@ def closed_names(catalog: Catalog) -> set[str]:
     return {name for _, name in keys} | {one.name.lower() for one in definitions}
 
 
-def is_confined(catalog: Catalog) -> bool:
+def affects_only_locked_names(catalog: Catalog) -> bool:
     """Return whether uncommitted DDL affects only statements that name the objects which it has locked.
 
     Triggers and changes to existing macros, types and sequences can affect any statement, because defaults, checks and
@@ -178,7 +178,7 @@ def is_confined(catalog: Catalog) -> bool:
     )
 
 
-def redefined(before: Catalog, after: Catalog) -> set[Key]:
+def redefined_objects(before: Catalog, after: Catalog) -> set[Key]:
     """Return the (schema, name) of the tables, views, macros, types and sequences that differ in two catalogs.
 
     Tables are compared by columns and sharding. A plan made with the second catalog cannot read these objects in a

@@ -23,7 +23,7 @@ def administer(context: Context, statement: Statement, parameters: Parameters) -
 
     command = registry.command_of(sql)
     if command is None or command.run is None:
-        raise registry.incomplete(sql)
+        raise registry.incomplete_command_error(sql)
     if parameters is not None:
         raise ProgrammingError(f"{' '.join(command.words)} takes no parameters", sqlstate="42P02")
     try:
@@ -43,7 +43,7 @@ def administer(context: Context, statement: Statement, parameters: Parameters) -
         context.run,
         arguments,
         text=sql,
-        tell=context.notices.extend,
+        add_notices=context.notices.extend,
         in_transaction=own.explicit is not None,
         is_read_only=own.default_read_only,
     )

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from functools import partial
 
-from ..access.roles import THE_DATABASE, Access
+from ..access.roles import DATABASE_OBJECT, Access
 from ..errors import Notice, NotSupportedError, ProgrammingError
 from ..executor.context import Context
 from ..gateway.results.result import Result
-from ..gateway.services.databases import Databases, Permit
+from ..gateway.services.databases import Databases, PermissionCheck
 from ..parser.databases import CreateDatabase, DropDatabase, parse_database
 from ..types import Parameters
 
@@ -64,13 +64,13 @@ def _create(context: Context, databases: Databases, statement: CreateDatabase, w
     if who is not None:
         # A user who specifies no database connects to the one with the user's name.
         for role in (access.find(owner), access.find(statement.name)):
-            if role is not None and role.name not in access.acting_as(who):
+            if role is not None and role.name not in access.effective_roles(who):
                 raise ProgrammingError(
                     f'must be member of role "{role.name}"',
                     sqlstate="42501",
                     hint="Only a superuser can create a database that is owned by or named after another role.",
                 )
-    databases.create(statement.name, owner, statement.template, _of_owner(who, statement.template))
+    databases.create(statement.name, owner, statement.template, _ownership_check(who, statement.template))
 
 
 def _drop(context: Context, databases: Databases, statement: DropDatabase, who: str | None) -> None:
@@ -84,17 +84,17 @@ def _drop(context: Context, databases: Databases, statement: DropDatabase, who: 
             sqlstate="55006",
             hint="Connect to another database first.",
         )
-    databases.drop(statement.name, _of_owner(who, statement.name), force=statement.force)
+    databases.drop(statement.name, _ownership_check(who, statement.name), force=statement.force)
 
 
-def _of_owner(who: str | None, name: str | None) -> Permit | None:
+def _ownership_check(who: str | None, name: str | None) -> PermissionCheck | None:
     """Return a check that the role `who` owns the database `name`, or None if either is None."""
     return None if who is None or name is None else partial(_check_owns, who, name)
 
 
 def _check_owns(who: str, name: str, access: Access) -> None:
     """Raise ProgrammingError (42501) unless the role `who` owns the database."""
-    if not access.owns(who, THE_DATABASE):
+    if not access.owns(who, DATABASE_OBJECT):
         raise ProgrammingError(
             f'must be owner of database "{name}"',
             sqlstate="42501",

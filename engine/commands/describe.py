@@ -28,7 +28,7 @@ from ..parser.edits import with_parameters_replaced
 from ..parser.fingerprint import number_parameters
 from ..parser.lexer import Kind, scan, significant
 from ..parser.locks import LockResource, without_row_locks
-from ..parser.returning import returned_query
+from ..parser.returning import returning_query
 from ..parser.statement import Statement
 from ..parser.uniform_rows import collapse_uniform_rows
 from ..parser.writable_ctes import as_queries, find_writable_ctes, prepend_ctes
@@ -37,7 +37,7 @@ from ..types import Column
 from .locks import TOKEN
 
 QUERIES = frozenset({StatementKind.QUERY, StatementKind.ROW_LOCKS})
-_SILENT = frozenset(StatementKind) - {
+_KINDS_WITHOUT_ROWS = frozenset(StatementKind) - {
     StatementKind.EXPLAIN,
     StatementKind.EXPLAIN_ROUTE,
     StatementKind.SHOW_CATALOG,
@@ -48,9 +48,9 @@ _SILENT = frozenset(StatementKind) - {
 }
 """Apart from queries and DML, these kinds return no rows."""
 
-_MOST_PARAMETERS = 65_535
+_MAX_PARAMETERS = 65_535
 """PostgreSQL's protocol counts parameters in two bytes."""
-_DIGITS = len(str(_MOST_PARAMETERS))
+_DIGITS = len(str(_MAX_PARAMETERS))
 _CANDIDATES = ("VARCHAR", "BIGINT", "DOUBLE", "TIMESTAMP", "INTERVAL", "VARCHAR[]", "BIGINT[]")
 """These types are tried for a parameter whose type is neither declared nor inferred."""
 
@@ -59,7 +59,7 @@ _WITH_ANY = re.compile(r"\b(?:any|all|some)\s*\(\s*[$]", re.IGNORECASE)
 _DESCRIBABLE = frozenset({"SELECT", "WITH", "FROM", "VALUES", "TABLE", "("})
 """DESCRIBE accepts queries that begin with these words, but not others such as SHOW and CALL."""
 
-_LONGEST_TEXT = 10_000
+_MAX_CACHED_LENGTH = 10_000
 """Descriptions of longer statements are not cached."""
 
 
@@ -85,7 +85,7 @@ class Descriptions(BoundedCache[Hashable, Described]):
 
     def keep(self, key: Hashable, described: Described) -> None:
         """Cache a statement's parameter types and columns, unless it is long or is PREPARE, EXECUTE or DEALLOCATE."""
-        if len(described.sql) <= _LONGEST_TEXT and described.kind is not StatementKind.PREPARED:
+        if len(described.sql) <= _MAX_CACHED_LENGTH and described.kind is not StatementKind.PREPARED:
             self[key] = described
 
 
@@ -94,7 +94,7 @@ def parameter_count(sql: str) -> int:
 
     Raises ProgrammingError for named parameters, and for numbers that no client can send a value for.
     """
-    return max(_numbers(sql), default=0)
+    return max(_parameter_numbers(sql), default=0)
 
 
 def describe(context: Context, sql: str, declared: Sequence[str | None] = ()) -> Described:
@@ -111,27 +111,27 @@ def describe(context: Context, sql: str, declared: Sequence[str | None] = ()) ->
         return Described(
             text, kind, tuple(one or "VARCHAR" for one in known), _utility_columns(context, statement)
         )
-    _type_changes_within(context, text, known)
+    _infer_from_dml_ctes(context, text, known)
     asked = _bindable(context, text, kind)
     with binding_connection(context, asked, kind) as connection:
-        joined = _joined_to_bytes(connection, asked) if None in known else {}
+        joined = _infer_blob_operands(connection, asked) if None in known else {}
         joined = {number: one for number, one in joined.items() if known[number - 1] is None}
         asked = _with_casts(asked, joined)
         inferred = _all_inferred(connection, asked) if count else {}
-        for number, array in _of_arrays(connection, asked).items() if count else ():
+        for number, array in _infer_array_types(connection, asked).items() if count else ():
             known[number - 1] = known[number - 1] or array
         types, cast = _resolve_types(connection, asked, known, inferred)
         columns = _columns(connection, asked, kind, types)
     return Described(_with_casts(text, cast | joined), kind, types, columns)
 
 
-def _type_changes_within(context: Context, sql: str, known: list[str | None]) -> None:
+def _infer_from_dml_ctes(context: Context, sql: str, known: list[str | None]) -> None:
     """Put the types of the parameters of the DML in a WITH clause into `known`."""
     for one in find_writable_ctes(sql):
         if one.is_at_top:
             change = sql[one.start : one.end]
             types = describe(context, prepend_ctes(one.before, change), known).parameters
-            for number in _numbers(change):
+            for number in _parameter_numbers(change):
                 known[number - 1] = types[number - 1]
 
 
@@ -146,7 +146,7 @@ def infer_parameter_types(context: Context, sql: str) -> dict[int, str]:
         return {}
     asked = _bindable(context, sql, kind)
     with binding_connection(context, asked, kind) as connection:
-        asked = _with_casts(asked, _joined_to_bytes(connection, asked))
+        asked = _with_casts(asked, _infer_blob_operands(connection, asked))
         return _all_inferred(connection, asked)
 
 
@@ -175,7 +175,7 @@ def _bindable(context: Context, sql: str, kind: StatementKind) -> str:
     if kind in QUERIES:
         asked = with_rowids(context, asked)
     asked = bindable(context, asked, kind)
-    if Statement(sql).names_files:
+    if Statement(sql).may_read_text_files:
         from .files.input_files import with_readable_files
 
         asked = with_readable_files(context, asked)
@@ -200,7 +200,7 @@ def _utility_columns(context: Context, statement: Statement) -> tuple[Column, ..
             return (TOKEN,) if isinstance(lock, LockResource) and lock.ttl_ms is not None else ()
         case StatementKind.PREPARED:
             return _prepared_columns(context, statement)
-    return () if kind in _SILENT else None
+    return () if kind in _KINDS_WITHOUT_ROWS else None
 
 
 def _prepared_columns(context: Context, statement: Statement) -> tuple[Column, ...] | None:
@@ -221,7 +221,7 @@ def _is_number(name: str) -> bool:
     return name.isascii() and name.isdigit()
 
 
-def _numbers(sql: str) -> set[int]:
+def _parameter_numbers(sql: str) -> set[int]:
     """Return the numbers of the parameters in `sql`."""
     found: set[int] = set()
     for lexeme in scan(sql):
@@ -235,12 +235,12 @@ def _numbers(sql: str) -> set[int]:
                 position=position,
                 hint="Use numbered parameters: $1, $2, …",
             )
-        if not 0 < len(name) <= _DIGITS or not 0 < int(name) <= _MOST_PARAMETERS:
+        if not 0 < len(name) <= _DIGITS or not 0 < int(name) <= _MAX_PARAMETERS:
             raise ProgrammingError(
                 f"there is no parameter {lexeme.text[:20]}",
                 sqlstate="42P02",
                 position=position,
-                hint=f"Parameters are numbered from $1 to ${_MOST_PARAMETERS}.",
+                hint=f"Parameters are numbered from $1 to ${_MAX_PARAMETERS}.",
             )
         found.add(int(name))
     return found
@@ -270,8 +270,8 @@ def _all_inferred(connection: duck.Connection, sql: str) -> dict[int, str]:
     Each ambiguous parameter costs a plan, so long lists are shortened, and parameters cast to text are skipped.
     """
     short, like = collapse_uniform_rows(sql)
-    asked = _numbers(_CAST_TO_TEXT.sub("NULL", short))
-    found = dict.fromkeys(_numbers(short) - asked, "VARCHAR")
+    asked = _parameter_numbers(_CAST_TO_TEXT.sub("NULL", short))
+    found = dict.fromkeys(_parameter_numbers(short) - asked, "VARCHAR")
     found |= _inferred(connection, short, sorted(asked)) if asked else {}
     return {number: found[first] for number, first in like.items() if first in found} | found
 
@@ -288,7 +288,7 @@ def _inferred(connection: duck.Connection, sql: str, numbers: Sequence[int]) -> 
     return _inferred(connection, sql, numbers[:middle]) | _inferred(connection, sql, numbers[middle:])
 
 
-def _of_arrays(connection: duck.Connection, sql: str) -> dict[int, str]:
+def _infer_array_types(connection: duck.Connection, sql: str) -> dict[int, str]:
     """Infer the array types of the parameters of ANY and ALL.
 
     DuckDB does not report these, so they are derived from the equivalent scalar comparison.
@@ -315,7 +315,7 @@ def _of_arrays(connection: duck.Connection, sql: str) -> dict[int, str]:
     return {number: f"{kind}[]" for number, kind in types.items()}
 
 
-def _joined_to_bytes(connection: duck.Connection, sql: str) -> dict[int, str]:
+def _infer_blob_operands(connection: duck.Connection, sql: str) -> dict[int, str]:
     """Infer BLOB for parameters that `||` concatenates with bytes. DuckDB would convert both sides to text."""
     if "||" not in sql:
         return {}
@@ -427,7 +427,9 @@ def _resolve_types(
     types = [one or inferred.get(number) for number, one in enumerate(declared, start=1)]
     cast = {number: one for number, one in enumerate(types, start=1) if one and number not in inferred}
     unknown = (
-        [number for number in sorted(_numbers(sql)) if types[number - 1] is None] if None in types else []
+        [number for number in sorted(_parameter_numbers(sql)) if types[number - 1] is None]
+        if None in types
+        else []
     )
     texts = [_CANDIDATES[0] if number in unknown else one for number, one in enumerate(types, start=1)]
     # This one check resolves most statements.
@@ -487,7 +489,7 @@ def _columns(
     """Return the columns of a query or RETURNING clause: () for DML without one, None if not describable."""
     text = _with_nulls(sql, types)
     if kind in ROW_WRITES:
-        if (returned := returned_query(text)) is None:
+        if (returned := returning_query(text)) is None:
             return ()
         rows = duck.rows(connection, f"DESCRIBE {returned}")
         return tuple(Column(str(row[0]), str(row[1])) for row in rows)

@@ -19,8 +19,8 @@ from ..errors import DataError, IntegrityError, NotSupportedError, ProgrammingEr
 from ..executor import prepared_statements
 from ..executor.context import Context
 from ..executor.queries.cardinality_feedback import learn_from_costs
-from ..executor.queries.index_scans import run_narrowed
-from ..executor.queries.queries import plan_uncached, shards_read, shared_plan, stream
+from ..executor.queries.index_scans import run_index_scan
+from ..executor.queries.queries import plan_replica_scan, plan_uncached, shards_read, stream
 from ..executor.queries.row_numbers import with_rowids
 from ..gateway.composed import ComposedSql, at_position, check, numbered_from, part_of_statement
 from ..gateway.gateway import Gateway
@@ -119,7 +119,7 @@ def _explain_query(context: Context, body: str, parameters: Parameters, parts: E
     plan = plan_uncached(context, body, parameters)
     planning_ms = (time.perf_counter() - start) * 1000
     check_binds(context, body, parts.body_start, parameters)
-    plan, spread, nodes = shared_plan(context, plan, body, parameters)
+    plan, spread, nodes = plan_replica_scan(context, plan, body, parameters)
     costs = None
     if parts.analyze:
         with part_of_statement(parts.body_start):
@@ -165,7 +165,7 @@ def _run_query(
     try:
         with at_position(None):
             profile = partial(run_profiled, connection, parameters=parameters)
-            result = run_narrowed(context, body, parameters, shard, profile) or profile(text)
+            result = run_index_scan(context, body, parameters, shard, profile) or profile(text)
     except (ProgrammingError, DataError, IntegrityError):
         # As without EXPLAIN, fall back to the user's own SQL and let DuckDB report any error.
         start = time.perf_counter()
@@ -211,7 +211,7 @@ def _explain_dml(
 ) -> Result:
     """Return the shards that a write touches as an EXPLAIN result. With ANALYZE, run the write too."""
     from ..executor.dml import dml
-    from ..executor.dml.changes import change
+    from ..executor.dml.changes import run_write
     from ..monitoring.recorder import CHANGE, recording
     from ..planner.costs import Costs
     from ..planner.explain import explain_write, write_plan_values
@@ -224,7 +224,7 @@ def _explain_dml(
     if parts.analyze:
         with recording() as recorder:
             context.execution.steps = recorder.steps
-            run = truncate if statement.kind is StatementKind.TRUNCATE else change
+            run = truncate if statement.kind is StatementKind.TRUNCATE else run_write
             result = run(context, statement, parameters)
         spent_ms = (time.perf_counter() - planned) * 1000
         costs = Costs(max(result.rowcount, 0), (planned - start) * 1000, spent_ms)
@@ -248,9 +248,9 @@ def _explain_dml(
 
 def _add_path(context: Context, sql: str, lines: list[str], values: Values) -> None:
     """Add a `path` entry to EXPLAIN's output, which says whether the statement takes the fast path by key."""
-    from ..executor.dml.point.execution import path_of
+    from ..executor.dml.point.execution import explain_path
 
-    values["path"] = path_of(context, sql)
+    values["path"] = explain_path(context, sql)
     lines.append(f"  path: {values['path']}")
 
 
@@ -262,14 +262,14 @@ def explain_result(lines: list[str], values: Values, parts: ExplainParts) -> Res
     if parts.format != "json":
         from ..planner.explain_formats import render_plan
 
-        return keyed_plan(
+        return key_value_result(
             "analyzed_plan" if parts.analyze else "physical_plan", render_plan(values, parts.format)
         )
     text = json.dumps(values, ensure_ascii=False, indent=2)
     return Result([Column("plan", "JSON")], "EXPLAIN", rows=[(text,)])
 
 
-def keyed_plan(key: str, plan: str) -> Result:
+def key_value_result(key: str, plan: str) -> Result:
     """Return a one-row EXPLAIN result with DuckDB's columns, `explain_key` and `explain_value`."""
     return Result(
         [Column("explain_key", _TEXT), Column("explain_value", _TEXT)], "EXPLAIN", rows=[(key, plan)]
@@ -317,12 +317,12 @@ def explain_route(context: Context, statement: Statement, parameters: Parameters
 def group_routes(gateway: Gateway, route: TableRoute, shards: Iterable[int]) -> list[Row]:
     """Return EXPLAIN ROUTE's (table, shard, contents, node, reason) rows for a distributed table's groups."""
     # Imported lazily: few databases have groups.
-    from ..admin.system_tables.distributed import group_labels, groups_of, holds
+    from ..admin.system_tables.distributed import describe_group_keys, group_labels, groups_of
 
     one, places = gateway.catalog.grouped[route.table.key], group_labels(gateway)
     groups = ((shard, groups_of(one)[shard]) for shard in shards)
     return [
-        (one.table.name, shard, holds(one, group), places.get(group, group), route.reason)
+        (one.table.name, shard, describe_group_keys(one, group), places.get(group, group), route.reason)
         for shard, group in groups
     ]
 

@@ -36,9 +36,9 @@ log = logging.getLogger("duckraft.jobs")
 
 BATCH_ROWS = 20_000
 """A TTL deletes this many rows per batch, since a DELETE blocks the table's other writers."""
-_MOST_DOUBLINGS, _QUICK_BATCH_S = 4, 1.0
+_MAX_DOUBLINGS, _QUICK_BATCH_S = 4, 1.0
 """While a TTL is behind, each quick batch doubles the next, because finding the oldest rows dominates the cost."""
-_REST = 3
+_TTL_SLEEP_FACTOR = 3
 """After a batch, a TTL job sleeps for this multiple of the batch's duration."""
 _TTL_SHARE = 0.1
 _WAIT_MIN_S, _WAIT_MAX_S = 0.05, 60.0
@@ -76,7 +76,7 @@ class Jobs:
         """
         with self._lock:
             self._changed.set()
-            if self._thread is None and self._is_wanted():
+            if self._thread is None and self._should_run():
                 self._thread = start_thread(self._run, name="duckraft-jobs", daemon=True)
 
     def close(self) -> None:
@@ -92,7 +92,7 @@ class Jobs:
         if (session := self._session) is not None:
             session.cancel()
 
-    def _is_wanted(self) -> bool:
+    def _should_run(self) -> bool:
         """Return whether the thread should run: there are jobs, and this database is open and takes writes."""
         catalog = self._gateway.catalog
         has_jobs = catalog.has_incremental_views or any(
@@ -105,7 +105,7 @@ class Jobs:
         while True:
             with self._lock:
                 self._changed.clear()
-                if not self._is_wanted():
+                if not self._should_run():
                     self._thread, self._due_s = None, {}
                     self._statuses.clear()
                     return
@@ -118,9 +118,9 @@ class Jobs:
             began_s = time.monotonic()
             self._due_s[job] = self._run_once(*job) + time.monotonic()
             if job[1].is_incremental:
-                self._rest_compactions(time.monotonic() - began_s)
+                self._postpone_compactions(time.monotonic() - began_s)
 
-    def _rest_compactions(self, took_s: float) -> None:
+    def _postpone_compactions(self, took_s: float) -> None:
         """Postpone all view compactions in proportion to the last one's duration, keeping their order."""
         until_s = time.monotonic() + min(_COMPACTION_REST * took_s, _WAIT_MAX_S)
         jobs = sorted((job for job in self._due_s if job[1].is_incremental), key=self._due_s.__getitem__)
@@ -152,7 +152,11 @@ class Jobs:
         doublings = self._doublings.pop(key, 0)
         batch_rows = BATCH_ROWS << doublings
         try:
-            rows = self._maintain(key, options) if is_compaction else self._change(key, options, batch_rows)
+            rows = (
+                self._maintain(key, options)
+                if is_compaction
+                else self._expire_or_refresh(key, options, batch_rows)
+            )
         except Exception as error:  # A bug must show in the status, rather than end all jobs.
             failure = as_error(error)
             # A compaction reads with a superuser's privileges, and such messages quote values.
@@ -173,10 +177,10 @@ class Jobs:
         if rows >= batch_rows:
             doublings, wait_s = doublings + (1 if took_s < _QUICK_BATCH_S else -1), 0
         if rows >= BATCH_ROWS:
-            self._doublings[key] = min(max(doublings, 0), _MOST_DOUBLINGS)
-        return max(wait_s, _REST * took_s)
+            self._doublings[key] = min(max(doublings, 0), _MAX_DOUBLINGS)
+        return max(wait_s, _TTL_SLEEP_FACTOR * took_s)
 
-    def _change(self, key: _Key, options: TableOptions, batch_rows: int) -> int | None:
+    def _expire_or_refresh(self, key: _Key, options: TableOptions, batch_rows: int) -> int | None:
         """Delete a batch of expired rows or refresh a materialized view, as its owner, and return the row count.
 
         Return None, without committing, if the table is gone or its options have changed.
@@ -202,10 +206,10 @@ class Jobs:
                 return None
             session.execute("COMMIT")
         if zoned != options:
-            self._record(key, options, zoned)
+            self._save_time_zone(key, options, zoned)
         return rows
 
-    def _record(self, key: _Key, before: TableOptions, after: TableOptions) -> None:
+    def _save_time_zone(self, key: _Key, before: TableOptions, after: TableOptions) -> None:
         """Save a table's TTL options with a newly seen server time zone, unless DDL is in progress or changed them.
 
         No plan depends on the zone.

@@ -27,7 +27,7 @@ from ..parser.names import name_at
 from ..parser.parameters import check_parameters, parameters_in
 from ..parser.reader import Reader
 from ..parser.statement import Statement
-from ..parser.writable_ctes import CHANGES, prepend_ctes
+from ..parser.writable_ctes import DML_VERBS, prepend_ctes
 from ..sharding.values import sql_literal
 from ..types import Column, Parameters, Row, quote_identifier
 from .transactions import own_transaction
@@ -57,12 +57,12 @@ def run_locking_subquery(context: Context, statement: Statement, parameters: Par
     check_parameters(reader.text, parameters)
     opening, closing = locking_subquery(reader) or (0, 0)
     query = prepend_ctes(
-        _common_before(reader, opening),
+        _preceding_ctes(reader, opening),
         reader.text[reader.lexemes[opening].end : reader.lexemes[closing].start],
     )
-    is_alone = context.connections.transactions.explicit is None
-    with own_transaction(context) if is_alone else nullcontext(), at_position(None):
-        locked = context.run_for(None, query, parameters_in(query, parameters))
+    is_autocommit = context.connections.transactions.explicit is None
+    with own_transaction(context) if is_autocommit else nullcontext(), at_position(None):
+        locked = context.run_with_format(None, query, parameters_in(query, parameters))
         rows = _Rows(locked.columns, locked.fetchall())
         rest = reader.text
         for start, end, text in sorted(_edits(reader, opening, closing, rows), reverse=True):
@@ -119,7 +119,7 @@ def _literal(value: object, column: Column) -> str:
     return sql_literal(value)
 
 
-def _common_before(reader: Reader, opening: int) -> str:
+def _preceding_ctes(reader: Reader, opening: int) -> str:
     """Return the SQL of the CTEs before a locking subquery, or "" if it names none of them.
 
     Raises NotSupportedError if it is inside a nested WITH query, or these CTEs include DML.
@@ -133,7 +133,7 @@ def _common_before(reader: Reader, opening: int) -> str:
             )
     if reader.word(0) != "WITH":
         return ""
-    end = reader.find(1, "SELECT", *CHANGES) or reader.end
+    end = reader.find(1, "SELECT", *DML_VERBS) or reader.end
     named = {lexeme.identifier.lower() for lexeme in reader.lexemes[opening : reader.closing(opening)]}
     before = [(first, last) for first, last in reader.listed(1, end) if last <= opening]
     if not any(
@@ -141,7 +141,7 @@ def _common_before(reader: Reader, opening: int) -> str:
         for first, _ in before
     ):
         return ""
-    if any(reader.word(at) in CHANGES for at in range(before[-1][1])):
+    if any(reader.word(at) in DML_VERBS for at in range(before[-1][1])):
         raise NotSupportedError(
             "a subquery that locks rows cannot read a WITH clause that has a data-modifying statement before it",
             hint="Run that statement separately first.",
@@ -182,12 +182,12 @@ def _as_condition(reader: Reader, opening: int, closing: int, rows: _Rows, colum
     is_any = reader.word(opening - 1) == "ANY"
     at = opening - 1 - is_any
     is_member = reader.word(at) == "IN" or (reader.symbol(at) == "=" and (is_any or len(rows.rows) < 2))
-    among = (
+    in_list = (
         rows.among(column)
         if is_member and _is_condition(reader, _column_start(reader, at), closing + 1)
         else None
     )
-    return None if among is None else (reader.lexemes[at].start, reader.lexemes[closing].end, among)
+    return None if in_list is None else (reader.lexemes[at].start, reader.lexemes[closing].end, in_list)
 
 
 def _join_condition(reader: Reader, at: int, rows: _Rows) -> Iterator[_Edit]:
@@ -200,10 +200,10 @@ def _join_condition(reader: Reader, at: int, rows: _Rows) -> Iterator[_Edit]:
         other = reader.piece(at + 4, last)
     else:
         return
-    among = rows.among(reader.lexemes[at + 2].identifier) if _is_condition(reader, first, last) else None
-    if other is not None and among is not None:
+    in_list = rows.among(reader.lexemes[at + 2].identifier) if _is_condition(reader, first, last) else None
+    if other is not None and in_list is not None:
         end = reader.lexemes[last - 1].end
-        yield end, end, f" AND {other.text}{among}"
+        yield end, end, f" AND {other.text}{in_list}"
 
 
 def _column_start(reader: Reader, end: int) -> int:

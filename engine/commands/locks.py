@@ -48,20 +48,20 @@ def lock(context: Context, statement: Statement, parameters: Parameters) -> Resu
     """Run LOCK RESOURCE, UNLOCK RESOURCE or LOCK TABLE. Raises errors.Error."""
     if parameters is not None:
         raise ProgrammingError("lock statements take no parameters", sqlstate="42P02")
-    asked = statement.lock
-    match asked:
+    command = statement.lock
+    match command:
         case LockResource():
-            token = _lock_resource(context, asked)
+            token = _lock_resource(context, command)
             if token is not None:
-                context.lock_tokens[asked.name] = token
+                context.lock_tokens[command.name] = token
                 return Result((TOKEN,), "LOCK", rows=[(token,)], rowcount=1)
         case UnlockResource():
-            _unlock_resource(context, asked)
+            _unlock_resource(context, command)
         case LockTable() if Hint.FOR_DDL in context.request.hints:
             _lock_for_ddl(context, DdlScope(uses_of(context, statement).written))
         case LockTable():
-            _lock_table(context, asked, partial(uses_of, context, statement))
-    return Result((), "UNLOCK" if isinstance(asked, UnlockResource) else "LOCK")
+            _lock_table(context, command, partial(uses_of, context, statement))
+    return Result((), "UNLOCK" if isinstance(command, UnlockResource) else "LOCK")
 
 
 def with_token(context: Context, sql: str) -> str:
@@ -93,12 +93,12 @@ def advisory(context: Context, statement: Statement, parameters: Parameters) -> 
         return queries.run_query(context, statement, parameters)
     if call.action is AdvisoryAction.UNLOCK_ALL:
         _unlock_all(context)
-        return _answer(call, "")
+        return _advisory_result(call, "")
     with composed.numbered_from(statement.text):
         key = _key(context, call, parameters)
     if None in key:
-        return _answer(call, None)  # A NULL argument gives NULL, as for any function.
-    return _answer(call, _run_advisory_call(context, call, ("advisory", *key)))
+        return _advisory_result(call, None)  # A NULL argument gives NULL, as for any function.
+    return _advisory_result(call, _run_advisory_call(context, call, ("advisory", *key)))
 
 
 def release_after_failover(context: Context) -> None:
@@ -235,6 +235,6 @@ def _unlock_all(context: Context) -> None:
             locks.release(transactions.session, resource)
 
 
-def _answer(call: AdvisoryCall, value: bool | str | None) -> Result:
+def _advisory_result(call: AdvisoryCall, value: bool | str | None) -> Result:
     """Return the value of an advisory lock function as a result of one row and one column."""
     return Result((call.result,), "SELECT", rows=[(value,)], rowcount=1)

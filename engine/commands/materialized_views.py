@@ -16,7 +16,7 @@ from ..catalog.model import Definition, Table
 from ..catalog.table_options import TableOptions, set_clause
 from ..errors import Error, Notice, NotSupportedError, ProgrammingError
 from ..executor.context import Context
-from ..executor.derived_tables import REFRESHING, check_owns, owner_of
+from ..executor.derived_tables import REFRESH_ALIAS, check_owns, owner_of
 from ..executor.dml.subtransactions import atomic_block
 from ..executor.privileges import permission
 from ..executor.remote.read_consistency import catch_up
@@ -43,7 +43,7 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
     tag, rowcount = "COMMENT" if parsed.verb == "COMMENT" else f"{parsed.verb} MATERIALIZED VIEW", -1
     if parsed.verb == "CREATE":
         _create(context, parsed)
-    elif parsed.verb == "REFRESH" and (key := _incremental(context, parsed.names[0])):
+    elif parsed.verb == "REFRESH" and (key := _incremental_view_key(context, parsed.names[0])):
         if not parsed.has_data:
             raise NotSupportedError("an incremental materialized view cannot use WITH NO DATA")
         _maintain(context, key, is_at_primary=statement.object_kind == "BUILD")
@@ -51,14 +51,14 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
         with atomic_block(context):
             rowcount = _refresh(context, _find(context, parsed.names[0]), has_data=parsed.has_data)
     else:
-        _pass_on(context, parsed)
+        _run_on_backing_relations(context, parsed)
     return Result((), tag, rowcount=rowcount)
 
 
-def _pass_on(context: Context, parsed: ViewStatement) -> None:
+def _run_on_backing_relations(context: Context, parsed: ViewStatement) -> None:
     """Run ALTER, DROP or COMMENT for materialized views on the tables or views that implement them."""
     found = [name for name in parsed.names if not parsed.is_conditional or _exists(context, name)]
-    views = [name for name in found if _incremental(context, name)]
+    views = [name for name in found if _incremental_view_key(context, name)]
     tables = [_find(context, name) for name in found if name not in views]
     if views and parsed.names[1:]:  # DuckDB drops one view at a time.
         with atomic_block(context):
@@ -66,7 +66,7 @@ def _pass_on(context: Context, parsed: ViewStatement) -> None:
                 context.run(f"DROP MATERIALIZED VIEW {'.'.join(map(quote_identifier, name))}").close()
     elif views and (sort_key := parse_sort_change(parsed.table_sql)) is not None:
         _sort_incremental(context, views[0], sort_key)
-    elif views and parsed.verb == "DROP" and (key := _incremental(context, views[0])):
+    elif views and parsed.verb == "DROP" and (key := _incremental_view_key(context, views[0])):
         _drop_incremental(context, key, parsed.view_sql)
     elif views or tables:
         context.run(parsed.view_sql if views else parsed.table_sql).close()
@@ -147,7 +147,9 @@ def _keep_expired(context: Context, view: Definition) -> None:
     catch_up(context)
     with at_position(None):
         for sql in list(
-            statements_to_keep_expired(context.gateway, view, context.connections.transactions.deviating())
+            statements_to_keep_expired(
+                context.gateway, view, context.connections.transactions.nondefault_settings()
+            )
         ):
             context.run(sql).close()
 
@@ -194,7 +196,7 @@ def _check_reads_all_rows(context: Context, key: Key) -> None:
         raise unsupported("an incremental materialized view", min(tables), hint)
 
 
-def _incremental(context: Context, name: tuple[str, ...]) -> Key | None:
+def _incremental_view_key(context: Context, name: tuple[str, ...]) -> Key | None:
     """Return the key of the incremental view `name`, or None if it is not one."""
     schema, last = context.gateway.schema_and_name(name)
     key = schema.lower(), last.lower()
@@ -209,7 +211,7 @@ def _refresh(context: Context, table: Table, *, has_data: bool) -> int:
     options, target = context.gateway.catalog.options[table.key], user_table(table)
     check_owns(context, table.key)
     _check_uses_no_temporary(context, options.query)
-    insert = f"INSERT INTO {target} AS {REFRESHING} SELECT * FROM ({options.query}\n)"
+    insert = f"INSERT INTO {target} AS {REFRESH_ALIAS} SELECT * FROM ({options.query}\n)"
     # Its owner must not get to see more by having a superuser refresh it.
     caller, context.client = context.client, owner_of(context.gateway, table, options)
     try:
@@ -221,7 +223,7 @@ def _refresh(context: Context, table: Table, *, has_data: bool) -> int:
     access = context.gateway.catalog.access
     owner = access.reader_of((RELATION, *table.key), "") if access.row_security else ""
     with context.security.as_role(owner) if owner else nullcontext():
-        context.run(f"DELETE FROM {target} AS {REFRESHING}").close()
+        context.run(f"DELETE FROM {target} AS {REFRESH_ALIAS}").close()
         return context.run(insert).rowcount if has_data else 0
 
 

@@ -77,7 +77,7 @@ def _try_own_setting(context: Context, parsed: Configuration) -> bool:
     if name in paths.NAMES:
         paths.set_path(context, parsed)
     elif name in profiling.SWITCHES:
-        profiling.switch(context, parsed)
+        profiling.configure(context, parsed)
     elif (known := emulated_settings.emulated_name(name)) is not None:
         emulated_settings.apply(context, known, parsed.text, resets=parsed.verb == "RESET")
     else:
@@ -85,7 +85,7 @@ def _try_own_setting(context: Context, parsed: Configuration) -> bool:
     return True
 
 
-def shown(context: Context, statement: Statement) -> Result | None:
+def show_setting(context: Context, statement: Statement) -> Result | None:
     """Answer `SHOW name` for a duckraft or transaction setting, or return None for any other statement."""
     words = [word.lower() for word in statement.operands] if statement.verb == "SHOW" else []
     # SHOW ARCHIVE lists a system table instead.
@@ -96,10 +96,10 @@ def shown(context: Context, statement: Statement) -> Result | None:
     value = context.security.get(name) if is_security_setting(name := "".join(words)) else None
     if value is not None and context.gateway.find_listed(tuple(name.split("."))) is None:
         return _row(name, value)
-    return _shown_of_transactions(context, words)
+    return _show_transaction_setting(context, words)
 
 
-def _shown_of_transactions(context: Context, words: list[str]) -> Result | None:
+def _show_transaction_setting(context: Context, words: list[str]) -> Result | None:
     """Answer `SHOW transaction_isolation` and the like for the open transaction, or else for the next one."""
     transaction = context.connections.transactions.explicit
     if words in (["transaction_isolation"], ["transaction", "isolation", "level"]):
@@ -167,7 +167,7 @@ def assign_setting(context: Context, name: str, value: str) -> None:
     repeated = f"SET VARIABLE {VARIABLE} = CAST($1 AS MAP(VARCHAR, VARCHAR))"
     with uninterruptible():  # Else a statement_timeout that is too short could not be lengthened again.
         duck.execute(context.connections.gateway, repeated, [context.own_settings])
-        context.connections.repeat_on_shards(VARIABLE, repeated, [context.own_settings])
+        context.connections.apply_to_shards(VARIABLE, repeated, [context.own_settings])
 
 
 def _seconds(name: str, value: str) -> float | None:

@@ -108,7 +108,7 @@ _NOT_COMMITTED = Notice(
 )
 
 
-_NOT_UNDONE = Notice(
+_NOT_ROLLED_BACK = Notice(
     "writes to attached databases were not rolled back because they are not part of the transaction",
     sqlstate="01000",
     severity="WARNING",
@@ -121,7 +121,7 @@ def _end(context: Context, chain: bool, verb: str) -> Result:
     If the transaction was aborted externally, the client may not have seen the error yet, so COMMIT raises it.
     """
     transactions = context.connections.transactions
-    transaction = _open_transaction(context, verb)
+    transaction = _require_transaction(context, verb)
     if verb == "ROLLBACK" or transaction.failure is not None:
         transactions.roll_back()
         if verb == "COMMIT" and transaction.failure is not None:
@@ -133,10 +133,10 @@ def _end(context: Context, chain: bool, verb: str) -> Result:
             context.notices.append(_NOT_COMMITTED)
     if (
         tag == "ROLLBACK"
-        and transactions.beside.has_attached_writes
+        and transactions.undo_log.has_attached_writes
         and transaction.isolation is not Isolation.REPEATABLE_READ
     ):
-        context.notices.append(_NOT_UNDONE)
+        context.notices.append(_NOT_ROLLED_BACK)
     if chain:
         transactions.begin(transaction.isolation, read_only=transaction.read_only, waits=False)
     return Result((), tag)
@@ -145,13 +145,13 @@ def _end(context: Context, chain: bool, verb: str) -> Result:
 def prepare(context: Context, name: str) -> Task[Result]:
     """Run PREPARE TRANSACTION. A failed transaction is rolled back, as by COMMIT."""
     transactions, verb = context.connections.transactions, "PREPARE TRANSACTION"
-    transaction = _open_transaction(context, verb)
+    transaction = _require_transaction(context, verb)
     if transaction.failure is not None:
         transactions.roll_back()
         raise transaction.failure
     if transaction.state is State.ACTIVE:
         context.gateway.transactions.check_accepts_writes(transaction)
-        yield from _expect_prepared(context.gateway)
+        yield from _enable_prepared(context.gateway)
     client = context.client
     if (yield from transactions.preparer.prepare(name, Owner(client.user, client.identity))):
         return Result((), verb)
@@ -159,7 +159,7 @@ def prepare(context: Context, name: str) -> Task[Result]:
     return Result((), "ROLLBACK")
 
 
-def _expect_prepared(gateway: Gateway) -> Task[None]:
+def _enable_prepared(gateway: Gateway) -> Task[None]:
     """Record in the catalog, once, that the shards may have prepared transactions. Raises errors.Error."""
     if not gateway.catalog.prepares:
         yield BLOCKING
@@ -197,7 +197,7 @@ def may_end(context: Context, owner: Owner | None) -> bool:
 def _savepoint(context: Context, statement: Savepoint | Release | RollbackTo) -> Result:
     """Run SAVEPOINT, RELEASE or ROLLBACK TO in the open transaction block."""
     transactions = context.connections.transactions
-    transaction = _open_transaction(context, _VERBS[type(statement)])
+    transaction = _require_transaction(context, _VERBS[type(statement)])
     if not transaction.is_open:
         transactions.check_usable()
     match statement:
@@ -208,7 +208,7 @@ def _savepoint(context: Context, statement: Savepoint | Release | RollbackTo) ->
             return Result((), "ROLLBACK")
         case Savepoint(name):
             transactions.check_usable()
-            _check_takes_savepoint(context, transaction)
+            _check_savepoint_allowed(context, transaction)
             transactions.savepoint(name)
             return Result((), "SAVEPOINT")
         case Release(name):
@@ -217,7 +217,7 @@ def _savepoint(context: Context, statement: Savepoint | Release | RollbackTo) ->
             return Result((), "RELEASE")
 
 
-def _check_takes_savepoint(context: Context, transaction: Transaction) -> None:
+def _check_savepoint_allowed(context: Context, transaction: Transaction) -> None:
     """Reject a savepoint if ROLLBACK TO would lose temporary rows, as it replaces REPEATABLE READ snapshots."""
     if transaction.isolation is Isolation.REPEATABLE_READ and context.temporaries:
         raise NotSupportedError(
@@ -228,7 +228,7 @@ def _check_takes_savepoint(context: Context, transaction: Transaction) -> None:
 
 def _set_transaction(context: Context, modes: Modes) -> Result:
     """Run SET TRANSACTION, which must precede the first query unless it only sets READ ONLY."""
-    transaction = _open_transaction(context, "SET TRANSACTION")
+    transaction = _require_transaction(context, "SET TRANSACTION")
     weaker = modes.isolation not in (None, transaction.isolation) or modes.read_only is False
     if weaker and context.connections.transactions.has_looked:
         raise ProgrammingError(
@@ -268,12 +268,12 @@ def _set_constraints(context: Context, names: tuple[str, ...], *, deferred: bool
     transactions = context.connections.transactions
     if transactions.explicit is not None:
         transactions.check_usable()
-        transactions.snapshots.let_go()
+        transactions.snapshots.release_held()
         transactions.keys.set_modes(names, deferred=deferred)
     return Result((), "SET CONSTRAINTS")
 
 
-def _open_transaction(context: Context, verb: str) -> Transaction:
+def _require_transaction(context: Context, verb: str) -> Transaction:
     """Return the open transaction block. Raises ProgrammingError (25P01) if there is none."""
     transaction = context.connections.transactions.explicit
     if transaction is None:
@@ -298,8 +298,8 @@ def data_version(context: Context) -> Result:
 
 def release_commits(context: Context) -> Result:
     """End the session's HOLD COMMITS pause, and return a row that says whether no commit has begun during it."""
-    held, context.held_commits = context.held_commits, None
-    is_whole = held is not None and context.gateway.transactions.holds.let_go(held)
+    held, context.commit_pause = context.commit_pause, None
+    is_whole = held is not None and context.gateway.transactions.holds.release_held(held)
     return Result((Column("is_whole", "BOOLEAN"),), "HOLD COMMITS", rows=[(is_whole,)])
 
 
@@ -308,7 +308,7 @@ def _hold_commits(context: Context, duration_s: float) -> Result:
 
     The result lists the prepared transactions, which may end at any time. Raises errors.Error.
     """
-    transactions, held = context.connections.transactions, context.held_commits
+    transactions, held = context.connections.transactions, context.commit_pause
     holds = transactions.shared.holds
     access = context.gateway.access
     if access.has_users and not access.is_unrestricted(context.client):
@@ -325,9 +325,9 @@ def _hold_commits(context: Context, duration_s: float) -> Result:
         )
     if isinstance(context.request, Snapshot) and not context.request.pause_ms:
         release_commits(context)
-        context.held_commits = holds.watch()
+        context.commit_pause = holds.watch()
     elif held is None:
-        context.held_commits = holds.hold(duration_s)
+        context.commit_pause = holds.hold(duration_s)
     elif not holds.renew(held, duration_s) and isinstance(context.request, Snapshot):
         raise LockTimeoutError("could not take a snapshot before the pause of commits ended")
     is_for_fragments = Hint.PLANNED in context.request.hints
@@ -355,23 +355,23 @@ def _hold_commits(context: Context, duration_s: float) -> Result:
 def _hold_snapshot(context: Context, *, is_on: bool, is_for_fragments: bool) -> Result:
     """Run HOLD SNAPSHOT, which pins the open transaction's queries to the current commits. Raises errors.Error."""
     transactions, verb = context.connections.transactions, "HOLD SNAPSHOT"
-    transaction = _open_transaction(context, verb)
+    transaction = _require_transaction(context, verb)
     transactions.check_usable()
     if not is_on:
-        transactions.snapshots.let_go()
+        transactions.snapshots.release_held()
     elif transaction.isolation is Isolation.REPEATABLE_READ and transactions.shared.is_tied_to_node(
         transaction
     ):
-        raise snapshot_under_locks()
+        raise snapshot_with_locks_error()
     elif transaction.isolation is not Isolation.SERIALIZABLE:
         # SERIALIZABLE protects its reads with locks instead.
         transactions.lock_tables(reads=True)
         transactions.write_sets.spill()
-        transactions.snapshots.hold_now(transaction, is_gateway_only=is_for_fragments)
+        transactions.snapshots.hold_new_snapshot(transaction, is_gateway_only=is_for_fragments)
     return Result((), verb)
 
 
-def snapshot_under_locks() -> ProgrammingError:
+def snapshot_with_locks_error() -> ProgrammingError:
     """Return the error for a HOLD SNAPSHOT that would replace the snapshot on which locks were taken."""
     return ProgrammingError(
         "HOLD SNAPSHOT cannot run in a REPEATABLE READ transaction that holds locks",

@@ -23,13 +23,13 @@ def truncate(context: Context, statement: Statement, parameters: Parameters) -> 
     In a transaction, the next statement sees the restarted sequences, and ROLLBACK undoes that.
     """
     if not statement.restarts_identity:
-        return changes.change(context, statement, parameters)
+        return changes.run_write(context, statement, parameters)
     from ..executor.dml.dml import truncated_tables  # Imported lazily: it needs the planner.
 
     gateway = context.gateway
     tables = truncated_tables(gateway, statement)
     if context.connections.transactions.explicit is None:
-        result = changes.change(context, statement, parameters)
+        result = changes.run_write(context, statement, parameters)
         # A sequence that cannot be restarted continues, which only leaves a gap.
         with gateway.write_lock, suppress(Error):
             _restart_identity(context, tables)
@@ -41,7 +41,7 @@ def truncate(context: Context, statement: Statement, parameters: Parameters) -> 
             context, Statement(f"ALTER SEQUENCE {quote_identifier(sequences[0].name)} RESTART")
         ):
             _restart_identity(context, tables)
-    return changes.change(context, statement, parameters)
+    return changes.run_write(context, statement, parameters)
 
 
 def _restart_identity(context: Context, tables: Sequence[Table]) -> None:

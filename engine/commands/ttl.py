@@ -12,12 +12,12 @@ from ..catalog.capture import Key, rollups_of
 from ..catalog.model import Table
 from ..catalog.table_options import TableOptions
 from ..errors import OperationalError, ProgrammingError
-from ..executor.derived_tables import ROLLING_UP, check_expiry_is_counted
+from ..executor.derived_tables import ROLLUP_ALIAS, check_expiry_is_counted
 from ..gateway.shards.names import user_table
 from ..parser.edits import Edit, edited
 from ..parser.mentions import references_in
 from ..parser.references import ReferenceKind
-from ..storage.settings import BASELINE, deviating, without_time
+from ..storage.settings import BASELINE, current_overrides, without_time
 from ..types import quote_identifier, quote_string
 
 if TYPE_CHECKING:
@@ -55,7 +55,7 @@ def expire(
             and found.key == table.key
         )
         session.execute(
-            f"INSERT INTO {_name(key)} SELECT * FROM ({edited(rollup.rollup_query, edits)}\n) AS {ROLLING_UP}"
+            f"INSERT INTO {_name(key)} SELECT * FROM ({edited(rollup.rollup_query, edits)}\n) AS {ROLLUP_ALIAS}"
         )
     count = session.execute(f"DELETE FROM {name} WHERE {condition}").rowcount
     if rollups_of(gateway.catalog, table.key) != rollups:
@@ -84,7 +84,7 @@ def _configure(gateway: Gateway, session: PrimarySession) -> None:
     """Set a TTL job's session to the default settings, and to fail rather than miss rows that a policy hides."""
     session.execute("SET row_security = off")
     with gateway.internal_connection(about_rows=False) as connection:
-        changed = without_time(deviating(connection))
+        changed = without_time(current_overrides(connection))
     for name, _ in changed:
         session.execute(f"SET SESSION {name} = {quote_string(BASELINE[name])}")
 
@@ -118,7 +118,7 @@ def _merge_if_doubled(gateway: Gateway, session: PrimarySession, key: Key, rollu
     if size < 2 * sizes.get(key, 0) + _MIN_UNMERGED_ROWS:
         return
     session.execute(f"LOCK TABLE {name}")
-    merged = f"SELECT {rollup.rollup_merge}\nFROM {name} AS {ROLLING_UP} GROUP BY ALL"
+    merged = f"SELECT {rollup.rollup_merge}\nFROM {name} AS {ROLLUP_ALIAS} GROUP BY ALL"
     session.execute(f"CREATE OR REPLACE TEMP TABLE {_MERGED} AS {merged}")
     session.execute(f"DELETE FROM {name}")
     sizes[key] = session.execute(f"INSERT INTO {name} FROM {_MERGED}").rowcount

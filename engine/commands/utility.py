@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from ..admin.system_tables.population import fill_list, fill_system_tables
+from ..admin.system_tables.population import fill_system_table, fill_system_tables
 from ..errors import Notice, ProgrammingError
 from ..executor.context import Context
 from ..executor.prepared_statements import deallocate, prepare, run_prepared
@@ -17,7 +17,7 @@ from ..gateway.results.result import Result, columns_of
 from ..parser.classify import LIVE_LISTS, StatementKind
 from ..parser.copy_to import parse_copy_to
 from ..parser.maintenance import Maintenance
-from ..parser.show import parse_shown_list
+from ..parser.show import parse_system_table_show
 from ..parser.statement import Statement
 from ..storage import duck
 from ..transactions.compaction.service import Request
@@ -32,14 +32,14 @@ def gateway_statement(context: Context, statement: Statement, parameters: Parame
         paths.check_is_not_current(context, statement)
         context.gateway.has_foreign_functions = True
     if statement.kind is StatementKind.COPY_TO:
-        from .files.parquet_output import copy_exactly  # Imported lazily: most sessions write no files.
+        from .files.parquet_output import copy_losslessly  # Imported lazily: most sessions write no files.
 
         sql = with_rowids(context, sql)
         parts = parse_copy_to(sql)
         with single_stream_scans_for(
             context.gateway, context.connections, "" if parts is None else parts.query, parameters
         ):
-            return copy_exactly(
+            return copy_losslessly(
                 context, sql, parameters, lambda text, used: _run(context, statement.with_text(text), used)
             )
     return _run(context, statement, parameters)
@@ -60,7 +60,7 @@ def _run(context: Context, statement: Statement, parameters: Parameters) -> Resu
 
 def show_catalog(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run a SHOW as a query on its system table, such as `SHOW SHARDS WHERE …` on `duckraft.shards`."""
-    shown = parse_shown_list(statement)
+    shown = parse_system_table_show(statement)
     name, start = shown.name, shown.rest_start
     gateway = context.gateway
     if shown.table and gateway.find_listed(shown.table) is None:
@@ -76,7 +76,7 @@ def show_catalog(context: Context, statement: Statement, parameters: Parameters)
         connection = execute(context.connections.gateway, query, parameters)
         return Result(columns_of(connection), "SHOW", source=connection)
     # Use a separate connection, since the session's may have a snapshot from the start of its transaction.
-    fill_list(context.gateway, name)
+    fill_system_table(context.gateway, name)
     with context.connections.reader(None) as connection:
         execute(connection, query, parameters)
         columns = columns_of(connection)
@@ -126,7 +126,7 @@ def _maintain_table(
         )
     if parsed.verb != "OPTIMIZE":
         with context.gateway.write_lock:
-            for number in table.homes:
+            for number in table.shard_numbers:
                 duck.execute(context.connections.shard(number), statement.text, parameters)
     if parsed.verb in ("VACUUM", "OPTIMIZE"):
         _compact(context, {table.key}, parsed.verb)

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from .connection import Connection
 
-_FEW_ROWS = 2048
+_MIN_CHUNK_ROWS = 2048
 """Batches below DuckDB's vector size are combined first, which makes ten-row batches four times faster to read."""
 
 
@@ -27,7 +27,7 @@ class Appender:
     def __init__(self, connection: Connection, table: str, columns: Sequence[str] | None) -> None:
         self._connection = connection
         listed = ", ".join(map(quote_identifier, columns or connection.table(table).columns))
-        self._width = len(snippets.listed(listed))
+        self._width = len(snippets.split_list(listed))
         self._insert = f"INSERT INTO {snippets.quoted(table)} ({listed})"
         self._waiting: list[tuple[Any, ...] | pa.Table] = []
 
@@ -76,7 +76,7 @@ class Appender:
                 if isinstance(run[0], tuple):
                     connection.executemany(f"{self._insert} VALUES ({', '.join('?' * self._width)})", run)
                 else:
-                    connection._runner.fill(self._insert, _joined(run))
+                    connection._runner.fill(self._insert, _concatenate(run))
         self.clear()
 
     def clear(self) -> None:
@@ -96,12 +96,12 @@ def _schema(waiting: tuple[Any, ...] | pa.Table) -> pa.Schema | None:
     return None if isinstance(waiting, tuple) else waiting.schema
 
 
-def _joined(tables: Sequence[pa.Table]) -> pa.Table:
+def _concatenate(tables: Sequence[pa.Table]) -> pa.Table:
     """Concatenate tables of the same schema, combining small chunks."""
     import pyarrow as pa
 
     table = pa.concat_tables(tables)
-    if table.num_rows < _FEW_ROWS * table.column(0).num_chunks:
+    if table.num_rows < _MIN_CHUNK_ROWS * table.column(0).num_chunks:
         with suppress(pa.ArrowException):  # Not all dictionaries can be unified.
             return table.combine_chunks()
     return table

@@ -27,12 +27,12 @@ from ..gateway.results.result import Result
 from ..session import Session
 from ..types import Parameters
 from .calls import Calls
-from .cursor import Cursor, described
+from .cursor import Cursor, describe_result
 from .duckdb_methods import DuckDBMethods
 from .exceptions import with_duckdb_class
 from .fetch_methods import FetchMethods
 from .progress_monitor import ProgressMonitor, is_interactive
-from .relations.materialized import with_rows
+from .relations.materialized import with_status_column
 from .runner import Message, Runner
 from .sessions import AnyDatabase, AnySession
 from .shared_databases import DatabaseHandle
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from .sink import OnConflict, Sink
     from .subscriptions import Subscription
 
-_SHARES_OF_RESULTS: WeakKeyDictionary[Result, DatabaseHandle] = WeakKeyDictionary()
+_RESULT_HANDLES: WeakKeyDictionary[Result, DatabaseHandle] = WeakKeyDictionary()
 """A streaming result keeps its database open, since an Arrow reader can outlive a garbage-collected connection."""
 
 
@@ -115,7 +115,7 @@ class Connection(DuckDBMethods, FetchMethods):
     @property
     def description(self) -> list[Description] | None:
         """Return the DB-API column descriptions of the last `execute`, or None if it has no result set."""
-        return described(self._last)
+        return describe_result(self._last)
 
     @property
     def rowcount(self) -> int:
@@ -245,9 +245,11 @@ class Connection(DuckDBMethods, FetchMethods):
         to a lost server.
         """
         from ..parser.subscribe import Subscribe
-        from .subscriptions import Subscription, names_in  # Imported lazily: few programs subscribe.
+        from .subscriptions import Subscription, parse_table_names  # Imported lazily: few programs subscribe.
 
-        return Subscription(self, Subscribe(names_in([table, *more]), after, snapshot, until_now), patience_s)
+        return Subscription(
+            self, Subscribe(parse_table_names([table, *more]), after, snapshot, until_now), patience_s
+        )
 
     def close(self) -> None:
         """Roll back and close the session, and close the database unless another `connect` shares it.
@@ -304,7 +306,7 @@ class Connection(DuckDBMethods, FetchMethods):
             raise ProgrammingError(
                 "no result to fetch: the last statement was not run with execute()", sqlstate="24000"
             )
-        self._last = with_rows(self._last)
+        self._last = with_status_column(self._last)
         return self._last
 
     def _run(
@@ -324,7 +326,7 @@ class Connection(DuckDBMethods, FetchMethods):
             self._last = None  # Otherwise the session would buffer rows that will never be read.
             result = self._runner.run(sql, parameters, messages, frames, arrow)
             if result.streaming and isinstance(self._database, DatabaseHandle):
-                _SHARES_OF_RESULTS[result] = self._database
+                _RESULT_HANDLES[result] = self._database
             return result
 
     @contextmanager

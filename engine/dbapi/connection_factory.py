@@ -52,9 +52,9 @@ def connect(
     """
     if path is not None and database is not None:
         raise InvalidInputException("cannot specify both path and database")
-    place = path if database is None else database
+    location = path if database is None else database
     options: dict[str, Any] = {"shards": shards, "threads": threads, "memory_limit": memory_limit}
-    if place == DEFAULT:
+    if location == DEFAULT:
         if read_only or config or not autocommit or any(options.values()):
             raise InvalidInputException("the default connection takes no options")
         return default_connection()
@@ -65,7 +65,7 @@ def connect(
             int(value) if _OPEN_OPTIONS[name] == "threads" and str(value).isdigit() else value
         )
     try:
-        opened = _opened(place, options, must_be_there=_is_read_only(read_only, settings))
+        opened = _open_database(location, options, must_be_there=_is_read_only(read_only, settings))
     except Error as error:
         raise with_duckdb_class(error) from error.__cause__
     return connection_to(opened, read_only, settings, autocommit=autocommit)
@@ -97,20 +97,22 @@ def _is_read_only(read_only: bool, settings: Mapping[str, Any]) -> bool:
     return read_only or mode == "read_only"
 
 
-def _opened(place: str | Path | None, options: Mapping[str, Any], *, must_be_there: bool) -> AnyDatabase:
+def _open_database(
+    location: str | Path | None, options: Mapping[str, Any], *, must_be_there: bool
+) -> AnyDatabase:
     """Open a private in-memory database, or return a shared handle to a directory or `:memory:name`.
 
     With `must_be_there`, a missing or empty directory raises OperationalError.
     """
-    if place is None or str(place) == IN_MEMORY:
+    if location is None or str(location) == IN_MEMORY:
         return Database.open(None, **options)
-    if must_be_there and not str(place).startswith(IN_MEMORY) and not any(Path(place).glob("*")):
+    if must_be_there and not str(location).startswith(IN_MEMORY) and not any(Path(location).glob("*")):
         raise OperationalError(
-            f"cannot open {place} read-only: the database does not exist",
+            f"cannot open {location} read-only: the database does not exist",
             sqlstate="58P01",
             hint="Omit read_only to create a new database.",
         )
-    return DatabaseHandle(place, options)
+    return DatabaseHandle(location, options)
 
 
 def default_connection() -> Connection:

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from .connection import Connection
 
 
-def described(result: Result | None) -> list[Description] | None:
+def describe_result(result: Result | None) -> list[Description] | None:
     """Return the PEP 249 description of a result, or None if it has no columns."""
     if result is None or not result.columns:
         return None
@@ -71,7 +71,7 @@ class Cursor(FetchMethods):
     @property
     def description(self) -> list[Description] | None:
         """Return the result columns of the last statement, or None if it had no result set."""
-        return described(self._result)
+        return describe_result(self._result)
 
     @property
     def rowcount(self) -> int:
@@ -86,7 +86,7 @@ class Cursor(FetchMethods):
         """
         self._check_open()
         self._end()
-        self._hold(self.connection._run(sql, parameters, self.messages))
+        self._set_result(self.connection._run(sql, parameters, self.messages))
         return self
 
     def executemany(self, sql: str, seq_of_parameters: Iterable[Parameters]) -> Cursor:
@@ -97,7 +97,7 @@ class Cursor(FetchMethods):
         self._check_open()
         self._end()
         with self.connection._between_statements():
-            self._hold(self.connection._runner.run_many(sql, seq_of_parameters, self.messages))
+            self._set_result(self.connection._runner.run_many(sql, seq_of_parameters, self.messages))
         return self
 
     def adbc_ingest(
@@ -157,7 +157,7 @@ class Cursor(FetchMethods):
         """Return the connection's context manager that serializes calls and translates their errors."""
         return self.connection._calls
 
-    def _hold(self, result: Result) -> None:
+    def _set_result(self, result: Result) -> None:
         """Make a result the cursor's current one, and the connection's too if its `execute` made this cursor."""
         self._result = result
         if self._is_own:

@@ -96,7 +96,9 @@ class DuckDBMethods(Sources):
 
     def sqltype(self, type_str: str) -> DuckDBPyType:
         """Return the type with this name, which may have been defined with CREATE TYPE."""
-        described = self._self.cursor().execute(f"DESCRIBE SELECT CAST(NULL AS {snippets.checked(type_str)})")
+        described = self._self.cursor().execute(
+            f"DESCRIBE SELECT CAST(NULL AS {snippets.checked_fragment(type_str)})"
+        )
         return type_constructors.sqltype(described.fetchall()[0][1])
 
     def checkpoint(self) -> Connection:

@@ -86,7 +86,7 @@ SyntaxException = ParserException
 InvalidTypeException = BinderException
 HTTPException = SerializationException = ResourceInUseException = IOException
 
-_NAMES: tuple[tuple[type, str, str], ...] = (
+_CLASS_RULES: tuple[tuple[type, str, str], ...] = (
     (BinderException, "42P01|42601", r'Referenced table "|table .* has \d+ columns but'),
     (ParserException, "42601", ""),
     (CatalogException, "42883", ".* does not exist"),
@@ -109,14 +109,14 @@ _NAMES: tuple[tuple[type, str, str], ...] = (
     (ConnectionException, "08", ""),
 )
 """The first class applies whose base the error has, and whose patterns match the start of SQLSTATE and message."""
-_NAMED = tuple({kind for kind, _, _ in _NAMES})
+_DUCKDB_CLASSES = tuple({kind for kind, _, _ in _CLASS_RULES})
 
 
 def with_duckdb_class(error: Error) -> Error:
     """Make an error also an instance of DuckDB's corresponding class, in place, and return it."""
-    if isinstance(error, _NAMED):
+    if isinstance(error, _DUCKDB_CLASSES):
         return error
-    for kind, sqlstate, message in _NAMES:
+    for kind, sqlstate, message in _CLASS_RULES:
         fits = isinstance(error, kind.__bases__) and re.match(sqlstate, error.sqlstate)
         if fits and re.match(message, error.message):
             own: type = type(error)
@@ -126,18 +126,18 @@ def with_duckdb_class(error: Error) -> Error:
 
 
 @cache
-def _combined_class(theirs: type, own: type) -> Any:
+def _combined_class(duckdb_class: type, own: type) -> Any:
     """Return an exception class that inherits from both DuckDB's and duckraft's. A new one has the latter's name."""
-    if issubclass(theirs, own):
-        return theirs
+    if issubclass(duckdb_class, own):
+        return duckdb_class
 
     def reduce(error: Error) -> tuple[Any, ...]:
-        return _unpickled, (theirs, own, error.args), vars(error)
+        return _unpickled, (duckdb_class, own, error.args), vars(error)
 
-    return type(own.__name__, (own, theirs), {"__module__": own.__module__, "__reduce__": reduce})
+    return type(own.__name__, (own, duckdb_class), {"__module__": own.__module__, "__reduce__": reduce})
 
 
-def _unpickled(theirs: type, own: type, args: tuple[Any, ...]) -> Error:
+def _unpickled(duckdb_class: type, own: type, args: tuple[Any, ...]) -> Error:
     """Rebuild a pickled error whose class combines DuckDB's exception class with duckraft's."""
-    error: Error = _combined_class(theirs, own)(*args)
+    error: Error = _combined_class(duckdb_class, own)(*args)
     return error

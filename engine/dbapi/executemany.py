@@ -15,10 +15,10 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from ..errors import ProgrammingError
-from ..executor.dml.insert_batches import as_lists, counts_statements, from_arrow
+from ..executor.dml.insert_batches import from_arrow, has_statement_trigger, multirow_inserts
 from ..lazy import dataclass
 from ..parser.edits import without_comments
-from ..parser.value_rows import rows_in
+from ..parser.value_rows import parse_value_rows
 from ..session import Session
 from ..types import Parameters
 
@@ -27,12 +27,12 @@ if TYPE_CHECKING:
 
     from ..gateway.results.result import Result
 
-_LISTED_ROWS = 500
-_FEW_ROWS = 64
-_FEW_CHARACTERS = 6_000
+_ROWS_PER_VALUES_LIST = 500
+_SMALL_BATCH_ROWS = 64
+_SMALL_BATCH_CHARS = 6_000
 """Up to this size, a parameter list commits faster than Arrow."""
 
-_PLAIN = frozenset(
+_ARROW_SAFE_TYPES = frozenset(
     {int, float, str, bool, bytes, decimal.Decimal, datetime.date, datetime.time, datetime.datetime}
 )
 """Values of these types get the same DuckDB type through Arrow as through a parameter."""
@@ -57,10 +57,10 @@ def run_many(session: Any, sql: str, sets: Sequence[Parameters], *, is_atomic: b
     if is_atomic or (
         len(statements) == 1 and "RETURNING" not in sql.upper()
     ):  # Rows from RETURNING would be rejected only after the commit.
-        return sum(_changed(_run(session, one)) for one in statements)
+        return sum(_affected_rows(_run(session, one)) for one in statements)
     session.execute("BEGIN")
     try:
-        count = sum(_changed(_run(session, one)) for one in statements)
+        count = sum(_affected_rows(_run(session, one)) for one in statements)
     except BaseException:
         if session.in_transaction:
             session.execute("ROLLBACK")
@@ -81,24 +81,24 @@ def _run(session: Any, one: _Statement) -> Result:
 
 def _statements(session: Any, sql: str, sets: Sequence[Parameters]) -> list[_Statement]:
     """Combine the parameter sets of a plain INSERT into bulk inserts, or else return one statement per set."""
-    insert = rows_in(without_comments(sql)) if len(sets) > 1 else None
+    insert = parse_value_rows(without_comments(sql)) if len(sets) > 1 else None
     width = len(insert.values) if insert and insert.are_parameters and not any(insert.casts) else 0
-    rows = _uniform(sets, width)
+    rows = _uniform_rows(sets, width)
     # Only a database in this process can be asked about its triggers without a round trip.
     if (
         not insert
         or not rows
-        or (isinstance(session, Session) and counts_statements(session.context, insert.parts))
+        or (isinstance(session, Session) and has_statement_trigger(session.context, insert.parts))
     ):
         return [_Statement(sql, parameters) for parameters in sets]
-    is_short = len(rows) <= _FEW_ROWS and len(rows) * 3 * width < _FEW_CHARACTERS
+    is_short = len(rows) <= _SMALL_BATCH_ROWS and len(rows) * 3 * width < _SMALL_BATCH_CHARS
     reader = _as_arrow(rows) if isinstance(session, Session) and not is_short else None
     if reader is not None:
         return [_Statement(from_arrow(insert.into), None, reader)]
-    return [_Statement(*one) for one in as_lists(insert.into, rows, _LISTED_ROWS)]
+    return [_Statement(*one) for one in multirow_inserts(insert.into, rows, _ROWS_PER_VALUES_LIST)]
 
 
-def _changed(result: Result) -> int:
+def _affected_rows(result: Result) -> int:
     """Return how many rows a statement changed, at least 0. Raises ProgrammingError if it returns rows."""
     if result.columns:
         result.close()
@@ -108,7 +108,7 @@ def _changed(result: Result) -> int:
     return max(result.rowcount, 0)
 
 
-def _uniform(sets: Sequence[Parameters], width: int) -> list[Sequence[Any]]:
+def _uniform_rows(sets: Sequence[Parameters], width: int) -> list[Sequence[Any]]:
     """Return parameter sets as rows if each has `width` values and each column one scalar type, else []."""
     if not width:
         return []
@@ -123,7 +123,7 @@ def _uniform(sets: Sequence[Parameters], width: int) -> list[Sequence[Any]]:
                 if getattr(value, "tzinfo", None) is not None:
                     return []
         rows.append(values)
-    return rows if all(len(kind) <= 1 and kind <= _PLAIN for kind in kinds) else []
+    return rows if all(len(kind) <= 1 and kind <= _ARROW_SAFE_TYPES for kind in kinds) else []
 
 
 def _as_arrow(rows: Sequence[Sequence[Any]]) -> pa.RecordBatchReader | None:

@@ -37,11 +37,11 @@ Frames = Mapping[str, Any]
 
 NO_ROWS = " WITH NO DATA"
 _DESCRIBES = re.compile(r"(?i)\s*describe\b")
-_NAMED = """
+_TABLE_EXISTS_SQL = """
 SELECT 1 FROM information_schema.tables WHERE lower(table_name) = lower(?)
 AND (table_catalog = 'temp' OR (table_catalog = current_database() AND table_schema = current_schema()))
 """
-_AS_TEXTS = re.compile(
+_TYPES_SENT_AS_TEXT = re.compile(
     r"""("(?:[^"]|"")*"|'(?:[^']|'')*')|\b(?:BIT|BIGNUM|TIME WITH TIME ZONE|VARIANT|GEOMETRY)(?=[\[,)]|$)"""
 )
 """This pattern matches the types that a server does not accept as Arrow."""
@@ -63,7 +63,7 @@ class FrameRegistry:
 
     def capture(self, sql: str) -> dict[str, Any]:
         """Return, by name, the Python DataFrames and lazy relations that SQL reads as tables. Raises errors.Error."""
-        found = variables.named_in(sql)
+        found = variables.referenced_variables(sql)
         if not (found or self.relations or self._view_frames):
             return found
         names = variables.sources(sql)
@@ -71,10 +71,10 @@ class FrameRegistry:
             view_frames = self._view_frames.get(folded(name), {})
             found = {**view_frames, **variables.caller_variables(view_frames), **found}
         if found:
-            self.take_back()
+            self.drop_exposed()
             free = self._session.undefined(list(found))
             found = {name: found[name] for name in free if folded(name) not in self.relations}
-            _check_differ(found)
+            _check_distinct_names(found)
         return found | {
             name: self.relations[folded(name)].relation for name in names if folded(name) in self.relations
         }
@@ -86,21 +86,21 @@ class FrameRegistry:
         """
         statement = Statement(sql)
         _reject_stored_sql(statement, frames)
-        _check_differ(frames)
+        _check_distinct_names(frames)
         made = folded((name_of_target(sql) or ("",))[-1]) if statement.is_temporary else None
         has_rows = _DESCRIBES.match(sql) is None and not sql.endswith(NO_ROWS)
         for name, frame in frames.items():
-            place = name
+            exposed_name = name
             if folded(name) == made:
-                place = f"{name} of the caller"
-                sql = _reading_as(statement, name, place)
-            self.lent[place] = self._is_copied(frame)
-            self._place(place, frame, has_rows=has_rows)
+                exposed_name = f"{name} of the caller"
+                sql = _with_renamed_source(statement, name, exposed_name)
+            self.lent[exposed_name] = self._is_copied(frame)
+            self._expose_frame(exposed_name, frame, has_rows=has_rows)
         if made is not None and statement.object_kind == "VIEW":
             self._view_frames[made] = frames
         return sql
 
-    def take_back(self) -> None:
+    def drop_exposed(self) -> None:
         """Drop the temporary views and tables of the last statement's DataFrames, unless its transaction failed."""
         while self.lent and self._session.transaction_state != "failed":
             name, is_copy = next(iter(self.lent.items()))
@@ -110,19 +110,23 @@ class FrameRegistry:
     def register(self, name: str, frame: object) -> None:
         """Make a DataFrame, Arrow object or lazy relation readable in SQL under a name. Raises errors.Error."""
         if not (variables.is_relation(frame) or variables.is_frame(frame)):
-            raise no_frame(frame)
+            raise not_a_frame_error(frame)
         self.unregister(name)
         if variables.is_relation(frame):
             self.relations[folded(name)] = Registered(frame, is_view=False)
         else:
-            self._place(name, frame)
+            self._expose_frame(name, frame)
             self._registered[folded(name)] = self._is_copied(frame)
 
     def create_view(self, name: str, relation: object, *, replace: bool) -> None:
         """Register a relation as a view, refusing to shadow a database object. Raises errors.Error."""
-        self.take_back()
+        self.drop_exposed()
         is_registered = folded(name) in self.relations or folded(name) in self._registered
-        is_taken = not replace if is_registered else bool(self._session.execute(_NAMED, [name]).fetchall())
+        is_taken = (
+            not replace
+            if is_registered
+            else bool(self._session.execute(_TABLE_EXISTS_SQL, [name]).fetchall())
+        )
         if is_taken:
             raise ProgrammingError(
                 f'a table or view "{name}" already exists',
@@ -135,7 +139,7 @@ class FrameRegistry:
 
     def unregister(self, name: str) -> None:
         """Remove the DataFrame or relation that is registered under a name, if any. Raises errors.Error."""
-        self.take_back()
+        self.drop_exposed()
         self.relations.pop(folded(name), None)
         if folded(name) in self._registered:
             self._remove(name, is_copy=self._registered[folded(name)])
@@ -145,7 +149,7 @@ class FrameRegistry:
         """Return whether a DataFrame must be copied to a temporary table: it is a stream, or the session is remote."""
         return not (isinstance(self._session, Session) and variables.can_be_read_again(frame))
 
-    def _place(self, name: str, frame: object, *, has_rows: bool = True) -> None:
+    def _expose_frame(self, name: str, frame: object, *, has_rows: bool = True) -> None:
         """Expose a DataFrame to the session under a name, as a view if possible and else as a temporary copy."""
         if isinstance(self._session, Session) and not self._is_copied(frame):
             self._session.borrow(name, frame)
@@ -162,7 +166,7 @@ class FrameRegistry:
             self._session.take_notices()
 
 
-def no_frame(value: object) -> ProgrammingError:
+def not_a_frame_error(value: object) -> ProgrammingError:
     """Return the error for a value that cannot be read as a table."""
     return ProgrammingError(
         f"cannot read an object of type {type(value).__name__} as a table",
@@ -171,7 +175,7 @@ def no_frame(value: object) -> ProgrammingError:
     )
 
 
-def _check_differ(frames: Frames) -> None:
+def _check_distinct_names(frames: Frames) -> None:
     """Raise ProgrammingError (42710) if the names of two DataFrames differ only in case."""
     names = list(map(folded, frames))
     if alike := [name for name in frames if names.count(folded(name)) > 1]:
@@ -201,11 +205,11 @@ def _reject_stored_sql(statement: Statement, frames: Frames) -> None:
         )
 
 
-def _reading_as(statement: Statement, name: str, place: str) -> str:
-    """Return the SQL of a CREATE TEMP TABLE named like its source DataFrame, changed to read that as `place`."""
+def _with_renamed_source(statement: Statement, name: str, exposed_name: str) -> str:
+    """Return the SQL of a CREATE TEMP TABLE named like its source DataFrame, changed to read that as `exposed_name`."""
     text, parts = statement.text, statement.create_table
     query = parts.query or ""
-    named = f"WITH {quote_identifier(name)} AS (FROM {quote_identifier(place)}) FROM ({query}\n)"
+    named = f"WITH {quote_identifier(name)} AS (FROM {quote_identifier(exposed_name)}) FROM ({query}\n)"
     return f"{text[: parts.query_start]}{named}{text[parts.query_start + len(query) :]}"
 
 
@@ -215,14 +219,15 @@ def _copy(session: AnySession, name: str, frame: Any, *, has_rows: bool) -> None
 
     if not variables.can_be_read_again(frame):
         session.set_aside()  # The stream may be a result of this same session.
-        frame = _opened(frame, has_rows=has_rows)
+        frame = _open_stream(frame, has_rows=has_rows)
     with converter() as connection:
         # Sending a string view would also send the bytes of all other strings in its buffer.
         duck.execute(connection, "SET SESSION produce_arrow_string_view = false")
         duck.register(connection, "frame", frame)
         columns = columns_of(duck.relation(connection, "FROM frame", None))
         sent = [
-            Column(one.name, _AS_TEXTS.sub(lambda part: part[1] or "VARCHAR", one.type)) for one in columns
+            Column(one.name, _TYPES_SENT_AS_TEXT.sub(lambda part: part[1] or "VARCHAR", one.type))
+            for one in columns
         ]
         query = f"SELECT {encoding_list(sent)} FROM (SELECT {_cast(columns, sent)} FROM frame)"
         query += "" if has_rows else " LIMIT 0"
@@ -234,7 +239,7 @@ def _copy(session: AnySession, name: str, frame: Any, *, has_rows: bool) -> None
             session.execute(made, None, pa.RecordBatchReader.from_batches(reader.schema, batches))
 
 
-def _opened(stream: Any, *, has_rows: bool) -> Any:
+def _open_stream(stream: Any, *, has_rows: bool) -> Any:
     """Wrap an Arrow stream so that reading its schema loses no rows.
 
     Without `has_rows`, return an empty table of that schema, and leave the stream unread.

@@ -58,14 +58,16 @@ class Functions:
                 "create_function() is only supported for an embedded database",
                 hint="Use CREATE MACRO, or apply the function to a DataFrame, for example with relation.map().",
             )
-        places = ", ".join(f"argument_{number}" for number in range(_count(function, parameters)))
+        argument_list = ", ".join(
+            f"argument_{number}" for number in range(_argument_count(function, parameters))
+        )
         types = None if parameters is None else list(parameters)
         hidden = f"python_function_{secrets.token_hex(8)}"
         owner = duck.guarded(self._session.database.gateway.instance.cursor)
         try:
             duck.guarded(lambda: owner.create_function(hidden, function, types, **options))
             self._session.execute(
-                f"CREATE TEMP MACRO {quote_identifier(name)}({places}) AS {hidden}({places})"
+                f"CREATE TEMP MACRO {quote_identifier(name)}({argument_list}) AS {hidden}({argument_list})"
             )
         except BaseException:
             owner.close()
@@ -88,7 +90,7 @@ class Functions:
                     hint="Use CREATE TEMP VIEW or CREATE TEMP MACRO, or store its results with CREATE TABLE … AS.",
                 )
 
-    def run_once(self, sql: str, result: Result) -> None:
+    def prevent_rerun(self, sql: str, result: Result) -> None:
         """Prevent a statement that may have called a function with side effects from being rerun to produce Arrow."""
         lexemes = significant(sql)
         if self.with_effects.isdisjoint(folded(lexeme.identifier) for lexeme in lexemes):
@@ -98,10 +100,10 @@ class Functions:
         elif Statement(sql).kind is StatementKind.CREATE_DEFINITION:
             self.with_effects.update(map(folded, (name_of_target(sql) or ())[-1:]))
         result.again, source = None, result.source
-        if isinstance(source, duck.Connection) and duck.is_exporting(source):
-            from ..gateway.results.arrow import waiting_rows  # Imported lazily: it needs Arrow.
+        if isinstance(source, duck.Connection) and duck.uses_client_arrow_format(source):
+            from ..gateway.results.arrow import export_pending_rows  # Imported lazily: it needs Arrow.
 
-            result.held_arrow = partial(waiting_rows, source, result.columns, sql)
+            result.held_arrow = partial(export_pending_rows, source, result.columns, sql)
 
     def remove(self, name: str) -> None:
         """Unregister a function and drop its macro."""
@@ -121,7 +123,7 @@ class Functions:
             owner.close()
 
 
-def _count(function: Callable[..., Any], parameters: Sequence[Any] | None) -> int:
+def _argument_count(function: Callable[..., Any], parameters: Sequence[Any] | None) -> int:
     """Return the number of arguments that `function` takes."""
     if parameters is not None:
         return len(parameters)

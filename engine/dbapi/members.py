@@ -19,12 +19,12 @@ from .missing import Missing, missing
 from .relations import expressions
 from .relations.relation import Relation
 
-_OF_EXPRESSIONS = (
+_EXPRESSION_MEMBERS = (
     *("Expression", "CaseExpression", "CoalesceOperator", "ColumnExpression", "ConstantExpression"),
     *("DefaultExpression", "FunctionExpression", "LambdaExpression", "SQLExpression", "StarExpression"),
     *("coalesce", "col", "count_all", "fn", "lit", "sql_expr", "star"),
 )
-_NOT_OF_THE_MODULE = frozenset(
+_CONNECTION_ONLY = frozenset(
     {"arraysize", "autocommit", "database", "in_transaction", "keep_definitions", "session", "shows_progress"}
 )
 _AS_FUNCTION = 'Use fn("{}", …).over(…).'
@@ -95,7 +95,7 @@ MEMBERS: dict[str, Any] = {
     **{
         name: _connection_function(name)
         for name, member in _PUBLIC.items()
-        if name not in _NOT_OF_THE_MODULE and not isinstance(member, (Missing, type))
+        if name not in _CONNECTION_ONLY and not isinstance(member, (Missing, type))
     },
     **{
         name: _frame_function(name, name)
@@ -105,7 +105,7 @@ MEMBERS: dict[str, Any] = {
     "alias": _frame_function("alias", "set_alias"),
     "query_df": _frame_function("query_df", "query"),
     "write_csv": _frame_function("write_csv", "to_csv"),
-    **{name: getattr(expressions, name) for name in _OF_EXPRESSIONS},
+    **{name: getattr(expressions, name) for name in _EXPRESSION_MEMBERS},
     **{
         name: kind
         for name, kind in vars(exceptions).items()

@@ -26,7 +26,7 @@ from ..errors import InterfaceError, OperationalError, QueryCanceledError
 from ..gateway.results.query_start import always
 from ..gateway.results.sorted_rows import sorted_rows
 from ..lazy import dataclass
-from ..parser.partitions import Verb, statement_of
+from ..parser.partitions import Verb, partitions_sql
 from ..storage.row_files import RowFiles
 from ..types import Parameters
 
@@ -144,8 +144,8 @@ class Partitions(Sequence[Partition]):
         self._connection = connection
         database = connection.database
         connection.messages.clear()
-        of_query = partial(statement_of, Verb.OF)
-        rows = connection._runner.run_around(of_query, sql, parameters, connection.messages).fetchall()
+        of_query = partial(partitions_sql, Verb.OF)
+        rows = connection._runner.run_wrapped(of_query, sql, parameters, connection.messages).fetchall()
         self._name, schema, directory = rows[0][:3]
         self.schema: pa.Schema = pa.ipc.read_schema(pa.py_buffer(schema))
         self._parts = []
@@ -187,7 +187,7 @@ class Partitions(Sequence[Partition]):
 def close_named(connection: Connection, name: str) -> None:
     """Have the database release a named parallel read or load. A closed or lost connection has already done so."""
     with suppress(InterfaceError, OperationalError):
-        connection.cursor().execute(statement_of(Verb.CLOSE, name))
+        connection.cursor().execute(partitions_sql(Verb.CLOSE, name))
 
 
 def _remote_sources(
@@ -212,7 +212,7 @@ class _AtServer:
     def batches(self) -> Generator[pa.RecordBatch]:
         """Open a session on the server, and stream the partition's rows as Arrow batches."""
         with closing(self.reach.session(self.address)) as session:
-            yield from session.execute(statement_of(Verb.READ, self.ticket), arrow=always).batches()
+            yield from session.execute(partitions_sql(Verb.READ, self.ticket), arrow=always).batches()
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,7 +241,7 @@ class _InProcess:
     def batches(self) -> Generator[pa.RecordBatch]:
         """Open a session on the embedded database, and stream the partition's rows as Arrow batches."""
         with self._database.session() as session:
-            yield from session.execute(statement_of(Verb.READ, self.ticket), arrow=always).batches()
+            yield from session.execute(partitions_sql(Verb.READ, self.ticket), arrow=always).batches()
 
     def __reduce__(self) -> tuple[Any, ...]:
         with self._lock:

@@ -57,7 +57,7 @@ class ProgressMonitor:
         self._has_signal = False
         self._is_interrupted = False
         self._was_handled = False
-        self._shown: _Line | _Output | None = None
+        self._display: _Line | _Output | None = None
 
     def begin(self) -> None:
         """Start timing a call for the progress line, and take over Ctrl-C if the program does not handle it."""
@@ -66,7 +66,7 @@ class ProgressMonitor:
             if self._sockets is None:
                 self._start()
             if self._sockets is not None:
-                self._take_signal(self._sockets[1])
+                self._install_sigint_handler(self._sockets[1])
 
     def end(self) -> None:
         """Stop monitoring the call. Raises KeyboardInterrupt if Ctrl-C was pressed during it."""
@@ -76,8 +76,8 @@ class ProgressMonitor:
                 self._has_signal = False
                 signal.set_wakeup_fd(-1)
                 signal.signal(signal.SIGINT, signal.default_int_handler)
-                self._listen()
-            shown, self._shown = self._shown, None
+                self._read_wakeups()
+            shown, self._display = self._display, None
             if shown is not None:
                 shown.show("")
             if self._is_interrupted or self._was_handled:
@@ -92,7 +92,7 @@ class ProgressMonitor:
             start_thread(self._watch, sockets, name="duckraft-watch", daemon=True)
             self._sockets = sockets
 
-    def _take_signal(self, wakeup: socket.socket) -> None:
+    def _install_sigint_handler(self, wakeup: socket.socket) -> None:
         """Take over SIGINT in the main thread, unless the program has its own handler or wakeup descriptor."""
         is_main = threading.current_thread() is threading.main_thread()
         if is_main and signal.getsignal(signal.SIGINT) is signal.default_int_handler:
@@ -112,7 +112,7 @@ class ProgressMonitor:
             raise KeyboardInterrupt
         self._was_handled = True
 
-    def _listen(self) -> None:
+    def _read_wakeups(self) -> None:
         """Read the wakeup socket without blocking, and mark the call as interrupted if SIGINT has arrived."""
         with suppress(BlockingIOError):
             if self._sockets is not None and signal.SIGINT in self._sockets[0].recv(4096):
@@ -129,13 +129,13 @@ class ProgressMonitor:
                     if self._began is None:
                         self._sockets = None
                         return
-                    self._listen()
+                    self._read_wakeups()
                     elapsed_s = time.monotonic() - self._began
                     if self._is_interrupted:
                         self._cancel()  # Repeat this, since it has no effect between two statements.
                     elif self.shows_progress and elapsed_s >= self._after_s:
-                        self._shown = self._shown or (_Output() if _is_notebook() else _Line())
-                        self._shown.show(_line(elapsed_s, self._percent()))
+                        self._display = self._display or (_Output() if _is_notebook() else _Line())
+                        self._display.show(_format_progress(elapsed_s, self._percent()))
 
 
 class _Line:
@@ -163,7 +163,7 @@ class _Output:
         self._handle.update({"text/plain": text}, raw=True)
 
 
-def _line(elapsed_s: float, percent: float | None) -> str:
+def _format_progress(elapsed_s: float, percent: float | None) -> str:
     """Format a progress bar with the elapsed seconds, or only the seconds if `percent` is None."""
     if percent is None:
         return f"running for {elapsed_s:.0f} s"

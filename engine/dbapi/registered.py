@@ -17,10 +17,10 @@ from ..parser.statement import Statement
 from ..parser.target import name_of_target, start_of_target
 
 _VERBS = frozenset({"INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE"})
-_PLACES = ((), ("main",), ("temp",), ("temp", "main"))
+_TEMP_QUALIFIERS = ((), ("main",), ("temp",), ("temp", "main"))
 """With these qualifiers, a name refers to a temporary object if one exists."""
-_OF_TABLES = frozenset({"TABLE", "VIEW", "COLUMN", "INDEX", "TRIGGER"})
-_DEFINING = frozenset({"CREATE", "DROP", "ALTER", "COMMENT"})
+_TABLE_OBJECT_KINDS = frozenset({"TABLE", "VIEW", "COLUMN", "INDEX", "TRIGGER"})
+_DDL_VERBS = frozenset({"CREATE", "DROP", "ALTER", "COMMENT"})
 
 
 class Registered(NamedTuple):
@@ -34,7 +34,7 @@ Relations = dict[str, Registered]
 """This type maps folded names to registered relations."""
 
 
-def ended_by(statement: Statement, relations: Relations) -> str | None:
+def relation_dropped_by(statement: Statement, relations: Relations) -> str | None:
     """Return the name of the registered relation that a DROP VIEW or CREATE OR REPLACE VIEW removes, or None.
 
     Raises errors.Error.
@@ -42,7 +42,7 @@ def ended_by(statement: Statement, relations: Relations) -> str | None:
     if statement.object_kind != "VIEW":
         return None
     names = list(_targets(statement))
-    name = _meant(names[0], relations) if len(names) == 1 else None
+    name = _registered_key(names[0], relations) if len(names) == 1 else None
     if name is None:
         return None
     is_replaced = statement.or_replace and (statement.is_temporary or relations[name].is_view)
@@ -51,15 +51,15 @@ def ended_by(statement: Statement, relations: Relations) -> str | None:
 
 def check_targets(statement: Statement, relations: Relations) -> None:
     """Reject a statement that would modify a registered relation or reuse its name. Raises errors.Error."""
-    is_made = statement.kind is StatementKind.CREATE_TABLE or (
+    is_create = statement.kind is StatementKind.CREATE_TABLE or (
         statement.kind is StatementKind.CREATE_DEFINITION and statement.object_kind == "VIEW"
     )
     for target in _targets(statement):
-        name = _meant(target, relations)
-        if name is None or (is_made and ended_by(statement, relations)):
+        name = _registered_key(target, relations)
+        if name is None or (is_create and relation_dropped_by(statement, relations)):
             continue
         hint = "Remove it first with unregister() or a separate DROP VIEW."
-        if not is_made:
+        if not is_create:
             raise ProgrammingError(
                 f'"{target[-1]}" is a relation registered on this connection, not a table',
                 sqlstate="42809",
@@ -73,10 +73,10 @@ def check_targets(statement: Statement, relations: Relations) -> None:
             )
 
 
-def _meant(name: tuple[str, ...], relations: Relations) -> str | None:
+def _registered_key(name: tuple[str, ...], relations: Relations) -> str | None:
     """Return the key of the registered relation that `name` refers to, or None."""
-    *place, last = map(folded, name)
-    return last if last in relations and tuple(place) in _PLACES else None
+    *qualifiers, last = map(folded, name)
+    return last if last in relations and tuple(qualifiers) in _TEMP_QUALIFIERS else None
 
 
 def _targets(statement: Statement) -> Iterator[tuple[str, ...]]:
@@ -85,12 +85,12 @@ def _targets(statement: Statement) -> Iterator[tuple[str, ...]]:
     lexemes = significant(text)
     verb = lexemes[0].upper if lexemes else ""
     head = {lexeme.upper for lexeme in lexemes[: start_of_target(lexemes)]}
-    if verb in _DEFINING and not head & _OF_TABLES:
+    if verb in _DDL_VERBS and not head & _TABLE_OBJECT_KINDS:
         return
     starts = [index for index, lexeme in enumerate(lexemes) if lexeme.upper in _VERBS]
     if verb == "DROP":
         starts = [] if head & {"INDEX", "TRIGGER"} else [0]
-    elif verb in _DEFINING or Statement(text).kind is StatementKind.COPY_FROM:
+    elif verb in _DDL_VERBS or Statement(text).kind is StatementKind.COPY_FROM:
         starts = []
         yield from filter(None, [name_of_target(text)])
     for start in starts:

@@ -25,9 +25,9 @@ from ..parser.split import several_statements
 from ..parser.statement import Statement
 from ..types import Parameters, quote_identifier
 from .executemany import run_many
-from .frame_registry import NO_ROWS, FrameRegistry, Frames, no_frame
+from .frame_registry import NO_ROWS, FrameRegistry, Frames, not_a_frame_error
 from .functions import Functions
-from .registered import check_targets, ended_by
+from .registered import check_targets, relation_dropped_by
 from .sessions import AnySession
 from .variables import is_frame, is_relation
 
@@ -41,7 +41,7 @@ Message = tuple[type[Warning], Warning]
 Inline = Callable[[str, Parameters, dict[str, Any]], tuple[str, Parameters, dict[str, Any]]]
 """An `Inline` expands the relations that a statement names, and returns its new SQL, parameters and frames."""
 
-_FILLING = "frame of the caller"
+_SOURCE_FRAME_NAME = "frame of the caller"
 
 
 class Runner:
@@ -61,7 +61,7 @@ class Runner:
     def transact(self, sql: str, messages: list[Message]) -> None:
         """Run a transaction control statement, and replace `messages` with its notices."""
         messages.clear()
-        self._frame_registry.take_back()
+        self._frame_registry.drop_exposed()
         self.session.execute(sql)
         messages += _messages(self.session.take_notices())
 
@@ -73,7 +73,7 @@ class Runner:
     def register(self, name: str, frame: object) -> None:
         """Register a DataFrame or lazy relation under a name for all later statements. Raises errors.Error."""
         with self.lock:
-            self._frame_registry.register(_checked(name), frame)
+            self._frame_registry.register(_require_str(name), frame)
 
     def create_view(self, name: str, relation: object, *, replace: bool) -> None:
         """Register a relation as a view, under a name that no table or view has. Raises errors.Error."""
@@ -83,7 +83,7 @@ class Runner:
     def unregister(self, name: str) -> None:
         """Remove the DataFrame or relation that is registered under a name, if any. Raises errors.Error."""
         with self.lock:
-            self._frame_registry.unregister(_checked(name))
+            self._frame_registry.unregister(_require_str(name))
 
     def append(self, table: str, frame: object, *, by_name: bool = False) -> int:
         """Insert a DataFrame's rows into `table`, given as SQL, and return their count. Raises errors.Error."""
@@ -95,12 +95,12 @@ class Runner:
         Raises errors.Error.
         """
         if not (is_frame(frame) or is_relation(frame)):
-            raise no_frame(frame)
+            raise not_a_frame_error(frame)
         return self.run(
-            f"{head} FROM {quote_identifier(_FILLING)}{'' if has_rows else NO_ROWS}",
+            f"{head} FROM {quote_identifier(_SOURCE_FRAME_NAME)}{'' if has_rows else NO_ROWS}",
             None,
             [],
-            {_FILLING: frame},
+            {_SOURCE_FRAME_NAME: frame},
         ).rowcount
 
     def run(
@@ -115,7 +115,7 @@ class Runner:
 
         `frames` is used instead of the caller's variables to resolve names. `arrow` is passed to the session.
         """
-        sql, parameters = _checked(sql), _normalize_parameters(parameters)
+        sql, parameters = _require_str(sql), _normalize_parameters(parameters)
         with self.lock:
             several = several_statements(sql)
             if not several:
@@ -134,16 +134,18 @@ class Runner:
             _drain(with_rows)
             return last
 
-    def run_around(
-        self, around: Callable[[str], str], query: str, parameters: Parameters, messages: list[Message]
+    def run_wrapped(
+        self, wrap: Callable[[str], str], query: str, parameters: Parameters, messages: list[Message]
     ) -> Result:
-        """Wrap a query in another statement by calling `around`, run that, and return its result.
+        """Wrap a query in another statement by calling `wrap`, run that, and return its result.
 
         The DataFrames that the query names are exposed first. Raises errors.Error.
         """
         with self.lock:
-            query, parameters = self._prepared(_checked(query), _normalize_parameters(parameters), None)
-            result = self.session.execute(around(query), parameters)
+            query, parameters = self._prepare_sql(
+                _require_str(query), _normalize_parameters(parameters), None
+            )
+            result = self.session.execute(wrap(query), parameters)
             messages += _messages(self.session.take_notices())
             return result
 
@@ -159,11 +161,11 @@ class Runner:
         """Run one statement, beginning a transaction if needed. `offset` is its position in the user's SQL."""
         relations = self._frame_registry.relations
         try:
-            ended = ended_by(Statement(sql), relations) if relations else None
+            ended = relation_dropped_by(Statement(sql), relations) if relations else None
             if ended is not None and Statement(sql).kind is StatementKind.DROP:
                 result = Result((), "DROP VIEW")
             else:
-                sql, parameters = self._prepared(sql, parameters, frames)
+                sql, parameters = self._prepare_sql(sql, parameters, frames)
                 result = self.session.execute(sql, parameters, arrow=arrow)
         except Error as error:
             if error.position is not None:
@@ -172,21 +174,21 @@ class Runner:
         if ended is not None:
             del relations[ended]
         if self.functions.with_effects:
-            self.functions.run_once(sql, result)
+            self.functions.prevent_rerun(sql, result)
         if notices := self.session.take_notices():
             messages += _messages(notices)
         if self._frame_registry.lent and not result.streaming:
             with suppress(Error):  # The statement has succeeded; the next one tries again.
-                self._frame_registry.take_back()  # Do it now, because a copy takes memory.
+                self._frame_registry.drop_exposed()  # Do it now, because a copy takes memory.
         return result
 
-    def _prepared(self, sql: str, parameters: Parameters, frames: Frames | None) -> tuple[str, Parameters]:
+    def _prepare_sql(self, sql: str, parameters: Parameters, frames: Frames | None) -> tuple[str, Parameters]:
         """Return the SQL and parameters to run, after inlining lazy relations and exposing DataFrames.
 
         With autocommit off, this also begins a transaction if the statement needs one.
         """
         if self._frame_registry.lent:
-            self._frame_registry.take_back()
+            self._frame_registry.drop_exposed()
         if self._frame_registry.relations:
             check_targets(Statement(sql), self._frame_registry.relations)
         if frames is None:
@@ -202,10 +204,10 @@ class Runner:
     def run_many(self, sql: str, seq_of_parameters: Iterable[Parameters], messages: list[Message]) -> Result:
         """Run a statement for each set of parameters in a transaction. The result has the total row count."""
         if not isinstance(seq_of_parameters, Iterable):
-            raise _no_parameters(seq_of_parameters)
-        sql, sets = _checked(sql), [_normalize_parameters(parameters) for parameters in seq_of_parameters]
+            raise _invalid_parameters_error(seq_of_parameters)
+        sql, sets = _require_str(sql), [_normalize_parameters(parameters) for parameters in seq_of_parameters]
         with self.lock:
-            sql, _ = self._prepared(sql, None, None)
+            sql, _ = self._prepare_sql(sql, None, None)
             is_atomic = self.session.in_transaction or classify(sql).kind not in _WRITES
             count = run_many(self.session, sql, sets, is_atomic=is_atomic)
             messages += _messages(self.session.take_notices())
@@ -240,7 +242,7 @@ def _messages(notices: list[Notice]) -> list[Message]:
     return [(Warning, Warning(notice)) for notice in notices]
 
 
-def _checked(sql: str) -> str:
+def _require_str(sql: str) -> str:
     """Return `sql`, or raise ProgrammingError (42601) if it is not a string."""
     if not isinstance(sql, str):
         raise ProgrammingError(f"statement must be a str, not {type(sql).__name__}", sqlstate="42601")
@@ -257,10 +259,10 @@ def _normalize_parameters(parameters: Parameters) -> Parameters:
         return dict(parameters) or None
     if isinstance(parameters, Sequence) and not isinstance(parameters, (str, bytes, bytearray)):
         return list(parameters) or None
-    raise _no_parameters(parameters)
+    raise _invalid_parameters_error(parameters)
 
 
-def _no_parameters(given: object) -> ProgrammingError:
+def _invalid_parameters_error(given: object) -> ProgrammingError:
     """Return the error (22023) for parameters that are neither a sequence nor a mapping."""
     return ProgrammingError(
         f"parameters must be a sequence for ? and $1, or a mapping for $name, not {type(given).__name__}",

@@ -59,7 +59,7 @@ class _HandleResources:
 
 
 _lock = threading.Lock()
-_places: dict[str, _Shared] = {}
+_registry: dict[str, _Shared] = {}
 _dropped: deque[_HandleResources] = deque()
 """Another thread releases these garbage-collected handles, as a finalizer may run anywhere, with any lock held."""
 _tidying = threading.Lock()
@@ -69,28 +69,28 @@ _has_ended = False
 class DatabaseHandle:
     """A `DatabaseHandle` is a counted reference to a database, for a connection and its duplicates.
 
-    `place` is a directory, or `:memory:` followed by a name. `options` go to `Database.open`, with None for unspecified
-    ones. Raises like `Database.open`, and ConnectionException.
+    `location` is a directory, or `:memory:` followed by a name. `options` go to `Database.open`, with None for
+    unspecified ones. Raises like `Database.open`, and ConnectionException.
     """
 
-    def __init__(self, place: str | Path, options: Mapping[str, Any]) -> None:
+    def __init__(self, location: str | Path, options: Mapping[str, Any]) -> None:
         _release_dropped()
-        is_in_memory = isinstance(place, str) and place.startswith(IN_MEMORY)
-        key = str(place) if is_in_memory else os.path.realpath(place)
+        is_in_memory = isinstance(location, str) and location.startswith(IN_MEMORY)
+        key = str(location) if is_in_memory else os.path.realpath(location)
         with _lock:
-            shared = _places.get(key)
+            shared = _registry.get(key)
             if shared is None or shared.has_lost_directory:
-                shared = _places[key] = _Shared(key)
+                shared = _registry[key] = _Shared(key)
             shared.takers += 1
-        self._taken = _HandleResources(shared)
+        self._resources = _HandleResources(shared)
         try:
             with shared.lock:
-                self.database = _opened(shared, None if is_in_memory else place, options)
+                self.database = _get_or_open(shared, None if is_in_memory else location, options)
         except BaseException:
-            _release(self._taken)
+            _release(self._resources)
             raise
-        self._when_garbage = weakref.finalize(self, _drop, self._taken)
-        self._when_garbage.atexit = False  # All commits are already in the WAL.
+        self._finalizer = weakref.finalize(self, _schedule_release, self._resources)
+        self._finalizer.atexit = False  # All commits are already in the WAL.
         self._is_closed = False
 
     def session(self) -> Session:
@@ -98,35 +98,35 @@ class DatabaseHandle:
         if self._is_closed:
             raise InterfaceError("the database is closed")
         session = self.database.session()
-        self._taken.sessions.add(session)
+        self._resources.sessions.add(session)
         return session
 
     def keep(self) -> None:
         """Keep the database open after garbage collection, because the program uses it or a session directly."""
-        self._when_garbage.detach()
+        self._finalizer.detach()
 
     def close(self) -> None:
         """Close this handle's sessions, and the database if this is its last handle. This is idempotent."""
         with _lock:
             was_closed, self._is_closed = self._is_closed, True
         if not was_closed:
-            self._when_garbage.detach()
+            self._finalizer.detach()
             _release_dropped()
-            _release(self._taken)
+            _release(self._resources)
 
 
-def _opened(shared: _Shared, path: str | Path | None, options: Mapping[str, Any]) -> Database:
+def _get_or_open(shared: _Shared, path: str | Path | None, options: Mapping[str, Any]) -> Database:
     """Return the shared database, opening it if needed. Raises ConnectionException if its options differ."""
     database = shared.database
     if database is None or database.closed:
         database = Database.open(path, **options)
         shared.database, shared.options = database, options
         shared.directory = None if path is None else _identity(shared.key)
-    has = {**shared.options, "shards": database.catalog.default_shards}
+    current_options = {**shared.options, "shards": database.catalog.default_shards}
     for name, value in options.items():
-        if value is not None and value != has[name]:
+        if value is not None and value != current_options[name]:
             raise ConnectionException(
-                f"the database is already open in this process with {name}={has[name]!r}, not {value!r}",
+                f"the database is already open in this process with {name}={current_options[name]!r}, not {value!r}",
                 sqlstate="08001",
                 hint=f"Omit {name}, or close the other connections first.",
             )
@@ -161,11 +161,11 @@ def _release(taken: _HandleResources) -> None:
                 database.close()
         finally:
             with _lock:
-                if shared.takers == 0 and _places.get(shared.key) is shared:
-                    del _places[shared.key]
+                if shared.takers == 0 and _registry.get(shared.key) is shared:
+                    del _registry[shared.key]
 
 
-def _drop(taken: _HandleResources) -> None:
+def _schedule_release(taken: _HandleResources) -> None:
     """Have another thread release a garbage-collected handle, except in a forked child or at exit."""
     if taken.process == os.getpid() and not _has_ended:
         _dropped.append(taken)
@@ -178,20 +178,20 @@ def _release_dropped() -> None:
     with _tidying:
         while _dropped:
             with suppress(Error):  # There is no caller to report to, and the WAL has whatever the files lack.
-                taken = _dropped.popleft()
-                if not taken.shared.has_lost_directory:  # Closing would write into another database.
-                    _release(taken)
+                resources = _dropped.popleft()
+                if not resources.shared.has_lost_directory:  # Closing would write into another database.
+                    _release(resources)
 
 
 def _reset_after_fork() -> None:
     """Give a forked child new locks, and make it forget its parent's databases without closing them."""
     global _lock, _tidying
     _lock, _tidying = threading.Lock(), threading.Lock()
-    _places.clear()
+    _registry.clear()
     _dropped.clear()
 
 
-def _end() -> None:
+def _release_at_exit() -> None:
     """At exit, release the garbage-collected database handles, and prevent new cleanup threads.
 
     The interpreter must not exit while one is in DuckDB.
@@ -202,4 +202,4 @@ def _end() -> None:
 
 
 os.register_at_fork(after_in_child=_reset_after_fork)
-atexit.register(_end)
+atexit.register(_release_at_exit)

@@ -23,7 +23,7 @@ import pyarrow as pa
 from ..database import Database
 from ..errors import DataError, InterfaceError, OperationalError, ProgrammingError
 from ..lazy import dataclass
-from ..parser.partitions import Verb, statement_of
+from ..parser.partitions import Verb, partitions_sql
 from ..storage.row_files import RowFiles
 from .partitions import close_named
 
@@ -48,7 +48,7 @@ class Sink:
                 f"{', '.join(get_args(OnConflict))}",
                 sqlstate="22023",
             )
-        opened = connection.cursor().execute(statement_of(Verb.FOR, table, on_conflict))
+        opened = connection.cursor().execute(partitions_sql(Verb.FOR, table, on_conflict))
         [(self._name, directory, address, names, types)] = opened.fetchall()
         self._types: dict[str, str] = {name.lower(): kind for name, kind in zip(names, types, strict=True)}
         database = connection.database
@@ -110,7 +110,9 @@ class Sink:
         if not connection.autocommit and not connection.in_transaction:
             connection.begin()
         count = (
-            connection.cursor().execute(statement_of(Verb.COMMIT, self._name, *filter(None, listed))).rowcount
+            connection.cursor()
+            .execute(partitions_sql(Verb.COMMIT, self._name, *filter(None, listed)))
+            .rowcount
         )
         self._is_over = True
         return count
@@ -162,7 +164,7 @@ class _AtServer:
         """Upload batches to the server for staging, and return the receipt and row count."""
         rows = pa.RecordBatchReader.from_batches(schema, batches)
         with closing(self._session()) as session:
-            [(receipt, count)] = session.execute(statement_of(Verb.WRITE, self.name), None, rows).fetchall()
+            [(receipt, count)] = session.execute(partitions_sql(Verb.WRITE, self.name), None, rows).fetchall()
         return receipt, count
 
     def _session(self) -> AnySession:

@@ -28,16 +28,16 @@ from ..gateway.results.result import Result
 from ..lazy import dataclass
 from ..parser.lexer import significant
 from ..parser.names import name_at
-from ..parser.subscribe import LEADING, RESUME_DETAIL_PREFIX, RowKind, Subscribe, format_table_name
+from ..parser.subscribe import METADATA_COLUMNS, RESUME_DETAIL_PREFIX, RowKind, Subscribe, format_table_name
 from ..types import Row, quote_string
 from .exceptions import with_duckdb_class
 
 if TYPE_CHECKING:
     from .connection import Connection
 
-_POSITION, _TIME, _TRANSACTION, _TABLE, _KIND = range(len(LEADING))
-_ENDS = (RowKind.COMMIT, RowKind.PROGRESS)
-_AGAIN_S = 0.25
+_POSITION, _TIME, _TRANSACTION, _TABLE, _KIND = range(len(METADATA_COLUMNS))
+_END_MARKERS = (RowKind.COMMIT, RowKind.PROGRESS)
+_RETRY_INTERVAL_S = 0.25
 _TRANSIENT_SQLSTATES = ("08001", "08006", "40003", "53300", "57P03", "58030")
 """These transient SQLSTATEs mean that a server or store is down, or that a lost connection still holds its slot."""
 
@@ -63,13 +63,13 @@ class Transaction:
         self.time: datetime = first[_TIME]
         self.id: str | None = first[_TRANSACTION]
         self._changes = changes
-        self._kept: deque[Change] = deque()
+        self._buffered: deque[Change] = deque()
 
     def __iter__(self) -> Iterator[Change]:
         return self
 
     def __next__(self) -> Change:
-        return self._kept.popleft() if self._kept else next(self._changes)
+        return self._buffered.popleft() if self._buffered else next(self._changes)
 
     def __repr__(self) -> str:
         return f"<Transaction {self.id} at {self.position}>"
@@ -87,8 +87,8 @@ class Subscription:
         self.position = asked.position
         self.position_behind: str | None = None
         self._parent = connection
-        self._asked = asked
-        self._patience_s = patience_s
+        self._request = asked
+        self._reconnect_timeout_s = patience_s
         self._path = _search_path(connection)
         self._connection: Connection | None = None
         self._result: Result | None = None
@@ -100,7 +100,7 @@ class Subscription:
         self._is_closed = threading.Event()
         try:
             self._connect()
-            self._ahead = self._read()
+            self._peeked_row = self._read()
         except BaseException as error:
             self.close()
             raise with_duckdb_class(error) if isinstance(error, Error) else error from None
@@ -111,13 +111,13 @@ class Subscription:
     def __next__(self) -> Transaction:
         """Wait for the next transaction. Raises errors.Error."""
         if self._current is not None:
-            self._current._kept.extend(self._current._changes)
+            self._current._buffered.extend(self._current._changes)
             self._current = None
-        first, self._ahead = self._ahead or self._row(), None
+        first, self._peeked_row = self._peeked_row or self._row(), None
         if first is None:
             self.close()
             raise StopIteration
-        if first[_KIND] in _ENDS:
+        if first[_KIND] in _END_MARKERS:
             self._ended(first)
         self._current = Transaction(first, self._changes(first))
         return self._current
@@ -125,7 +125,7 @@ class Subscription:
     def close(self) -> None:
         """Close the subscription from any thread, which ends a waiting iteration. This is idempotent."""
         self._is_closed.set()
-        self._hang_up()
+        self._disconnect()
 
     def __enter__(self) -> Subscription:
         return self
@@ -136,7 +136,7 @@ class Subscription:
     def _changes(self, row: Row) -> Iterator[Change]:
         """Yield one transaction's changes from `row` on, pairing each update's rows, then advance the position."""
         old = None
-        while row[_KIND] not in _ENDS:
+        while row[_KIND] not in _END_MARKERS:
             table, kind = row[_TABLE], row[_KIND]
             values = {name: row[at] for at, name in self._columns.get(table) or self._columns[None]}
             if kind == RowKind.UPDATE_OLD:
@@ -158,28 +158,28 @@ class Subscription:
     def _ended(self, mark: Row) -> None:
         """Make the position of a commit or progress row the point at which the stream resumes."""
         self.position, self._received = mark[_POSITION], 0
-        self._asked = replace(self._asked, position=self.position, with_snapshot=False)
+        self._request = replace(self._request, position=self.position, with_snapshot=False)
 
     def _row(self) -> Row | None:
         """Return the next row, reconnecting if necessary, or None at the end."""
         if self._failure is not None:
             raise self._failure
-        gives_up_at = None
+        deadline = None
         while not self._is_closed.is_set():
             try:
-                if gives_up_at is not None:
+                if deadline is not None:
                     self._connect()
                     self._skip_received()
                 return self._read()
             except Error as error:
-                self._hang_up()
-                gives_up_at = gives_up_at or time.monotonic() + self._patience_s
+                self._disconnect()
+                deadline = deadline or time.monotonic() + self._reconnect_timeout_s
                 if self._is_closed.is_set():
                     break
-                if not _is_transient(error) or time.monotonic() >= gives_up_at:
+                if not _is_transient(error) or time.monotonic() >= deadline:
                     self._fail(error)
                     raise
-                self._is_closed.wait(_AGAIN_S)
+                self._is_closed.wait(_RETRY_INTERVAL_S)
             except BaseException:  # Ctrl-C: a row may be lost.
                 self._fail(QueryCanceledError("the subscription was interrupted"))
                 raise
@@ -188,20 +188,20 @@ class Subscription:
     def _read(self) -> Row | None:
         """Fetch the stream's next row or None, and count it so that it is skipped after a reconnect."""
         row = None if self._result is None else self._result.fetchone()
-        if row is not None and row[_KIND] not in _ENDS:
+        if row is not None and row[_KIND] not in _END_MARKERS:
             self._received += 1
             if row[_KIND] == RowKind.SNAPSHOT and self._received == 1:
-                self._asked = replace(self._asked, position=row[_POSITION])
+                self._request = replace(self._request, position=row[_POSITION])
         return row
 
     def _skip_received(self) -> None:
         """Skip the rows that were received before the connection was lost."""
-        had, self._received = self._received, 0
+        received, self._received = self._received, 0
         try:
-            while self._received < had and self._read() is not None:
+            while self._received < received and self._read() is not None:
                 pass
         finally:
-            self._received = had
+            self._received = received
 
     def _connect(self) -> None:
         """Open a new connection with the original search path, and run SUBSCRIBE from the current position."""
@@ -211,10 +211,10 @@ class Subscription:
         session = connection._runner.session
         if self._path:
             session.execute(f"SET search_path = {quote_string(self._path)}").close()
-        self._result = result = session.execute(self._asked.sql)
-        self._columns = _by_table([one.name for one in result.columns], len(self._asked.names))
+        self._result = result = session.execute(self._request.sql)
+        self._columns = _columns_by_table([one.name for one in result.columns], len(self._request.names))
 
-    def _hang_up(self) -> None:
+    def _disconnect(self) -> None:
         """Close the subscription's own connection, if it has one."""
         connection, self._connection = self._connection, None
         if connection is not None:
@@ -223,12 +223,12 @@ class Subscription:
     def _fail(self, error: Error) -> None:
         """Disconnect, store the error for all later reads, and keep the resume position that it names, if any."""
         self._failure = with_duckdb_class(error)
-        self._hang_up()
+        self._disconnect()
         if error.detail is not None and error.detail.startswith(RESUME_DETAIL_PREFIX):
             self.position_behind = error.detail.split("'")[1]
 
 
-def names_in(tables: Sequence[str]) -> tuple[tuple[str, ...], ...]:
+def parse_table_names(tables: Sequence[str]) -> tuple[tuple[str, ...], ...]:
     """Split SQL table names into their parts. Raises ProgrammingError."""
     names = []
     for text in tables:
@@ -252,11 +252,11 @@ def _search_path(connection: Connection) -> str:
         )
 
 
-def _by_table(names: Sequence[str], tables: int) -> dict[str | None, list[tuple[int, str]]]:
+def _columns_by_table(names: Sequence[str], tables: int) -> dict[str | None, list[tuple[int, str]]]:
     """Map each subscribed table to its columns' positions and names in a change row. A sole table's key is None."""
     found: dict[str | None, list[tuple[int, str]]] = {}
-    for at, name in list(enumerate(names))[len(LEADING) :]:
-        *table, column = names_in([name])[0] if tables > 1 else [name]
+    for at, name in list(enumerate(names))[len(METADATA_COLUMNS) :]:
+        *table, column = parse_table_names([name])[0] if tables > 1 else [name]
         found.setdefault(format_table_name(table) or None, []).append((at, column))
     return found
 

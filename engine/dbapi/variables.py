@@ -30,14 +30,14 @@ _SHORT_CHARACTERS = 1024
 _READ_NOTHING = frozenset(
     {StatementKind.DROP, StatementKind.ALTER, StatementKind.COMMENT, StatementKind.ACCESS, StatementKind.LOCK}
 )
-_READ_AGAIN = (
+_REREADABLE_TYPES = (
     *(("pandas", "DataFrame"), ("polars", "DataFrame"), ("polars", "LazyFrame")),
     *(("pyarrow", "Table"), ("pyarrow", "RecordBatch"), ("pyarrow.dataset", "Dataset")),
 )
 _NEVER_FRAMES = frozenset({type(None), bool, int, float, str, bytes, type, type(sys), type(len)})
 
 
-def named_in(sql: str) -> dict[str, Any]:
+def referenced_variables(sql: str) -> dict[str, Any]:
     """Return the calling code's DataFrame and relation variables that `sql` names as tables, by name."""
     words = _words(sql) if len(sql) <= _SHORT_CHARACTERS else _variables_in(sql)
     found = caller_variables(words) if words else {}
@@ -104,7 +104,7 @@ def can_be_read_again(value: object) -> bool:
     if isinstance(value, dict | list):
         columns = value.values() if isinstance(value, dict) else value
         return bool(columns) and all(_is_a(column, "numpy", "ndarray") for column in columns)
-    return _is_a(value, "numpy", "ndarray") or any(_is_a(value, *kind) for kind in _READ_AGAIN)
+    return _is_a(value, "numpy", "ndarray") or any(_is_a(value, *kind) for kind in _REREADABLE_TYPES)
 
 
 def _is_source(value: object) -> bool:
@@ -156,12 +156,12 @@ def _local_names(frame: FrameType) -> Collection[str]:
 def _caller() -> FrameType | None:
     """Return the innermost stack frame outside duckraft, or None."""
     frame: FrameType | None = sys._getframe(2)  # Skip this module's two frames, since each takes time.
-    while frame is not None and _is_ours(frame.f_globals.get("__name__")):
+    while frame is not None and _is_duckraft_module(frame.f_globals.get("__name__")):
         frame = frame.f_back
     return frame
 
 
 @lru_cache(maxsize=256)
-def _is_ours(module: str | None) -> bool:
+def _is_duckraft_module(module: str | None) -> bool:
     """Return whether a module name belongs to the `duckraft` package."""
     return str(module).partition(".")[0] == "duckraft"

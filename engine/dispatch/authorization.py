@@ -10,7 +10,7 @@ from functools import partial
 from ..commands.transactions import data_version
 from ..executor import layout_changes
 from ..executor.context import Context, Handler
-from ..executor.dml import listed_rows
+from ..executor.dml import long_values
 from ..executor.privileges import permission
 from ..executor.queries import fragments
 from ..executor.translations import is_outdated
@@ -31,11 +31,11 @@ def authorize(proceed: Handler, context: Context, statement: Statement, paramete
     sql = statement.written
     if is_outdated(context, statement):
         raise layout_changes.OutdatedTranslationError
-    if sql == context.request.sql and (answer := _answer_node(context)) is not None:
+    if sql == context.request.sql and (answer := _serve_node_request(context)) is not None:
         return answer
-    if len(sql) >= listed_rows.SHORTEST_TEXT and not parameters:
+    if len(sql) >= long_values.MIN_SQL_CHARS and not parameters:
         # A long list of literals becomes a load, so that the check need not parse it.
-        result = listed_rows.run_listed(
+        result = long_values.run_long_values(
             context,
             sql,
             lambda text: _check(context, Statement(text)),
@@ -66,12 +66,12 @@ def apply_policies(
     if statement.verb in ("CREATE", "ALTER", "DROP"):
         dependencies.check_ddl(context, statement)
     inner = statement.explained if statement.verb == "EXPLAIN" else statement
-    if (secured := enforcement.secure(context, inner, parameters)) is None:
+    if (secured := enforcement.apply_policies(context, inner, parameters)) is None:
         return proceed(context, statement, parameters)
     # The policies may name further tables.
     run = partial(enforcement.run_secured, partial(wait_for_ddl, proceed), context, secured)
     if inner is statement:
-        return enforcement.with_own_names(context, run(), statement, parameters)
+        return enforcement.restore_column_names(context, run(), statement, parameters)
     from ..commands.restricted_explain import explain_secured
 
     return explain_secured(context, statement, secured, run)
@@ -80,10 +80,10 @@ def apply_policies(
 def _check(context: Context, statement: Statement) -> None:
     """Raise errors.Error if a statement nests too deeply to process in time, or the client lacks privileges."""
     nesting_limits.check(statement.written, lambda sql: duck.parse(context.connections.gateway, sql))
-    permission.admit(context, statement)
+    permission.authorize(context, statement)
 
 
-def _answer_node(context: Context) -> Result | None:
+def _serve_node_request(context: Context) -> Result | None:
     """Execute another node's request and return its result, or None if it runs like a client's statement."""
     match context.request:
         case Call(data):

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from ..parser.search_path import SearchPath
 
 _CAPACITY = 128
-_LONGEST_TEXT = 16_384
+_MAX_SQL_CHARS = 16_384
 _RETRIED_SQLSTATES = frozenset({"40001", "25P02", "57P03"})
 """A failover or DuckDB restart ends an autocommit write with these SQLSTATEs. The pipeline then reroutes it."""
 
@@ -106,7 +106,7 @@ class CachedPlans:
         known = self._plans.get(sql)
         if execution.has_policies or (known is not None and self._is_current(known.epoch)):
             return
-        if len(sql) <= _LONGEST_TEXT and _is_settled(before.catalog) and self._is_current(before):
+        if len(sql) <= _MAX_SQL_CHARS and _allows_caching(before.catalog) and self._is_current(before):
             with suppress(Error):
                 if (plan := _plan(context, before, sql, shown, parameters, result)) is not None:
                     self._plans[sql] = plan
@@ -116,11 +116,11 @@ class CachedPlans:
         context, sql = self._context, request.sql
         if (plan := self._plans.get(sql)) is not None or context.gateway.groups is not None:
             return None if request.hints else plan
-        if type(request) is node_requests.Execute or not _is_settled((epoch := self.epoch()).catalog):
+        if type(request) is node_requests.Execute or not _allows_caching((epoch := self.epoch()).catalog):
             return None
         match request:
             case node_requests.Prepare(name) if (
-                context.connections.transactions.is_in_memory and not context.has_named
+                context.connections.transactions.is_in_memory and not context.has_changed_names
             ):
                 return CachedPlan(epoch, sql, sql, task=lambda _: transactions.prepare(context, name))
             case node_requests.EndPrepared(name, commits):
@@ -149,9 +149,9 @@ class CachedPlans:
         if (cluster := context.gateway.cluster) is not None:
             if not context.at_primary.is_idle or context.at_primary.has_lost_locks:
                 return None
-            is_lone_query = plan.is_query and context.connections.transactions.current is None
+            is_autocommit_query = plan.is_query and context.connections.transactions.current is None
             if not plan.is_routed and (
-                not (is_lone_query or cluster.is_primary)
+                not (is_autocommit_query or cluster.is_primary)
                 or (plan.is_query and not context.reads.is_met(cluster))
             ):
                 return None
@@ -165,7 +165,7 @@ class CachedPlans:
         Other errors abort the transaction, and are raised in a thread rather than the event loop.
         """
         context, sessions = self._context, self._context.group_sessions
-        is_alone = context.connections.transactions.current is None
+        is_autocommit = context.connections.transactions.current is None
         is_local = not plan.is_routed and not (sessions is not None and sessions.begun)
         try:
             if context.gateway.monitor.traces is None:
@@ -179,7 +179,7 @@ class CachedPlans:
         except MovedError:
             return None
         except Error as error:
-            if is_alone and is_local and error.is_undone and error.sqlstate in _RETRIED_SQLSTATES:
+            if is_autocommit and is_local and error.is_undone and error.sqlstate in _RETRIED_SQLSTATES:
                 return None
             yield BLOCKING
             failure = primary_changed() if is_local and is_no_primary_error(error) else error
@@ -205,12 +205,14 @@ class CachedPlans:
             and context.switches is None
             and (context.group_sessions is None or not context.group_sessions.holds_snapshot)
             and context.temporaries_recorded_in is None
-            and not (context.kept or context.temporaries or context.on_commit or context.has_own_state)
+            and not (
+                context.emulated_settings or context.temporaries or context.on_commit or context.has_own_state
+            )
             and not context.client.is_reader
         )
 
 
-def _is_settled(catalog: Catalog) -> bool:
+def _allows_caching(catalog: Catalog) -> bool:
     """Return whether plans may be cached for a catalog.
 
     They may not during unfinished DDL, on a standby, or with tables closed for resharding or an outdated mirror.
@@ -279,7 +281,7 @@ def _point_plan(
 def _commit(context: Context) -> Task[Result | None]:
     """Commit a transaction whose local writes are all in memory, or return None to leave it to the pipeline."""
     own, sessions = context.connections.transactions, context.group_sessions
-    if not own.is_in_memory or context.has_named:
+    if not own.is_in_memory or context.has_changed_names:
         return None
     if sessions is not None and sessions.begun:
         # Imported lazily: few databases have groups.

@@ -16,7 +16,7 @@ from ..executor.context import Context, Handler
 from ..executor.dml import changes, temporary
 from ..executor.privileges import permission
 from ..executor.queries import queries
-from ..executor.queries.own_rows import run_with_own_writes
+from ..executor.queries.own_writes import run_with_own_writes
 from ..executor.settings import on_commit
 from ..gateway.results.result import Result
 from ..gateway.setting_macros import as_written, rewrite_current_setting
@@ -28,10 +28,10 @@ from ..types import Parameters
 from .handlers import HANDLERS
 from .routing import distribute, group_versions
 
-_OVER_VIEWS = frozenset({StatementKind.COPY_TO, StatementKind.SETTING})
+_VIEW_READING_KINDS = frozenset({StatementKind.COPY_TO, StatementKind.SETTING})
 """Besides queries, DML and DDL, these statements can read the gateway's views."""
-_MANY = 1 << 30
-_MAY_NAME = CREATE_OBJECT | {
+_ALL_ROWS = 1 << 30
+_NAME_CHANGING_KINDS = CREATE_OBJECT | {
     StatementKind.CREATE_INDEX,
     StatementKind.DROP,
     StatementKind.ALTER,
@@ -53,9 +53,14 @@ def use_result_cache(
         return proceed(context, statement, parameters)
     from ..executor.queries.result_cache import run_cached  # Imported lazily: the cache is usually off.
 
-    asked = context, statement, parameters
+    arguments = context, statement, parameters
     return run_cached(
-        context, cache, statement, parameters, partial(proceed, *asked), partial(group_versions, *asked)
+        context,
+        cache,
+        statement,
+        parameters,
+        partial(proceed, *arguments),
+        partial(group_versions, *arguments),
     )
 
 
@@ -64,21 +69,21 @@ def execute(context: Context, statement: Statement, parameters: Parameters) -> R
     sql = statement.written
     if statement.verb not in _OFTEN_FAST and statement.kind is StatementKind.TRANSACTION:
         return _control_transaction(context, statement, parameters)
-    is_hidden = bool(context.temporaries) and temporary.shadows_table(context, sql)
-    if not is_hidden:
+    is_shadowed = bool(context.temporaries) and temporary.shadows_table(context, sql)
+    if not is_shadowed:
         known = _fast_path(context, statement, parameters)
         if known is not None:
             return known
     else:
         _spill(context)
-        if (spelled := temporary.qualify_temporaries(context, statement)) is not None:
-            statement, is_hidden = spelled, False
+        if (qualified := temporary.qualify_temporaries(context, statement)) is not None:
+            statement, is_shadowed = qualified, False
     if statement.kind is StatementKind.EMPTY:
         return Result((), "")
     admission.admit(context, statement)
     with permission.auditing(context, statement):
-        result = _general_path(context, statement, parameters, is_hidden=is_hidden)
-    if statement.kind is StatementKind.QUERY and context.gateway.catalog.tables and not is_hidden:
+        result = _general_path(context, statement, parameters, is_hidden=is_shadowed)
+    if statement.kind is StatementKind.QUERY and context.gateway.catalog.tables and not is_shadowed:
         from ..executor.dml.point.execution import accept_query  # Imported lazily: it needs sqlglot.
 
         accept_query(context, sql)
@@ -89,7 +94,7 @@ def _control_transaction(context: Context, statement: Statement, parameters: Par
     """Run a statement such as BEGIN or COMMIT, which names no table, file or setting."""
     with recording(context.execution):
         result = transact(context, statement, parameters)
-    if context.has_named:
+    if context.has_changed_names:
         _invalidate_names(context)
     return result
 
@@ -100,7 +105,7 @@ def _invalidate_names(context: Context) -> None:
     An object outside the catalog may have been created, dropped or rolled back.
     """
     context.gateway.names_epoch = object()
-    context.has_named = context.connections.transactions.explicit is not None
+    context.has_changed_names = context.connections.transactions.explicit is not None
 
 
 def _fast_path(context: Context, statement: Statement, parameters: Parameters) -> Result | None:
@@ -120,7 +125,9 @@ def _fast_path(context: Context, statement: Statement, parameters: Parameters) -
     if transaction is None or not transaction.implicit:
         result = point.run_point(context, sql, parameters)
         if result is None and statement.verb == "INSERT":
-            result = point.run_serial(context, statement, lambda keyed: execute(context, keyed, parameters))
+            result = point.run_with_generated_keys(
+                context, statement, lambda keyed: execute(context, keyed, parameters)
+            )
         if result is not None:
             return result
     admission.admit(context, statement)
@@ -128,7 +135,7 @@ def _fast_path(context: Context, statement: Statement, parameters: Parameters) -
         _spill(context)
         result = queries.run_routed(context, sql, parameters)
     if result is not None:
-        point.accept(context, sql)
+        point.accept_shape(context, sql)
     return result
 
 
@@ -152,13 +159,13 @@ def _general_path(
         with suppress(Error):  # A read of the shard raises it again.
             context.gateway.transactions.show()
     check_target(statement)
-    context.gateway.show_archive_settings()
+    context.gateway.publish_archive_settings()
     if statement.is_temporary or "setseed" in statement.text.lower():
         context.has_own_state = True
-    answered = settings.shown(context, statement) or utility.run_special_call(context, statement)
+    answered = settings.show_setting(context, statement) or utility.run_special_call(context, statement)
     if answered is not None:
         return answered
-    call = _call_with_files if statement.names_files else _call_handler
+    call = _call_with_files if statement.may_read_text_files else _call_handler
     if statement.is_temporary and statement.kind is StatementKind.CREATE_TABLE:
         result = on_commit.create(
             context, statement, lambda one: call(context, one, parameters, is_hidden=is_hidden)
@@ -167,7 +174,7 @@ def _general_path(
         result = call(context, statement, parameters, is_hidden=is_hidden)
     if statement.is_temporary or (context.temporaries and statement.kind in _DROP_OR_ALTER):
         temporary.record_temporaries(context)
-    if statement.kind in _MAY_NAME:
+    if statement.kind in _NAME_CHANGING_KINDS:
         _invalidate_names(context)
     return result
 
@@ -224,7 +231,7 @@ def _call_handler(
     reading = statement.with_text(rewrite_current_setting(statement.text))
 
     def run() -> Result:
-        hidden = temporary.run_hidden(context, reading, parameters) if is_hidden else None
+        hidden = temporary.run_shadowed(context, reading, parameters) if is_hidden else None
         if hidden is not None:
             return hidden
         with permission.assign_ownership(context, statement), recording(context.execution):
@@ -239,12 +246,12 @@ def _call_handler(
         whole = partial(changes.with_native_changes, context, reading, run)
         result = (
             run_with_own_writes(context, reading.text, whole)
-            if is_hidden or statement.kind in _OVER_VIEWS
+            if is_hidden or statement.kind in _VIEW_READING_KINDS
             else whole()
         )
         if copies:
             # Buffer the result, which has at most file names, because the snapshot ends here.
-            result.keep(_MANY)
+            result.keep(_ALL_ROWS)
     if reading is not statement:
         result.columns = tuple(replace(column, name=as_written(column.name)) for column in result.columns)
     return result

@@ -19,7 +19,7 @@ class OpenResults:
         self._context = context
         self._latest: weakref.ref[Result] | None = None
         self._source: RowSource | None = None
-        self._aside: tuple[weakref.ref[Result], ...] = ()
+        self._detached: tuple[weakref.ref[Result], ...] = ()
 
     @property
     def latest(self) -> Result | None:
@@ -29,7 +29,7 @@ class OpenResults:
 
     def aside(self) -> list[Result]:
         """Return the session's earlier results that were detached to their own connections and have unread rows."""
-        found = (result() for result in self._aside)
+        found = (result() for result in self._detached)
         return [result for result in found if result is not None and result.streaming]
 
     def all(self) -> list[Result]:
@@ -63,11 +63,11 @@ class OpenResults:
         self.forget_latest()
         if result is None:
             if isinstance(source, duck.Connection):
-                duck.abandon(source)  # The result was dropped, so its rows are unreachable.
+                duck.discard_result(source)  # The result was dropped, so its rows are unreachable.
         elif result.keep(BATCH_ROWS):
             pass
         elif context.has_own_state or context.connections.transactions.current is not None:
             result.move(context.gateway.scratch.path)
         else:
             result.take(context.connections.detach_connection(source))
-            self._aside = (*map(weakref.ref, self.aside()), weakref.ref(result))
+            self._detached = (*map(weakref.ref, self.aside()), weakref.ref(result))

@@ -41,8 +41,8 @@ def may_retry(context: Context, statement: Statement, error: Error) -> bool:
         return False
     if has_more_memory:
         return True
-    has_rivals = any(one is not running and one.is_executing for one in gateway.sessions.statements())
-    if not has_rivals or running.cpu_s > RETRY_CPU_S or time.monotonic() - running.began_s > RETRY_S:
+    has_concurrent = any(one is not running and one.is_executing for one in gateway.sessions.statements())
+    if not has_concurrent or running.cpu_s > RETRY_CPU_S or time.monotonic() - running.began_s > RETRY_S:
         return False
     time.sleep(_PAUSE_S)
     running.check()
@@ -54,13 +54,15 @@ def _is_cheap_setting(context: Context, statement: Statement) -> bool:
 
     Logins run such statements. A SET of `memory_limit` does not qualify, since its value may be unreachable.
     """
-    is_alone = context.connections.transactions.current is None
-    return is_alone and statement.kind is StatementKind.SETTING and "memory" not in statement.text.lower()
+    is_autocommit = context.connections.transactions.current is None
+    return (
+        is_autocommit and statement.kind is StatementKind.SETTING and "memory" not in statement.text.lower()
+    )
 
 
 def is_repeatable(context: Context, statement: Statement) -> bool:
     """Return whether a statement can be rerun: it is an autocommit query or DML, and reads no one-shot input."""
-    reads_once = INPUT_ROWS in statement.written or bool(context.borrowed) or statement.names_files
+    reads_once = INPUT_ROWS in statement.written or bool(context.borrowed) or statement.may_read_text_files
     return (
         statement.kind in _REPEATABLE and not reads_once and context.connections.transactions.current is None
     )

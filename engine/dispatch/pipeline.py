@@ -13,7 +13,7 @@ from ..executor.uncommitted_ddl import wait_for_ddl
 from .authorization import apply_policies, authorize
 from .execution import execute, use_result_cache
 from .retries import retry
-from .rewrites import follow_dependents, intercept, rewrite
+from .rewrites import handle_dependents, intercept, rewrite
 from .routing import distribute, route
 from .sequences import reserve_sequences
 from .transaction_scope import join_transaction
@@ -23,7 +23,7 @@ STAGES = (
     intercept,
     retry,
     join_transaction,
-    follow_dependents,
+    handle_dependents,
     route,
     # On the node that runs the statement, whose catalog therefore decides on privileges:
     wait_for_ddl,

@@ -16,13 +16,13 @@ from ..gateway.gateway import Gateway
 from ..interruption import Running
 from ..parser.classify import StatementKind
 from ..parser.statement import Statement
-from ..storage.duck_errors import is_aftermath
+from ..storage.duck_errors import is_secondary_error
 from ..transactions.supervisor import outcome_unknown
 from .open_results import OpenResults
 
 _T = TypeVar("_T")
 
-_OF_A_FAILED_INSTANCE = frozenset({"XX000", "58030", "40001", "40003"})
+_INSTANCE_FAILURE_SQLSTATES = frozenset({"XX000", "58030", "40001", "40003"})
 
 
 class Reconnection:
@@ -67,7 +67,7 @@ class Reconnection:
         waiting = self.waiting = Running(lambda: None, context.timeout_s)
         try:
             waiting.enter()
-            self.generation = when_up(context.gateway, self._connect)
+            self.generation = connect_when_up(context.gateway, self._connect)
         finally:
             waiting.leave()
             waiting.end()
@@ -108,8 +108,8 @@ class Reconnection:
             if running.was_decided:
                 return outcome_unknown()
         if isinstance(error, Error):
-            is_cause = error is self._supervisor.last_cause and not is_aftermath(error)
-            if is_cause or error.sqlstate not in _OF_A_FAILED_INSTANCE:
+            is_cause = error is self._supervisor.last_cause and not is_secondary_error(error)
+            if is_cause or error.sqlstate not in _INSTANCE_FAILURE_SQLSTATES:
                 return error
         return self._supervisor.error()
 
@@ -118,12 +118,12 @@ def check_may_wait(gateway: Gateway) -> None:
     """Raise errors.Error if DuckDB is down and waiting would deadlock, because its restart waits for this thread."""
     supervisor = gateway.transactions.supervisor
     if supervisor.is_down and (
-        gateway.write_lock.is_mine or interruption.current() in gateway.sessions.statements()
+        gateway.write_lock.is_held_by_me or interruption.current() in gateway.sessions.statements()
     ):
         raise supervisor.error()
 
 
-def when_up(gateway: Gateway, connect: Callable[[int], _T]) -> _T:
+def connect_when_up(gateway: Gateway, connect: Callable[[int], _T]) -> _T:
     """Wait until DuckDB is up, and return `connect(generation)`. Retry if DuckDB goes down again meanwhile."""
     supervisor, memory = gateway.transactions.supervisor, gateway.transactions.memory
     while True:

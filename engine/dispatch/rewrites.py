@@ -42,7 +42,7 @@ def intercept(proceed: Handler, context: Context, statement: Statement, paramete
     return proceed(context, statement, parameters)
 
 
-def follow_dependents(
+def handle_dependents(
     proceed: Handler, context: Context, statement: Statement, parameters: Parameters
 ) -> Result:
     """Run a statement, and for DDL also check or update its dependents: enum columns, views, the search path."""
@@ -62,10 +62,12 @@ def follow_dependents(
         return alter_type(context, *altered)
     run_it = partial(proceed, context, statement, parameters)
     result = (
-        dependencies.guarded(context, statement, run_it) if dependencies.are_enforced(context) else run_it()
+        dependencies.run_checking_dependents(context, statement, run_it)
+        if dependencies.are_enforced(context)
+        else run_it()
     )
     if context.search_path is not None and statement.kind is StatementKind.DROP:
-        paths.leave_dropped(context, statement)
+        paths.leave_dropped_schema(context, statement)
     return result
 
 

@@ -102,12 +102,14 @@ def _route_in_cluster(
     except OperationalError as error:
         if error.reason_code is not Reason.NOW_DISTRIBUTED or INPUT_ROWS in statement.written:
             raise
-        context.at_primary.forget_definitions()
+        context.at_primary.mark_schema_stale()
         catch_up(context)
         raise layout_changes.MovedError from None
     except ProgrammingError as error:
-        is_alone = context.connections.transactions.explicit is None and INPUT_ROWS not in statement.written
-        if error.sqlstate != "42P01" or not is_alone:
+        is_repeatable = (
+            context.connections.transactions.explicit is None and INPUT_ROWS not in statement.written
+        )
+        if error.sqlstate != "42P01" or not is_repeatable:
             raise
         catch_up(context)
         if not _is_for_groups(context, statement):

@@ -21,17 +21,17 @@ def reserve_sequences(
     The last value is recorded for `lastval()`.
     """
     if context.gateway.catalog.standby is not None:
-        context.gateway.sequences.refuse_draws(statement.written)
+        context.gateway.sequences.reject_advancing(statement.written)
     last_value.before_statement(context, statement.written)
     result = proceed(context, statement, parameters)
     is_replica = context.gateway.cluster is not None and not context.gateway.cluster.is_primary
-    if not is_replica and context.gateway.sequences.may_draw(statement.written):
-        result.before_rows(partial(_reserve_drawn, context, statement))
+    if not is_replica and context.gateway.sequences.may_advance(statement.written):
+        result.before_rows(partial(_reserve_used_values, context, statement))
         return last_value.after_statement(context, statement.written, result)
     return result
 
 
-def _reserve_drawn(context: Context, statement: Statement) -> None:
+def _reserve_used_values(context: Context, statement: Statement) -> None:
     """Durably reserve the sequence values that a statement took, so none is reissued. Raises errors.Error."""
     try:
         context.gateway.sequences.settle()

@@ -95,7 +95,7 @@ class StatementLifecycle:
         except BaseException as error:
             context.notices.clear()
             execution.fail(error)
-            if (reported := self._reported(running, error)) is error:
+            if (reported := self._client_error(running, error)) is error:
                 raise
             raise reported from (error if is_bug(error) else None)
         finally:
@@ -136,7 +136,7 @@ class StatementLifecycle:
         """Return whether to record statement statistics. Forwarded statements are counted on the sending node."""
         return self.is_counted and self.context.gateway.monitor.is_on and not self.client.node
 
-    def _reported(self, running: Running, error: BaseException) -> BaseException:
+    def _client_error(self, running: Running, error: BaseException) -> BaseException:
         """Return the client's error for a failed statement, naming the cause of a cancellation or DuckDB outage."""
         if isinstance(error, QueryCanceledError):
             # Code that waits for a shard's rows does not know the reason for the cancellation.

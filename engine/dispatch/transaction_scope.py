@@ -12,7 +12,7 @@ from ..executor.dml import temporary
 from ..executor.privileges import permission
 from ..executor.remote.failover_wait import ATTEMPT_WAIT_S
 from ..gateway.results.result import Result
-from ..gateway.services.access_control import LOST
+from ..gateway.services.access_control import LOGIN_REVOKED
 from ..parser.consistency import Consistency
 from ..parser.isolation import Isolation
 from ..parser.statement import Statement
@@ -54,7 +54,7 @@ def abort_for(context: Context, statement: Statement, error: BaseException) -> E
     The transaction is also rolled back, unless a savepoint can still recover it.
     """
     _abort(context, error)
-    return _explain(context, statement, error)
+    return _clarify_error(context, statement, error)
 
 
 def _take_group_snapshot(context: Context, statement: Statement) -> None:
@@ -87,7 +87,7 @@ def _abort(context: Context, error: BaseException) -> None:
         after_failure(context)
 
 
-def _explain(context: Context, statement: Statement, error: BaseException) -> Error | None:
+def _clarify_error(context: Context, statement: Statement, error: BaseException) -> Error | None:
     """Return a clearer error for a failed statement, or None to keep the original.
 
     The original may gain details in place, such as the violated constraint or the unavailable shards.
@@ -103,8 +103,8 @@ def _explain(context: Context, statement: Statement, error: BaseException) -> Er
         from ..cluster.distributed.names.unavailable_shards import add_missing_shards
 
         add_missing_shards(context, statement, error)
-    if isinstance(error, SerializationError) and _has_lost_user(context):
-        return OperationalError(LOST, sqlstate="57P01")
+    if isinstance(error, SerializationError) and _was_user_dropped(context):
+        return OperationalError(LOGIN_REVOKED, sqlstate="57P01")
     if isinstance(error, RecursionError):
         return ProgrammingError(
             "statement is too deeply nested",
@@ -114,7 +114,7 @@ def _explain(context: Context, statement: Statement, error: BaseException) -> Er
     return admin_commands.suggest_command(statement.written, error)
 
 
-def _has_lost_user(context: Context) -> bool:
+def _was_user_dropped(context: Context) -> bool:
     """Return whether the session's user was dropped. The primary may disconnect it before this replica knows why."""
     cluster = context.gateway.cluster
     if cluster is None or cluster.is_primary or not context.client.identity:

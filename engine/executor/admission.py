@@ -50,7 +50,7 @@ _HEAD_CHARS = 2048
 _INSERTS_VALUES = regex(r"(?i)\s*insert\s[^()]*?(?:\([^()]*\)\s*)?\bvalues\s*\(")
 
 
-def _spreads(_gateway: Gateway) -> BoundedCache[tuple[int, int], int]:
+def _multiplier_cache(_gateway: Gateway) -> BoundedCache[tuple[int, int], int]:
     """Create the cache of admission slot multipliers (0 for no scan), by catalog version and SQL fingerprint."""
     return BoundedCache(MAX_SHAPES)
 
@@ -79,11 +79,11 @@ def admit(context: Context, statement: Statement) -> None:
         return
     context.may_queue = False
     catalog = gateway.catalog
-    shape, spread = _classify(context, statement)
-    if not spread or (running := interruption.current()) is None:
+    shape, multiplier = _classify(context, statement)
+    if not multiplier or (running := interruption.current()) is None:
         return
     context.connections.transactions.check_usable()
-    slots = max(gateway.threads, _MIN_SLOTS) * spread
+    slots = max(gateway.threads, _MIN_SLOTS) * multiplier
     scan = Scan(gateway.access.queue_of(context.client), shape, slots, gateway.access.quota(context.client))
     gateway.admission.admit(running, scan, partial(_may_block_others, context))
     if gateway.catalog.version != catalog.version:
@@ -104,10 +104,10 @@ def _classify(context: Context, statement: Statement) -> tuple[int, int]:
     if _is_internal(context) or _INSERTS_VALUES.match(sql, 0, _HEAD_CHARS) or not _HAS_SOURCE.search(sql):
         return 0, 0
     shape = hash((gateway.name, _shape(sql)))
-    known, key = gateway.shared(_spreads), (gateway.catalog.version, shape)
-    if (spread := known.get(key)) is None:
-        spread = known[key] = _spread(context, statement)
-    return shape, spread
+    known, key = gateway.shared(_multiplier_cache), (gateway.catalog.version, shape)
+    if (multiplier := known.get(key)) is None:
+        multiplier = known[key] = _slot_multiplier(context, statement)
+    return shape, multiplier
 
 
 def _shape(sql: str) -> str:
@@ -116,7 +116,7 @@ def _shape(sql: str) -> str:
     return _VARYING.sub(lambda part: part[1] or ("?" if part[2] else ""), sql) if found is None else found[0]
 
 
-def _spread(context: Context, statement: Statement) -> int:
+def _slot_multiplier(context: Context, statement: Statement) -> int:
     """Return the multiplier for a statement's concurrency limit in admission control, or 0 if it is no scan.
 
     That is 1, or the number of a distributed table's replication groups if each run needs only one of them.
@@ -160,7 +160,7 @@ def _count_values(key: tuple[str, ...], equal: Equalities) -> int:
 def _may_block_others(context: Context) -> bool:
     """Return whether another session may be waiting for this one, which must then not wait in the queue."""
     gateway, transaction = context.gateway, context.connections.transactions.current
-    if context.held_commits is not None or gateway.write_lock.is_mine:
+    if context.commit_pause is not None or gateway.write_lock.is_held_by_me:
         return True
     if transaction is None:
         return False

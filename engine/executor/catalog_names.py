@@ -36,18 +36,18 @@ class CatalogNames:
             [name for _, name in (*catalog.tables, *catalog.grouped)]
             + [one.name.lower() for one in definitions if one.kind not in ("SCHEMA", "TYPE")]
         )
-        drawing: set[str] = set()
+        sequence_users: set[str] = set()
         while found := {
             one.name.lower()
             for one in definitions
-            if one.name.lower() not in drawing
-            and (may_advance_sequence(one.sql) or drawing & words_of(one.sql))
+            if one.name.lower() not in sequence_users
+            and (may_advance_sequence(one.sql) or sequence_users & words_of(one.sql))
         }:
-            drawing |= found
+            sequence_users |= found
         are_plain = all(_WORD.fullmatch(name) for name in relations)
-        return cls(catalog.version, relations, frozenset(drawing), are_plain)
+        return cls(catalog.version, relations, frozenset(sequence_users), are_plain)
 
-    def may_draw(self, sql: str) -> bool:
+    def may_advance(self, sql: str) -> bool:
         """Return whether SQL may advance a sequence, directly or through a view or macro."""
         return may_advance_sequence(sql) or bool(self.drawing and self.drawing & words_of(sql))
 

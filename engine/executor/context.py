@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from ..planner.cache import PlanCache
     from ..planner.plan import Plan
     from ..planner.tier import Tier
-    from ..storage.buffered import RowBuffer
+    from ..storage.row_buffer import RowBuffer
     from ..transactions.commit_pauses import CommitPause
     from ..transactions.transaction import Transaction
     from ..types import Parameters
@@ -79,7 +79,7 @@ class Context:
 
     Settings:
     - `own_settings` has the duckraft settings that were set, as text. RESET restores `initial_settings`.
-    - `kept` has the DuckDB settings that were set and that duckraft emulates.
+    - `emulated_settings` has the DuckDB settings that were set and that duckraft emulates.
     - `allowed_tiers` are the planner tiers allowed besides gather, or None for all.
     - `binding` says how fragments reach the merge SQL (`gateway/setting_macros.py`).
     - `statement_timeout_s` is None for no timeout. `default_isolation` applies to transactions that name none.
@@ -89,10 +89,10 @@ class Context:
     - `has_own_state` means that its gateway connection has state that a new one would lack, such as temporary tables.
     - `temporaries` has the folded names of its temporary tables and views, and `borrowed` those that are frames.
     - `on_commit` maps a temporary table to its ON COMMIT action and the last transaction in which it was seen.
-    - `has_named` means that the open transaction may have created or dropped an object outside the catalog.
+    - `has_changed_names` means that the open transaction may have created or dropped an object outside the catalog.
 
     Transactions and other nodes:
-    - `limits` aborts its transactions from outside. `held_commits` is its pause of commits, if any.
+    - `limits` aborts its transactions from outside. `commit_pause` is its pause of commits, if any.
     - On a replica, `at_primary` is its session on the primary, and `reads` decides what a read waits for.
     - `group_sessions` are its sessions in replication groups, once it has used a distributed table.
     """
@@ -138,7 +138,7 @@ class Context:
         )
         self.at_primary = PrimaryConnection()
         self.group_sessions: GroupSessions | None = None
-        self.held_commits: CommitPause | None = None
+        self.commit_pause: CommitPause | None = None
         self.reads = ReadConsistency()
         self.limits = TransactionLimits(self.connections.transactions, self._give_up)
         self.parsed = ParseCache(gateway)
@@ -148,7 +148,7 @@ class Context:
             self.connections.probe_connection,
             self.collations.has,
             lambda: gateway.catalog.definitions,
-            self._has_more_functions,
+            self._has_custom_functions,
             gateway.statistics.estimates,
         )
         self.bound_plans: BoundedCache[str, Plan] = BoundedCache(_BOUND_PLANS)
@@ -168,13 +168,13 @@ class Context:
         """The client requires this node's latest layout switch to be in this range. None accepts any."""
         self.begun: tuple[int, Statement] | None = None
         """This pairs the layout number at the start of the running statement with that statement."""
-        self._follow_transactions()
+        self._install_transaction_hooks()
         self.statement_timeout_s: float | None = None
         self.default_isolation = Isolation.READ_COMMITTED
         self.dialect = Dialect.DUCKDB
         self.search_path: SearchPath | None = None
-        self.kept: dict[str, Value] = {}
-        self.has_named = False
+        self.emulated_settings: dict[str, Value] = {}
+        self.has_changed_names = False
         self.own_settings: dict[str, str] = {}
         self.initial_settings: dict[str, str] = {}
         self.prepared: dict[str, Prepared] = {}
@@ -200,7 +200,7 @@ class Context:
         self._plans = plans
         self._run = run
 
-    def _follow_transactions(self) -> None:
+    def _install_transaction_hooks(self) -> None:
         """Give the session's transactions callbacks that detect resharding and DDL, and make read locks revocable."""
         self.connections.transactions.check_layout = partial(layout_changes.check, self)
         self.connections.transactions.check_version = partial(layout_changes.check_version, self)
@@ -240,7 +240,7 @@ class Context:
         self._has_own_state = value
 
     @property
-    def wants_returned(self) -> WantsArrow | None:
+    def returning_as_arrow(self) -> WantsArrow | None:
         """Return the predicate that decides whether RETURNING rows are delivered as Arrow, or None for never."""
         return self.wants_arrow or self.wants_exact
 
@@ -265,7 +265,9 @@ class Context:
         """Run a nested statement as part of the current one. Raises errors.Error."""
         return self._run(self, _statement(sql), parameters)
 
-    def run_for(self, wants_arrow: WantsArrow | None, sql: str, parameters: Parameters = None) -> Result:
+    def run_with_format(
+        self, wants_arrow: WantsArrow | None, sql: str, parameters: Parameters = None
+    ) -> Result:
         """Run a nested statement with the caller's result format instead of the client's. Raises errors.Error."""
         wanted, self.wants_arrow = self.wants_arrow, wants_arrow
         try:
@@ -273,7 +275,7 @@ class Context:
         finally:
             self.wants_arrow = wanted
 
-    def _has_more_functions(self) -> bool:
+    def _has_custom_functions(self) -> bool:
         """Return whether functions other than DuckDB's built-ins may exist."""
         return self.has_own_macros or self.gateway.has_foreign_functions or self.gateway.has_macros
 

@@ -20,7 +20,7 @@ from ..parser.literals import selects_literals
 from ..parser.mentions import referenced_tables, references_in
 from ..parser.names import folded
 from ..parser.statement import Statement
-from .uncommitted_ddl import is_own, used_names
+from .uncommitted_ddl import owns_uncommitted_ddl, used_names
 
 if TYPE_CHECKING:
     from ..catalog.model import Catalog, Table
@@ -29,9 +29,9 @@ if TYPE_CHECKING:
     from .context import Context
 
 
-REFRESHING = '"refresh of a materialized view"'
+REFRESH_ALIAS = '"refresh of a materialized view"'
 """A refresh gives its target this alias, which identifies its statements on whichever node they run."""
-ROLLING_UP = '"rollup of expired rows"'
+ROLLUP_ALIAS = '"rollup of expired rows"'
 """This alias marks the statements of a TTL that run a user's query, and so must not bypass policies."""
 TTL_JOB = "TTL"
 """This is the address of the client that deletes expired rows. No remote client can choose its address."""
@@ -44,7 +44,7 @@ _MAY_READ = ROW_WRITES | {
 }
 
 
-def is_guarded(context: Context, table: Table) -> bool:
+def is_write_protected(context: Context, table: Table) -> bool:
     """Return whether a table is write-protected: a materialized view, or a subscription's copy from PostgreSQL.
 
     A subscription's own session may write such copies.
@@ -61,7 +61,7 @@ def check_write(context: Context, table: Table, sql: str) -> None:
 
     A refresh may write the view, and the subscription or the TTL job the table.
     """
-    if not is_guarded(context, table):
+    if not is_write_protected(context, table):
         return
     if (owner := context.gateway.catalog.subscription_of(table.key)) is not None:
         if context.client.address == TTL_JOB:
@@ -71,7 +71,7 @@ def check_write(context: Context, table: Table, sql: str) -> None:
             sqlstate="55000",
             hint="Write to the publisher instead. DROP SUBSCRIPTION makes its tables writable.",
         )
-    if REFRESHING not in sql:
+    if REFRESH_ALIAS not in sql:
         raise ProgrammingError(
             f'cannot change materialized view "{table.name}"',
             sqlstate="42809",
@@ -106,13 +106,13 @@ def check_statement(context: Context, statement: Statement) -> None:
         _check_references(context, statement)
         _check_mirrors(context, statement)
         if statement.kind is StatementKind.ALTER and statement.alteration.action is Action.RENAME:
-            for key in _keys(context, statement):
+            for key in _ddl_target_keys(context, statement):
                 if rollups := rollups_using(catalog, key):
                     raise rollup_dependency(f'rename table "{key[1]}"', min(rollups))
         if statement.kind is StatementKind.CREATE_TABLE:
-            for key in () if context.connections.is_subscriber else _keys(context, statement):
+            for key in () if context.connections.is_subscriber else _ddl_target_keys(context, statement):
                 _check_replaceable(catalog, key)
-    options = catalog.options if is_own(context, catalog) else committed_options(catalog)
+    options = catalog.options if owns_uncommitted_ddl(context, catalog) else committed_options(catalog)
     if empty := {key for key, one in options.items() if not one.is_populated}:
         _check_populated(context, statement, empty)
 
@@ -183,7 +183,7 @@ def _check_references(context: Context, statement: Statement) -> None:
     It would block or cascade the deletes of a copy or refresh.
     """
     for name, position in referenced_tables(statement.text):
-        if (table := context.gateway.find_listed(name)) and is_guarded(context, table):
+        if (table := context.gateway.find_listed(name)) and is_write_protected(context, table):
             raise ProgrammingError(
                 f'a foreign key cannot refer to "{table.name}", which is a mirror or a materialized view',
                 sqlstate="42809",
@@ -214,7 +214,7 @@ def _check_populated(context: Context, statement: Statement, empty: set[tuple[st
     ):
         return
     names = {name for _, name in empty}
-    if REFRESHING in statement.written or statement.kind is StatementKind.CREATE_TABLE:
+    if REFRESH_ALIAS in statement.written or statement.kind is StatementKind.CREATE_TABLE:
         names.discard(folded((statement.target or ("",))[-1]))
     for name in used_names(context, statement, names):
         if all(
@@ -240,7 +240,7 @@ def _check_mirrors(context: Context, statement: Statement) -> None:
     ):
         return
     keeps_table = statement.kind is StatementKind.ALTER and statement.alteration.action is not Action.RENAME
-    for key in _keys(context, statement):
+    for key in _ddl_target_keys(context, statement):
         if (owner := catalog.subscription_of(key)) is None:
             continue
         can_be_allowed = keeps_table and key in owner.keys
@@ -255,7 +255,7 @@ def _check_mirrors(context: Context, statement: Statement) -> None:
             )
 
 
-def _keys(context: Context, statement: Statement) -> list[tuple[str, str]]:
+def _ddl_target_keys(context: Context, statement: Statement) -> list[tuple[str, str]]:
     """Return the keys of the tables that a statement may alter, drop, replace or add a trigger to."""
     kind, what, name = statement.kind, statement.object_kind, statement.target
     if kind is StatementKind.DROP and what == "SCHEMA":

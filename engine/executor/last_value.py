@@ -23,7 +23,7 @@ from .layout_changes import ROW_STATEMENTS
 PLACEHOLDER = "CAST(NULL /* duckraft lastval */ AS BIGINT)"
 """`lastval()` is translated to this expression. It can be described, and is replaced on each execution."""
 
-_ONLY_DRAWS = regex(
+_ONLY_NEXTVAL = regex(
     r"""(?is)\s*select\s+(?:cast\s*\(|[\s(])*nextval\s*\(\s*'(?:[^']|'')*'\s*\)"""
     r"""(?:[\s)]|::\s*\w+|as\s+(?:\w+|"[^"]*"))*(?:from\s+range\(\d+\))?[\s;]*"""
 )
@@ -78,7 +78,7 @@ def before_write(context: Context, statement: Statement) -> None:
 
 def after_statement(context: Context, sql: str, result: Result) -> Result:
     """Return a statement's result. If it only calls `nextval`, read its rows and record the last value."""
-    if _ONLY_DRAWS.fullmatch(sql) is None:
+    if _ONLY_NEXTVAL.fullmatch(sql) is None:
         return result
     rows = result.fetchall()
     record(context, [value for (value,) in rows])
@@ -87,10 +87,10 @@ def after_statement(context: Context, sql: str, result: Result) -> Result:
 
 def _calls_sequence(context: Context, sql: str) -> bool:
     """Return whether SQL may advance a sequence, also through a view, a macro or an opaque temporary object."""
-    if not (context.has_own_state or context.gateway.sequences.may_draw(sql)):
+    if not (context.has_own_state or context.gateway.sequences.may_advance(sql)):
         return False
-    says = name_matcher(sql, context.gateway.catalog)
-    return says("nextval") or says("setval") or any(map(says, context.temporaries))
+    mentions = name_matcher(sql, context.gateway.catalog)
+    return mentions("nextval") or mentions("setval") or any(map(mentions, context.temporaries))
 
 
 def _uses_defaults(context: Context, statement: Statement) -> bool:

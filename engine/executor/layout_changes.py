@@ -68,7 +68,7 @@ def wait(context: Context, statement: Statement) -> int:
         if context.gateway.catalog is catalog:
             continue
         catalog = context.gateway.catalog
-        if not (closed := _used(context, statement, catalog, _closed(context, catalog))):
+        if not (closed := _used_tables(context, statement, catalog, _tables_in_cutover(context, catalog))):
             return catalog.resharding.layout
     raise OperationalError(
         f'table "{closed[0].name}" is switching to a new layout, and not all of its nodes have switched yet',
@@ -90,10 +90,13 @@ def check(context: Context) -> None:
     is_fenced = context.catalog_version not in (None, catalog.version) or (
         context.switches is not None and catalog.resharding.switch not in context.switches
     )
-    changed = [*_closed(context, catalog), *(one for one in catalog.listed_tables() if one.layout > layout)]
+    changed = [
+        *_tables_in_cutover(context, catalog),
+        *(one for one in catalog.listed_tables() if one.layout > layout),
+    ]
     # A trigger may write a table that is distributed by now, which takes another kind of transaction.
     may_fire = statement.kind in DML and bool(triggers_of(catalog))
-    if is_fenced or may_fire or _used(context, statement, catalog, changed):
+    if is_fenced or may_fire or _used_tables(context, statement, catalog, changed):
         if context.group_sessions is not None:
             context.group_sessions.planned.forget()
         raise MovedError
@@ -118,14 +121,14 @@ def check_snapshot(context: Context, statement: Statement) -> None:
     if layout == catalog.resharding.layout:
         return
     moved = [table for table in catalog.listed_tables() if table.layout > layout]
-    if moved := _used(context, statement, catalog, moved):
+    if moved := _used_tables(context, statement, catalog, moved):
         raise SerializationError(
             f'table "{moved[0].name}" was resharded after the transaction began',
             hint="Retry the transaction.",
         )
 
 
-def _closed(context: Context, catalog: Catalog) -> list[Table]:
+def _tables_in_cutover(context: Context, catalog: Catalog) -> list[Table]:
     """Return the tables that the session must wait for, because they are in a resharding cutover.
 
     A transaction that has written in replication groups proceeds to their own fences, which cannot be set until it
@@ -138,7 +141,9 @@ def _closed(context: Context, catalog: Catalog) -> list[Table]:
     return [table for table in tables if table.key in catalog.resharding.closed]
 
 
-def _used(context: Context, statement: Statement, catalog: Catalog, tables: list[Table]) -> list[Table]:
+def _used_tables(
+    context: Context, statement: Statement, catalog: Catalog, tables: list[Table]
+) -> list[Table]:
     """Return the `tables` that a statement may use."""
     if not tables or statement.kind in _USES_NO_TABLE:
         return []

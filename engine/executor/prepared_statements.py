@@ -37,7 +37,7 @@ from .translations import has_same_definitions, in_dialect
 VARIABLE = "duckraft_prepared"
 """`duckdb_prepared_statements()` reads this variable of the session's gateway connection."""
 
-_JUDGED, _ARGUMENTS = "duckraft_judged", "duckraft_arguments"
+_VALIDATION_NAME, _ARGUMENTS = "duckraft_judged", "duckraft_arguments"
 _QUERIES = frozenset(
     {StatementKind.QUERY, StatementKind.ROW_LOCKS, StatementKind.SHOW_CATALOG, StatementKind.COPY_TO}
 )
@@ -50,7 +50,7 @@ _WRITES = frozenset(
         StatementKind.COPY_FROM,
     }
 )
-_PASSED_AS_THEY_ARE = frozenset(
+_ROUND_TRIP_TYPES = frozenset(
     {
         "BOOLEAN",
         "INTEGER",
@@ -175,10 +175,10 @@ def _bind(
     if plain is not None and prepared.parameters == tuple(str(number) for number in range(1, len(plain) + 1)):
         return prepared.sql, plain or None, plain or None
     connection = context.connections.gateway
-    asked = [
+    select_items = [
         f"${known}, system.main.typeof(${known}), CAST(${known} AS VARCHAR)" for known in prepared.parameters
     ]
-    duck.execute(connection, f"PREPARE {_ARGUMENTS} AS SELECT {', '.join(asked) or '1'}")
+    duck.execute(connection, f"PREPARE {_ARGUMENTS} AS SELECT {', '.join(select_items) or '1'}")
     try:
         given = ComposedSql(((f"EXECUTE {_ARGUMENTS}", None), (command.body, command.body_start)))
         row = duck.guarded(execute(connection, given, parameters).fetchall)[0]
@@ -210,7 +210,7 @@ def _round_trips(value: Any, kind: str, text: str | None) -> bool:
     if kind in ("DATE", "TIMESTAMP"):
         # Infinity arrives as Python's first or last date, and a year outside Python's range as a string.
         return isinstance(value, date) and "infinity" not in text
-    return kind in _PASSED_AS_THEY_ARE or kind.startswith("DECIMAL")
+    return kind in _ROUND_TRIP_TYPES or kind.startswith("DECIMAL")
 
 
 def _plain_values(lexemes: Sequence[Lexeme]) -> list[Any] | None:
@@ -254,7 +254,9 @@ def deallocate(context: Context, command: PreparedCommand) -> Result:
     if not command.name:
         context.prepared = {}
     else:
-        context.prepared = {known: kept for known, kept in context.prepared.items() if known != command.key}
+        context.prepared = {
+            known: stored for known, stored in context.prepared.items() if known != command.key
+        }
     _publish(context)
     return Result((), "DEALLOCATE")
 
@@ -265,13 +267,13 @@ def _validate(context: Context, body: str, start: int, kind: StatementKind) -> t
     body = bindable(context, with_rowids(context, as_queries(body)), kind)
     shard = shard_of_target(context, body) if kind in _WRITES else None
     connection = connections.gateway if shard is None else connections.shard(shard)
-    execute(connection, ComposedSql(((f"PREPARE {_JUDGED} AS ", None), (body, start))))
+    execute(connection, ComposedSql(((f"PREPARE {_VALIDATION_NAME} AS ", None), (body, start))))
     types = duck.rows(
         connection,
         "SELECT result_types FROM system.main.duckdb_prepared_statements() WHERE name = $1",
-        [_JUDGED],
+        [_VALIDATION_NAME],
     )[0][0]
-    duck.execute(connection, f"DEALLOCATE {_JUDGED}")
+    duck.execute(connection, f"DEALLOCATE {_VALIDATION_NAME}")
     return None if types is None else tuple(types)
 
 
@@ -297,13 +299,13 @@ def _publish(context: Context) -> None:
     """Publish the session's prepared statements to `duckdb_prepared_statements()`."""
     listed = [
         {
-            "name": kept.name,
-            "statement": kept.sql,
-            "result_types": None if kept.result_types is None else list(kept.result_types),
+            "name": stored.name,
+            "statement": stored.sql,
+            "result_types": None if stored.result_types is None else list(stored.result_types),
         }
-        for kept in context.prepared.values()
+        for stored in context.prepared.values()
     ]
     shape = "STRUCT(name VARCHAR, statement VARCHAR, result_types VARCHAR[])[]"
     sql = f"SET VARIABLE {VARIABLE} = CAST($1 AS {shape})"
     duck.execute(context.connections.gateway, sql, [listed])
-    context.connections.repeat_on_shards(VARIABLE, sql, [listed])
+    context.connections.apply_to_shards(VARIABLE, sql, [listed])

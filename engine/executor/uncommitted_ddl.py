@@ -42,7 +42,7 @@ from ..transactions.transactions import is_table_lock
 from ..types import Parameters
 from .context import Context, Handler
 from .layout_changes import MovedError
-from .used_tables import uses_of, with_foreign_texts
+from .used_tables import uses_of, with_external_definitions
 
 _STEP_S = 0.005
 _READ_NOTHING = frozenset(
@@ -63,12 +63,12 @@ def wait_for_ddl(proceed: Handler, context: Context, statement: Statement, param
     Raises errors.Error. MovedError restarts a statement that has raced with DDL.
     """
     catalogs, own = context.gateway.catalogs, context.connections.transactions
-    catalog = catalogs.in_force
+    catalog = catalogs.active_rules
     if catalog.uncommitted is not None:
         catalog = _wait(context, statement)
     own.definitions.admitted_version = catalog.version
     if own.current is not None and own.current.unseen:
-        check_seen(context, own.current, statement)
+        check_visible(context, own.current, statement)
     _check_not_redefined(context, statement)
     try:
         result = proceed(context, statement, parameters)
@@ -82,7 +82,7 @@ def wait_for_ddl(proceed: Handler, context: Context, statement: Statement, param
         if statement.kind is StatementKind.QUERY and _raced_with_ddl(context, statement, catalog):
             raise MovedError from None
         raise
-    if catalogs.in_force is not catalog and statement.kind is StatementKind.QUERY:
+    if catalogs.active_rules is not catalog and statement.kind is StatementKind.QUERY:
         try:  # A replica replays DDL without waiting for table locks.
             _check_not_redefined(context, statement)
         except SerializationError:
@@ -109,20 +109,20 @@ def all_committed(context: Context) -> Iterator[None]:
     while True:
         with gateway.write_lock:
             catalog = gateway.catalog
-            if catalog.uncommitted is None or is_own(context, catalog):
+            if catalog.uncommitted is None or owns_uncommitted_ddl(context, catalog):
                 yield
                 return
-        _wait_for_next(context, catalog, began_at)
+        _wait_for_ddl_end(context, catalog, began_at)
 
 
-def check_seen(context: Context, transaction: Transaction, statement: Statement) -> None:
+def check_visible(context: Context, transaction: Transaction, statement: Statement) -> None:
     """Raise SerializationError if a statement uses a table that its transaction cannot see as of its snapshot."""
     if statement.kind in _READ_NOTHING:
         return
     unseen = (
         transaction.unseen
         if _only_reads(statement)
-        else _with_causes(context.gateway.catalog, transaction.unseen)
+        else _with_cascade_sources(context.gateway.catalog, transaction.unseen)
     )
     if is_coordinator(context.gateway, context.client):
         unseen = unseen - {("main", "group_decisions")}  # A distributed commit only adds its own row.
@@ -157,7 +157,7 @@ def _lost_deadlock_to_ddl(context: Context, statement: Statement) -> bool:
     )
 
 
-def _with_causes(catalog: Catalog, tables: Set[Key]) -> set[Key]:
+def _with_cascade_sources(catalog: Catalog, tables: Set[Key]) -> set[Key]:
     """Return `tables` and all tables whose writes may reach them through foreign key actions or triggers."""
     reaching = [
         (key.parent_key, table.key)
@@ -180,13 +180,15 @@ def _wait(context: Context, statement: Statement) -> Catalog:
     Raises errors.Error.
     """
     gateway, began_at = context.gateway, time.monotonic()
-    while (catalog := gateway.catalog).uncommitted is not None and _is_exposed(context, statement, catalog):
+    while (catalog := gateway.catalog).uncommitted is not None and _may_see_uncommitted(
+        context, statement, catalog
+    ):
         names = closed_names(catalog) if _only_reads(statement) else locked_names(catalog)
         names = names | uncommitted_access(context, catalog)
         if statement.object_kind != "TASK" and not used_names(context, statement, names):
             break
         _check_exists(context, statement, catalog)
-        _wait_for_next(context, catalog, began_at)
+        _wait_for_ddl_end(context, catalog, began_at)
     return catalog
 
 
@@ -213,7 +215,7 @@ def uncommitted_access(context: Context, catalog: Catalog) -> set[str]:
     }
 
 
-def _wait_for_next(context: Context, catalog: Catalog, began_at: float) -> None:
+def _wait_for_ddl_end(context: Context, catalog: Catalog, began_at: float) -> None:
     """Wait until the uncommitted DDL in `catalog` may have ended. Raises errors.Error."""
     gateway, own = context.gateway, context.connections.transactions
     while not gateway.accepts_writes:
@@ -236,15 +238,15 @@ def _wait_for_next(context: Context, catalog: Catalog, began_at: float) -> None:
         )
 
 
-def is_own(context: Context, catalog: Catalog) -> bool:
+def owns_uncommitted_ddl(context: Context, catalog: Catalog) -> bool:
     """Return whether a catalog's uncommitted DDL belongs to this session."""
     own = context.connections.transactions.definitions.transaction
     return own is not None and catalog.uncommitted is not None and own.id == catalog.uncommitted.transaction
 
 
-def _is_exposed(context: Context, statement: Statement, catalog: Catalog) -> bool:
+def _may_see_uncommitted(context: Context, statement: Statement, catalog: Catalog) -> bool:
     """Return whether a statement could see another transaction's uncommitted DDL."""
-    if is_own(context, catalog):
+    if owns_uncommitted_ddl(context, catalog):
         return False
     if context.at_primary.transaction is not None:
         return False  # The statement reads everything on the primary.
@@ -256,18 +258,18 @@ def _only_reads(statement: Statement) -> bool:
     return statement.kind in _READS or statement.is_temporary
 
 
-def _raced_with_ddl(context: Context, statement: Statement, begun: Catalog) -> bool:
+def _raced_with_ddl(context: Context, statement: Statement, start_catalog: Catalog) -> bool:
     """Return whether a statement without table locks may have read the effects of uncommitted DDL."""
     catalogs, current = context.gateway.catalogs, context.connections.transactions.current
-    now = catalogs.in_force
-    if catalogs.uncommitted_version <= begun.version:
+    now = catalogs.active_rules
+    if catalogs.uncommitted_version <= start_catalog.version:
         return False
     if not _only_reads(statement) or (current is not None and not current.isolation.has_statement_snapshots):
         return False
-    renewed = {table.name for table in now.ready_tables() if table.version > begun.version}
-    gone = {table.name for table in begun.ready_tables() if now.table(*table.key) is None}
+    renewed = {table.name for table in now.ready_tables() if table.version > start_catalog.version}
+    gone = {table.name for table in start_catalog.ready_tables() if now.table(*table.key) is None}
     names = closed_names(now) | renewed | gone
-    return _is_exposed(context, statement, now) and bool(used_names(context, statement, names))
+    return _may_see_uncommitted(context, statement, now) and bool(used_names(context, statement, names))
 
 
 def used_names(context: Context, statement: Statement, names: Iterable[str]) -> list[str]:
@@ -281,11 +283,11 @@ def used_names(context: Context, statement: Statement, names: Iterable[str]) -> 
     elif context.connections.is_subscriber and statement.kind in ROW_WRITES:
         # A column name must not block the whole subscription.
         text = " ".join(part for one in statement.references.names for part in one.name)
-    text = with_foreign_texts(context, text)
+    text = with_external_definitions(context, text)
     if "histogram" in text.lower() and "getvariable" in text.lower():
         return sorted(names)
-    says = name_matcher(text, context.gateway.catalog)
-    return sorted(filter(says, names))
+    is_mentioned = name_matcher(text, context.gateway.catalog)
+    return sorted(filter(is_mentioned, names))
 
 
 def _mentioned(context: Context, statement: Statement) -> list[Mention]:

@@ -72,7 +72,7 @@ class _Objects:
         self.macros = {one.name.lower() for one in catalog.definitions if one.kind.startswith("MACRO")}
         self.reaches: dict[Key, Reach] = {}
 
-    def are_of(self, catalog: Catalog) -> bool:
+    def is_valid_for(self, catalog: Catalog) -> bool:
         """Return whether another catalog has the same objects, as it does after a sequence has reserved values."""
         own = self.catalog
         return catalog is own or (
@@ -93,7 +93,7 @@ class _Index:
     def current(self) -> _Objects:
         """Return the index of the current catalog's objects, rebuilding it if they have changed."""
         objects, catalog = self._objects, self._gateway.catalog
-        if not objects.are_of(catalog):
+        if not objects.is_valid_for(catalog):
             objects = self._objects = _Objects(catalog)
         return objects
 
@@ -130,7 +130,7 @@ def read_by(context: Context, sql: str) -> Uses:
     own = context.connections.transactions.definitions.temporary_texts
     if NUMBERED in sql or context.gateway.has_foreign_functions:
         # Neither the argument of that function nor the views of attached databases are known here by name.
-        return _union([_named(objects, sql, own), _in_text(context, objects, sql)])
+        return _union([_uses_in_sql(objects, sql, own), _in_text(context, objects, sql)])
     # The text of a bound plan is too long to be lexed.
     if context.request.hints and context.hints_for(sql) & (Hint.BOUND | Hint.MOVED_ROWS):
         names = (pair for pair in _QUALIFIED.findall(sql) if pair[0])
@@ -140,7 +140,7 @@ def read_by(context: Context, sql: str) -> Uses:
         text = sql.lower()
         if not any(name in text for name in (*own, *objects.macros)):
             return Uses()
-    return _named(objects, sql, own, context.temporaries)
+    return _uses_in_sql(objects, sql, own, context.temporaries)
 
 
 def targets_of(statement: Statement) -> list[Name]:
@@ -186,7 +186,7 @@ def _reach(objects: _Objects, first: Key) -> Reach:
             (link.parent_key for link in tables[key].foreign_keys), (child for child, _ in children)
         )
         bodies = [trigger.definition.sql for trigger in triggers if trigger.table[1:] == key]
-        fired += [_named(objects, body, {}) for body in bodies]
+        fired += [_uses_in_sql(objects, body, {}) for body in bodies]
         more = [child for child, link in children if {link.on_delete, link.on_update} - _PASSIVE]
         more += [
             used.key for body in bodies for used in reachable_tables(body, objects.catalog, tables.values())
@@ -199,7 +199,9 @@ def _reach(objects: _Objects, first: Key) -> Reach:
     return Reach(_union([Uses(checked, set(written)), *fired]), has_steps)
 
 
-def _named(objects: _Objects, sql: str, own: Mapping[str, str], temporaries: Iterable[str] = ()) -> Uses:
+def _uses_in_sql(
+    objects: _Objects, sql: str, own: Mapping[str, str], temporaries: Iterable[str] = ()
+) -> Uses:
     """Return the objects that SQL uses, transitively. `own` maps temporary views and macros to their SQL."""
     read, called = set[Key](), set[Key]()
     texts = [(sql, "main")]
@@ -220,14 +222,14 @@ def _named(objects: _Objects, sql: str, own: Mapping[str, str], temporaries: Ite
             elif one.sort is ReferenceKind.SEQUENCE:
                 called |= keys & objects.sequences
             for definition in objects.definitions.get(name, ()):
-                if _is_meant(definition, one.sort, schemas):
+                if _matches_definition(definition, one.sort, schemas):
                     (read if definition.kind == "VIEW" else called).add(definition.key[1:])
                     more.append((definition.sql, definition.key[1]))
         texts += [one for one in dict.fromkeys(more) if one not in texts]
     return Uses(read, called=called)
 
 
-def _is_meant(definition: Definition, sort: ReferenceKind, schemas: set[str]) -> bool:
+def _matches_definition(definition: Definition, sort: ReferenceKind, schemas: set[str]) -> bool:
     """Return whether a name's kind and schemas fit the definition of a view, type or macro of that name.
 
     A function's qualifier is ignored, since it may be a column, as in `x.f()`.
@@ -242,11 +244,11 @@ def _is_meant(definition: Definition, sort: ReferenceKind, schemas: set[str]) ->
 
 def _in_text(context: Context, objects: _Objects, sql: str) -> Uses:
     """Return the tables whose names occur anywhere in a text, or in the attached views and macros that it may use."""
-    text = with_foreign_texts(context, sql)
+    text = with_external_definitions(context, sql)
     return Uses({table.key for table in reachable_tables(text, objects.catalog, objects.tables.values())})
 
 
-def with_foreign_texts(context: Context, text: str) -> str:
+def with_external_definitions(context: Context, text: str) -> str:
     """Return SQL with the definitions of the temporary and attached views and macros that it may use appended."""
     waiting = list(context.connections.transactions.definitions.temporary_texts.items())
     if context.gateway.has_foreign_functions:

@@ -13,7 +13,7 @@ from ..errors import ProgrammingError
 from ..lazy import dataclass
 from ..parser.durations import format_duration
 
-_LONGEST_S = 100 * 365 * 86_400
+_MAX_DURATION_S = 100 * 365 * 86_400
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,10 +46,10 @@ class ArchiveSetting:
             return text
         if self.field == "capture":
             return capture_setting(streamed_keys(text))
-        from ..parser.timestamps import span_us  # Imported lazily: it loads the time zones.
+        from ..parser.timestamps import parse_interval_us  # Imported lazily: it loads the time zones.
 
-        span_s = (span_us(text) or 0) / 1e6
-        if not 1 <= span_s <= _LONGEST_S:
+        span_s = (parse_interval_us(text) or 0) / 1e6
+        if not 1 <= span_s <= _MAX_DURATION_S:
             raise ProgrammingError(
                 f'invalid value for "{self.name}": "{text}"',
                 sqlstate="22023",

@@ -13,7 +13,7 @@ from ..catalog.model import Table
 from ..errors import Error, QueryCanceledError
 from ..parser.parameters import parameters_in
 from ..planner.binder import Function
-from ..planner.estimates import Counted, Estimate, Estimates
+from ..planner.estimates import CardinalitySource, Estimate, Estimates
 from ..storage import duck
 from ..types import Column, Parameters
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 _T = TypeVar("_T")
 
-_PLACES = frozenset({"query_location", "query_location_length", "location"})
+_POSITION_KEYS = frozenset({"query_location", "query_location_length", "location"})
 
 _DATE_PART_FUNCTIONS = {
     "date_trunc": "date_trunc",
@@ -60,10 +60,10 @@ _ALIASES = """
     SELECT system.main.lower(function_name), system.main.lower(system.main.min(alias_of)) FROM ({asked}) GROUP BY ALL
     HAVING system.main.bool_and(alias_of IS NOT NULL) AND system.main.min(alias_of) = system.main.max(alias_of)
 """
-_EVERY = "FROM system.main.duckdb_functions()"
-_BUILT_IN = f"{_EVERY} WHERE database_name = 'system'"
+_ALL_FUNCTIONS = "FROM system.main.duckdb_functions()"
+_BUILT_IN = f"{_ALL_FUNCTIONS} WHERE database_name = 'system'"
 
-_about_built_in: dict[str, list[tuple[Any, ...]]] = {}
+_builtin_cache: dict[str, list[tuple[Any, ...]]] = {}
 """This caches the results of these queries for built-in functions, since they take longer than most user queries."""
 
 
@@ -71,7 +71,7 @@ class GatewayBinder:
     """This class implements `planner.binder.Binder` on a connection to the gateway.
 
     - `connection` returns the session's current connection, which can change over its lifetime.
-    - `trying` provides a connection for queries that may fail to bind, which would abort a transaction.
+    - `probe_connection` provides a connection for queries that may fail to bind, which would abort a transaction.
     - `is_collated` returns whether a table has a collation.
     - `definitions` returns an object whose identity changes whenever a macro changes.
     - `has_more` returns whether functions other than DuckDB's built-in ones may exist.
@@ -81,7 +81,7 @@ class GatewayBinder:
     def __init__(
         self,
         connection: Callable[[], duck.Connection],
-        trying: Callable[[], AbstractContextManager[duck.Connection]],
+        probe_connection: Callable[[], AbstractContextManager[duck.Connection]],
         is_collated: Callable[[Table], bool],
         definitions: Callable[[], object],
         has_more: Callable[[], bool],
@@ -91,7 +91,7 @@ class GatewayBinder:
         """This is the last estimate made inside `given` that running the statement may correct."""
         self._estimates = estimates
         self._connection = connection
-        self._trying = trying
+        self._probe_connection = probe_connection
         self.is_collated = is_collated
         self._definitions = definitions
         self._defined: object = None
@@ -100,7 +100,7 @@ class GatewayBinder:
         self._functions: dict[str, Function] | None = None
         self._aliases: dict[str, str] | None = None
 
-    def _ask(self) -> duck.Connection:
+    def _checked_connection(self) -> duck.Connection:
         """Return the session's DuckDB connection. Raises QueryCanceledError if its statement was canceled."""
         interruption.check()
         return self._connection()
@@ -108,7 +108,7 @@ class GatewayBinder:
     def _try(self, sql: str) -> list[tuple[Any, ...]]:
         """Run a query that may fail to bind, and return its rows. Raises errors.Error."""
         interruption.check()
-        with self._trying() as connection:
+        with self._probe_connection() as connection:
             return duck.rows(connection, sql, parameters_in(sql, self._parameters))
 
     @contextmanager
@@ -120,13 +120,13 @@ class GatewayBinder:
         finally:
             self._parameters = None
 
-    def noted(self, planned: Planned) -> Planned:
+    def with_estimate(self, planned: Planned) -> Planned:
         """Return the plan with the row estimate that it was chosen by, so that its actual row count can correct it."""
         if self._estimate is None:
             return planned
         return replace(planned, plan=replace(planned.plan, estimate=self._estimate))
 
-    def forget_functions(self) -> None:
+    def invalidate_functions(self) -> None:
         """Invalidate the cached function list, because a macro may have been created or dropped."""
         self._functions = self._aliases = None
 
@@ -139,10 +139,10 @@ class GatewayBinder:
         """Return all functions by name. An overloaded name gets the properties that are hardest to plan."""
         defined = self._definitions()
         if defined is not self._defined:  # Any session may have changed them.
-            self.forget_functions()
+            self.invalidate_functions()
             self._defined = defined
         if self._functions is None:
-            rows = self._ask_about_functions(_FUNCTIONS)
+            rows = self._query_functions(_FUNCTIONS)
             self._functions = {name: Function(kind, consistent) for name, kind, consistent in rows}
         return self._functions
 
@@ -157,7 +157,8 @@ class GatewayBinder:
             return False
         return bool(
             tree == other_tree
-            or _renamed(tree, self._canonical_names()) == _renamed(other_tree, self._canonical_names())
+            or _canonicalized(tree, self._canonical_names())
+            == _canonicalized(other_tree, self._canonical_names())
         )
 
     def counts(self, sql: str) -> tuple[int, ...] | None:
@@ -165,7 +166,7 @@ class GatewayBinder:
         rows = _none_on_error(lambda: self._try(sql))
         return None if rows is None else rows[0]
 
-    def estimated_rows(self, sql: str, counted: Counted | None = None) -> int | None:
+    def estimated_rows(self, sql: str, counted: CardinalitySource | None = None) -> int | None:
         """Return DuckDB's estimate of a query's row count, or None if it has none.
 
         With `counted`, the estimate is corrected by the counts of earlier runs, and recorded for further feedback.
@@ -179,28 +180,28 @@ class GatewayBinder:
 
     def _tree(self, sql: str) -> Any:
         """Return DuckDB's syntax tree of a query without source positions, or None if it does not parse."""
-        tree = _none_on_error(lambda: duck.syntax_tree(self._ask(), sql))
+        tree = _none_on_error(lambda: duck.syntax_tree(self._checked_connection(), sql))
         return None if tree is None or tree["error"] else _without_positions(tree)
 
     def _canonical_names(self) -> Mapping[str, str]:
         """Return a map from function aliases to their canonical names."""
         if self._aliases is None:
-            self._aliases = dict(self._ask_about_functions(_ALIASES))
+            self._aliases = dict(self._query_functions(_ALIASES))
         return self._aliases
 
-    def _ask_about_functions(self, question: str) -> list[tuple[Any, ...]]:
+    def _query_functions(self, query: str) -> list[tuple[Any, ...]]:
         """Run a query over `duckdb_functions()`, caching the rows per process if only built-in functions exist."""
         if self._has_more_functions():
-            return duck.rows(self._ask(), question.format(asked=_EVERY))
-        if question not in _about_built_in:
-            _about_built_in[question] = duck.rows(self._ask(), question.format(asked=_BUILT_IN))
-        return _about_built_in[question]
+            return duck.rows(self._checked_connection(), query.format(asked=_ALL_FUNCTIONS))
+        if query not in _builtin_cache:
+            _builtin_cache[query] = duck.rows(self._checked_connection(), query.format(asked=_BUILT_IN))
+        return _builtin_cache[query]
 
 
-def _none_on_error(ask: Callable[[], _T]) -> _T | None:
-    """Return the result of `ask`, or None if DuckDB rejects the query. Raises QueryCanceledError."""
+def _none_on_error(run: Callable[[], _T]) -> _T | None:
+    """Return the result of `run`, or None if DuckDB rejects the query. Raises QueryCanceledError."""
     try:
-        return ask()
+        return run()
     except QueryCanceledError:
         raise
     except Error:
@@ -223,16 +224,16 @@ def _without_positions(value: Any) -> Any:
         if value.get("kind") in ("INTEGER", "STRING") and "text" in value:
             # `INTERVAL 90 DAY` and `INTERVAL '90' DAY` are the same interval; sqlglot writes the second for the first.
             return value["text"]
-        return {key: _without_positions(inner) for key, inner in value.items() if key not in _PLACES}
+        return {key: _without_positions(inner) for key, inner in value.items() if key not in _POSITION_KEYS}
     if isinstance(value, list):
         return [_without_positions(inner) for inner in value]
     return value
 
 
-def _renamed(value: Any, canonical_names: Mapping[str, str]) -> Any:
+def _canonicalized(value: Any, canonical_names: Mapping[str, str]) -> Any:
     """Copy a syntax tree with function aliases, date parts, type names and IS NOT NULL in canonical spelling."""
     if isinstance(value, dict):
-        renamed = {key: _renamed(inner, canonical_names) for key, inner in value.items()}
+        renamed = {key: _canonicalized(inner, canonical_names) for key, inner in value.items()}
         name = str(value.get("function_name"))
         first = _DATE_PART_FUNCTIONS.get(name) or canonical_names.get(name)
         if first is not None and value.get("qualified_name") == {"path": [name]}:
@@ -244,7 +245,7 @@ def _renamed(value: Any, canonical_names: Mapping[str, str]) -> Any:
                 part["literal"] = part["literal"].lower()
         return _respelled(renamed)
     if isinstance(value, list):
-        return [_renamed(inner, canonical_names) for inner in value]
+        return [_canonicalized(inner, canonical_names) for inner in value]
     return value
 
 

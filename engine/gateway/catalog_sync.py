@@ -24,7 +24,7 @@ def sync_with_catalog(gateway: Gateway, before: Catalog) -> None:
     Raises errors.Error.
     """
     drop_removed_objects(gateway, before, gateway.catalog)
-    _show(gateway, before, gateway.catalog)
+    _create_new_objects(gateway, before, gateway.catalog)
     after = gateway.catalog.grouped
     gateway.views.create_stubs(one for key, one in after.items() if before.grouped.get(key) != one)
 
@@ -36,14 +36,14 @@ def drop_removed_objects(gateway: Gateway, before: Catalog, after: Catalog) -> N
     """
     kept = set(after.definitions)
     for definition in reversed([each for each in before.definitions if each not in kept]):
-        gateway.views.forget_waiting(definition.key)
+        gateway.views.discard_deferred(definition.key)
         if definition.kind != "SCHEMA":
             _drop(gateway, definition)
     ready = {table.key for table in after.ready_tables()}
     for table in before.ready_tables():
         # A table that is being replaced keeps its view if that will find all rows of the renamed replacement.
         other = after.table(table.schema, table.name + REPLACEMENT)
-        if table.key not in ready and (other is None or other.homes != table.homes):
+        if table.key not in ready and (other is None or other.shard_numbers != table.shard_numbers):
             gateway.views.hide(table)
     for key, one in before.grouped.items():
         if key not in after.grouped:
@@ -58,12 +58,12 @@ def drop_removed_objects(gateway: Gateway, before: Catalog, after: Catalog) -> N
             duck.execute(gateway.instance, f"DROP SCHEMA IF EXISTS {HOME}.{quote_identifier(schema)} CASCADE")
 
 
-def _show(gateway: Gateway, before: Catalog, after: Catalog) -> None:
+def _create_new_objects(gateway: Gateway, before: Catalog, after: Catalog) -> None:
     """Create in DuckDB the schemas, types, sequences, views, macros and comments that are new in a catalog."""
-    make_schemas(gateway, after)
+    create_schemas(gateway, after)
     known = set(before.definitions)
     new = [each for each in after.definitions if each not in known]
-    gateway.views.await_definitions(each for each in new if each.kind == "TYPE")
+    gateway.views.create_or_defer(each for each in new if each.kind == "TYPE")
     sequences = {each.key: each.sql for each in before.sequences}
     for sequence in after.sequences:
         if sequences.get(sequence.key) != sequence.sql:
@@ -72,8 +72,8 @@ def _show(gateway: Gateway, before: Catalog, after: Catalog) -> None:
     gateway.views.show(
         *(table for table in tables_with_views(after) if (table.key, table.version) not in shown)
     )
-    gateway.views.await_definitions(each for each in new if each.kind not in ("TYPE", "SCHEMA"))
-    _show_comments(gateway, before, after)
+    gateway.views.create_or_defer(each for each in new if each.kind not in ("TYPE", "SCHEMA"))
+    _sync_comments(gateway, before, after)
 
 
 def tables_with_views(catalog: Catalog) -> list[Table]:
@@ -81,11 +81,11 @@ def tables_with_views(catalog: Catalog) -> list[Table]:
     return [table for table in catalog.ready_tables() if not table.name.endswith(REPLACEMENT)]
 
 
-def _show_comments(gateway: Gateway, before: Catalog, after: Catalog) -> None:
+def _sync_comments(gateway: Gateway, before: Catalog, after: Catalog) -> None:
     """Apply the comments that were added, changed or removed between two catalogs to the gateway."""
-    said, kept = set(before.comments), {comment.key for comment in after.comments}
-    texts = [comment.undoing_sql for comment in before.comments if comment.key not in kept]
-    texts += [comment.sql for comment in after.comments if comment not in said]
+    old_comments, kept = set(before.comments), {comment.key for comment in after.comments}
+    texts = [comment.undo_sql for comment in before.comments if comment.key not in kept]
+    texts += [comment.sql for comment in after.comments if comment not in old_comments]
     for text in texts:
         with suppress(Error):  # The object may be gone, or still waiting to be created with its comment.
             duck.execute(gateway.instance, text)
@@ -103,7 +103,7 @@ def _schemas(catalog: Catalog) -> set[str]:
     return named | {table.schema.lower() for table in catalog.ready_tables()} - folded
 
 
-def make_schemas(gateway: Gateway, catalog: Catalog) -> None:
+def create_schemas(gateway: Gateway, catalog: Catalog) -> None:
     """Create the missing schemas of a catalog. Raises errors.Error."""
     for schema in _schemas(catalog):
         duck.execute(gateway.instance, f"CREATE SCHEMA IF NOT EXISTS {HOME}.{quote_identifier(schema)}")

@@ -13,7 +13,7 @@ from contextlib import AbstractContextManager
 
 from ..catalog.model import DistributedTable, Table
 from ..storage import duck
-from .shards.definitions import text_of
+from .shards.definitions import table_ddl
 
 _QUOTED = re.compile(r""""(?:[^"]|"")*"|'(?:[^']|'')*'""")
 _COLLATE = re.compile(r"\bCOLLATE\b", re.IGNORECASE)
@@ -42,7 +42,7 @@ class Collations:
         if known is not None and known[0] == table.version:
             return known[1]
         with self._reader() as connection:
-            text = text_of(connection, table) or ""
+            text = table_ddl(connection, table) or ""
         found = _has_collate(text)
         self._known[table.key] = (table.version, found)
         return found

@@ -9,13 +9,13 @@ from dataclasses import replace
 from ..cache import BoundedCache
 from ..catalog.model import Catalog, Sequence, Table
 from ..parser.names import folded
-from ..parser.sequences import at_gateway, sequence_names
+from ..parser.sequences import sequence_names, unmask_nextval
 from .gateway import Gateway
 from .shards.definitions import defaults_and_generated
 from .shards.stub_tables import defining_table
 
-_DRAWS = re.compile(r"nextval\('(?:[^']|'')*'\)")
-_REMEMBERED_TABLES = 4096
+_NEXTVAL_CALL = re.compile(r"nextval\('(?:[^']|'')*'\)")
+_CACHE_CAPACITY = 4096
 
 
 class _SequenceNameCache:
@@ -24,7 +24,7 @@ class _SequenceNameCache:
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
         self._known: BoundedCache[tuple[str, str], tuple[Table, dict[str, tuple[str, ...]]]] = BoundedCache(
-            _REMEMBERED_TABLES
+            _CACHE_CAPACITY
         )
 
     def of(self, table: Table) -> dict[str, tuple[str, ...]]:
@@ -38,11 +38,11 @@ class _SequenceNameCache:
         """Ask DuckDB which columns have `nextval(…)` as their whole default, and map them to the sequence names."""
         with self._gateway.internal_connection(about_rows=False) as connection:
             defaults, _ = defaults_and_generated(connection, defining_table(table))
-        texts = {folded(column): at_gateway(default or "") for column, default in defaults.items()}
+        texts = {folded(column): unmask_nextval(default or "") for column, default in defaults.items()}
         return {
             column: name
             for column, text in texts.items()
-            if _DRAWS.fullmatch(text)
+            if _NEXTVAL_CALL.fullmatch(text)
             for name in sequence_names(text)
         }
 
@@ -61,9 +61,9 @@ def disown_shared_sequences(gateway: Gateway, catalog: Catalog, dropped: Several
     keys = {table.key for table in dropped}
     if not any(sequence.owner in keys for sequence in catalog.sequences):
         return catalog
-    staying = (table for table in catalog.listed_tables() if table.key not in keys)
-    drawn = {sequence.key for table in staying for sequence in column_sequences(gateway, table).values()}
+    remaining = (table for table in catalog.listed_tables() if table.key not in keys)
+    used = {sequence.key for table in remaining for sequence in column_sequences(gateway, table).values()}
     for sequence in catalog.sequences:
-        if sequence.owner in keys and sequence.key in drawn:
+        if sequence.owner in keys and sequence.key in used:
             catalog = catalog.with_sequence(replace(sequence, owner=None, identity=""))
     return catalog

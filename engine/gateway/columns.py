@@ -13,7 +13,7 @@ from dataclasses import replace
 from ..catalog.model import Table
 from ..errors import ProgrammingError
 from ..lazy import dataclass
-from ..parser.sequences import at_gateway, may_advance_sequence
+from ..parser.sequences import may_advance_sequence, unmask_nextval
 from ..storage import duck
 from ..storage.table_info import generated_columns
 from ..types import Column, quote_identifier
@@ -51,7 +51,7 @@ def equal_is_same(kind: str, *, is_collated: bool) -> bool:
     return not is_collated if kind == "VARCHAR" else bool(_EQUAL_IS_SAME.fullmatch(kind))
 
 
-def stored(gateway: Gateway, table: Table) -> Table:
+def without_generated_columns(gateway: Gateway, table: Table) -> Table:
     """Return a table without its generated columns, whose values settings and macros can change without a commit."""
     return replace(table, columns=tuple(one.column for one in insertable_columns(gateway, table)))
 
@@ -69,14 +69,14 @@ def described_columns(gateway: Gateway, table: Table) -> TableColumns:
         or gateway.views.is_behind(table.key)
         or catalog.tables.get(table.key) is not table
     ):
-        return _described(gateway, table)
-    kept = gateway.shared(_ColumnCache)
-    if kept.known[0] is not catalog.tables:
-        kept.known = (catalog.tables, {})
-    tables, known = kept.known
+        return _read_columns(gateway, table)
+    cache = gateway.shared(_ColumnCache)
+    if cache.known[0] is not catalog.tables:
+        cache.known = (catalog.tables, {})
+    tables, known = cache.known
     found = known.get(table.key) if tables is catalog.tables else None
     if found is None:
-        found = _described(gateway, table)
+        found = _read_columns(gateway, table)
         if tables is catalog.tables:
             known[table.key] = found
     return found
@@ -89,7 +89,7 @@ class _ColumnCache:
         self.known: tuple[object, dict[tuple[str, str], TableColumns]] = (None, {})
 
 
-def _described(gateway: Gateway, table: Table) -> TableColumns:
+def _read_columns(gateway: Gateway, table: Table) -> TableColumns:
     """Read a table's column defaults and generated columns from DuckDB, bypassing the cache."""
     defined = defining_table(table)
     with gateway.internal_connection(about_rows=False) as connection:
@@ -120,7 +120,7 @@ def sequence_defaults(gateway: Gateway, table: Table, given: Sequence[str]) -> l
 
 def _at_gateway(default: str | None) -> str | None:
     """Restore the `nextval` calls in a column default that comes from a shard. None stays None."""
-    return None if default is None else at_gateway(default)
+    return None if default is None else unmask_nextval(default)
 
 
 def column_of(table: Table, name: str) -> Column:
@@ -147,8 +147,8 @@ def stand_in(connection: duck.Connection, table: Table, described: TableColumns,
         + (f" GENERATED ALWAYS AS ({generated[column.name]})" if column.name in generated else "")
         for column in table.columns
     )
-    made = f"AS FROM {described.like} LIMIT 0" if described.like else f"({columns})"
-    duck.execute(connection, f"CREATE OR REPLACE TEMP TABLE {name} {made}")
+    definition = f"AS FROM {described.like} LIMIT 0" if described.like else f"({columns})"
+    duck.execute(connection, f"CREATE OR REPLACE TEMP TABLE {name} {definition}")
     try:
         yield
     finally:

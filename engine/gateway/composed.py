@@ -42,7 +42,7 @@ def execute(
     connection: duck.Connection, composed: ComposedSql, parameters: Parameters = None
 ) -> duck.Connection:
     """Run composed SQL with only those of the statement's parameters that it uses. Raises errors.Error."""
-    with _positions(composed.user_position):
+    with _map_error_positions(composed.user_position):
         return duck.execute(connection, composed.sql, parameters_in(composed.sql, parameters))
 
 
@@ -50,7 +50,7 @@ def execute_whole(
     connection: duck.Connection, composed: ComposedSql, parameters: Parameters = None
 ) -> duck.Connection:
     """Run a complete statement with all its parameters, numbered or not. Raises errors.Error."""
-    with _positions(composed.user_position):
+    with _map_error_positions(composed.user_position):
         return duck.execute(connection, composed.sql, parameters)
 
 
@@ -65,28 +65,28 @@ def check(connection: duck.Connection, composed: ComposedSql, parameters: Parame
 @contextmanager
 def in_statement(composed: ComposedSql) -> Iterator[None]:
     """Map the positions of errors in the block from the text of `composed` to the user's statement."""
-    with _positions(composed.user_position):
+    with _map_error_positions(composed.user_position):
         yield
 
 
 @contextmanager
 def part_of_statement(offset: int) -> Iterator[None]:
     """Shift the positions of errors in the block, which runs the part of a statement at this 0-based offset."""
-    with _positions(lambda position: position + offset):
+    with _map_error_positions(lambda position: position + offset):
         yield
 
 
 @contextmanager
 def numbered_from(sql: str) -> Iterator[None]:
     """Map the positions of errors in the block from the text with numbered parameters back to `sql`."""
-    with _positions(lambda position: position_before_numbering(sql, position)):
+    with _map_error_positions(lambda position: position_before_numbering(sql, position)):
         yield
 
 
 @contextmanager
 def at_position(position: int | None) -> Iterator[None]:
     """Replace the positions of errors in the block, which runs generated SQL. None removes them."""
-    with _positions(lambda _: position):
+    with _map_error_positions(lambda _: position):
         yield
 
 
@@ -101,7 +101,7 @@ def shown_as(internal: str, name: str) -> Iterator[None]:
 
 
 @contextmanager
-def _positions(moved: Callable[[int], int | None]) -> Iterator[None]:
+def _map_error_positions(moved: Callable[[int], int | None]) -> Iterator[None]:
     """Map the position of any error in the block through `moved`, and re-raise the error."""
     try:
         yield

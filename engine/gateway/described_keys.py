@@ -10,15 +10,15 @@ from ..catalog.model import Table
 from ..errors import Error, QueryCanceledError
 from ..parser.constraints import text_after_name
 from ..parser.lexer import first_word, significant
-from ..parser.sequences import at_gateway
+from ..parser.sequences import unmask_nextval
 from ..storage import duck
 from ..types import Parameters, quote_identifier, quote_string
 from .connections import SessionConnections
 from .connections.referenced_names import reachable_tables
 from .gateway import Gateway
-from .shards.binding import rows_name
-from .shards.declarations import declared_text, local_constraints
-from .shards.definitions import text_of
+from .shards.binding import row_view_name
+from .shards.declarations import declared_ddl, local_constraints
+from .shards.definitions import table_ddl
 from .shards.names import shard_table
 
 _TRACED = {"null": 2, "key": 3, "default": 4}
@@ -53,7 +53,7 @@ def with_key_marks(
 
 def _stand_in(connection: duck.Connection, table: Table) -> str:
     """Return DDL for a temporary stand-in for a table's rows: an empty table with its keys, or else a view."""
-    name = quote_identifier(rows_name(table))
-    if not local_constraints(table) or (text := text_of(connection, table)) is None:
+    name = quote_identifier(row_view_name(table))
+    if not local_constraints(table) or (text := table_ddl(connection, table)) is None:
         return f"CREATE TEMP VIEW {name} AS FROM {shard_table(table, 0)}"
-    return f"CREATE TEMP TABLE {name} {at_gateway(declared_text(connection, table, text_after_name(text, 'TABLE')))}"
+    return f"CREATE TEMP TABLE {name} {unmask_nextval(declared_ddl(connection, table, text_after_name(text, 'TABLE')))}"

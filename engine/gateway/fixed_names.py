@@ -25,16 +25,16 @@ from .mentions import Mention, mentions
 
 SCHEMA = "duckraft_views"
 """This schema contains the macros with the queries of views."""
-_WRITTEN = quote_identifier("duckraft's query as it was written")
+_ORIGINAL_QUERY = quote_identifier("duckraft's query as it was written")
 """This is the macros' parameter. DuckDB rejects a macro that reads a column of the same name, even implicitly."""
 
 
-_WITH_SCHEMA, _ALONE = "mEmOrY", "MeMoRy"
+_WITH_SCHEMA, _WITHOUT_SCHEMA = "mEmOrY", "MeMoRy"
 """These unusual spellings of HOME mark an added database and schema, and an added database alone.
 
 DuckDB preserves the spelling when it names a column after its expression, which shows what was added.
 """
-_ADDED = re.compile(rf'{_WITH_SCHEMA}\.(?:\w+|"(?:[^"]|"")*")\.|{_ALONE}\.')
+_ADDED = re.compile(rf'{_WITH_SCHEMA}\.(?:\w+|"(?:[^"]|"")*")\.|{_WITHOUT_SCHEMA}\.')
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +74,7 @@ class KnownNames:
 
     def marked(self, mention: Mention, schema: str) -> str:
         """Return the prefix that fully qualifies a reference, in a letter case that shows it was added, or ""."""
-        spelling = _WITH_SCHEMA if len(mention.name) == 1 else _ALONE
+        spelling = _WITH_SCHEMA if len(mention.name) == 1 else _WITHOUT_SCHEMA
         return self.qualifier(mention, schema).replace(HOME, spelling, 1)
 
 
@@ -106,7 +106,9 @@ def parse_definitions(
 ) -> list[ParsedDefinition]:
     """Parse view and macro definitions, and return each with the relations, functions and types that it names."""
     found = [(known, bodies(known.kind, known.sql)) for known in definitions]
-    queries = [_before(body) + known.sql[body.start : body.end] for known, places in found for body in places]
+    queries = [
+        _select_prefix(body) + known.sql[body.start : body.end] for known, places in found for body in places
+    ]
     references = iter(mentions(connection, queries))
     return [
         ParsedDefinition(known, tuple(places), tuple(next(references) for _ in places))
@@ -137,7 +139,7 @@ def qualified_ddl(connection: duck.Connection, names: KnownNames, known: ParsedD
     name = "/".join(quote(part.lower(), safe="") for part in (definition.schema, definition.name))
     macro = f"{HOME}.{SCHEMA}.{quote_identifier(name)}"
     return [
-        f"CREATE OR REPLACE MACRO {macro}({_WRITTEN}) AS TABLE {query}",
+        f"CREATE OR REPLACE MACRO {macro}({_ORIGINAL_QUERY}) AS TABLE {query}",
         f"{sql[: place.start]} SELECT * FROM {macro}({quote_string(shown)})",
     ]
 
@@ -162,7 +164,7 @@ def _with_full_names(
 
     Also return whether its column names are unchanged, since DuckDB names an unaliased expression after its text.
     """
-    before = _before(body)
+    before = _select_prefix(body)
     written = (before + sql[body.start : body.end]).encode()
     pieces: list[bytes] = []
     end = len(written)
@@ -177,7 +179,7 @@ def _with_full_names(
     return b"".join([written[len(before) : end], *reversed(pieces)]).decode(), is_named
 
 
-def _before(body: Body) -> str:
+def _select_prefix(body: Body) -> str:
     """Return "SELECT " for a macro body that is an expression, or "" for a body that is already a query."""
     return "" if body.is_query else "SELECT "
 

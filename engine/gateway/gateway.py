@@ -105,13 +105,13 @@ class Gateway:
         self.statistics = ShardStatistics(self)
         self.catalogs = Catalogs(store, catalog)
         self._placed: tuple[Catalog | None, Catalog] = (None, catalog)
-        self._inform_transactions()
+        self._set_transaction_callbacks()
         self.catalogs.on_roles = lambda: self.access.abort_revoked_sessions()
         self.sequences = SequenceBlocks(self)
         self.compactor = Compactor(self.transactions, lambda: self.catalog)
         self.open_alerts_session: Callable[[str], AlertSession] | None = None
         """This opens a role's session for evaluating alert conditions. A higher layer sets it."""
-        self.moot_alerts: Callable[[], Collection[str]] = tuple
+        self.inactive_alerts: Callable[[], Collection[str]] = tuple
         """This returns the built-in alert rules that cannot fire now. A higher layer sets it."""
         self.open_session: Callable[[Client], PrimarySession] | None = None
         """This opens another session on this database. A higher layer sets it."""
@@ -140,7 +140,7 @@ class Gateway:
         self._shared: dict[Callable[[Gateway], object], object] = {}
         self.own_settings: dict[str, str] = {}
         """These are duckraft's global settings that differ from their defaults."""
-        self._shown_archive = ArchiveSettings()
+        self._published_archive = ArchiveSettings()
         self.settings_version = 0
         """This counts how often any session has changed a DuckDB setting."""
         self.settings_changes = ChangeCounter()
@@ -152,7 +152,7 @@ class Gateway:
         self.restart_hooks: list[Callable[[], None]] = []
         """A restart calls these hooks to recreate the objects that other modules keep in DuckDB."""
         self.scratch = Scratch.open(directory)
-        self._use(instance)
+        self._adopt_instance(instance)
         error_monitor.listen(self)
 
     @property
@@ -161,7 +161,7 @@ class Gateway:
         self.transactions.supervisor.check()
         return self.instance_in_any_state
 
-    def _use(self, instance: duck.Connection) -> None:
+    def _adopt_instance(self, instance: duck.Connection) -> None:
         """Adopt a DuckDB instance, and bind the memory budget, shard files, views and temporary directory to it."""
         self.instance_in_any_state = instance
         """This is only for restarting and closing. All other code uses `instance`."""
@@ -176,11 +176,11 @@ class Gateway:
     def replace_instance(self) -> None:
         """Open an instance without shards in place of the closed one, with its settings. Raises errors.Error."""
         threads, _ = duck.options_of(self.instance_in_any_state)
-        self._use(instance := open_instance(threads, self.transactions.memory.setting))
+        self._adopt_instance(instance := open_instance(threads, self.transactions.memory.setting))
         restore_settings(instance, self.global_settings)
         self.threads = duck.thread_count(instance)
         if self.own_settings:
-            user_catalog.show_settings(instance, self.own_settings)
+            user_catalog.publish_settings(instance, self.own_settings)
         self.names_epoch = object()
         self.settings_version += 1
         self.versions.all_changed()
@@ -193,16 +193,16 @@ class Gateway:
         if not supervisor.is_down and not duck.is_valid(self.instance_in_any_state, query):
             supervisor.report(error)
 
-    def _inform_transactions(self) -> None:
+    def _set_transaction_callbacks(self) -> None:
         """Give the transaction layer callbacks for the state that it cannot access itself, such as the catalog."""
-        self.transactions.catalog = lambda: self.catalogs.in_force
+        self.transactions.catalog = lambda: self.catalogs.active_rules
         self.transactions.scratch = lambda: self.scratch.path
         self.transactions.layout = lambda: self.catalog.resharding.layout
         self.transactions.closed_tables = lambda: closed_tables(self.catalog)
-        self.transactions.is_running_ddl = lambda: self.write_lock.is_mine
-        self.transactions.is_standby = lambda: self.catalogs.in_force.standby is not None
-        self.transactions.has_subscribers = lambda: bool(self.catalogs.in_force.archive.capture)
-        self.transactions.catalog_version = lambda: self.catalogs.in_force.version
+        self.transactions.is_running_ddl = lambda: self.write_lock.is_held_by_me
+        self.transactions.is_standby = lambda: self.catalogs.active_rules.standby is not None
+        self.transactions.has_subscribers = lambda: bool(self.catalogs.active_rules.archive.capture)
+        self.transactions.catalog_version = lambda: self.catalogs.active_rules.version
 
     @classmethod
     def open_with(
@@ -231,7 +231,7 @@ class Gateway:
     @property
     def catalog(self) -> Catalog:
         """Return the current catalog."""
-        return self.catalogs.in_force
+        return self.catalogs.active_rules
 
     @property
     def placed(self) -> Catalog:
@@ -265,7 +265,7 @@ class Gateway:
         """Resolve a name to the definition of a table, distributed or not, for its columns or keys, or return None."""
         return None if self.is_elsewhere(name) else self.catalog.listed_table(*self.schema_and_name(name))
 
-    def find_grouped(self, name: tuple[str, ...]) -> DistributedTable | None:
+    def find_distributed(self, name: tuple[str, ...]) -> DistributedTable | None:
         """Resolve a name to a distributed table, or return None."""
         if not self.catalog.grouped or self.is_elsewhere(name):
             return None
@@ -335,7 +335,7 @@ class Gateway:
                     self.open_alerts_session,
                     has_cluster=lambda: self.cluster is not None,
                 )
-                self._alerts.inactive_rules = self.moot_alerts
+                self._alerts.inactive_rules = self.inactive_alerts
             return self._alerts
 
     @property
@@ -362,10 +362,10 @@ class Gateway:
     @property
     def coordination(self) -> Store:
         """Return the cluster's coordination store, or an in-process one without a cluster."""
-        return self._own_coordination if self.cluster is None else self.cluster.store
+        return self._local_coordination if self.cluster is None else self.cluster.store
 
     @cached_property
-    def _own_coordination(self) -> Store:
+    def _local_coordination(self) -> Store:
         """Return the in-process coordination store that a database without a cluster uses."""
         from ..consensus.coordination.local_store import LocalStore
 
@@ -402,17 +402,17 @@ class Gateway:
         """Make `current_setting()` and `duckdb_settings()` show a new value of a global setting in all sessions."""
         with self.system_lock, self.internal_connection(about_rows=False) as connection:
             self.own_settings = {**self.own_settings, name: value}
-            user_catalog.show_settings(connection, self.own_settings)
+            user_catalog.publish_settings(connection, self.own_settings)
 
-    def show_archive_settings(self) -> None:
+    def publish_archive_settings(self) -> None:
         """Update `current_setting()` and `duckdb_settings()` for all sessions if the archive settings have changed."""
-        if self.catalog.archive == self._shown_archive:
+        if self.catalog.archive == self._published_archive:
             return
         with self.system_lock, self.internal_connection(about_rows=False) as connection:
             settings = self.catalog.archive
             self.own_settings = {**self.own_settings, **texts_of(settings)}
-            user_catalog.show_settings(connection, self.own_settings)
-            self._shown_archive = settings
+            user_catalog.publish_settings(connection, self.own_settings)
+            self._published_archive = settings
 
     def internal_connection(self, *, about_rows: bool = True) -> closing[duck.Connection]:
         """Return a new connection for internal queries. Any thread may call this at any time.

@@ -50,7 +50,7 @@ def initialize_instance(instance: duck.Connection) -> duck.Connection:
     """Create the gateway's schemas and macros in a new instance. On failure, close it and raise errors.Error."""
     try:
         duck.execute(instance, "CREATE SCHEMA IF NOT EXISTS memory.duckraft")
-        user_catalog.make(instance)
+        user_catalog.create_macros(instance)
     except BaseException:
         instance.close()
         raise

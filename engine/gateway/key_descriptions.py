@@ -12,11 +12,11 @@ from functools import partial
 
 from ..catalog.declarations import TableIndex
 from ..catalog.model import ForeignKey, KeyKind, Table, UniqueKey
-from ..parser.constraints import columns_at, items_of
+from ..parser.constraints import column_list_offset, items_of
 from ..parser.lexer import matching_parenthesis, significant
 from ..storage import duck
 from ..types import quote_identifier
-from .shards.declarations import declared_text, key_text, listed_name, local_constraints, written_name
+from .shards.declarations import declared_ddl, key_text, listed_name, local_constraints, quote_if_needed
 from .shards.definitions import default_name
 
 AFTER_ALL = 1 << 30
@@ -63,20 +63,20 @@ def keys_json(connection: duck.Connection, table: Table, text: str | None) -> st
 
     `text` is its shards' CREATE TABLE, if it has local constraints.
     """
-    written = partial(written_name, connection)
+    quote = partial(quote_if_needed, connection)
     constraints = list(_constraints(connection, table))
     keys = (key for key in table.declared_global_keys if key.kind is not KeyKind.INDEX and not key.deferrable)
     appended = [key_text(connection, key) for key in keys]
-    appended += [_plain_text(table, key, written) for key in table.foreign_keys]
+    appended += [_foreign_key_text(table, key, quote) for key in table.foreign_keys]
     conditions = {
         key.name.lower(): key.condition and f" WHERE {key.condition}"
         for key in table.unique_keys
         if key.kind is KeyKind.INDEX
     }
-    indexes = [_index(table, one, conditions.get(one.name.lower()), written) for one in table.indexes]
+    indexes = [_index(table, one, conditions.get(one.name.lower()), quote) for one in table.indexes]
     return json.dumps(
         {
-            "text": text and declared_text(connection, table, text),
+            "text": text and declared_ddl(connection, table, text),
             "appended": "".join(f", {one}" for one in appended),
             "has_primary_key": bool(table.primary_key),
             "index_count": len(constraints) + len(indexes),
@@ -111,21 +111,21 @@ def _constraints(connection: duck.Connection, table: Table) -> Iterator[dict[str
         if key.kind is not KeyKind.INDEX:
             yield described(key, key.kind, key_text(connection, key))
     for foreign in table.foreign_keys:
-        text = _plain_text(table, foreign, partial(written_name, connection))
+        text = _foreign_key_text(table, foreign, partial(quote_if_needed, connection))
         parent = {"parent": foreign.parent[1], "parent_columns": foreign.parent_columns}
         yield described(foreign, "FOREIGN KEY", text) | parent
 
 
 def _index(
-    table: Table, index: TableIndex, condition: str | None, written: Callable[[str], str]
+    table: Table, index: TableIndex, condition: str | None, quote: Callable[[str], str]
 ) -> dict[str, object]:
     """Return an index's name, comment, uniqueness, expressions and CREATE INDEX text, for `duckdb_indexes()`.
 
     `condition` is its WHERE clause, which may be empty, or None if the index is not unique.
     """
-    target = ("" if table.key[0] == "main" else f"{written(table.schema)}.") + written(table.name)
+    target = ("" if table.key[0] == "main" else f"{quote(table.schema)}.") + quote(table.name)
     target += index.definition if index.definition.startswith("(") else f" {index.definition}"
-    listed, is_unique = index.definition[columns_at(index.definition) :], condition is not None
+    listed, is_unique = index.definition[column_list_offset(index.definition) :], condition is not None
     lexemes = significant(listed)
     items = items_of(lexemes[: matching_parenthesis(lexemes, 0)])
     return {
@@ -133,7 +133,7 @@ def _index(
         "comment": index.comment,
         "is_unique": is_unique,
         "parts": [listed[item[0].start : item[-1].end] for item in items],
-        "text": f"CREATE {'UNIQUE ' * is_unique}INDEX {written(index.name)} ON {target}{condition or ''};",
+        "text": f"CREATE {'UNIQUE ' * is_unique}INDEX {quote(index.name)} ON {target}{condition or ''};",
     }
 
 
@@ -142,17 +142,18 @@ def extra_key_statements(table: Table) -> list[str]:
     name = f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
     found: list[str] = []
     for key in table.declared_global_keys:
-        own, usual = quote_identifier(key.name), default_name(table.name, key.kind, key.columns)
+        own, default = quote_identifier(key.name), default_name(table.name, key.kind, key.columns)
         if key.condition:
             found.append(
                 f"CREATE UNIQUE INDEX {own} ON {name} ({', '.join(key.parts)}) WHERE {key.condition}"
             )
         elif key.deferrable:
             found.append(
-                f"ALTER TABLE {name} ADD CONSTRAINT {own} {key.kind} ({_listed(key.columns)}){_timing(key)}"
+                f"ALTER TABLE {name} ADD CONSTRAINT {own} {key.kind}"
+                f" ({_name_list(key.columns)}){_deferrable_clause(key)}"
             )
-        elif key.kind is not KeyKind.INDEX and key.name != usual and _is_alone(table, key):
-            found.append(f"ALTER TABLE {name} RENAME CONSTRAINT {quote_identifier(usual)} TO {own}")
+        elif key.kind is not KeyKind.INDEX and key.name != default and _has_unique_default_name(table, key):
+            found.append(f"ALTER TABLE {name} RENAME CONSTRAINT {quote_identifier(default)} TO {own}")
     return found
 
 
@@ -163,32 +164,35 @@ def foreign_key_clause(table: Table | None, key: ForeignKey) -> str:
         for event, action in (("DELETE", key.on_delete), ("UPDATE", key.on_update))
         if action != "NO ACTION"
     )
-    return f"CONSTRAINT {quote_identifier(key.name)} {_plain_text(table, key)}{options}{_timing(key)}"
+    return f"CONSTRAINT {quote_identifier(key.name)} {_foreign_key_text(table, key)}{options}{_deferrable_clause(key)}"
 
 
-def _is_alone(table: Table, key: UniqueKey) -> bool:
+def _has_unique_default_name(table: Table, key: UniqueKey) -> bool:
     """Return whether no other key has, or would get, this key's default name."""
-    usual = default_name(table.name, key.kind, key.columns)
+    default = default_name(table.name, key.kind, key.columns)
     others = (other for other in table.unique_keys if other != key)
     return all(
-        usual not in (other.name, default_name(table.name, other.kind, other.columns)) for other in others
+        default not in (other.name, default_name(table.name, other.kind, other.columns)) for other in others
     )
 
 
-def _plain_text(
-    table: Table | None, key: ForeignKey, written: Callable[[str], str] = quote_identifier
+def _foreign_key_text(
+    table: Table | None, key: ForeignKey, quote: Callable[[str], str] = quote_identifier
 ) -> str:
     """Return a foreign key's clause as DuckDB formats it."""
-    schema, name = map(written, key.parent)
+    schema, name = map(quote, key.parent)
     parent = name if table is not None and key.parent_key[0] == table.key[0] else f"{schema}.{name}"
-    return f"FOREIGN KEY ({_listed(key.columns, written)}) REFERENCES {parent}({_listed(key.parent_columns, written)})"
+    return (
+        f"FOREIGN KEY ({_name_list(key.columns, quote)})"
+        f" REFERENCES {parent}({_name_list(key.parent_columns, quote)})"
+    )
 
 
-def _timing(key: ForeignKey | UniqueKey) -> str:
+def _deferrable_clause(key: ForeignKey | UniqueKey) -> str:
     """Return a constraint's DEFERRABLE and INITIALLY DEFERRED clauses, or "" if it has neither."""
     return " DEFERRABLE" * key.deferrable + " INITIALLY DEFERRED" * key.deferred
 
 
-def _listed(names: tuple[str, ...], written: Callable[[str], str] = quote_identifier) -> str:
-    """Return the names, quoted by `written`, as a comma-separated list."""
-    return ", ".join(map(written, names))
+def _name_list(names: tuple[str, ...], quote: Callable[[str], str] = quote_identifier) -> str:
+    """Return the names, quoted by `quote`, as a comma-separated list."""
+    return ", ".join(map(quote, names))

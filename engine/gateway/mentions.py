@@ -10,12 +10,12 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from ..lazy import dataclass
-from ..parser.duckdb_tree import name_in, parts_of
+from ..parser.duckdb_tree import name_in, scoped_children
 from ..parser.names import folded
 from ..storage import duck
 
 _SERIALIZE = "SELECT system.main.json_serialize_sql(query) FROM (SELECT unnest(?::VARCHAR[]) AS query)"
-_NOWHERE = 2**64 - 1
+_NO_POSITION = 2**64 - 1
 """DuckDB gives this position to nodes that it has generated itself."""
 _KINDS = {"BASE_TABLE": "relation", "FUNCTION": "function", "TYPE": "type"}
 
@@ -37,28 +37,28 @@ class Mention:
 def mentions(connection: duck.Connection, queries: Sequence[str]) -> list[list[Mention]]:
     """Return the relations, functions and types that each query names, or none if DuckDB cannot serialize it."""
     trees = duck.rows(connection, _SERIALIZE, [queries]) if queries else []
-    return [list(_inside(json.loads(tree).get("statements", []), frozenset())) for (tree,) in trees]
+    return [list(_mentions_in(json.loads(tree).get("statements", []), frozenset())) for (tree,) in trees]
 
 
-def _inside(
-    node: Any, hidden: frozenset[str], place: int = _NOWHERE, *, is_shown: bool = False
+def _mentions_in(
+    node: Any, ctes: frozenset[str], place: int = _NO_POSITION, *, is_shown: bool = False
 ) -> Iterator[Mention]:
     """Yield the relations, functions and types that a syntax subtree names, with their offsets.
 
-    `hidden` has the folded names of the CTEs in scope. `place` is the offset of the enclosing table function.
+    `ctes` has the folded names of the CTEs in scope. `place` is the offset of the enclosing table function.
     """
     if isinstance(node, list):
         for one in node:
-            yield from _inside(one, hidden, is_shown=is_shown)
+            yield from _mentions_in(one, ctes, is_shown=is_shown)
     if not isinstance(node, dict):
         return
     kind = _KINDS.get(node.get("class") or str(node.get("type")))
-    at = int(node.get("query_location", _NOWHERE))
+    at = int(node.get("query_location", _NO_POSITION))
     if kind is not None and not node.get("is_operator"):
         name = name_in(node)
         known = min(at, place)
-        if known != _NOWHERE and not (kind == "relation" and len(name) == 1 and folded(name[0]) in hidden):
+        if known != _NO_POSITION and not (kind == "relation" and len(name) == 1 and folded(name[0]) in ctes):
             yield Mention(kind, name, known, is_shown)
-    in_from = at if node.get("type") == "TABLE_FUNCTION" else _NOWHERE
-    for key, part, seen in parts_of(node, hidden):
-        yield from _inside(part, seen, in_from, is_shown=is_shown or key == "select_list")
+    in_from = at if node.get("type") == "TABLE_FUNCTION" else _NO_POSITION
+    for key, part, seen in scoped_children(node, ctes):
+        yield from _mentions_in(part, seen, in_from, is_shown=is_shown or key == "select_list")

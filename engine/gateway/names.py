@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ..errors import ProgrammingError
 from ..parser.lexer import significant
-from ..parser.names import check_spelling
+from ..parser.names import check_case_collision
 from ..types import quote_identifier
 from .gateway import Gateway
 from .home import HOME
@@ -19,7 +19,7 @@ def check_name(gateway: Gateway, schema: str, name: str, *, or_replace: bool) ->
     Raises ProgrammingError or NotSupportedError.
     """
     known = gateway.catalog.listed_table(schema, name)
-    check_spelling(name, [] if known is None else [known.name])
+    check_case_collision(name, [] if known is None else [known.name])
     taken = None
     if not or_replace and known is not None:
         taken = ("Table", "DROP it first, or use CREATE OR REPLACE TABLE or CREATE TABLE IF NOT EXISTS.")

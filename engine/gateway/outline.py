@@ -17,7 +17,7 @@ from ..catalog.capture import SCHEMA
 from ..catalog.triggers import triggers_of
 from ..errors import DataError, Error
 from ..lazy import dataclass
-from ..parser.constraints import columns_at, cut_foreign_keys, without_foreign_keys
+from ..parser.constraints import column_list_offset, extract_foreign_keys, without_foreign_keys
 from ..parser.insert import CopyParts, parse_copy
 from ..parser.lexer import significant
 from ..parser.names import name_at
@@ -37,7 +37,7 @@ from .user_catalog import SEARCH_PATH
 NAME = "duckraft_outline"
 """The outline is attached under this name by default. Only one outline of a name can exist at a time."""
 
-_LISTED = {
+_DDL_QUERIES = {
     kind: f"""
         SELECT '{kind}', schema_name, {name}, sql FROM duckdb_{function}()
         WHERE database_name = '{HOME}' AND sql IS NOT NULL ORDER BY {kind}_oid"""
@@ -178,14 +178,14 @@ def outline(gateway: Gateway, name: str = NAME) -> Iterator[Outline]:
             _exportable(gateway, one) for one in _definitions(gateway, connection) if one.schema != SCHEMA
         ]
         duck.execute(connection, f"USE {name}")
-        made, missing = _make(connection, definitions)
+        created, missing = _create_all(connection, definitions)
         duck.execute(connection, "USE memory")
-        yield Outline(connection, made, missing)
+        yield Outline(connection, created, missing)
 
 
 def _definitions(gateway: Gateway, connection: duck.Connection) -> list[Definition]:
     """Return the statements that create all objects, each after its likely dependencies."""
-    kept = {
+    stored = {
         kind: [
             Definition(kind, known.schema, known.name, _unqualified(known.sql))
             for known in gateway.catalog.definitions
@@ -198,14 +198,15 @@ def _definitions(gateway: Gateway, connection: duck.Connection) -> list[Definiti
         for (name,) in duck.rows(connection, _SCHEMAS)
     ]
     listed = {
-        kind: [Definition(*row) for row in duck.rows(connection, query)] for kind, query in _LISTED.items()
+        kind: [Definition(*row) for row in duck.rows(connection, query)]
+        for kind, query in _DDL_QUERIES.items()
     }
     return [
         *schemas,
-        *kept["type"],
+        *stored["type"],
         *(replace(one, sql=_named_sequence(one.schema, one.name, one.sql)) for one in listed["sequence"]),
         *listed["table"],
-        *kept["macro"],
+        *stored["macro"],
         *listed["view"],
         *(index for index in listed["index"] if not _is_partial(index)),
     ]
@@ -281,20 +282,20 @@ def triggers(gateway: Gateway) -> list[Definition]:
     ]
 
 
-def _make(
+def _create_all(
     connection: duck.Connection, definitions: list[Definition]
 ) -> tuple[list[Definition], list[Definition]]:
     """Run CREATE statements, retrying failed ones while there is progress, and finally without their foreign keys.
 
     Return those that succeeded, in order, and the views that never did. Raises errors.Error for any other failure.
     """
-    made: list[Definition] = []
+    created: list[Definition] = []
     while definitions:
         failed: list[tuple[Definition, Error]] = []
         for definition in definitions:
             try:
                 duck.execute(connection, definition.sql)
-                made.append(definition)
+                created.append(definition)
             except Error as error:
                 failed.append((definition, error))
         if len(failed) == len(definitions):
@@ -310,7 +311,7 @@ def _make(
                     raise why
             break
         definitions = [definition for definition, _ in failed]
-    return made, definitions
+    return created, definitions
 
 
 def _exportable(gateway: Gateway, definition: Definition) -> Definition:
@@ -328,7 +329,7 @@ def _exportable(gateway: Gateway, definition: Definition) -> Definition:
         table = listed if listed is not None and listed.foreign_keys else None
     if table is None:
         return definition
-    _, clauses = cut_foreign_keys(definition.sql[columns_at(definition.sql) :])
+    _, clauses = extract_foreign_keys(definition.sql[column_list_offset(definition.sql) :])
     refers = any(clause.parent[-1].lower() == table.name.lower() for clause in clauses)
     return bare_table(definition) if refers else definition
 

@@ -30,7 +30,7 @@ from .home import HOME
 if TYPE_CHECKING:
     from .gateway import Gateway
 
-BLOCK = 1000
+BLOCK_SIZE = 1000
 """One save of the catalog reserves at most this many values ahead."""
 
 _Key = tuple[str, str]
@@ -44,23 +44,23 @@ class SequenceBlocks:
         self._gateway = gateway
         self._blocks: dict[_Key, tuple[int, int]] = {}
         """This maps each sequence to the first and last value of the block that is reserved in the catalog."""
-        self._draws_unseen = False
+        self._advances_implicitly = False
         """This is true if a view, macro, prepared statement or temporary table may advance a sequence implicitly."""
 
-    def note_definition(self, sql: str) -> None:
+    def record_ddl(self, sql: str) -> None:
         """If the DDL of a view, macro or table may advance a sequence, assume from now on that any statement may."""
-        self._draws_unseen = self._draws_unseen or may_advance_sequence(sql)
+        self._advances_implicitly = self._advances_implicitly or may_advance_sequence(sql)
 
-    def may_draw(self, sql: str) -> bool:
+    def may_advance(self, sql: str) -> bool:
         """Return whether a statement may advance a sequence, other than through a sharded table's default."""
         if not self._gateway.catalog.sequences:
             return False
         if may_advance_sequence(sql):
-            self._draws_unseen = self._draws_unseen or _PREPARES.search(sql) is not None
+            self._advances_implicitly = self._advances_implicitly or _PREPARES.search(sql) is not None
             return True
-        return self._draws_unseen
+        return self._advances_implicitly
 
-    def refuse_draws(self, sql: str) -> None:
+    def reject_advancing(self, sql: str) -> None:
         """Raise OperationalError if a statement on a standby would advance a catalog sequence."""
         if may_advance_sequence(sql) and self.advances_any(sql):
             raise standby_write_error()
@@ -121,7 +121,7 @@ class SequenceBlocks:
                 self._blocks.update({key: (last, last) for key, (last, _) in blocks.items()})
                 raise standby_write_error()
             reserved = {key: last for key, (_, last) in blocks.items()}
-            self._gateway.catalogs.amend(lambda catalog: _reserving(catalog, reserved))
+            self._gateway.catalogs.amend(lambda catalog: _with_reservations(catalog, reserved))
             self._blocks.update(blocks)
 
     def has_reserved(self, name: str, values: Iterable[int]) -> bool:
@@ -133,18 +133,20 @@ class SequenceBlocks:
     def with_reserved(self, catalog: Catalog) -> Catalog:
         """Return a catalog updated with the sequence values that other sessions have reserved since it was built."""
         known = self._gateway.catalog.sequences
-        return _reserving(catalog, {one.key: one.reserved for one in known if one.reserved is not None})
+        return _with_reservations(
+            catalog, {one.key: one.reserved for one in known if one.reserved is not None}
+        )
 
     def give_back(self) -> None:
         """Release the reserved but unused sequence values at shutdown, to leave no gap. Errors are ignored."""
         if not self._blocks or self._gateway.catalog.standby is not None:
             return
         with self._gateway.write_lock, suppress(Error):
-            drawn = _reserving(self._gateway.catalog, {key: last for key, last, *_ in self._states()})
+            drawn = _with_reservations(self._gateway.catalog, {key: last for key, last, *_ in self._states()})
             if drawn != self._gateway.catalog:
                 self._gateway.catalogs.publish(drawn)
 
-    def as_drawn(self) -> tuple[Sequence, ...]:
+    def trim_reservations(self) -> tuple[Sequence, ...]:
         """Return the sequences, each reserved only up to its last drawn value, and forget the reserved ranges.
 
         A session that draws more must reserve again before exposing it. The caller holds the write lock. Raises
@@ -152,7 +154,7 @@ class SequenceBlocks:
         """
         self._blocks.clear()
         drawn = {key: last for key, last, *_ in self._states()}
-        return _reserving(self._gateway.catalog, drawn).sequences
+        return _with_reservations(self._gateway.catalog, drawn).sequences
 
     def _needed_blocks(self) -> dict[_Key, tuple[int, int]]:
         """Return a new block for each sequence whose last value is outside its reserved block."""
@@ -161,14 +163,14 @@ class SequenceBlocks:
             block = self._blocks.get(key)
             if block is None or not min(block) <= last <= max(block):
                 left = ((highest if step > 0 else lowest) - last) // step
-                count = BLOCK if cycles else min(BLOCK, left // 100)
+                count = BLOCK_SIZE if cycles else min(BLOCK_SIZE, left // 100)
                 blocks[key] = (last, max(lowest, min(highest, last + count * step)))
         return blocks
 
     def _states(self) -> list[tuple[_Key, int, int, int, int, bool]]:
         """Return (key, last value, minimum, maximum, step, cycles) for each sequence that has been used."""
         with self._gateway.internal_connection(about_rows=False) as connection:
-            ask = partial(
+            query = partial(
                 duck.rows,
                 connection,
                 "SELECT system.main.lower(schema_name), system.main.lower(sequence_name), last_value,"
@@ -176,14 +178,14 @@ class SequenceBlocks:
                 f" FROM system.main.duckdb_sequences() WHERE database_name = '{HOME}' AND last_value IS NOT NULL",
             )
             # The statement may already have committed.
-            found = self._gateway.transactions.memory.run_small(ask)
+            found = self._gateway.transactions.memory.run_small(query)
         return [
             ((schema, name), last, low, high, step, cycles)
             for schema, name, last, low, high, step, cycles in found
         ]
 
 
-def _reserving(catalog: Catalog, reserved: dict[_Key, int]) -> Catalog:
+def _with_reservations(catalog: Catalog, reserved: dict[_Key, int]) -> Catalog:
     """Return a copy of the catalog in which each given sequence is reserved up to the given value."""
     changed = tuple(
         replace(known, reserved=reserved[known.key], first=None) if known.key in reserved else known

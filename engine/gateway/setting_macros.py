@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from ..catalog.archive_settings import ArchiveSettings
 from ..parser.edits import Edit, edited
 from ..parser.lexer import Kind, Lexeme, significant
-from ..parser.setting_values import Values
+from ..parser.setting_values import SettingType
 from ..settings import SESSION_SETTINGS, Setting
 from ..types import quote_string
 from .archive_settings import ARCHIVE_SETTINGS
@@ -24,7 +24,7 @@ READABLE = SESSION_SETTINGS | {
     one.name: Setting(
         one.name,
         one.text(ArchiveSettings()),
-        Values(one.takes, lambda value, _: value),
+        SettingType(one.takes, lambda value, _: value),
         one.meaning,
         is_global=True,
     )
@@ -62,7 +62,7 @@ def rewrite_current_setting(sql: str) -> str:
     calls = (
         one
         for one, opening, name in zip(lexemes, lexemes[1:], lexemes[2:], strict=False)
-        if one.upper == "CURRENT_SETTING" and opening.text == "(" and _reads_own(name)
+        if one.upper == "CURRENT_SETTING" and opening.text == "(" and _names_own_setting(name)
     )
     return edited(sql, (Edit(one.start, one.end, READER) for one in calls))
 
@@ -72,6 +72,6 @@ def as_written(name: str) -> str:
     return name.replace(READER, "current_setting")
 
 
-def _reads_own(name: Lexeme) -> bool:
+def _names_own_setting(name: Lexeme) -> bool:
     """Return whether a lexeme is a string literal that names one of duckraft's own settings."""
     return name.kind is Kind.STRING and name.text.strip("'").lower() in READABLE

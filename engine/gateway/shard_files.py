@@ -45,25 +45,25 @@ class ShardFiles:
 
         The shard of the reference tables is always included, because every search path names it.
         """
-        known = {known.number for known in self._catalogs.in_force.shards}
+        known = {known.number for known in self._catalogs.active_rules.shards}
         missing = [number for number in sorted({REFERENCE_SHARD, *numbers}) if number not in known]
         if not missing:
             return
-        with self._making(missing):
+        with self._creating(missing):
             made = tuple(Shard(number, self._file(number)) for number in missing)
-            self._catalogs.publish(self._catalogs.in_force.with_shards(made))
+            self._catalogs.publish(self._catalogs.active_rules.with_shards(made))
 
     def follow(self, catalog: Catalog) -> None:
         """Create the shards that are new in a catalog from another node. Raises errors.Error."""
-        known = {*(one.number for one in self._catalogs.in_force.shards), *self._transactions.stores}
+        known = {*(one.number for one in self._catalogs.active_rules.shards), *self._transactions.stores}
         missing = sorted(one.number for one in catalog.shards if one.number not in known)
         if missing:
-            with self._making(missing):
+            with self._creating(missing):
                 pass
 
     def attach(self, number: int, path: Path) -> None:
         """Attach a shard's existing file to DuckDB, and register it with the transaction layer. Raises errors.Error."""
-        shard.attach(self._instance, number, path, self._catalogs.in_force.database_id)
+        shard.attach(self._instance, number, path, self._catalogs.active_rules.database_id)
         self._transactions.add_shard(number, self._instance)
 
     def abandon(self) -> None:
@@ -81,7 +81,7 @@ class ShardFiles:
         from ..transactions.local_wal import LocalWal  # Imported lazily: an in-memory database has no WAL.
         from ..transactions.wal_migration import create_wal, install_wal
 
-        database_id = self._catalogs.in_force.database_id
+        database_id = self._catalogs.active_rules.database_id
         if create:
             create_wal(self._directory, database_id, {})
         install_wal(self._directory)
@@ -97,7 +97,7 @@ class ShardFiles:
             self._transactions.local_wal.log.close()
 
     @contextmanager
-    def _making(self, numbers: Sequence[int]) -> Iterator[None]:
+    def _creating(self, numbers: Sequence[int]) -> Iterator[None]:
         """Create shards durably before the block, and expose them to transactions after it. Raises errors.Error."""
         try:
             with self._transactions.memory.reserve():
@@ -116,15 +116,19 @@ class ShardFiles:
 
     def _make(self, numbers: Sequence[int]) -> None:
         """Create and attach shards. Raises errors.Error or OSError."""
-        database_id = self._catalogs.in_force.database_id
+        database_id = self._catalogs.active_rules.database_id
         # An open transaction that has listed DuckDB's tables blocks writing a file that was empty at that time. If
         # transactions may be open, a separate instance creates the files, and they are attached when complete.
-        is_aside = self._directory is not None and bool(self._transactions.stores)
-        with closing(duck.open_instance(threads=1)) if is_aside else nullcontext(self._instance) as maker:
+        needs_own_instance = self._directory is not None and bool(self._transactions.stores)
+        with (
+            closing(duck.open_instance(threads=1))
+            if needs_own_instance
+            else nullcontext(self._instance) as maker
+        ):
             for number in numbers:
                 shard.create(maker, number, self._path(number), database_id)
         for number in numbers:
-            if is_aside and (path := self._path(number)) is not None:
+            if needs_own_instance and (path := self._path(number)) is not None:
                 shard.attach(self._instance, number, path, database_id)
         if self._directory is not None:
             sync_directory(self._directory.path / SHARDS_NAME)

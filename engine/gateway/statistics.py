@@ -68,7 +68,7 @@ class ShardStatistics:
         as_of = (self._gateway.catalog.version, self._gateway.versions.total)
         if as_of != self._rows_as_of:
             self._read_rows(as_of)
-        return self._rows.get((_home(table, shard), *table.key), 0)
+        return self._rows.get((_placement(table, shard), *table.key), 0)
 
     def _read_rows(self, as_of: tuple[int, int] | None) -> None:
         """Refresh the row counts. If `as_of` is None, skip the memtables, whose flush would take most of the time."""
@@ -100,7 +100,7 @@ class ShardStatistics:
                 store.memtable.is_empty for store in list(self._gateway.transactions.stores.values())
             )
             self._read_rows(as_of if is_flushed else None)
-        known = self._rows.get((_home(table, shard), *table.key), 0)
+        known = self._rows.get((_placement(table, shard), *table.key), 0)
         return round(known * self._width(table)) if known else 0
 
     def bounds(self, table: Table, columns: Sequence[str]) -> list[ShardBounds | None]:
@@ -111,22 +111,22 @@ class ShardStatistics:
         versions = self._gateway.versions
         found: list[ShardBounds | None] = []
         unknown: dict[int, int] = {}
-        for number, home in enumerate(table.placements):
-            changes = versions.changes(home)
-            known = self._known_bounds(table, number, changes)
+        for number, placement in enumerate(table.placements):
+            changes = versions.changes(placement)
+            known = self._cached_bounds(table, number, changes)
             if changes is not None and (known is None or any(name not in known.columns for name in columns)):
                 known = None
                 with suppress(MemtablePinnedError):
-                    self._gateway.transactions.show([home], [RowFilter(table.key, {})])
+                    self._gateway.transactions.show([placement], [RowFilter(table.key, {})])
                     unknown[number] = changes
             found.append(known)
         read = self._read_bounds(table, columns, list(unknown)) if unknown else {}
         for number, changes in unknown.items():
-            home = table.placements[number]
-            if versions.changes(home) == changes:
-                before = self._known_bounds(table, number, changes)
+            placement = table.placements[number]
+            if versions.changes(placement) == changes:
+                before = self._cached_bounds(table, number, changes)
                 found[number] = ShardBounds(
-                    home, changes, {**(before.columns if before else {}), **read[number]}
+                    placement, changes, {**(before.columns if before else {}), **read[number]}
                 )
                 self._bounds[table.key, number] = (table.version, found[number])
         return found
@@ -141,7 +141,7 @@ class ShardStatistics:
             shard: count for shard, count in enumerate(changes) if count is not None and shard not in located
         }
 
-    def _known_bounds(self, table: Table, number: int, changes: int | None) -> ShardBounds | None:
+    def _cached_bounds(self, table: Table, number: int, changes: int | None) -> ShardBounds | None:
         """Return the cached bounds of a shard if they were read at this write count, and otherwise None."""
         version, known = self._bounds.get((table.key, number), (0, None))
         return known if known is not None and (version, known.changes) == (table.version, changes) else None
@@ -150,9 +150,10 @@ class ShardStatistics:
         self, table: Table, columns: Sequence[str], numbers: Sequence[int]
     ) -> dict[int, dict[str, Bounds | None]]:
         """Read each column's minimum and maximum from DuckDB's statistics, and return them by shard and column."""
-        asked = ", ".join(f"system.main.stats({quote_identifier(name)})" for name in columns)
+        select_list = ", ".join(f"system.main.stats({quote_identifier(name)})" for name in columns)
         parts = [
-            f"(SELECT {number}, {asked} FROM {shard_table(table, number)} LIMIT 1)" for number in numbers
+            f"(SELECT {number}, {select_list} FROM {shard_table(table, number)} LIMIT 1)"
+            for number in numbers
         ]
         with self._gateway.internal_connection(about_rows=False) as connection:
             rows = duck.rows(connection, " UNION ALL ".join(parts))
@@ -176,9 +177,11 @@ class ShardStatistics:
         texts = [column.name for column in table.columns if _TEXT.match(column.type)]
         lengths: dict[str, float] = {}
         if texts:
-            asked = ", ".join(f"system.main.stats({quote_identifier(name)})" for name in texts)
+            select_list = ", ".join(f"system.main.stats({quote_identifier(name)})" for name in texts)
             with self._gateway.statistics_connection() as connection:
-                found = duck.rows(connection, f"SELECT {asked} FROM {shard_table(table, number)} LIMIT 1")
+                found = duck.rows(
+                    connection, f"SELECT {select_list} FROM {shard_table(table, number)} LIMIT 1"
+                )
             rows = max(1, self.rows(table, number))
             for name, known in zip(texts, found[0] if found else (), strict=False):
                 lengths[name] = known.get("total_string_length", 0) / rows
@@ -203,6 +206,6 @@ def _fixed_width(kind: str) -> int:
     return _WIDTHS.get(kind, 8)
 
 
-def _home(table: Table, number: int) -> int:
+def _placement(table: Table, number: int) -> int:
     """Return the database shard that stores a shard of a table."""
     return table.placements[0 if table.is_reference else number]

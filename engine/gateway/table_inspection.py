@@ -16,7 +16,7 @@ from collections.abc import Callable
 from ..catalog.model import KeyKind, Table
 from ..parser.lexer import Lexeme, significant
 from ..parser.names import name_at
-from ..parser.sequences import at_gateway_sql
+from ..parser.sequences import unmask_nextval_sql
 from ..parser.text_cache import cached_by_text
 from ..types import quote_identifier, quote_string
 from .gateway import Gateway
@@ -44,7 +44,7 @@ Fetch = Callable[[Table, str], str]
 
 def inspection_sql(gateway: Gateway, sql: str, fetch: Fetch = lambda _, call: call) -> str | None:
     """Rewrite DESCRIBE, `table_info` and the like to show a table instead of its gateway view, or return None."""
-    if not _may_list(sql):
+    if not _may_inspect(sql):
         return None
     lexemes = significant(sql)
     words = [lexeme.upper for lexeme in lexemes[:3]]
@@ -62,7 +62,7 @@ def inspection_sql(gateway: Gateway, sql: str, fetch: Fetch = lambda _, call: ca
 
 
 @cached_by_text
-def _may_list(sql: str) -> bool:
+def _may_inspect(sql: str) -> bool:
     """Return whether the SQL has a keyword or function that inspects a table. The DESC of ORDER BY does not count."""
     if _MENTIONED.search(sql) is None:
         return False
@@ -98,9 +98,9 @@ def _rewrite_describe(gateway: Gateway, lexemes: list[Lexeme], index: int) -> tu
     defined = defining_table(table)
     text = f"DESCRIBE {defined}"
     if gateway.catalog.sequences:
-        default = at_gateway_sql('"default"')
+        default = unmask_nextval_sql('"default"')
         text = f'SELECT * REPLACE ({default} AS "default") FROM ({text})'
-    if marks := _marks(gateway, found[0]):
+    if marks := _key_column_sql(gateway, found[0]):
         text = f"SELECT * REPLACE ({marks} AS key) FROM ({text})"
     return lexemes[index].start, lexemes[found[1] - 1].end, text
 
@@ -144,23 +144,25 @@ def _replacement(gateway: Gateway, name: tuple[str, ...], word: str, fetch: Fetc
         ]
         return f"({' UNION ALL '.join(shards)})"
     quoted = quote_string(defining_table(table))
-    marks, primary = _marks(gateway, name), _key_columns(gateway, name, KeyKind.PRIMARY)
+    marks, primary = _key_column_sql(gateway, name), _key_columns(gateway, name, KeyKind.PRIMARY)
     if word == "PRAGMA_SHOW" and marks:
         return f"(SELECT * REPLACE ({marks} AS key) FROM system.main.pragma_show({quoted}))"
     if word == "PRAGMA_SHOW" or not (gateway.catalog.sequences or primary):
         return f"{_TABLE_INFO[word]}({quoted})"
-    replaced = f"{at_gateway_sql('dflt_value')} AS dflt_value, pk OR name IN {_listed(primary)} AS pk"
+    replaced = (
+        f"{unmask_nextval_sql('dflt_value')} AS dflt_value, pk OR name IN {_string_list(primary)} AS pk"
+    )
     return f"(SELECT * REPLACE ({replaced}) FROM system.main.pragma_table_info({quoted}))"
 
 
-def _marks(gateway: Gateway, name: tuple[str, ...]) -> str:
+def _key_column_sql(gateway: Gateway, name: tuple[str, ...]) -> str:
     """Return SQL for DESCRIBE's `key` column that adds the keys enforced by duckraft, or "" if there are none."""
     primary, unique = (_key_columns(gateway, name, kind) for kind in (KeyKind.PRIMARY, KeyKind.UNIQUE))
     if not primary and not unique:
         return ""
     return (
-        f"CASE WHEN column_name IN {_listed(primary)} THEN 'PRI'"
-        f" WHEN key IS NULL AND column_name IN {_listed(unique)} THEN 'UNI' ELSE key END"
+        f"CASE WHEN column_name IN {_string_list(primary)} THEN 'PRI'"
+        f" WHEN key IS NULL AND column_name IN {_string_list(unique)} THEN 'UNI' ELSE key END"
     )
 
 
@@ -171,6 +173,6 @@ def _key_columns(gateway: Gateway, name: tuple[str, ...], kind: KeyKind) -> list
     return [column for key in keys if key.kind is kind for column in key.columns]
 
 
-def _listed(names: list[str]) -> str:
+def _string_list(names: list[str]) -> str:
     """Return the names as an SQL list of string literals."""
     return f"[{', '.join(map(quote_string, names))}]"

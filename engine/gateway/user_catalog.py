@@ -15,8 +15,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import partial
 
-from ..parser.full_names import with_full_names
-from ..parser.sequences import at_gateway_sql
+from ..parser.full_names import qualify_builtin_calls
+from ..parser.sequences import unmask_nextval_sql
 from ..storage import duck
 from ..types import quote_string
 from . import trigger_list
@@ -25,7 +25,7 @@ from .home import HOME
 from .key_descriptions import AFTER_ALL, field_sql
 from .setting_macros import READER, rows_sql
 from .shards import stub_tables
-from .shards.binding import PLACEMENTS_SQL, ROWS_PREFIX, rows_name_sql
+from .shards.binding import PLACEMENTS_SQL, ROWS_PREFIX, row_view_name_sql
 
 SCHEMA = "memory.duckraft_lists"
 """This schema contains the macros."""
@@ -57,20 +57,22 @@ _IS_INTERNAL_OBJECT = (
 The placeholder is the column that has the object's name.
 """
 
-_MOVED = (
+_GATEWAY_COLUMNS = (
     "'memory' AS database_name, h.database_oid AS database_oid, h.schema_name AS schema_name,"
     " h.schema_oid AS schema_oid, h.view_oid AS table_oid"
 )
 
 
-def _of_tables(homes: str, shards: str, function: str, replaced: str, completed: str = "FROM stored") -> str:
+def _user_tables_query(
+    homes: str, shards: str, function: str, replaced: str, completed: str = "FROM stored"
+) -> str:
     """Return a query over a catalog function that takes the rows for each user table from one of its shards.
 
     `completed` is a query that reads these rows as `stored`, and adds what only duckraft's catalog has.
     """
     return f"""
         WITH homes AS (FROM {homes}), stored AS (
-            SELECT l.* REPLACE ({_MOVED}{replaced})
+            SELECT l.* REPLACE ({_GATEWAY_COLUMNS}{replaced})
             FROM (FROM system.main.{function}() WHERE {shards}) AS l JOIN homes AS h
               ON l.database_name = h.home AND l.table_oid = h.home_oid
         )
@@ -119,7 +121,7 @@ def _key_field(field: str) -> str:
 
 
 _WITH_KEYS = f""",
-    concat(left({at_gateway_sql(f"coalesce({_key_field('text')}, l.sql)")}, -2),
+    concat(left({unmask_nextval_sql(f"coalesce({_key_field('text')}, l.sql)")}, -2),
         {_key_field("appended")}, right(l.sql, 2))
         AS sql,
     coalesce({_key_field("has_primary_key")}, l.has_primary_key) AS has_primary_key,
@@ -166,11 +168,11 @@ def table_lists(homes: str, shards: str = "true") -> dict[str, str]:
     `homes` is `HOMES`, or a copy that several lists share. `shards` is a condition on `database_name` that all shards
     in `homes` satisfy.
     """
-    listed = partial(_of_tables, homes, shards)
+    listed = partial(_user_tables_query, homes, shards)
     return {
         "duckdb_tables": listed("duckdb_tables", f", h.estimated_size AS estimated_size{_WITH_KEYS}"),
         "duckdb_columns": listed(
-            "duckdb_columns", f", {at_gateway_sql('l.column_default')} AS column_default"
+            "duckdb_columns", f", {unmask_nextval_sql('l.column_default')} AS column_default"
         ),
         "duckdb_constraints": listed("duckdb_constraints", _IMPLIED_LAST, _ALL_CONSTRAINTS),
         "duckdb_indexes": listed("duckdb_indexes", _UNIQUE_INDEX, _ALL_INDEXES),
@@ -194,7 +196,7 @@ FUNCTIONS = {
         JOIN system.main.duckdb_views() AS v
         ON lower(v.view_name) = lower(t.table_name) AND lower(v.schema_name) = lower(t.schema_name)
         LEFT JOIN ({PLACEMENTS_SQL}) AS p
-        ON p.home = t.database_name AND lower(p.view_name) = lower({rows_name_sql("t.schema_name", "t.table_name")})
+        ON p.home = t.database_name AND lower(p.view_name) = lower({row_view_name_sql("t.schema_name", "t.table_name")})
         WHERE (p.home IS NOT NULL OR t.database_name = '{stub_tables.DATABASE}')
         AND v.database_name = 'memory' AND NOT v.internal
         WINDOW same_table AS (PARTITION BY v.view_oid)
@@ -240,21 +242,23 @@ FUNCTIONS = {
 }
 
 
-def make(connection: duck.Connection) -> None:
+def create_macros(connection: duck.Connection) -> None:
     """Create the macros that shadow `duckdb_tables()` and DuckDB's other catalog functions, and their schemas."""
     macros = [_table_macro(name, query) for name, query in FUNCTIONS.items()]
     schemas = [f"CREATE SCHEMA IF NOT EXISTS {schema}" for schema in (SCHEMA, f"{HOME}.{VIEWS}")]
     # Send one script, so that a background thread waits for the GIL once instead of once per statement.
     duck.execute(
         connection,
-        ";".join([*schemas, trigger_list.view_sql(()), *macros, _reader({}), row_counts_sql({})]),
+        ";".join(
+            [*schemas, trigger_list.view_sql(()), *macros, _current_setting_macro({}), row_counts_sql({})]
+        ),
     )
 
 
-def show_settings(connection: duck.Connection, values: Mapping[str, str]) -> None:
+def publish_settings(connection: duck.Connection, values: Mapping[str, str]) -> None:
     """Recreate the settings macros with these values of duckraft's global settings, and defaults for the rest."""
     duck.execute(connection, _table_macro("duckdb_settings", _settings(values)))
-    duck.execute(connection, _reader(values))
+    duck.execute(connection, _current_setting_macro(values))
 
 
 def row_counts_sql(counts: Mapping[tuple[str, str], int]) -> str:
@@ -270,7 +274,7 @@ def _table_macro(name: str, query: str) -> str:
     Binding all macros at creation would add 20 ms to each open. DuckDB defers binding if the query text depends on an
     argument, so the macro has a dummy argument, which cannot select any other text.
     """
-    text = quote_string(with_full_names(query))
+    text = quote_string(qualify_builtin_calls(query))
     if name == "duckdb_settings":
         return _settings_macro(text)
     refusal = f"system.main.error('{name}() takes no arguments')"
@@ -293,7 +297,7 @@ def _settings_macro(text: str) -> str:
     )
 
 
-def _reader(values: Mapping[str, str]) -> str:
+def _current_setting_macro(values: Mapping[str, str]) -> str:
     """Return the CREATE MACRO that stands in for `current_setting()` of duckraft's own settings."""
     reader = f"(SELECT s.value FROM ({rows_sql(values)}) AS s WHERE s.name = lower(setting))"
-    return f"CREATE OR REPLACE MACRO {SCHEMA}.{READER}(setting) AS {with_full_names(reader)}"
+    return f"CREATE OR REPLACE MACRO {SCHEMA}.{READER}(setting) AS {qualify_builtin_calls(reader)}"

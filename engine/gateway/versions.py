@@ -31,7 +31,7 @@ class ShardVersions:
         self._changes: Counter[int] = Counter()
         self._writers: Counter[int] = Counter()
         self._total = 0
-        self._of_all = 0
+        self._global_changes = 0
         self._nonce = os.urandom(8).hex()
         self._declared_writes = _ThreadCounter()
         self._lock = threading.Lock()
@@ -71,20 +71,20 @@ class ShardVersions:
                 self._total += 1
 
     @property
-    def told(self) -> int:
+    def declared_writes(self) -> int:
         """Return how many shard writes the calling thread has declared with `changing`."""
         return self._declared_writes.count
 
     def all_changed(self) -> None:
         """Count a write to every shard, because the affected shards are unknown."""
         with self._lock:
-            self._of_all += 1
+            self._global_changes += 1
             self._total += 1
 
     def changes(self, number: int) -> int | None:
         """Return the write count of a shard, or None while it is being written."""
         with self._lock:
-            return None if self._writers[number] else self._changes[number] + self._of_all
+            return None if self._writers[number] else self._changes[number] + self._global_changes
 
     def unchanged(self, known: Iterable[tuple[int, int]]) -> bool:
         """Return whether all these (shard, write count) pairs are still current."""
@@ -126,7 +126,7 @@ class WriteLock(CancellableLock):
         self._holder = 0
 
     @property
-    def is_mine(self) -> bool:
+    def is_held_by_me(self) -> bool:
         """Return whether the calling thread holds the lock."""
         return self._holder == threading.get_ident()
 
@@ -135,13 +135,13 @@ class WriteLock(CancellableLock):
         self.turns.__enter__()
         self._depth += 1
         if self._depth == 1:
-            self._declared_writes, self._holder = self._versions.told, threading.get_ident()
+            self._declared_writes, self._holder = self._versions.declared_writes, threading.get_ident()
 
     def __exit__(self, *exception: object) -> None:
         self._depth -= 1
         if self._depth == 0:
             self._holder = 0
-            if self._versions.told == self._declared_writes:
+            if self._versions.declared_writes == self._declared_writes:
                 self._versions.all_changed()
         self.turns.__exit__()
         super().__exit__(*exception)

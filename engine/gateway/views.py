@@ -23,9 +23,9 @@ from .fixed_names import KnownNames, ParsedDefinition, parse_definitions, qualif
 from .home import HOME
 from .key_descriptions import keys_json
 from .shards import stub_tables
-from .shards.binding import rows_name, view_name, view_sql
+from .shards.binding import row_view_name, view_name, view_sql
 from .shards.declarations import local_constraints
-from .shards.definitions import texts_of
+from .shards.definitions import ddl_by_table
 
 log = logger("duckraft.recovery")
 
@@ -48,24 +48,24 @@ class GatewayViews:
         self._instance = instance
         self._catalogs = catalogs
         self._waiting: list[ParsedDefinition] = []
-        self._hidden: list[Table] = []
+        self._unreadable: list[Table] = []
         """These tables have no view yet, because a column calls a missing function."""
         self._stubs: dict[tuple[str, str], DistributedTable] = {}
         self._triggers: list[Trigger] = []
 
-    def show_all(self, tables: Sequence[Table]) -> None:
+    def create_all(self, tables: Sequence[Table]) -> None:
         """Create the table views at startup. An unreadable table is deferred, and does not block the others."""
-        self._hidden = self._show_readable(tables)
-        for table in self._hidden:
+        self._unreadable = self._create_readable(tables)
+        for table in self._unreadable:
             log.warning('table "%s" cannot be read: a column calls a macro that was dropped', table.name)
-        self.make_definitions()
+        self.retry_deferred()
 
-    def _show_readable(self, tables: Sequence[Table]) -> list[Table]:
+    def _create_readable(self, tables: Sequence[Table]) -> list[Table]:
         """Create the views of tables, and return the tables that failed because a function is missing."""
         hidden = []
         for table, text in self._with_texts(tables):
             try:
-                self._show(table, text)
+                self._create_table_views(table, text)
             except ProgrammingError as error:
                 if error.sqlstate != "42883":
                     raise
@@ -75,15 +75,15 @@ class GatewayViews:
     def show(self, *tables: Table) -> None:
         """Create or replace the views that union tables' shards, and retry user views that lacked a dependency."""
         for table, text in self._with_texts(tables):
-            self._show(table, text)
-        self.make_definitions()
+            self._create_table_views(table, text)
+        self.retry_deferred()
 
     def _with_texts(self, tables: Sequence[Table]) -> list[tuple[Table, str | None]]:
         """Pair each table with its shards' CREATE TABLE text, or with None if it has no per-shard key constraints."""
-        texts = texts_of(self._instance, [table for table in tables if local_constraints(table)])
+        texts = ddl_by_table(self._instance, [table for table in tables if local_constraints(table)])
         return [(table, texts.get(table.key)) for table in tables]
 
-    def _show(self, table: Table, text: str | None) -> None:
+    def _create_table_views(self, table: Table, text: str | None) -> None:
         """Create a table's views in one transaction, so that no list shows the table without its keys.
 
         If that fails, closing the connection rolls the transaction back.
@@ -110,14 +110,14 @@ class GatewayViews:
     def create_stubs(self, tables: Iterable[DistributedTable]) -> None:
         """Create or replace the empty tables and the views through which this node binds distributed tables."""
         for one in tables:
-            stub_tables.make(self._instance, one)
+            stub_tables.create(self._instance, one)
             for sql in self._keys_sql(one.table):
                 duck.execute(self._instance, sql)
             self._stubs[one.table.key] = one
 
     def is_behind(self, key: tuple[str, str]) -> bool:
         """Return whether the empty table that stands for a distributed one is outdated. Any thread may call this."""
-        one, shown = self._catalogs.in_force.grouped.get(key), self._stubs.get(key)
+        one, shown = self._catalogs.active_rules.grouped.get(key), self._stubs.get(key)
         if one is None or one is shown:
             return False
         return shown is None or (one.table.version, one.made_by) != (shown.table.version, shown.made_by)
@@ -130,53 +130,53 @@ class GatewayViews:
 
     def refresh_since(self, version: int) -> None:
         """Recreate the views of all tables that have changed since this catalog version."""
-        catalog = self._catalogs.in_force
+        catalog = self._catalogs.active_rules
         self.create_stubs(one for one in catalog.grouped.values() if one.table.version > version)
         self.show(*(table for table in catalog.ready_tables() if table.version > version))
 
     def publish(self, catalog: Catalog) -> None:
         """Make a catalog current, and recreate the views of the tables that it changes. Raises errors.Error."""
-        before = self._catalogs.in_force.version
+        before = self._catalogs.active_rules.version
         self._catalogs.publish(catalog)
         self.refresh_since(before)
 
     def hide(self, table: Table) -> None:
         """Drop the views of a table."""
-        self._hidden = [other for other in self._hidden if other.key != table.key]
-        for name in (table.name, rows_name(table)):
+        self._unreadable = [other for other in self._unreadable if other.key != table.key]
+        for name in (table.name, row_view_name(table)):
             view = f"{HOME}.{quote_identifier(table.schema)}.{quote_identifier(name)}"
             duck.execute(self._instance, f"DROP VIEW IF EXISTS {view}")
 
-    def await_definitions(self, definitions: Iterable[Definition]) -> None:
+    def create_or_defer(self, definitions: Iterable[Definition]) -> None:
         """Create these user views, macros or types now, or as soon as the objects that they reference exist."""
         self._waiting += parse_definitions(
             self._instance, (one for one in definitions if one.kind != TRIGGER)
         )
-        self.make_definitions()
+        self.retry_deferred()
 
-    def make_definitions(self) -> None:
+    def retry_deferred(self) -> None:
         """Retry creating the views, macros and types that lacked a dependency, and refresh the list of triggers.
 
         They may reference each other in any order.
         """
-        self._hidden = self._show_readable(self._hidden)
-        self.show_triggers()
+        self._unreadable = self._create_readable(self._unreadable)
+        self.refresh_triggers()
         if not self._waiting:
             return
-        names = KnownNames.of(self._catalogs.in_force)
+        names = KnownNames.of(self._catalogs.active_rules)
         count = -1
         while self._waiting and len(self._waiting) != count:
             count = len(self._waiting)
             self._waiting = [known for known in self._waiting if not self._make(known, names)]
 
-    def show_triggers(self) -> None:
+    def refresh_triggers(self) -> None:
         """Update `duckdb_triggers()` to list the triggers of the current catalog."""
-        triggers = triggers_of(self._catalogs.in_force)
+        triggers = triggers_of(self._catalogs.active_rules)
         if triggers != self._triggers:
             duck.execute(self._instance, trigger_list.view_sql(triggers))
             self._triggers = triggers
 
-    def forget_waiting(self, key: tuple[str, str, str]) -> bool:
+    def discard_deferred(self, key: tuple[str, str, str]) -> bool:
         """Stop retrying a view, macro or type that lacks a dependency, and return whether it was pending."""
         count = len(self._waiting)
         self._waiting = [known for known in self._waiting if known.definition.key != key]
@@ -187,6 +187,6 @@ class GatewayViews:
         # If DuckDB accepts only the original, unqualified text, that is better than losing the object.
         for text in (known, replace(known, places=(), mentions=())):
             with suppress(Error):
-                make_definition(self._instance, names, text, self._catalogs.in_force.comments)
+                make_definition(self._instance, names, text, self._catalogs.active_rules.comments)
                 return True
         return False

@@ -78,8 +78,8 @@ def _family(metric: Metric[S], readings: Readings) -> Family:
             if isinstance(value, StatementStats):
                 histogram.add_metric(labels, _buckets(value), value.total_s)
         return histogram
-    made = core.CounterMetricFamily if metric.kind is MetricKind.COUNTER else core.GaugeMetricFamily
-    family = made(metric.name, metric.help, labels=metric.labels)
+    family_class = core.CounterMetricFamily if metric.kind is MetricKind.COUNTER else core.GaugeMetricFamily
+    family = family_class(metric.name, metric.help, labels=metric.labels)
     for labels, value in readings:
         if not isinstance(value, StatementStats):
             family.add_metric(labels, value)

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, TypeVar
 from .execution import Execution
 from .metric import Metric, exposition, families
 from .samples import Samples
-from .shapes import LONGEST_TEXT, Shapes
+from .shapes import MAX_TEXT_LENGTH, Shapes
 from .slow_queries import SlowQueries
 from .statement_metrics import STATEMENT_METRICS
 from .statement_stats import StatementStats
@@ -34,7 +34,7 @@ S = TypeVar("S")
 
 _BATCH_SIZE = 32
 """Executions are aggregated in batches of this size, at a third of the cost of doing so one by one."""
-_FRESH_S = 1.0
+_EXPOSITION_TTL_S = 1.0
 """The metrics text is cached this long, so that more frequent scrapes cost nothing."""
 
 
@@ -81,16 +81,16 @@ class Monitor:
             self.traces.add(execution)
         self.samples.add(execution.statement, execution.parameters, execution.finished_at)
         # The execution may stay queued for a while, so drop its large parts.
-        execution.statement = execution.statement[:LONGEST_TEXT]
+        execution.statement = execution.statement[:MAX_TEXT_LENGTH]
         execution.parameters = execution.measure = None
         self._finished.append(execution)
         if len(self._finished) >= _BATCH_SIZE and self._lock.acquire(blocking=False):
             try:
-                self._count()
+                self._aggregate_queued()
             finally:
                 self._lock.release()
 
-    def _count(self) -> None:
+    def _aggregate_queued(self) -> None:
         """Aggregate the queued executions. The caller holds the lock."""
         while self._finished:
             one = self._finished.popleft()
@@ -101,35 +101,35 @@ class Monitor:
                 self._errors[one.error] += 1
 
     @contextmanager
-    def _counted(self) -> Iterator[Tallies]:
+    def _current_statistics(self) -> Iterator[Tallies]:
         """Lock the statistics, aggregate the queued executions, and yield the up-to-date tallies."""
         with self._lock:
-            self._count()
+            self._aggregate_queued()
             yield self._tallies
 
     def statements(self, window: str = "") -> list[StatementStats]:
         """Return statistics per statement shape. `window` is a key of `tally.WINDOWS_S`, or empty for all time."""
-        with self._counted() as tallies:
+        with self._current_statistics() as tallies:
             return tallies.stats(time.time(), window)
 
     def reset_statements(self) -> None:
         """Reset the statistics per normalized statement. Those per statement kind are kept."""
-        with self._counted() as tallies:
+        with self._current_statistics() as tallies:
             tallies.reset(time.time())
 
     def kinds(self) -> dict[str, StatementStats]:
         """Return cumulative statistics by statement kind."""
-        with self._counted() as tallies:
+        with self._current_statistics() as tallies:
             return {stats.shape.kind: stats for stats in tallies.kinds(time.time())}
 
     def errors(self) -> dict[str, int]:
         """Return the number of failed statements by SQLSTATE."""
-        with self._counted():
+        with self._current_statistics():
             return dict(self._errors)
 
     def shards(self) -> dict[int, int]:
         """Return the number of statements that have used each database shard."""
-        with self._counted():
+        with self._current_statistics():
             return dict(self._shards)
 
     def close(self) -> None:
@@ -147,7 +147,7 @@ class Monitor:
     def exposition(self) -> bytes:
         """Return all metrics in Prometheus's text format 0.0.4, at most one second old."""
         with self._text_lock:
-            if time.monotonic() - self._text_at >= _FRESH_S:
+            if time.monotonic() - self._text_at >= _EXPOSITION_TTL_S:
                 self._text = exposition(self.families())
                 self._text_at = time.monotonic()
             return self._text

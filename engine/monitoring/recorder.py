@@ -27,7 +27,7 @@ class Recorder:
     def __init__(self) -> None:
         self.parts: dict[str, dict[int, Cost]] = {}
         self.periods: Periods = {}
-        self.under_way: dict[Work, tuple[str, int]] = {}
+        self.in_progress: dict[Work, tuple[str, int]] = {}
         """This maps work in progress to its name and shard."""
         self._expected: dict[tuple[str, int], str] = {}
         self._lock = threading.Lock()
@@ -61,7 +61,7 @@ class Recorder:
                 (name, shard): cost for name, part in self.parts.items() for shard, cost in part.items()
             }
             expected = dict(self._expected)
-        current = {key: work for work, key in list(self.under_way.items())}
+        current = {key: work for work, key in list(self.in_progress.items())}
         return [
             _step(*key, expected.get(key, ""), finished.get(key), current.get(key))
             for key in dict.fromkeys([*expected, *finished, *current])
@@ -137,11 +137,11 @@ def work(name: str, shard: int) -> Iterator[Work]:
         yield done
         return
     start, began = time.perf_counter(), time.time()
-    recorder.under_way[done] = name, shard
+    recorder.in_progress[done] = name, shard
     try:
         yield done
         spent_s = time.perf_counter() - start - done.waited_s
         recorder.add(name, shard, Cost(done.rows, spent_s * 1000, done.bytes))
     finally:
-        del recorder.under_way[done]
+        del recorder.in_progress[done]
         recorder.note(name, shard, began)

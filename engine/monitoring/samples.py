@@ -20,17 +20,17 @@ from uuid import UUID
 
 from ..lazy import dataclass
 from ..types import Parameters
-from .shapes import LONGEST_TEXT
+from .shapes import MAX_TEXT_LENGTH
 
 WINDOW_S = 60.0
 _SLOT_S = 5.0
 _SAMPLES_PER_SLOT = 40
-_PARAMETERS_MOST, _VALUE_LONGEST = 64, 256
+_MAX_PARAMETERS, _MAX_VALUE_LENGTH = 64, 256
 _SMALL = (int, float, Decimal, date, time, timedelta, UUID, type(None))
 _LEFT_OUT = object()
 """This placeholder replaces a value that is too large to store. It equals no key."""
 
-_chance = random.Random()  # The embedding program may have seeded the global generator.
+_random = random.Random()  # The embedding program may have seeded the global generator.
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,17 +75,17 @@ class Samples:
                 self._slots.clear()
                 slot = self._begin(at)
                 slot.count = 1
-            _take(slot, (statement[:LONGEST_TEXT], _small(parameters), at))
+            _add_to_reservoir(slot, (statement[:MAX_TEXT_LENGTH], _copy_small_parameters(parameters), at))
 
     def taken(self, now: float) -> list[Sample]:
         """Return the last minute's samples. Their rates sum to the total statement rate since the first one."""
         slots = [slot for slot in self._slots.copy() if now - WINDOW_S <= slot.begins_at <= now]
         span_s = max(_SLOT_S, now - slots[0].begins_at) if slots else WINDOW_S
         return [
-            Sample(statement, parameters, slot.count / len(kept) / span_s, now - at)
+            Sample(statement, parameters, slot.count / len(reservoir) / span_s, now - at)
             for slot in slots
-            for kept in [slot.kept.copy()]
-            for statement, parameters, at in kept
+            for reservoir in [slot.kept.copy()]
+            for statement, parameters, at in reservoir
         ]
 
     def _begin(self, at: float) -> _Slot:
@@ -95,27 +95,29 @@ class Samples:
         return slot
 
 
-def _take(slot: _Slot, one: tuple[str, Parameters, float]) -> None:
+def _add_to_reservoir(slot: _Slot, one: tuple[str, Parameters, float]) -> None:
     """Store a statement in a reservoir sample, and draw how many to skip: the n-th is sampled with probability 40/n."""
     if len(slot.kept) < _SAMPLES_PER_SLOT:
         slot.kept.append(one)
     else:
-        slot.kept[_chance.randrange(_SAMPLES_PER_SLOT)] = one
+        slot.kept[_random.randrange(_SAMPLES_PER_SLOT)] = one
     if slot.count >= _SAMPLES_PER_SLOT:
         beyond = slot.count - _SAMPLES_PER_SLOT / 2 + 0.5
-        slot.next = slot.count + math.ceil(beyond * math.expm1(_chance.expovariate(_SAMPLES_PER_SLOT)))
+        slot.next = slot.count + math.ceil(beyond * math.expm1(_random.expovariate(_SAMPLES_PER_SLOT)))
 
 
-def _small(parameters: Parameters) -> Parameters:
+def _copy_small_parameters(parameters: Parameters) -> Parameters:
     """Copy the parameters, which the caller may reuse, and omit large values."""
     if isinstance(parameters, Mapping):
-        return {name: _value(value) for name, value in islice(parameters.items(), _PARAMETERS_MOST)}
+        return {
+            name: _value_or_placeholder(value) for name, value in islice(parameters.items(), _MAX_PARAMETERS)
+        }
     if isinstance(parameters, (list, tuple)):
-        return tuple(map(_value, parameters[:_PARAMETERS_MOST]))
+        return tuple(map(_value_or_placeholder, parameters[:_MAX_PARAMETERS]))
     return None
 
 
-def _value(value: object) -> object:
+def _value_or_placeholder(value: object) -> object:
     """Return a parameter value if it is small enough to keep in a sample, and otherwise a placeholder."""
-    is_short = isinstance(value, (str, bytes)) and len(value) <= _VALUE_LONGEST
+    is_short = isinstance(value, (str, bytes)) and len(value) <= _MAX_VALUE_LENGTH
     return value if is_short or isinstance(value, _SMALL) else _LEFT_OUT

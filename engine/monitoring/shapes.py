@@ -14,9 +14,9 @@ from ..parser.classify import classify
 from ..parser.fingerprint import fingerprint
 from ..parser.lexer import Kind, scan
 
-LONGEST_TEXT = 2048
+MAX_TEXT_LENGTH = 2048
 """Only this many leading characters determine a statement's shape."""
-MOST_TEXTS = 5000
+MAX_CACHED_TEXTS = 5000
 """The cache holds this many texts."""
 
 _VALUES = frozenset({Kind.STRING, Kind.NUMBER, Kind.PARAMETER, Kind.UNFINISHED})
@@ -38,14 +38,14 @@ class Shapes:
     """`Shapes` caches the shapes of statement texts. It is not thread-safe."""
 
     def __init__(self) -> None:
-        self._known: BoundedCache[str, Shape] = BoundedCache(MOST_TEXTS)
+        self._known: BoundedCache[str, Shape] = BoundedCache(MAX_CACHED_TEXTS)
 
     def of(self, text: str) -> Shape:
         """Return a statement's normalized text with `?` for values, its fingerprint and its kind, using a cache."""
         known = self._known.get(text)
         if known is not None:
             return known
-        text = text[:LONGEST_TEXT]
+        text = text[:MAX_TEXT_LENGTH]
         found = fingerprint(text)
         key = text if found is None else found[0]
         known = self._known.get(key)

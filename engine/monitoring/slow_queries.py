@@ -21,7 +21,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from reprlib import Repr
 
-from ..access.masking import MASK, is_plain
+from ..access.masking import MASK, is_secret_free
 from ..cache import BoundedCache
 from ..errors import OperationalError
 from ..lazy import dataclass, logger
@@ -31,7 +31,7 @@ from ..planner.tier import Tier
 from ..storage.json_lines import JsonLines
 from ..threads import start_thread
 from .execution import Execution
-from .shapes import LONGEST_TEXT, shape_of
+from .shapes import MAX_TEXT_LENGTH, shape_of
 
 log = logger("duckraft.slow_queries")
 
@@ -39,13 +39,13 @@ FILE = "slow_queries.jsonl"
 FILES = 5
 """This many rotated files are retained."""
 MAX_BYTES = 16 * 1024 * 1024
-REMEMBERED = 500
+MAX_RECENT_ENTRIES = 500
 
 DEFAULT_THRESHOLD_S = 1.0
 
-_LONGEST_TEXT = 10_000
-_MOST_WAITING = 1000
-_MOST_SHAPES = 1000
+_MAX_LOGGED_LENGTH = 10_000
+_MAX_QUEUED = 1000
+_MAX_SHAPES = 1000
 _CLOSE_S = 5.0
 """Shutdown waits at most this long for a stalled disk."""
 
@@ -91,11 +91,11 @@ class SlowQueries:
         self.count = 0
         self.lost = 0
         """This counts the entries that did not reach the file or the logger."""
-        self._shapes: BoundedCache[str, None] = BoundedCache(_MOST_SHAPES)
-        """These are the `_shape_of` keys of recent slow statements."""
+        self._shapes: BoundedCache[str, None] = BoundedCache(_MAX_SHAPES)
+        """These are the `_shape_key` keys of recent slow statements."""
         self._node_of = node_of
         self._file = None if directory is None else JsonLines(directory / FILE, MAX_BYTES, FILES)
-        self._last: deque[SlowQuery] = deque(maxlen=REMEMBERED)
+        self._last: deque[SlowQuery] = deque(maxlen=MAX_RECENT_ENTRIES)
         self._waiting: queue.SimpleQueue[SlowQuery | None] = queue.SimpleQueue()
         self._writer: threading.Thread | None = None
         self._starting = threading.Lock()
@@ -106,15 +106,15 @@ class SlowQueries:
 
     def was_slow(self, statement: str) -> bool:
         """Return whether this statement, with any literal values, was slow recently."""
-        return bool(self._shapes) and _shape_of(statement) in self._shapes
+        return bool(self._shapes) and _shape_key(statement) in self._shapes
 
-    def add(self, one: Execution) -> None:
+    def add(self, execution: Execution) -> None:
         """Log a slow statement."""
-        self._shapes[_shape_of(one.statement)] = None
-        entry = self._entry(one)
+        self._shapes[_shape_key(execution.statement)] = None
+        entry = self._entry(execution)
         self.count += 1
         self._last.append(entry)
-        if self._waiting.qsize() >= _MOST_WAITING:
+        if self._waiting.qsize() >= _MAX_QUEUED:
             self.lost += 1
             return
         self._waiting.put(entry)
@@ -130,33 +130,37 @@ class SlowQueries:
             self._waiting.put(None)
             self._writer.join(_CLOSE_S)
 
-    def _entry(self, one: Execution) -> SlowQuery:
+    def _entry(self, execution: Execution) -> SlowQuery:
         """Build the slow query log entry for an execution, with values masked if that is enabled."""
-        statement = shape_of(one.statement).statement if self.masks_values else one.statement
-        costs = _costs(one)
-        shows_parameters = one.parameters is not None and not self.masks_values and is_plain(one.statement)
+        statement = shape_of(execution.statement).statement if self.masks_values else execution.statement
+        costs = _costs(execution)
+        shows_parameters = (
+            execution.parameters is not None and not self.masks_values and is_secret_free(execution.statement)
+        )
         return SlowQuery(
-            datetime.fromtimestamp(one.finished_at, UTC),
-            one.session,
-            one.user or None,
-            round(one.duration_s * 1000, 3),
-            round(one.waited_s * 1000, 3),
-            one.rows,
-            statement[:_LONGEST_TEXT],
-            _short.repr(one.parameters) if shows_parameters else None,
-            self._explained(one, costs),
-            _shards_ms(one, costs),
-            one.error or None,
+            datetime.fromtimestamp(execution.finished_at, UTC),
+            execution.session,
+            execution.user or None,
+            round(execution.duration_s * 1000, 3),
+            round(execution.waited_s * 1000, 3),
+            execution.rows,
+            statement[:_MAX_LOGGED_LENGTH],
+            _short.repr(execution.parameters) if shows_parameters else None,
+            self._plan_text(execution, costs),
+            _shards_ms(execution, costs),
+            execution.error or None,
         )
 
-    def _explained(self, one: Execution, costs: Costs) -> str | None:
+    def _plan_text(self, execution: Execution, costs: Costs) -> str | None:
         """Return the plan in EXPLAIN ANALYZE format, or only its tier if there is no plan or values are masked."""
         # Imported lazily: most databases start without slow queries.
         from ..planner.explain import TIERS, explain
 
-        if one.plan is None or self.masks_values or MASK in one.statement:
-            return None if one.tier is None else TIERS[one.tier]
-        return "\n".join(explain(one.plan, one.statement, self._node_of, costs))[:_LONGEST_TEXT]
+        if execution.plan is None or self.masks_values or MASK in execution.statement:
+            return None if execution.tier is None else TIERS[execution.tier]
+        return "\n".join(explain(execution.plan, execution.statement, self._node_of, costs))[
+            :_MAX_LOGGED_LENGTH
+        ]
 
     def _write(self) -> None:
         """Write queued entries to the logger and the log file until `close`. This is the writer thread's loop."""
@@ -177,28 +181,28 @@ class SlowQueries:
                 has_warned = True
 
 
-def _shape_of(statement: str) -> str:
+def _shape_key(statement: str) -> str:
     """Return a cheap key for a statement's shape: its fingerprint or, failing that, its truncated text."""
-    found = fingerprint(statement[:LONGEST_TEXT])
-    return statement[:LONGEST_TEXT] if found is None else found[0]
+    found = fingerprint(statement[:MAX_TEXT_LENGTH])
+    return statement[:MAX_TEXT_LENGTH] if found is None else found[0]
 
 
-def _costs(one: Execution) -> Costs:
+def _costs(execution: Execution) -> Costs:
     """Return a statement's costs, including its planning and execution time."""
-    planning_ms, duration_ms = one.planning_s * 1000, one.duration_s * 1000
-    measured = Costs(0, 0, 0, one.costs) if one.measure is None else one.measure()
+    planning_ms, duration_ms = execution.planning_s * 1000, execution.duration_s * 1000
+    measured = Costs(0, 0, 0, execution.costs) if execution.measure is None else execution.measure()
     return replace(
-        measured, rows=one.rows, planning_ms=planning_ms, execution_ms=max(duration_ms - planning_ms, 0)
+        measured, rows=execution.rows, planning_ms=planning_ms, execution_ms=max(duration_ms - planning_ms, 0)
     )
 
 
-def _shards_ms(one: Execution, costs: Costs) -> dict[int, float]:
+def _shards_ms(execution: Execution, costs: Costs) -> dict[int, float]:
     """Return the milliseconds of work per database shard."""
-    if one.tier is Tier.ROUTE:
-        return dict.fromkeys(one.shards, round(one.duration_s * 1000, 3))
+    if execution.tier is Tier.ROUTE:
+        return dict.fromkeys(execution.shards, round(execution.duration_s * 1000, 3))
     found: dict[int, float] = {}
     for name, shards in costs.fragments.items():
         for shard, cost in shards.items():
-            place = one.place(name, shard)
+            place = execution.place(name, shard)
             found[place] = found.get(place, 0.0) + cost.work_ms
     return {shard: round(work_ms, 3) for shard, work_ms in sorted(found.items())}

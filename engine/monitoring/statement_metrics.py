@@ -29,9 +29,9 @@ def _shards(monitor: Monitor) -> Readings:
     return [((str(shard),), count) for shard, count in sorted(monitor.shards().items())]
 
 
-def _by_kind(figure: Callable[[StatementStats], float | StatementStats]) -> Callable[[Monitor], Readings]:
+def _by_kind(statistic: Callable[[StatementStats], float | StatementStats]) -> Callable[[Monitor], Readings]:
     """Return a reader that reports one statistic for each statement kind."""
-    return lambda monitor: [((kind,), figure(stats)) for kind, stats in monitor.kinds().items()]
+    return lambda monitor: [((kind,), statistic(stats)) for kind, stats in monitor.kinds().items()]
 
 
 STATEMENT_METRICS: tuple[Metric[Monitor], ...] = (

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 _PER_DOUBLING = 8
 _SHORTEST_S = 1e-6
-_MOST_BUCKETS = 40 * _PER_DOUBLING
+_MAX_BUCKET = 40 * _PER_DOUBLING
 """The last bucket starts at twelve days."""
 
 
@@ -39,23 +39,23 @@ class StatementStats:
         self.tier: Tier | None = None
         self.buckets: dict[int, int] = {}
 
-    def add(self, one: Execution) -> None:
+    def add(self, execution: Execution) -> None:
         """Add an execution's rows, latency, lock waits and outcome to the statistics."""
-        duration_s = one.duration_s
+        duration_s = execution.duration_s
         self.calls += 1
-        self.rows += one.rows
-        self.shards += len(one.shards)
-        self.known += one.was_known
+        self.rows += execution.rows
+        self.shards += len(execution.shards)
+        self.known += execution.was_known
         self.total_s += duration_s
-        self.last_at = one.finished_at
-        self.tier = one.tier
+        self.last_at = execution.finished_at
+        self.tier = execution.tier
         if duration_s > self.max_s:
             self.max_s = duration_s
-        if one.waited_s:
-            self.waited_s += one.waited_s
-        if one.costs:
-            self.bytes += one.bytes
-        if one.error:
+        if execution.waited_s:
+            self.waited_s += execution.waited_s
+        if execution.costs:
+            self.bytes += execution.bytes
+        if execution.error:
             self.errors += 1
         bucket = bucket_of(duration_s)
         self.buckets[bucket] = self.buckets.get(bucket, 0) + 1
@@ -89,4 +89,4 @@ def bucket_of(duration_s: float) -> int:
     """Return the histogram bucket for a duration."""
     if duration_s <= _SHORTEST_S:
         return 0
-    return min(int(log2(duration_s / _SHORTEST_S) * _PER_DOUBLING), _MOST_BUCKETS)
+    return min(int(log2(duration_s / _SHORTEST_S) * _PER_DOUBLING), _MAX_BUCKET)

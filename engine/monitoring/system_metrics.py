@@ -25,20 +25,20 @@ def _process(number: int) -> psutil.Process:
     return psutil.Process(number)
 
 
-def _this() -> psutil.Process:
+def _current_process() -> psutil.Process:
     """Return the psutil handle for the current process."""
     return _process(os.getpid())  # The process may have forked.
 
 
 def _process_cpu(_: Path | None) -> Readings:
     """Return the user and system CPU seconds that this process has used."""
-    times = _this().cpu_times()
+    times = _current_process().cpu_times()
     return [(("user",), times.user), (("system",), times.system)]
 
 
 def _process_io(_: Path | None) -> Readings:
     """Return the bytes that this process has read from and written to disk."""
-    counters = _this().io_counters()
+    counters = _current_process().io_counters()
     return [(("read",), counters.read_bytes), (("written",), counters.write_bytes)]
 
 
@@ -102,19 +102,19 @@ SYSTEM_METRICS: tuple[Metric[Path | None], ...] = (
         "duckraft_process_resident_memory_bytes",
         MetricKind.GAUGE,
         "Resident memory of the process.",
-        lambda _: unlabeled(_this().memory_info().rss),
+        lambda _: unlabeled(_current_process().memory_info().rss),
     ),
     Metric(
         "duckraft_process_threads",
         MetricKind.GAUGE,
         "Threads of the process.",
-        lambda _: unlabeled(_this().num_threads()),
+        lambda _: unlabeled(_current_process().num_threads()),
     ),
     Metric(
         "duckraft_process_open_fds",
         MetricKind.GAUGE,
         "Open file descriptors.",
-        lambda _: unlabeled(_this().num_fds()),
+        lambda _: unlabeled(_current_process().num_fds()),
     ),
     Metric(
         "duckraft_process_max_fds",
@@ -133,7 +133,7 @@ SYSTEM_METRICS: tuple[Metric[Path | None], ...] = (
         "duckraft_process_start_time_seconds",
         MetricKind.GAUGE,
         "Process start, in Unix time.",
-        lambda _: unlabeled(_this().create_time()),
+        lambda _: unlabeled(_current_process().create_time()),
     ),
     Metric(
         "duckraft_machine_cpu_seconds_total",

@@ -13,22 +13,22 @@ from .execution import Execution
 from .shapes import Shape
 from .statement_stats import StatementStats
 
-MOST_SHAPES = 5000
+MAX_SHAPES = 5000
 """The all-time statistics track at most this many shapes."""
 MAX_SHAPES_PER_SLICE = 500
 """Each slice of a window tracks at most this many shapes."""
 
 WINDOWS_S = {"minute": 60, "hour": 3600, "day": 86_400}
 """This maps each window's name to its length."""
-_PARTS = 12
-_STEP_S = WINDOWS_S["minute"] / _PARTS
+_SLICES_PER_WINDOW = 12
+_STEP_S = WINDOWS_S["minute"] / _SLICES_PER_WINDOW
 
 
 class Tally:
-    """A `Tally` holds statistics for up to `most` shapes. It is not thread-safe."""
+    """A `Tally` holds statistics for up to `max_shapes` shapes. It is not thread-safe."""
 
-    def __init__(self, most: int) -> None:
-        self._most = most
+    def __init__(self, max_shapes: int) -> None:
+        self._max_shapes = max_shapes
         self._stats: dict[str, StatementStats] = {}
 
     def add(self, shape: Shape, one: Execution) -> None:
@@ -51,7 +51,7 @@ class Tally:
 
     def copied(self) -> list[StatementStats]:
         """Return a private copy of the statistics."""
-        copies = Tally(self._most)
+        copies = Tally(self._max_shapes)
         copies.merge(self)
         return list(copies.stats())
 
@@ -60,16 +60,16 @@ class Tally:
 
         A full tally first merges its cheapest entries.
         """
-        if len(self._stats) >= self._most:
-            self._drop_half()
+        if len(self._stats) >= self._max_shapes:
+            self._merge_cheapest_half()
         stats = self._stats[shape.fingerprint] = StatementStats(shape)
         return stats
 
-    def _drop_half(self) -> None:
+    def _merge_cheapest_half(self) -> None:
         """Merge the half of the entries with the least total time into one catch-all entry per statement kind."""
         known = sorted(self._stats.values(), key=lambda one: one.total_s, reverse=True)
-        self._stats = {one.shape.fingerprint: one for one in known[: self._most // 2]}
-        for stats in known[self._most // 2 :]:
+        self._stats = {one.shape.fingerprint: one for one in known[: self._max_shapes // 2]}
+        for stats in known[self._max_shapes // 2 :]:
             self.merge_one(stats, overflow_shape(stats.shape.kind))
 
 
@@ -83,7 +83,7 @@ class _Window:
 
     def __init__(self, length_s: float) -> None:
         self._length_s = length_s
-        self._parts: deque[tuple[float, Tally]] = deque()
+        self._slices: deque[tuple[float, Tally]] = deque()
         """Each slice has a start time and a tally."""
 
     def add(self, begun_at: float, tally: Tally) -> None:
@@ -91,21 +91,21 @@ class _Window:
 
         The `tally` began at `begun_at`, and spans less than one slice.
         """
-        if not self._parts or begun_at >= self._parts[-1][0] + self._length_s / _PARTS:
-            self._parts.append((begun_at, Tally(MAX_SHAPES_PER_SLICE)))
-        self._parts[-1][1].merge(tally)
-        self._forget(begun_at)
+        if not self._slices or begun_at >= self._slices[-1][0] + self._length_s / _SLICES_PER_WINDOW:
+            self._slices.append((begun_at, Tally(MAX_SHAPES_PER_SLICE)))
+        self._slices[-1][1].merge(tally)
+        self._drop_expired(begun_at)
 
     def merge_into(self, tally: Tally, now: float) -> None:
         """Add the window's current statistics to `tally`."""
-        self._forget(now)
-        for _, part in self._parts:
+        self._drop_expired(now)
+        for _, part in self._slices:
             tally.merge(part)
 
-    def _forget(self, now: float) -> None:
+    def _drop_expired(self, now: float) -> None:
         """Drop the slices that began before the start of the sliding window."""
-        while self._parts and self._parts[0][0] <= now - self._length_s:
-            self._parts.popleft()
+        while self._slices and self._slices[0][0] <= now - self._length_s:
+            self._slices.popleft()
 
 
 class Tallies:
@@ -118,12 +118,12 @@ class Tallies:
     def __init__(self) -> None:
         self._latest, self._begun_at = Tally(MAX_SHAPES_PER_SLICE), 0.0
         """This buffer has the executions since `_begun_at`, which are not in the totals yet."""
-        self._kinds = Tally(MOST_SHAPES)
+        self._kinds = Tally(MAX_SHAPES)
         self._clear()
 
     def _clear(self) -> None:
         """Empty the all-time and windowed statistics per shape, but not those per statement kind."""
-        self._all = Tally(MOST_SHAPES)
+        self._all = Tally(MAX_SHAPES)
         self._windows = {name: _Window(length_s) for name, length_s in WINDOWS_S.items()}
 
     def add(self, shape: Shape, one: Execution) -> None:
@@ -142,7 +142,7 @@ class Tallies:
         self._flush(now)
         if not window:
             return self._all.copied()
-        found = Tally(MOST_SHAPES)
+        found = Tally(MAX_SHAPES)
         self._windows[window].merge_into(found, now)
         return list(found.stats())
 

@@ -31,9 +31,9 @@ if TYPE_CHECKING:
 
     from .execution import Execution
 
-MOST_PARTS = 100
+MAX_CHILD_SPANS = 100
 """A statement gets at most this many child spans."""
-_MOST_WAITING = 10_000
+_MAX_QUEUED = 10_000
 _BATCH_INTERVAL_S = 0.25
 """Spans are created in batches at this interval. Waking the thread per statement would cost several times more."""
 _CLOSE_S = 5.0
@@ -52,20 +52,20 @@ class Traces:
         self._shapes = Shapes()
         self._waiting: deque[tuple[Execution, str, Costs | None]] = deque()
         self._closing = threading.Event()
-        self._maker = start_thread(self._make, name="duckraft-traces", daemon=True)
+        self._thread = start_thread(self._make, name="duckraft-traces", daemon=True)
 
-    def add(self, one: Execution) -> None:
+    def add(self, execution: Execution) -> None:
         """Queue a finished statement for tracing."""
-        if len(self._waiting) >= _MOST_WAITING:
+        if len(self._waiting) >= _MAX_QUEUED:
             self.lost += 1
             return
-        costs = None if one.measure is None or one.error else one.measure()
-        self._waiting.append((one, one.statement[-_TAIL:], costs))
+        costs = None if execution.measure is None or execution.error else execution.measure()
+        self._waiting.append((execution, execution.statement[-_TAIL:], costs))
 
     def close(self) -> None:
         """Create the spans of all queued statements, and stop the thread."""
         self._closing.set()
-        self._maker.join(_CLOSE_S)
+        self._thread.join(_CLOSE_S)
 
     def _make(self) -> None:
         """Create the spans of queued statements periodically until `close`. This is the background thread's loop."""
@@ -75,33 +75,38 @@ class Traces:
             while self._waiting:
                 self._trace(*self._waiting.popleft())
 
-    def _trace(self, one: Execution, tail: str, costs: Costs | None) -> None:
+    def _trace(self, execution: Execution, tail: str, costs: Costs | None) -> None:
         """Emit the OpenTelemetry span of one finished statement, with its child spans and error status."""
-        shape = self._shapes.of(one.statement)
+        shape = self._shapes.of(execution.statement)
         operation = _OPERATION.search(shape.statement)
         # Invalid SQL may start with any word, and span names must have low cardinality.
-        name = "statement" if operation is None or one.error == "42601" else operation[0].upper()
+        name = "statement" if operation is None or execution.error == "42601" else operation[0].upper()
         rows = "db.response.returned_rows" if shape.kind == StatementKind.QUERY else "duckraft.rows"
         span = self._tracer.start_span(
             name,
             _parent(tail),
             SpanKind.SERVER,
-            {"db.operation.name": name, "db.query.text": shape.statement, rows: one.rows, **_attributes(one)},
-            start_time=_ns(one.started_at),
+            {
+                "db.operation.name": name,
+                "db.query.text": shape.statement,
+                rows: execution.rows,
+                **_attributes(execution),
+            },
+            start_time=_ns(execution.started_at),
         )
         if span.is_recording():
-            self._trace_parts(one, span, costs)
-        if one.error:
+            self._trace_parts(execution, span, costs)
+        if execution.error:
             span.set_status(Status(StatusCode.ERROR))
-        span.end(_ns(one.finished_at))
+        span.end(_ns(execution.finished_at))
 
-    def _trace_parts(self, one: Execution, statement: Span, costs: Costs | None) -> None:
-        """Emit a child span for each commit phase and each piece of per-shard work, up to `MOST_PARTS`."""
+    def _trace_parts(self, execution: Execution, statement: Span, costs: Costs | None) -> None:
+        """Emit a child span for each commit phase and each piece of per-shard work, up to `MAX_CHILD_SPANS`."""
         context = set_span_in_context(statement, Context())
-        for name, shard, (began, ended), cost in islice(_parts(one, costs), MOST_PARTS):
+        for name, shard, (began, ended), cost in islice(_parts(execution, costs), MAX_CHILD_SPANS):
             attributes: dict[str, AttributeValue] = {}
             if shard is not None:
-                attributes["duckraft.shard"] = one.place(name, shard)
+                attributes["duckraft.shard"] = execution.place(name, shard)
             if cost is not None:
                 attributes |= {"duckraft.rows": cost.rows, "duckraft.work_ms": round(cost.work_ms, 3)}
             span = self._tracer.start_span(name, context, attributes=attributes, start_time=_ns(began))
@@ -109,36 +114,36 @@ class Traces:
 
 
 def _parts(
-    one: Execution, costs: Costs | None
+    execution: Execution, costs: Costs | None
 ) -> Iterator[tuple[str, int | None, tuple[float, float], Cost | None]]:
     """Yield (name, shard, period, cost) for each part of a statement, commit phases first.
 
     `costs` covers the fragments that DuckDB interleaved in one query, whose period is the whole execution.
     """
-    for (name, shard), period in sorted(one.periods.items(), key=lambda part: part[0][1] is not None):
-        yield name, shard, period, None if shard is None else one.costs.get(name, {}).get(shard)
-    together = one.started_at + one.planning_s, one.finished_at
+    for (name, shard), period in sorted(execution.periods.items(), key=lambda part: part[0][1] is not None):
+        yield name, shard, period, None if shard is None else execution.costs.get(name, {}).get(shard)
+    together = execution.started_at + execution.planning_s, execution.finished_at
     for name, shards in {} if costs is None else costs.fragments.items():
         for shard, cost in shards.items():
             yield name, shard, together, cost
 
 
-def _attributes(one: Execution) -> dict[str, AttributeValue]:
+def _attributes(execution: Execution) -> dict[str, AttributeValue]:
     """Return a statement's span attributes: session, user, durations, planner tier, shards and SQLSTATE."""
     found: dict[str, AttributeValue] = {
         "db.system.name": "duckraft",
-        "duckraft.session": one.session,
-        "duckraft.duration_ms": round(one.duration_s * 1000, 3),
-        "duckraft.wait_ms": round(one.waited_s * 1000, 3),
+        "duckraft.session": execution.session,
+        "duckraft.duration_ms": round(execution.duration_s * 1000, 3),
+        "duckraft.wait_ms": round(execution.waited_s * 1000, 3),
     }
-    if one.user:
-        found["user.name"] = one.user
-    if one.tier is not None:
-        found["duckraft.tier"] = str(one.tier)
-    if one.shards:
-        found["duckraft.shards"] = sorted(one.shards)[:MOST_PARTS]
-    if one.error:
-        found |= {"error.type": one.error, "db.response.status_code": one.error}
+    if execution.user:
+        found["user.name"] = execution.user
+    if execution.tier is not None:
+        found["duckraft.tier"] = str(execution.tier)
+    if execution.shards:
+        found["duckraft.shards"] = sorted(execution.shards)[:MAX_CHILD_SPANS]
+    if execution.error:
+        found |= {"error.type": execution.error, "db.response.status_code": execution.error}
     return found
 
 

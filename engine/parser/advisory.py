@@ -45,8 +45,8 @@ class AdvisoryCall:
     @property
     def result(self) -> Column:
         """Return the name and type of the call's result column: BOOLEAN for try and unlock, otherwise VARCHAR."""
-        answers = self.action in (AdvisoryAction.TRY, AdvisoryAction.UNLOCK)
-        return Column(self.column, "BOOLEAN" if answers else "VARCHAR")
+        returns_boolean = self.action in (AdvisoryAction.TRY, AdvisoryAction.UNLOCK)
+        return Column(self.column, "BOOLEAN" if returns_boolean else "VARCHAR")
 
 
 _FUNCTION = regex(
@@ -72,7 +72,7 @@ def parse_advisory(text: str) -> AdvisoryCall | None:
     calls = [index for index in range(len(lexemes) - 1) if _function_at(lexemes, index) is not None]
     if not calls:
         return None
-    call = _whole_statement(text, lexemes, calls[0]) if len(calls) == 1 else None
+    call = _standalone_call(text, lexemes, calls[0]) if len(calls) == 1 else None
     if call is None:
         raise NotSupportedError(
             f"{lexemes[calls[0]].identifier}() inside a larger statement is not supported",
@@ -90,7 +90,7 @@ def _function_at(lexemes: list[Lexeme], index: int) -> re.Match[str] | None:
     return _FUNCTION.fullmatch(lexeme.identifier.lower())
 
 
-def _whole_statement(text: str, lexemes: list[Lexeme], at: int) -> AdvisoryCall | None:
+def _standalone_call(text: str, lexemes: list[Lexeme], at: int) -> AdvisoryCall | None:
     """Return the call at `at` if the statement is only SELECT, that call and an optional alias; otherwise None."""
     found = _function_at(lexemes, at)
     closing = matching_parenthesis(lexemes, at + 1)

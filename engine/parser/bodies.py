@@ -86,7 +86,11 @@ def expanded_call(definition: str, caller: str, call: Reference) -> str | None:
 
     Each parameter must get a positional argument.
     """
-    found, parameters, values = macro_bodies(definition), _listed(definition), _listed(caller[call.end :])
+    found, parameters, values = (
+        macro_bodies(definition),
+        _parenthesized_items(definition),
+        _parenthesized_items(caller[call.end :]),
+    )
     are_plain = all(len(one) == 1 for one in parameters) and all(map(_is_constant, values))
     if len(found) != 1 or len(parameters) != len(values) or not are_plain:
         return None
@@ -103,7 +107,7 @@ def expanded_call(definition: str, caller: str, call: Reference) -> str | None:
     return query
 
 
-def _listed(text: str) -> list[list[Lexeme]]:
+def _parenthesized_items(text: str) -> list[list[Lexeme]]:
     """Return the comma-separated items in a text's first parentheses."""
     reader = Reader(text)
     opening = next(at for at in range(reader.end) if reader.symbol(at) == "(")

@@ -15,7 +15,7 @@ from ..lazy import dataclass
 from .advisory import may_be_advisory
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .locks import may_lock_rows
-from .names import after_condition, name_at
+from .names import name_at, skip_if_exists
 from .text_cache import cached_by_text
 from .writable_ctes import find_writable_ctes
 
@@ -224,12 +224,12 @@ LIVE_LISTS = frozenset(
 """These lists show live state, independent of a transaction's snapshot and of commits on other nodes."""
 
 
-_CHANGE = re.compile(r"\s*(?:insert|update|delete)\s", re.IGNORECASE)
+_DML_START = re.compile(r"\s*(?:insert|update|delete)\s", re.IGNORECASE)
 
 
 def begins_as_write(text: str) -> bool:
     """Cheaply test whether a text starts with INSERT, UPDATE or DELETE, with no WITH or comment before it."""
-    return _CHANGE.match(text) is not None
+    return _DML_START.match(text) is not None
 
 
 @cached_by_text
@@ -241,12 +241,12 @@ def classify(text: str) -> Classified:
     first = lexemes[0].upper
     if first in _DDL_VERBS and (secured := _row_security_kind(lexemes)):
         return Classified(StatementKind.ACCESS, object_kind=secured)
-    if first in _VIEW_VERBS and _is_about_materialized_view(lexemes):
+    if first in _VIEW_VERBS and _is_materialized_view_command(lexemes):
         is_build = [lexeme.upper for lexeme in lexemes[:2]] == ["REFRESH", "INCREMENTAL"]
         return Classified(StatementKind.MATERIALIZED, object_kind="BUILD" if is_build else "")
-    if _is_about_tasks(lexemes):
+    if _is_resharding_command(lexemes):
         return Classified(StatementKind.ADMIN, object_kind="TASK")
-    if first in _CLUSTER_VERBS and (_is_about_cluster(lexemes) or _is_about_monitoring(lexemes)):
+    if first in _CLUSTER_VERBS and (_is_cluster_command(lexemes) or _is_reset_statements(lexemes)):
         return Classified(StatementKind.ADMIN)
     if first in _DDL_VERBS and [lexeme.upper for lexeme in lexemes[1:3]] == ["REPLICATION", "GROUP"]:
         return Classified(StatementKind.ADMIN, object_kind="GROUP")
@@ -254,11 +254,11 @@ def classify(text: str) -> Classified:
         return Classified(StatementKind.ADMIN, object_kind="SUBSCRIPTION")
     if first in ("CREATE", "DROP") and [lexeme.upper for lexeme in lexemes[1:2]] == ["DATABASE"]:
         return Classified(StatementKind.ADMIN, object_kind="DATABASE")
-    if first in _ALERT_VERBS and _is_about_alerts(lexemes):
+    if first in _ALERT_VERBS and _is_alert_command(lexemes):
         return Classified(StatementKind.ADMIN, object_kind="ALERT")
-    if first in _ARCHIVE_VERBS and _is_about_archive(lexemes):
+    if first in _ARCHIVE_VERBS and _is_archive_command(lexemes):
         return Classified(StatementKind.ADMIN, object_kind="ARCHIVE")
-    if first in ("CREATE", "ALTER", "DROP") and _is_about_roles(lexemes):
+    if first in ("CREATE", "ALTER", "DROP") and _is_role_command(lexemes):
         return Classified(StatementKind.ACCESS)
     if first == "SUBSCRIBE":
         asks_position = [lexeme.upper for lexeme in lexemes[1:3]] in (["POSITION"], ["POSITION", "OF"])
@@ -287,7 +287,7 @@ def _row_security_kind(lexemes: list[Lexeme]) -> str:
     return "ROW SECURITY" if " ROW LEVEL SECURITY" in words or "SET ( SECURITY_INVOKER" in words else ""
 
 
-def _is_about_tasks(lexemes: list[Lexeme]) -> bool:
+def _is_resharding_command(lexemes: list[Lexeme]) -> bool:
     """Return whether a statement reshards data or controls a resharding task."""
     first = lexemes[0].upper
     if first not in _TASK_VERBS:
@@ -297,7 +297,7 @@ def _is_about_tasks(lexemes: list[Lexeme]) -> bool:
         return False  # A cursor may be named `shard`.
     if first != "ALTER":
         return _TASK_VERBS[first] in ("", *words[1:2])
-    found = name_at(lexemes, after_condition(lexemes, 2))
+    found = name_at(lexemes, skip_if_exists(lexemes, 2))
     if words[1:2] != ["TABLE"] or found is None:
         return False
     action, *rest = words[found[1] :] or [""]
@@ -306,19 +306,19 @@ def _is_about_tasks(lexemes: list[Lexeme]) -> bool:
     )
 
 
-def _is_about_materialized_view(lexemes: list[Lexeme]) -> bool:
+def _is_materialized_view_command(lexemes: list[Lexeme]) -> bool:
     """Return whether a statement is a REFRESH, or DDL or a COMMENT on a materialized view."""
     first, *words = (lexeme.upper for lexeme in lexemes[:4] if lexeme.upper not in ("ON", "INCREMENTAL"))
     return first == "REFRESH" or words[:2] == ["MATERIALIZED", "VIEW"]
 
 
-def _is_about_cluster(lexemes: list[Lexeme]) -> bool:
+def _is_cluster_command(lexemes: list[Lexeme]) -> bool:
     """Detect SET CLUSTER name, RESET CLUSTER name and ALTER NODE, but not a setting named `cluster`."""
     second, third = ([lexeme.upper or lexeme.text for lexeme in lexemes[1:3]] + ["", ""])[:2]
     return second == _CLUSTER_VERBS[lexemes[0].upper] and third not in ("", ";", "=", "TO")
 
 
-def _is_about_alerts(lexemes: list[Lexeme]) -> bool:
+def _is_alert_command(lexemes: list[Lexeme]) -> bool:
     """Return whether a statement is an ALERT command, or sets or resets the global `alert_webhook`."""
     first, *words = (lexeme.upper for lexeme in lexemes[:4])
     if first == "SET" or words[:1] == ["GLOBAL"]:
@@ -326,7 +326,7 @@ def _is_about_alerts(lexemes: list[Lexeme]) -> bool:
     return words[:1] == ["ALERT"] or words == ["OR", "REPLACE", "ALERT"]
 
 
-def _is_about_archive(lexemes: list[Lexeme]) -> bool:
+def _is_archive_command(lexemes: list[Lexeme]) -> bool:
     """Return whether a statement is BACKUP, VERIFY, RESTORE, PROMOTE, SHOW COMMITS or sets an archive option.
 
     Its first word must be in `_ARCHIVE_VERBS`.
@@ -337,12 +337,12 @@ def _is_about_archive(lexemes: list[Lexeme]) -> bool:
     return first != "SHOW" or words[:1] == ["COMMITS"]
 
 
-def _is_about_monitoring(lexemes: list[Lexeme]) -> bool:
+def _is_reset_statements(lexemes: list[Lexeme]) -> bool:
     """Return whether the statement is RESET STATEMENTS, which does not refer to a setting."""
     return [lexeme.upper for lexeme in lexemes[:2]] == ["RESET", "STATEMENTS"]
 
 
-def _is_about_roles(lexemes: list[Lexeme]) -> bool:
+def _is_role_command(lexemes: list[Lexeme]) -> bool:
     """Return whether a CREATE, ALTER or DROP concerns a role, default privileges or OWNER TO."""
     words = [lexeme.upper for lexeme in lexemes if lexeme.text != ";"]
     return words[1:2] in (["USER"], ["ROLE"], ["GROUP"], ["DEFAULT"]) or words[-3:-1] == ["OWNER", "TO"]
@@ -360,7 +360,7 @@ def _kind_of_query(text: str) -> StatementKind:
     return StatementKind.ROW_LOCKS if may_lock_rows(text) else StatementKind.QUERY
 
 
-def _words_outside(lexemes: list[Lexeme]) -> Iterator[str]:
+def _top_level_words(lexemes: list[Lexeme]) -> Iterator[str]:
     """Yield the uppercase words outside parentheses, skipping the first word."""
     index = 1
     while index < len(lexemes):
@@ -376,7 +376,7 @@ def _words_outside(lexemes: list[Lexeme]) -> Iterator[str]:
 
 def _classify_with(lexemes: list[Lexeme]) -> Classified:
     """Classify a WITH by the statement after its common table expressions."""
-    for word in _words_outside(lexemes):
+    for word in _top_level_words(lexemes):
         if word in _WRITES_AFTER_WITH:
             return Classified(_SIMPLE[word])
         if word in _BEGIN_QUERY:
@@ -416,7 +416,7 @@ def _classify_copy(lexemes: list[Lexeme]) -> Classified:
     """Distinguish COPY … FROM, COPY … TO and COPY FROM DATABASE."""
     if [lexeme.upper for lexeme in lexemes[1:3]] == ["FROM", "DATABASE"]:
         return Classified(StatementKind.FILES)
-    direction = next((word for word in _words_outside(lexemes) if word in ("FROM", "TO")), "TO")
+    direction = next((word for word in _top_level_words(lexemes) if word in ("FROM", "TO")), "TO")
     return Classified(StatementKind.COPY_FROM if direction == "FROM" else StatementKind.COPY_TO)
 
 
@@ -447,7 +447,7 @@ def _classify_create(lexemes: list[Lexeme]) -> Classified:
     )
 
 
-def names_files(text: str, classified: Classified) -> bool:
+def may_read_text_files(text: str, classified: Classified) -> bool:
     """Return whether a statement may read a CSV or JSON file."""
     if classified.kind in _READ_FILES:
         # Text beyond this length is assumed to be only values.
@@ -481,4 +481,4 @@ def _classify_prepare(lexemes: list[Lexeme]) -> Classified:
 
 def _if_exists(lexemes: list[Lexeme], index: int) -> bool:
     """Return whether IF EXISTS or IF NOT EXISTS starts at a lexeme index."""
-    return after_condition(lexemes, index) > index
+    return skip_if_exists(lexemes, index) > index

@@ -21,7 +21,7 @@ from .alter import SORT_ACTIONS, Action, parse_alter
 from .brackets import comma_spans
 from .edits import blanked
 from .lexer import Kind, Lexeme, matching_parenthesis
-from .on_commit import cut_on_commit
+from .on_commit import extract_on_commit
 from .sort_keys import SortColumn, SortKey
 from .words import Words
 
@@ -116,7 +116,7 @@ class CreateTable:
 
 def parse_create_table(text: str) -> CreateTable:
     """Parse a statement that `classify` identified as CREATE TABLE. Raises ProgrammingError (42601)."""
-    return ClauseParser(cut_on_commit(text)[0]).create_table()
+    return ClauseParser(extract_on_commit(text)[0]).create_table()
 
 
 def parse_replication(text: str, index: int) -> str:
@@ -204,10 +204,10 @@ class ClauseParser(Words):
         """Consume and return a column name in a shard or sort key. Raises NotSupportedError for an expression."""
         start = self.current
         if start.kind in (Kind.STRING, Kind.NUMBER) or start.text in ("(", "-"):
-            raise _expression_as_key(start, verb)
+            raise _key_expression_error(start, verb)
         name = self.name()
         if self.current.kind is Kind.SYMBOL and self.current.text not in (",", ")"):
-            raise _expression_as_key(start, verb)
+            raise _key_expression_error(start, verb)
         return name
 
     def expressions(self) -> tuple[str, ...]:
@@ -414,7 +414,7 @@ class ClauseParser(Words):
         fields["entries"] = tuple(entries)
 
 
-def _expression_as_key(start: Lexeme, verb: str) -> NotSupportedError:
+def _key_expression_error(start: Lexeme, verb: str) -> NotSupportedError:
     """Return the error for a shard or sort key that has an expression instead of a column."""
     return NotSupportedError(
         f"a {verb} key must consist of columns, not expressions",

@@ -30,11 +30,12 @@ def unwrapped(expression: str) -> str:
         and reader.closing(start) == end - 1
         and len(reader.listed(start + 1, end - 1)) == 1
         and not any(
-            reader.word(at) in _OF_QUERIES and reader.depths[at] == start + 1 for at in range(start + 1, end)
+            reader.word(at) in _QUERY_KEYWORDS and reader.depths[at] == start + 1
+            for at in range(start + 1, end)
         )
     ):
         start, end = start + 1, end - 1
     return "" if (piece := reader.piece(start, end)) is None else piece.text
 
 
-_OF_QUERIES = BEGINS_QUERY | {"UNION", "EXCEPT", "INTERSECT", "ORDER", "LIMIT", "OFFSET"}
+_QUERY_KEYWORDS = BEGINS_QUERY | {"UNION", "EXCEPT", "INTERSECT", "ORDER", "LIMIT", "OFFSET"}

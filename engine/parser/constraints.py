@@ -90,18 +90,18 @@ def items_of(lexemes: list[Lexeme]) -> list[list[Lexeme]]:
     return items
 
 
-def columns_at(sql: str) -> int:
+def column_list_offset(sql: str) -> int:
     """Return the offset of a CREATE TABLE's column list, ignoring parentheses in quoted names."""
     return next(lexeme.start for lexeme in significant(sql) if lexeme.text == "(")
 
 
 def without_foreign_keys(sql: str) -> str:
     """Remove the foreign keys from a CREATE TABLE. Raises errors.Error."""
-    start = columns_at(sql)
-    return sql[:start] + cut_foreign_keys(sql[start:])[0]
+    start = column_list_offset(sql)
+    return sql[:start] + extract_foreign_keys(sql[start:])[0]
 
 
-def cut_foreign_keys(text: str, *, blanks: bool = False) -> tuple[str, list[ForeignKeyClause]]:
+def extract_foreign_keys(text: str, *, blanks: bool = False) -> tuple[str, list[ForeignKeyClause]]:
     """Remove the foreign keys from a column list, and return the remaining text and the keys.
 
     `text` starts at the opening parenthesis. `blanks` replaces the keys with spaces to preserve offsets. Raises
@@ -132,10 +132,10 @@ def constraint_names(text: str) -> tuple[str, ...]:
 
     `text` starts at the opening parenthesis.
     """
-    return tuple(name for item in items_of(significant(text)) for name in names_in(item))
+    return tuple(name for item in items_of(significant(text)) for name in constraint_names_in(item))
 
 
-def names_in(item: list[Lexeme]) -> list[str]:
+def constraint_names_in(item: list[Lexeme]) -> list[str]:
     """Return the names of the keys and checks in one column or table constraint, with "" for unnamed ones."""
     names: list[str] = []
     for index in _outermost(item):
@@ -148,7 +148,7 @@ def names_in(item: list[Lexeme]) -> list[str]:
     return names
 
 
-def spans_of(item: list[Lexeme], *words: str) -> list[tuple[int, int]]:
+def keyword_spans(item: list[Lexeme], *words: str) -> list[tuple[int, int]]:
     """Return the text span of each top-level use of keywords such as NOT NULL in a column or table constraint."""
     return [
         (item[at].start, item[at + len(words) - 1].end)
@@ -195,7 +195,7 @@ def foreign_keys_in(item: list[Lexeme]) -> Iterator[ForeignKeyClause]:
             if next_index != index:
                 raise _syntax_error(item[index])
         name, start = _name_before(item, start)
-        yield _clause(item, index, name, columns, start)
+        yield _parse_references(item, index, name, columns, start)
 
 
 def unique_in(item: list[Lexeme]) -> UniqueClause | None:
@@ -214,19 +214,21 @@ def unique_keys_in(item: list[Lexeme]) -> Iterator[UniqueClause]:
         next_index = index + 1 + is_primary
         if is_table_constraint(item):
             columns, next_index = _columns(item, next_index)
-        deferrable, deferred, at = _timing(item, next_index)
+        deferrable, deferred, at = _parse_deferrability(item, next_index)
         end = item[at - 1].end
         timing = (item[next_index - 1].end, end)
         yield UniqueClause(name, columns, item[start].start, end, is_primary, deferrable, deferred, timing)
 
 
-def without_unique_keys(text: str, is_cut: Callable[[UniqueClause], bool]) -> tuple[str, list[UniqueClause]]:
-    """Remove the unique keys selected by `is_cut`, and return the remaining column list and those keys.
+def without_unique_keys(
+    text: str, should_remove: Callable[[UniqueClause], bool]
+) -> tuple[str, list[UniqueClause]]:
+    """Remove the unique keys selected by `should_remove`, and return the remaining column list and those keys.
 
     `text` starts at the opening parenthesis. The columns of a removed primary key stay NOT NULL. Raises errors.Error.
     """
     items = items_of(significant(text)[:-1])
-    by_item = [[clause for clause in unique_keys_in(item) if is_cut(clause)] for item in items]
+    by_item = [[clause for clause in unique_keys_in(item) if should_remove(clause)] for item in items]
     found = [clause for clauses in by_item for clause in clauses]
     required = {name.lower() for clause in found if clause.is_primary for name in clause.columns}
     written: list[str] = []
@@ -236,11 +238,11 @@ def without_unique_keys(text: str, is_cut: Callable[[UniqueClause], bool]) -> tu
                 item[0].start : item[-1].end
             ]
             is_required = not is_table_constraint(item) and item[0].identifier.lower() in required
-            written.append(own + " NOT NULL" * (is_required and not spans_of(item, "NOT", "NULL")))
+            written.append(own + " NOT NULL" * (is_required and not keyword_spans(item, "NOT", "NULL")))
     return f"({', '.join(written)})" if found else text, found
 
 
-def without_timing(text: str) -> str:
+def without_deferrability(text: str) -> str:
     """Blank out the DEFERRABLE and INITIALLY options of the unique keys in a column list."""
     return blanked(text, [one.timing for item in items_of(significant(text)) for one in unique_keys_in(item)])
 
@@ -278,7 +280,7 @@ def index_clause(sql: str, lexemes: list[Lexeme]) -> IndexClause | None:
     )
 
 
-def with_columns(expression: str, written: Mapping[str, str]) -> str:
+def substitute_columns(expression: str, written: Mapping[str, str]) -> str:
     """Substitute columns in an expression. `written` maps lowercase column names to replacement SQL."""
     lexemes = significant(expression)
     for at in reversed(range(len(lexemes))):
@@ -290,7 +292,7 @@ def with_columns(expression: str, written: Mapping[str, str]) -> str:
     return expression
 
 
-def _timing(item: list[Lexeme], at: int) -> tuple[bool, bool, int]:
+def _parse_deferrability(item: list[Lexeme], at: int) -> tuple[bool, bool, int]:
     """Parse DEFERRABLE and INITIALLY options, and return (deferrable, deferred, next index)."""
     deferrable = deferred = False
     while True:
@@ -329,7 +331,7 @@ def _columns(item: list[Lexeme], opening: int) -> tuple[tuple[str, ...], int]:
     return tuple(name.identifier for name in names), closing + 1
 
 
-def _clause(
+def _parse_references(
     item: list[Lexeme], index: int, name: str | None, columns: tuple[str, ...], start: int
 ) -> ForeignKeyClause:
     """Parse a foreign key from the REFERENCES at `index` onward."""
@@ -358,7 +360,7 @@ def _clause(
                 hint="Omit MATCH. Use a CHECK constraint to require that all or none of the columns are NULL.",
                 position=item[at].start + 1,
             )
-        elif (timing := _timing(item, at))[2] > at:
+        elif (timing := _parse_deferrability(item, at))[2] > at:
             deferrable, deferred, at = timing
         else:
             break

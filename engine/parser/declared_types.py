@@ -23,14 +23,14 @@ from ..types import Column
 from .brackets import arguments
 from .edits import Edit, edited
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
-from .names import after_condition, folded, name_at
+from .names import folded, name_at, skip_if_exists
 from .reader import Reader
 
 POSTGRESQL = "postgresql"
 """This qualifier marks a PostgreSQL type name."""
 
-DIGITS, DECIMALS = 38, 10
-NUMERIC = f"DECIMAL({DIGITS},{DECIMALS})"
+MAX_PRECISION, DEFAULT_SCALE = 38, 10
+NUMERIC = f"DECIMAL({MAX_PRECISION},{DEFAULT_SCALE})"
 """This type stores an unconstrained NUMERIC. With a larger scale, products would soon exceed DuckDB's precision."""
 
 _SPELLINGS = {
@@ -58,7 +58,7 @@ _SPELLINGS = {
     ("TIMETZ",): "timetz",
     ("JSONB",): "jsonb",
 }
-_LONGEST = 3
+_MAX_TYPE_WORDS = 3
 _DUCKDB_TYPES = {
     "varchar": "VARCHAR",
     "char": "VARCHAR",
@@ -72,7 +72,7 @@ _DUCKDB_TYPES = {
 }
 _BITS_OF_REAL = 24
 _ONE_BY_DEFAULT = frozenset({"char", "bit"})
-_FORGOTTEN = frozenset(
+_LOSES_MODIFIERS = frozenset(
     {"varchar", "char", "bpchar", "varbit", "bit", "timestamp", "timestamptz", "time", "timetz"}
 )
 """DuckDB drops the modifiers of these types, or turns them into another type."""
@@ -124,7 +124,7 @@ class WrittenType:
         """Return the type to report to PostgreSQL clients, or an empty string if DuckDB's type suffices."""
         if self.depth > 1 or self.name == "float" or (self.name == "numeric" and self.modifiers):
             return ""
-        if not self.is_postgresql and not (self.modifiers and self.name in _FORGOTTEN):
+        if not self.is_postgresql and not (self.modifiers and self.name in _LOSES_MODIFIERS):
             return ""
         if self.name in ("timestamp", "timestamptz", "time", "timetz") and not self.modifiers:
             return ""
@@ -164,15 +164,15 @@ def types_of_postgresql(sql: str) -> list[tuple[str, WrittenType]]:
 
     Raises NotSupportedError for a NUMERIC beyond DuckDB's precision.
     """
-    found = [(column, known) for column, known in written_types(sql) if known is not None]
-    for column, known in found:
-        if known.name == "numeric" and known.modifiers and known.modifiers[0] > DIGITS:
+    found = [(column, parsed) for column, parsed in written_types(sql) if parsed is not None]
+    for column, parsed in found:
+        if parsed.name == "numeric" and parsed.modifiers and parsed.modifiers[0] > MAX_PRECISION:
             raise NotSupportedError(
-                f'precision {known.modifiers[0]} of column "{column}" exceeds the maximum of {DIGITS} for '
+                f'precision {parsed.modifiers[0]} of column "{column}" exceeds the maximum of {MAX_PRECISION} for '
                 "type numeric",
-                position=known.start + 1,
+                position=parsed.start + 1,
             )
-    return [(column, known) for column, known in found if known.is_other]
+    return [(column, parsed) for column, parsed in found if parsed.is_other]
 
 
 def qualify_postgresql_types(sql: str) -> str:
@@ -189,11 +189,11 @@ def as_duckdb(sql: str) -> tuple[str, dict[str, str]]:
     declared: dict[str, str] = {}
     pieces: list[str] = []
     position = 0
-    for column, known in written_types(sql):
-        declared[folded(column)] = "" if known is None else known.declared
-        if known is not None and known.is_postgresql:
-            pieces += [sql[position : known.start], known.duckdb.ljust(known.end - known.start)]
-            position = known.end
+    for column, parsed in written_types(sql):
+        declared[folded(column)] = "" if parsed is None else parsed.declared
+        if parsed is not None and parsed.is_postgresql:
+            pieces += [sql[position : parsed.start], parsed.duckdb.ljust(parsed.end - parsed.start)]
+            position = parsed.end
     return "".join(pieces) + sql[position:], declared
 
 
@@ -206,11 +206,11 @@ def numeric_for(number: str) -> str:
         digits, decimals = digits_of(Decimal(number.strip()))
     except InvalidOperation:
         return NUMERIC
-    if digits + decimals > DIGITS:
-        raise DataError(f"a numeric value has more than {DIGITS} digits", sqlstate="22003")
-    if decimals <= DECIMALS and digits <= DIGITS - DECIMALS:
+    if digits + decimals > MAX_PRECISION:
+        raise DataError(f"a numeric value has more than {MAX_PRECISION} digits", sqlstate="22003")
+    if decimals <= DEFAULT_SCALE and digits <= MAX_PRECISION - DEFAULT_SCALE:
         return NUMERIC
-    return f"DECIMAL({DIGITS},{decimals})"
+    return f"DECIMAL({MAX_PRECISION},{decimals})"
 
 
 def digits_of(number: Decimal) -> tuple[int, int]:
@@ -228,7 +228,7 @@ def declared_types(columns: Sequence[Column]) -> dict[str, str]:
     return {folded(column.name): column.declared for column in columns if column.declared}
 
 
-def redeclared(sql: str, declared: Mapping[str, str], written: Callable[[str, str], str]) -> str:
+def with_declared_types(sql: str, declared: Mapping[str, str], written: Callable[[str, str], str]) -> str:
     """Rewrite DuckDB's CREATE TABLE text with the column types that the user declared, such as `varchar(50)`.
 
     `declared` is keyed by folded name. `written` builds the replacement from the declared type and DuckDB's type.
@@ -265,26 +265,26 @@ def typed_columns(lexemes: list[Lexeme]) -> Iterator[tuple[str, int]]:
     words = [lexeme.upper for lexeme in lexemes]
     if "TABLE" not in words[:5]:
         return
-    start = after_condition(lexemes, words.index("TABLE") + 1)
+    start = skip_if_exists(lexemes, words.index("TABLE") + 1)
     start += words[start : start + 1] == ["ONLY"]
     found = name_at(lexemes, start)
     if found is None:
         return
     after = found[1]
     if words[0] == "CREATE":
-        yield from _created(lexemes, after)
+        yield from _created_columns(lexemes, after)
     elif words[0] == "ALTER":
-        yield from _altered(lexemes, words, after)
+        yield from _altered_columns(lexemes, words, after)
 
 
-def _created(lexemes: list[Lexeme], opening: int) -> Iterator[tuple[str, int]]:
+def _created_columns(lexemes: list[Lexeme], opening: int) -> Iterator[tuple[str, int]]:
     """Yield each column name in a CREATE TABLE's list with the lexeme index at which its type starts."""
     for first, end in arguments(lexemes, opening):
         if first < min(end, len(lexemes) - 1) and lexemes[first].upper not in _CONSTRAINTS:
             yield lexemes[first].identifier, first + 1
 
 
-def _altered(lexemes: list[Lexeme], words: list[str], index: int) -> Iterator[tuple[str, int]]:
+def _altered_columns(lexemes: list[Lexeme], words: list[str], index: int) -> Iterator[tuple[str, int]]:
     """Yield the name of the column that an ALTER TABLE adds or retypes, with the lexeme index of its type."""
     verb = words[index : index + 1]
     index += 2 if words[index + 1 : index + 2] == ["COLUMN"] else 1
@@ -312,7 +312,7 @@ def type_at(lexemes: Sequence[Lexeme], index: int) -> WrittenType | None:
     start = lexemes[index].start
     is_postgresql = [lexeme.text.lower() for lexeme in lexemes[index : index + 2]] == [POSTGRESQL, "."]
     index += 2 if is_postgresql else 0
-    words = tuple(lexeme.upper for lexeme in lexemes[index : index + _LONGEST])
+    words = tuple(lexeme.upper for lexeme in lexemes[index : index + _MAX_TYPE_WORDS])
     length = next((n for n in range(len(words), 0, -1) if words[:n] in _SPELLINGS), 0)
     if not length:
         return None
@@ -330,10 +330,12 @@ def type_at(lexemes: Sequence[Lexeme], index: int) -> WrittenType | None:
     if name in ("timestamp", "time") and after in (["WITH", "TIME", "ZONE"], ["WITHOUT", "TIME", "ZONE"]):
         name += "tz" if after[0] == "WITH" else ""
         index += 3
-    return WrittenType(name, modifiers, _depth(lexemes, index), start, lexemes[index - 1].end, is_postgresql)
+    return WrittenType(
+        name, modifiers, _array_dimensions(lexemes, index), start, lexemes[index - 1].end, is_postgresql
+    )
 
 
-def _depth(lexemes: Sequence[Lexeme], index: int) -> int:
+def _array_dimensions(lexemes: Sequence[Lexeme], index: int) -> int:
     """Count the array dimensions given by `[]`, `[3]` or ARRAY."""
     depth = 0
     while index < len(lexemes):

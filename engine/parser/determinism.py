@@ -4,7 +4,7 @@ The check is conservative. It accepts only constructs and functions on an allowl
 but never accepts nondeterministic SQL.
 
 The catalog identifies macros and sequences, and settings travel with the statement (`storage/settings.py`). The caller
-substitutes values for the calls such as `now()` that `instants` finds.
+substitutes values for the calls such as `now()` that `clock_calls` finds.
 """
 
 from __future__ import annotations
@@ -107,7 +107,7 @@ _BEFORE_PARENTHESIS = _CASTS | _words(
 )
 _BEFORE_STRING = _BEFORE_PARENTHESIS | frozenset({"COLLATE", "INTERVAL", "ZONE", "OF"})
 _WITH_FROM = frozenset({"EXTRACT", "SUBSTRING", "TRIM", "OVERLAY"})
-_NEVER = _words(
+_UNREPLAYABLE_KEYWORDS = _words(
     """
     ALL ANTI ANY ASOF BY COLUMNS CROSS CURRENT_CATALOG CURRENT_DATABASE CURRENT_DATE CURRENT_LOCALTIME
     CURRENT_LOCALTIMESTAMP CURRENT_ROLE CURRENT_SCHEMA CURRENT_TIME CURRENT_TIMESTAMP CURRENT_USER DESCRIBE
@@ -116,13 +116,13 @@ _NEVER = _words(
     SHOW SOME SUMMARIZE TABLE TABLESAMPLE TRY UNION UNPACK UNPIVOT USER USING WINDOW
     """
 )
-_INSTANTS = _words(
+_CLOCK_FUNCTIONS = _words(
     """
     current_date current_localtime current_localtimestamp current_time current_timestamp get_current_time
     get_current_timestamp localtime localtimestamp now today transaction_timestamp
     """
 )
-_BARE_INSTANTS = frozenset(
+_CLOCK_KEYWORDS = frozenset(
     {"current_date", "current_time", "current_timestamp", "localtime", "localtimestamp"}
 )
 _INEXACT = re.compile(r"\^|\*\*|<->|<=>")
@@ -159,7 +159,7 @@ def mentions_time_zone(text: str, types: Iterable[str], parameters: Parameters) 
     """Return whether the session time zone may affect a replayable statement whose target has these `types`."""
     if any("TIME ZONE" in kind or "TIMESTAMPTZ" in kind for kind in types):
         return True
-    if instants(text) or any(one.upper in _ZONED for one in significant(text)):
+    if clock_calls(text) or any(one.upper in _ZONED for one in significant(text)):
         return True
     values: Iterable[Any] = () if parameters is None else parameters
     if isinstance(parameters, dict):
@@ -175,7 +175,7 @@ def _may_be_zoned(value: object) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class Instant:
+class ClockCall:
     """This is a call such as `now()` that is constant within a transaction, with its text span."""
 
     start: int
@@ -183,36 +183,36 @@ class Instant:
     sql: str
 
 
-def instants(text: str) -> list[Instant]:
+def clock_calls(text: str) -> list[ClockCall]:
     """Find the calls such as `now()`, before any RETURNING, that can be replaced by their values."""
     lexemes = significant(text)
-    found: list[Instant] = []
+    found: list[ClockCall] = []
     for index, lexeme in enumerate(lexemes):
         name = lexeme.identifier.lower()
         if lexeme.upper == "RETURNING":
             break  # Substituting a value here would change a result column's name.
         if (
             lexeme.kind is not Kind.WORD
-            or name not in _INSTANTS
+            or name not in _CLOCK_FUNCTIONS
             or (index and lexemes[index - 1].text == ".")
         ):
             continue
         called = [one.text for one in lexemes[index + 1 : index + 3]]
         if called == ["(", ")"]:
-            found.append(Instant(lexeme.start, lexemes[index + 2].end, f"{name}()"))
-        elif name in _BARE_INSTANTS and called[:1] not in (["("], ["."]):
-            found.append(Instant(lexeme.start, lexeme.end, name))
+            found.append(ClockCall(lexeme.start, lexemes[index + 2].end, f"{name}()"))
+        elif name in _CLOCK_KEYWORDS and called[:1] not in (["("], ["."]):
+            found.append(ClockCall(lexeme.start, lexeme.end, name))
     return found
 
 
-def without_instants(text: str) -> str:
+def without_clock_calls(text: str) -> str:
     """Replace calls such as `now()` with NULL, so that the rest can be checked for determinism."""
-    return edited(text, (Edit(one.start, one.end, "NULL") for one in instants(text)))
+    return edited(text, (Edit(one.start, one.end, "NULL") for one in clock_calls(text)))
 
 
 def _is_deterministic(lexemes: Sequence[Lexeme], user_names: frozenset[str]) -> bool:
     """Return whether the lexemes contain only deterministic constructs."""
-    listed = _before_column_list(lexemes) | _of_value_lists(lexemes)
+    listed = _before_column_list(lexemes) | _value_list_indexes(lexemes)
     opened: list[str] = []
     for index, lexeme in enumerate(lexemes):
         kind, text = lexeme.kind, lexeme.text
@@ -229,14 +229,14 @@ def _is_deterministic(lexemes: Sequence[Lexeme], user_names: frozenset[str]) -> 
             elif ":" in text and text != ":" and not (text == "::" and _is_type(lexemes, index + 1)):
                 return False
         elif kind in (Kind.WORD, Kind.QUOTED):
-            if not (index in listed or _is_known(lexemes, index, opened[-1] if opened else "")):
+            if not (index in listed or _is_deterministic_word(lexemes, index, opened[-1] if opened else "")):
                 return False
         elif kind is Kind.UNFINISHED:
             return False
     return True
 
 
-def _is_known(lexemes: Sequence[Lexeme], index: int, opened: str) -> bool:
+def _is_deterministic_word(lexemes: Sequence[Lexeme], index: int, opened: str) -> bool:
     """Return whether the word at `index` is a plain name, or a keyword, type or function known to be deterministic.
 
     `opened` is the word before its enclosing parenthesis.
@@ -245,7 +245,7 @@ def _is_known(lexemes: Sequence[Lexeme], index: int, opened: str) -> bool:
     upper = lexeme.upper
     before = lexemes[index - 1] if index else None
     after = lexemes[index + 1] if index + 1 < len(lexemes) else None
-    if lexeme.identifier.lower() == "rowid" or upper in _NEVER:
+    if lexeme.identifier.lower() == "rowid" or upper in _UNREPLAYABLE_KEYWORDS:
         return False
     if opened in _CASTS and before is not None and before.upper == "AS" and not _is_type(lexemes, index):
         return False
@@ -265,7 +265,7 @@ def _is_known(lexemes: Sequence[Lexeme], index: int, opened: str) -> bool:
     return True
 
 
-def _of_value_lists(lexemes: Sequence[Lexeme]) -> set[int]:
+def _value_list_indexes(lexemes: Sequence[Lexeme]) -> set[int]:
     """Return the indexes of SELECT and `unnest` in `IN (SELECT unnest(…))`, a value list that reads no table."""
     found: set[int] = set()
     for at, lexeme in enumerate(lexemes):

@@ -272,7 +272,7 @@ def unqualified(piece: Piece, schema: str, name: str) -> list[Piece]:
     schema, which would hide the alias.
     """
     lexemes = significant(piece.text)
-    hidden = _hidden_by_namesake(Reader(piece.text), schema, name)
+    hidden = _shadowed_indexes(Reader(piece.text), schema, name)
     kept: list[Piece] = []
     position = 0
     for index, lexeme in enumerate(lexemes):
@@ -290,7 +290,7 @@ def without_schema(text: str, schema: str, name: str) -> str:
     return "".join(piece.text for piece in unqualified(Piece(text, None), schema, name))
 
 
-def _hidden_by_namesake(reader: Reader, schema: str, name: str) -> set[int]:
+def _shadowed_indexes(reader: Reader, schema: str, name: str) -> set[int]:
     """Return the indexes of the lexemes in subqueries that read `other_schema.name` without an alias."""
     hidden: set[int] = set()
     for at in range(3, reader.end):
@@ -309,7 +309,7 @@ def _part(piece: Piece, start: int, end: int) -> Piece:
     return Piece(piece.text[start:end], None if piece.offset is None else piece.offset + start)
 
 
-def takes_all_columns(text: str, name: str, columns: Sequence[str]) -> bool:
+def may_use_all_columns(text: str, name: str, columns: Sequence[str]) -> bool:
     """Return whether an expression may use all columns of the relation `name` without naming them.
 
     This covers `name.*`, `COLUMNS(…)`, and a bare `name`, which means the row unless a column has that name.

@@ -17,18 +17,20 @@ def name_in(node: dict[str, Any]) -> tuple[str, ...]:
     return tuple(map(str, qualified.get("path") or ())) if isinstance(qualified, dict) else ()
 
 
-def parts_of(node: dict[str, Any], seen: frozenset[str]) -> Iterator[tuple[str, Any, frozenset[str]]]:
+def scoped_children(
+    node: dict[str, Any], visible_ctes: frozenset[str]
+) -> Iterator[tuple[str, Any, frozenset[str]]]:
     """Yield (key, child, visible CTE names) for each child of a node in DuckDB's parse tree.
 
-    `seen` has the folded names of the CTEs visible to the node itself.
+    `visible_ctes` has the folded names of the CTEs visible to the node itself.
     """
     for entry in (node.get("cte_map") or {}).get("map", []):
         # Each CTE sees the preceding ones.
-        yield "cte_map", entry["value"], seen
-        seen |= {folded(str(entry["key"]))}
+        yield "cte_map", entry["value"], visible_ctes
+        visible_ctes |= {folded(str(entry["key"]))}
     is_recursive = node.get("type") == "RECURSIVE_CTE_NODE"
-    recursive_scope = seen | {folded(str(node["cte_name"]))} if is_recursive else seen
+    recursive_scope = visible_ctes | {folded(str(node["cte_name"]))} if is_recursive else visible_ctes
     for key, part in node.items():
         if key != "cte_map":
             # The anchor of a recursive CTE cannot refer to that CTE.
-            yield key, part, seen if key == "left" else recursive_scope
+            yield key, part, visible_ctes if key == "left" else recursive_scope

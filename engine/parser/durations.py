@@ -7,7 +7,7 @@ from ..lazy import regex
 
 _DURATION = regex(r"\s*(\d+(?:\.\d*)?|\.\d+)\s*(us|ms|s|min|h|d)?\s*")
 _UNIT_MS = {"us": 0.001, "ms": 1, "s": 1000, "min": 60_000, "h": 3_600_000, "d": 86_400_000}
-_LONGEST_MS = 2**31 - 1
+_MAX_DURATION_MS = 2**31 - 1
 
 
 def milliseconds(value: str, name: str) -> int:
@@ -18,7 +18,7 @@ def milliseconds(value: str, name: str) -> int:
     found = _DURATION.fullmatch(value)
     if found is not None:
         amount = round(float(found.group(1)) * _UNIT_MS[found.group(2) or "ms"])
-        if amount <= _LONGEST_MS:
+        if amount <= _MAX_DURATION_MS:
             return amount
     raise ProgrammingError(
         f'invalid value for "{name}": "{value}"',

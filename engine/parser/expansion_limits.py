@@ -18,7 +18,7 @@ from .lexer import Kind, Lexeme, significant
 
 MAX_LEXEMES = 100_000
 """An expanded expression may have this many lexemes, plus a small multiple of the statement's own count."""
-_FEWEST = 12
+_MIN_COMMAS = 12
 """A statement with fewer commas has too few columns or CTEs to reach the limit."""
 
 _NAME = re.compile(r"[^\W\d]\w*")
@@ -48,18 +48,18 @@ class _Level:
 
 def check(text: str) -> None:
     """Raise ProgrammingError (54001) if inlining its column aliases and CTEs would make a statement too large."""
-    if text.count(",") < _FEWEST or "select" not in text.lower():
+    if text.count(",") < _MIN_COMMAS or "select" not in text.lower():
         return
-    if next(islice(_NAME.finditer(text), 3 * _FEWEST, None), None) is None:
+    if next(islice(_NAME.finditer(text), 3 * _MIN_COMMAS, None), None) is None:
         return  # Skip long lists of numbers.
     lexemes = significant(text)
     levels = [_Level()]
-    most = MAX_LEXEMES + 4 * len(lexemes)
+    max_size = MAX_LEXEMES + 4 * len(lexemes)
     for at, lexeme in enumerate(lexemes):
         level = levels[-1]
         mark = lexeme.text if lexeme.kind is Kind.SYMBOL else lexeme.upper
         if mark in _OPENING:
-            levels.append(_Level(_common_table(lexemes, at)))
+            levels.append(_Level(_inlined_cte_name(lexemes, at)))
         elif mark in _CLOSING and len(levels) > 1:
             levels.pop()
             if level.common:
@@ -75,7 +75,7 @@ def check(text: str) -> None:
             level.size += level.last
         else:
             level.size, level.last = level.size + 1, 1
-        if level.size > most:
+        if level.size > max_size:
             raise ProgrammingError(
                 "statement has too many nested references to column aliases or WITH queries",
                 sqlstate="54001",
@@ -96,7 +96,7 @@ def _alias(lexemes: list[Lexeme], end: int) -> str:
     return lexemes[end - 1].identifier.lower() if is_operand else ""
 
 
-def _common_table(lexemes: list[Lexeme], opening: int) -> str:
+def _inlined_cte_name(lexemes: list[Lexeme], opening: int) -> str:
     """Return the name of the NOT MATERIALIZED CTE whose query opens at `opening`, or an empty string."""
     words = [lexeme.upper for lexeme in lexemes[max(0, opening - 3) : opening]]
     if words != ["AS", "NOT", "MATERIALIZED"] or opening < 4:

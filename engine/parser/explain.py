@@ -43,7 +43,7 @@ def parse_explain(sql: str) -> ExplainParts:
             case "FORMAT":
                 form = _format(option)
             case _:
-                raise _refused(f'unrecognized EXPLAIN option "{option[0].text}"', option[0])
+                raise _option_error(f'unrecognized EXPLAIN option "{option[0].text}"', option[0])
     return ExplainParts(_start(lexemes, closing + 1), analyze, form)
 
 
@@ -66,7 +66,7 @@ def _options(lexemes: list[Lexeme], first: int, closing: int) -> list[list[Lexem
         else:
             options[-1].append(lexeme)
     if not all(options):
-        raise _refused("an EXPLAIN option is missing", lexemes[closing])
+        raise _option_error("an EXPLAIN option is missing", lexemes[closing])
     return options
 
 
@@ -77,31 +77,31 @@ def _boolean(option: list[Lexeme]) -> bool:
         return True
     if value.upper() in _FALSE:
         return False
-    raise _refused(f"{option[0].text} requires a Boolean value", option[1])
+    raise _option_error(f"{option[0].text} requires a Boolean value", option[1])
 
 
 def _format(option: list[Lexeme]) -> str:
     """Return the lowercase output format that EXPLAIN's FORMAT option names. Raises ProgrammingError."""
     value = _value(option)
     if value is None:
-        raise _refused("FORMAT requires a parameter", option[0])
+        raise _option_error("FORMAT requires a parameter", option[0])
     if value.lower() in _AS_TEXT:
         return "text"
     if value.lower() not in FORMATS:
-        raise _refused(f'unrecognized value for EXPLAIN option "format": "{value}"', option[1], "22023")
+        raise _option_error(f'unrecognized value for EXPLAIN option "format": "{value}"', option[1], "22023")
     return value.lower()
 
 
 def _value(option: list[Lexeme]) -> str | None:
     """Return an option's unquoted value, or None if it has none."""
     if len(option) > 2:
-        raise _refused(f'syntax error at or near "{option[2].text}"', option[2])
+        raise _option_error(f'syntax error at or near "{option[2].text}"', option[2])
     if len(option) == 1:
         return None
     return option[1].text.strip("'") if option[1].kind is Kind.STRING else option[1].identifier
 
 
-def _refused(message: str, lexeme: Lexeme, sqlstate: str = "42601") -> ProgrammingError:
+def _option_error(message: str, lexeme: Lexeme, sqlstate: str = "42601") -> ProgrammingError:
     """Return the error for an invalid EXPLAIN option, with a hint that lists the valid ones."""
     return ProgrammingError(
         message,

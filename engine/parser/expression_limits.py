@@ -17,10 +17,10 @@ MAX_OPERATORS = 500
 MAX_CHAINS = 4
 """A statement may have this many maximum-length chains, or more shorter ones."""
 
-_MARKS = "+-*/%^|&~@<>=!.[:"
+_OPERATOR_CHARACTERS = "+-*/%^|&~@<>=!.[:"
 _OPERATORS = ("IS", "ISNULL", "NOTNULL", "NOT", "LIKE", "ILIKE", "GLOB", "SIMILAR", "IN", "COLLATE", "AT")
 _WORDS = re.compile(rf"\b(?:{'|'.join(_OPERATORS)})\b", re.IGNORECASE)
-_PARTS = frozenset(
+_CHAIN_TERMINATORS = frozenset(
     {
         *("SELECT", "FROM", "WHERE", "AND", "OR", "ON", "WHEN", "THEN", "ELSE", "BY", "HAVING", "QUALIFY"),
         *("SET", "VALUES", "UNION", "INTERSECT", "EXCEPT", "LIMIT"),
@@ -34,7 +34,8 @@ _CLOSING = frozenset(")]}")
 def check(text: str) -> None:
     """Raise ProgrammingError (54001) if a statement's operator chains would take DuckDB too long to optimize."""
     if len(text) > MAX_OPERATORS and (
-        sum(map(text.count, _MARKS)) > MAX_OPERATORS or len(_WORDS.findall(text)) > MAX_OPERATORS
+        sum(map(text.count, _OPERATOR_CHARACTERS)) > MAX_OPERATORS
+        or len(_WORDS.findall(text)) > MAX_OPERATORS
     ):
         _check_operators(significant(text))
 
@@ -77,7 +78,7 @@ def _check_operators(lexemes: list[Lexeme]) -> None:
             if len(chains) > 1:
                 chains.pop()
                 chains[-1].within = max(chains[-1].within, chain.longest + 1)
-        elif mark in (",", ";") or mark in _PARTS:
+        elif mark in (",", ";") or mark in _CHAIN_TERMINATORS:
             cost += chain.end()
         elif mark == ".":
             chain.operators += before[0] == "."  # The first dot only separates a table from its column.

@@ -66,7 +66,7 @@ def filtered_tables(sql: str) -> tuple[FilteredTable, ...]:
     words = [lexeme.identifier.lower() for lexeme in reader.lexemes]
     if not _SEES_OTHER_ROWS.isdisjoint(words):
         return ()
-    found = (_after_from(reader, at) for at in _from_clauses(reader))
+    found = (_filtered_table_at(reader, at) for at in _from_clauses(reader))
     return tuple(
         one for one in found if one is not None and not _is_ambiguous(reader, words, one.name[-1].lower())
     )
@@ -74,15 +74,15 @@ def filtered_tables(sql: str) -> tuple[FilteredTable, ...]:
 
 def _from_clauses(reader: Reader) -> Iterator[int]:
     """Yield the index of each FROM, except inside a select list: the text of a subquery there may name a column."""
-    listing: int | None = None
+    select_depth: int | None = None
     for at in range(reader.end):
         is_from = reader.word(at) == "FROM" and reader.word(at - 1) not in ("DISTINCT", "DELETE")
-        if listing is not None and reader.depths[at] < listing + is_from:
-            listing = None
-        if listing is None and is_from:
+        if select_depth is not None and reader.depths[at] < select_depth + is_from:
+            select_depth = None
+        if select_depth is None and is_from:
             yield at
-        elif listing is None and reader.word(at) == "SELECT":
-            listing = reader.depths[at]
+        elif select_depth is None and reader.word(at) == "SELECT":
+            select_depth = reader.depths[at]
 
 
 def _is_ambiguous(reader: Reader, words: list[str], name: str) -> bool:
@@ -96,7 +96,7 @@ def _is_ambiguous(reader: Reader, words: list[str], name: str) -> bool:
     )
 
 
-def _after_from(reader: Reader, at: int) -> FilteredTable | None:
+def _filtered_table_at(reader: Reader, at: int) -> FilteredTable | None:
     """Return the first table after a FROM with the equalities that WHERE requires of it, or None without any."""
     if (found := name_at(reader.lexemes, at + 1)) is None:
         return None
@@ -107,11 +107,11 @@ def _after_from(reader: Reader, at: int) -> FilteredTable | None:
     after, depth = after + is_projected, depth - is_projected
     alias, after = _alias(reader, after)
     is_joined = reader.word(after) in _JOINS or reader.symbol(after) == ","
-    where = _next(reader, after, depth, {"WHERE", *_ENDS_WHERE}) if is_joined else after
+    where = _next_keyword(reader, after, depth, {"WHERE", *_ENDS_WHERE}) if is_joined else after
     if reader.word(where) != "WHERE" or (is_projected and not alias):
         return None
     qualifiers = [(alias or name[-1]).lower()] + [""] * (not is_joined)
-    equal = equalities(reader, where + 1, _next(reader, where, depth, _ENDS_WHERE), qualifiers)
+    equal = equalities(reader, where + 1, _next_keyword(reader, where, depth, _ENDS_WHERE), qualifiers)
     if is_projected:  # Any other name is an alias, or a column of an outer query.
         equal = {column: values for column, values in equal.items() if column in projected}
     return FilteredTable(name, start, end, bool(alias) and not is_projected, equal) if equal else None
@@ -139,7 +139,7 @@ def _alias(reader: Reader, at: int) -> tuple[str, int]:
     return reader.lexemes[at].identifier, at + 1
 
 
-def _next(reader: Reader, start: int, depth: int, words: frozenset[str] | set[str]) -> int:
+def _next_keyword(reader: Reader, start: int, depth: int, words: frozenset[str] | set[str]) -> int:
     """Return the index of the next of these keywords in the same query, or of that query's end."""
     for at in range(start, reader.end):
         is_keyword = reader.word(at) in words and reader.symbol(at - 1) != "."

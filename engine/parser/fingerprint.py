@@ -13,7 +13,7 @@ from itertools import count
 
 from ..lazy import regex
 from .edits import with_parameters_replaced
-from .text_cache import LONGEST_TEXT, cached_by_text
+from .text_cache import MAX_CACHED_LENGTH, cached_by_text
 
 # Text without literals is matched in maximal runs, because each match costs a fraction of a microsecond.
 _PART = regex(
@@ -39,7 +39,7 @@ def fingerprint(text: str) -> tuple[str, tuple[str, ...]] | None:
 
     Return None if the text is too long, or has syntax that the fast pattern does not cover, such as a comment.
     """
-    if len(text) > LONGEST_TEXT:
+    if len(text) > MAX_CACHED_LENGTH:
         return None
     text = without_terminator(text)
     shape: list[str] = []
@@ -77,7 +77,7 @@ def with_literals(shape: str, literals: Sequence[str]) -> str:
     )
 
 
-_DIGITS_MAX = 4300
+_MAX_DIGITS = 4300
 """Python parses integers of up to this many digits. DuckDB reads over 39 as a double, here an infinite one."""
 
 
@@ -85,7 +85,7 @@ def literal_value(literal: str) -> int | Decimal | float | str:
     """Convert a literal as DuckDB does, to an integer, a decimal, a double (with an exponent) or a string."""
     if literal[0] == "'":
         return literal[1:-1].replace("''", "'")
-    if literal.isdigit() and len(literal) <= _DIGITS_MAX:
+    if literal.isdigit() and len(literal) <= _MAX_DIGITS:
         return int(literal)
     if literal.isdigit() or "e" in literal or "E" in literal:
         return float(literal)

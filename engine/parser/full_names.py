@@ -12,6 +12,6 @@ _CALL = re.compile(r"(?<![\w.'\"])(?<!\bAS )(?!coalesce\(|unnest\()([a-z]\w*\()"
 """This matches a lowercase call. COALESCE and UNNEST are part of DuckDB's grammar and cannot be shadowed."""
 
 
-def with_full_names(sql: str) -> str:
+def qualify_builtin_calls(sql: str) -> str:
     """Qualify each function call in internal SQL with `system.main`."""
     return _CALL.sub(r"system.main.\1", sql)

@@ -45,7 +45,7 @@ class InsertParts:
         return split_returning(self.tail)[0]
 
     @property
-    def resolves(self) -> bool:
+    def handles_conflicts(self) -> bool:
         """Return whether the INSERT has OR REPLACE, OR IGNORE or an ON CONFLICT clause."""
         return self.verb != "INSERT INTO" or self.tail[:2].upper() == "ON"
 
@@ -179,7 +179,7 @@ def parse_insert(text: str) -> InsertParts | None:
     tail = text[lexemes[end].start : lexemes[-1].end] if end < len(lexemes) else ""
     query = text[lexemes[index].start : lexemes[end - 1].end]
     is_values = _upper(lexemes, index) in ("VALUES", "DEFAULT")
-    resolves = verb != "INSERT" or tail[:2].upper() == "ON"
+    handles_conflicts = verb != "INSERT" or tail[:2].upper() == "ON"
     return InsertParts(
         verb=f"{verb} INTO",
         prefix=prefix,
@@ -194,7 +194,7 @@ def parse_insert(text: str) -> InsertParts | None:
         body_start=lexemes[body_start].start,
         tail=tail,
         returning=find_word(lexemes, "RETURNING", start=end) is not None,
-        listed_rows=len(comma_spans(lexemes, index + 1, end)) if is_values and resolves else 0,
+        listed_rows=len(comma_spans(lexemes, index + 1, end)) if is_values and handles_conflicts else 0,
     )
 
 

@@ -121,23 +121,23 @@ _PLAIN_START = re.compile(r"[ \n]*([A-Za-z]+)(?:[ \n;]|\Z)")
 _BLANK = re.compile(rf"[{_BLANKS}]*")
 
 
-_REMEMBERED_TEXTS = 32
-_REMEMBERED_LONG_TEXTS = 2
-_LONG = 16_384
+_CACHED_TEXTS = 32
+_CACHED_LONG_TEXTS = 2
+_LONG_TEXT_LENGTH = 16_384
 
 
 def scan(text: str) -> list[Lexeme]:
     """Return all lexemes of `text` in order, including comments but not whitespace."""
-    return list(_scan_cached(text) if len(text) <= _LONG else _scan_long_cached(text))
+    return list(_scan_cached(text) if len(text) <= _LONG_TEXT_LENGTH else _scan_long_cached(text))
 
 
-@lru_cache(maxsize=_REMEMBERED_TEXTS)
+@lru_cache(maxsize=_CACHED_TEXTS)
 def _scan_cached(text: str) -> tuple[Lexeme, ...]:
     """Lex a text with caching, because several parts of the planner scan the same statement."""
     return tuple(read_lexemes(text))
 
 
-@lru_cache(maxsize=_REMEMBERED_LONG_TEXTS)
+@lru_cache(maxsize=_CACHED_LONG_TEXTS)
 def _scan_long_cached(text: str) -> tuple[Lexeme, ...]:
     """Lex a long text with a smaller cache, because lexemes take more memory than their text."""
     return tuple(read_lexemes(text))

@@ -9,9 +9,9 @@ _NAME = r"""(?:as\s+(?:[a-z_]\w*|"[^"]+"))"""
 _ITEM = rf"{_LITERAL}(?:\s+{_NAME})?"
 _QUERY = re.compile(rf"\s*select\s+{_ITEM}(?:\s*,\s*{_ITEM})*\s*;?\s*", re.IGNORECASE)
 
-_LONGEST = 200
+_MAX_LENGTH = 200
 
 
 def selects_literals(text: str) -> bool:
     """Return whether a text is a SELECT of only literals."""
-    return len(text) <= _LONGEST and _QUERY.fullmatch(text) is not None
+    return len(text) <= _MAX_LENGTH and _QUERY.fullmatch(text) is not None

@@ -57,7 +57,7 @@ def parse_view_statement(text: str) -> ViewStatement:
     table_sql, view_sql = _replaced(text, words, first, "TABLE"), _replaced(text, words, first, "VIEW")
     if verb == "REFRESH":
         words.take("CONCURRENTLY")
-        names, has_data = (words.qualified_name(),), _cut_with_data(words)
+        names, has_data = (words.qualified_name(),), _strip_with_data(words)
         words.finish()
         return ViewStatement(verb, names, has_data=has_data)
     is_conditional = words.take("IF", "NOT", "EXISTS") if verb == "CREATE" else words.take("IF", "EXISTS")
@@ -75,7 +75,7 @@ def parse_view_statement(text: str) -> ViewStatement:
             and words.next is not None
             and words.next.upper in ("REFRESH", "SHARD", "REFERENCE", "ON")
         ):
-            raise _always_current("a schedule or a sharding clause", words.position)
+            raise _incremental_clause_error("a schedule or a sharding clause", words.position)
         if words.take("REFRESH", "EVERY"):
             interval = words.string()
             table_sql = _replaced(table_sql, words, first, "")
@@ -94,12 +94,12 @@ def parse_view_statement(text: str) -> ViewStatement:
         else:
             is_list = words.next.text == "("
             words.index = 1 + ((matching_parenthesis(words.lexemes, first) or first) if is_list else first)
-    has_data = _cut_with_data(words)
+    has_data = _strip_with_data(words)
     if words.next is None:
         raise words.error()
     query = text[words.next.start : words.lexemes[-1].end]
     if is_incremental and not has_data:
-        raise _always_current("WITH NO DATA", None)
+        raise _incremental_clause_error("WITH NO DATA", None)
     view_sql = view_sql[: words.lexemes[-1].end]
     return ViewStatement(
         verb,
@@ -116,7 +116,7 @@ def parse_view_statement(text: str) -> ViewStatement:
     )
 
 
-def _always_current(clause: str, position: int | None) -> NotSupportedError:
+def _incremental_clause_error(clause: str, position: int | None) -> NotSupportedError:
     """Return the error for a clause that an incremental view cannot use, because it is always up to date."""
     return NotSupportedError(
         f"an incremental materialized view cannot use {clause}",
@@ -125,7 +125,7 @@ def _always_current(clause: str, position: int | None) -> NotSupportedError:
     )
 
 
-def _cut_with_data(words: Words) -> bool:
+def _strip_with_data(words: Words) -> bool:
     """Remove a trailing WITH [NO] DATA, and return False for WITH NO DATA."""
     for ending in (["WITH", "DATA"], ["WITH", "NO", "DATA"]):
         if [lexeme.upper for lexeme in words.lexemes[-len(ending) :]] == ending:

@@ -16,7 +16,7 @@ def folded(name: str) -> str:
     return name.translate(_ASCII)
 
 
-def check_spelling(name: str, others: Iterable[str]) -> None:
+def check_case_collision(name: str, others: Iterable[str]) -> None:
     """Raise NotSupportedError if a name differs from another only in the case of a letter such as `Ö`.
 
     DuckDB folds only A to Z and would see two names, whereas duckraft would see one.
@@ -41,7 +41,7 @@ def name_at(lexemes: Sequence[Lexeme], index: int) -> tuple[tuple[str, ...], int
     return None
 
 
-def after_condition(lexemes: Sequence[Lexeme], index: int) -> int:
+def skip_if_exists(lexemes: Sequence[Lexeme], index: int) -> int:
     """Return the lexeme index after an IF [NOT] EXISTS at `index`, or else `index`. IF or EXISTS alone is a name."""
     words = [lexeme.upper for lexeme in lexemes[index : index + 3]]
     return index + (3 if words == ["IF", "NOT", "EXISTS"] else 2 if words[:2] == ["IF", "EXISTS"] else 0)
@@ -55,7 +55,7 @@ def object_name(text: str, kind: str) -> tuple[str, ...]:
     lexemes = significant(text)
     for index, lexeme in enumerate(lexemes):
         if lexeme.upper == kind:
-            at = after_condition(lexemes, index + 1)
+            at = skip_if_exists(lexemes, index + 1)
             if (found := name_at(lexemes, at)) is not None:
                 return found[0]
             return (

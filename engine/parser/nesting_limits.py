@@ -29,8 +29,8 @@ MAX_CTE_DEPTH = 50
 
 _WITH = re.compile("with", re.IGNORECASE)
 _SIGNS = frozenset("+-")
-_BEFORE_TABLES = frozenset({"AS", "MATERIALIZED"})
-_FIRST_OF_TABLES = frozenset(
+_BEFORE_CTE_BODY = frozenset({"AS", "MATERIALIZED"})
+_CTE_BODY_STARTS = frozenset(
     {"SELECT", "WITH", "FROM", "VALUES", "TABLE", "INSERT", "UPDATE", "DELETE", "MERGE", "("}
 )
 """These lexemes start a CTE body, which distinguishes it from `WINDOW … AS (…)`."""
@@ -73,7 +73,7 @@ def _check_depth(lexemes: list[Lexeme]) -> None:
         signs = signs + len(symbol) if _SIGNS.issuperset(symbol) else 0
         depth += (symbol == "(") - (symbol == ")")
         if depth > MAX_PARENTHESES or signs > MAX_SIGNS:
-            raise _too_deep(lexeme)
+            raise _nesting_error(lexeme)
 
 
 @dataclass(slots=True)
@@ -93,25 +93,25 @@ def _nested_cte_spans(text: str) -> Iterator[tuple[int, int]]:
     lexemes = significant(text)
     outermost = _Parentheses(0, is_table=False)
     opened = [outermost]
-    tables = 0
+    cte_depth = 0
     for before, lexeme, following in zip([None, *lexemes], lexemes, [*lexemes[1:], None], strict=False):
         if lexeme.upper == "WITH":
             outermost.has_with = opened[-1].has_with = True
         elif lexeme.kind is Kind.SYMBOL and lexeme.text == "(":
-            begins = before is not None and before.upper in _BEFORE_TABLES and outermost.has_with
+            begins = before is not None and before.upper in _BEFORE_CTE_BODY and outermost.has_with
             first = "" if following is None else following.upper or following.text
-            opened.append(_Parentheses(lexeme.end, begins and first in _FIRST_OF_TABLES))
-            tables += opened[-1].is_table
-            if tables > MAX_CTE_DEPTH:
-                raise _too_deep(lexeme)
+            opened.append(_Parentheses(lexeme.end, begins and first in _CTE_BODY_STARTS))
+            cte_depth += opened[-1].is_table
+            if cte_depth > MAX_CTE_DEPTH:
+                raise _nesting_error(lexeme)
         elif lexeme.kind is Kind.SYMBOL and lexeme.text == ")" and len(opened) > 1:
-            tables -= opened[-1].is_table
-            yield from _closed(opened, lexeme.start)
+            cte_depth -= opened[-1].is_table
+            yield from _close_parenthesis(opened, lexeme.start)
     while len(opened) > 1:
-        yield from _closed(opened, len(text))
+        yield from _close_parenthesis(opened, len(text))
 
 
-def _closed(opened: list[_Parentheses], end: int) -> Iterator[tuple[int, int]]:
+def _close_parenthesis(opened: list[_Parentheses], end: int) -> Iterator[tuple[int, int]]:
     """Pop the innermost open parenthesis, and yield its span if it is a CTE body that contains a WITH."""
     last = opened.pop()
     opened[-1].has_with |= last.has_with
@@ -119,15 +119,15 @@ def _closed(opened: list[_Parentheses], end: int) -> Iterator[tuple[int, int]]:
         yield last.begin, end
 
 
-def _too_deep(lexeme: Lexeme) -> ProgrammingError:
+def _nesting_error(lexeme: Lexeme) -> ProgrammingError:
     """Return the error (54001) for a statement that is nested too deeply, with the limits as its hint."""
-    most = (
+    limits = (
         f"{MAX_PARENTHESES} nested parentheses, {MAX_SIGNS} consecutive signs and {MAX_CTE_DEPTH} nested WITH "
         "queries"
     )
     return ProgrammingError(
         "statement is too deeply nested",
         sqlstate="54001",
-        hint=f"The limits are {most}.",
+        hint=f"The limits are {limits}.",
         position=lexeme.start + 1,
     )

@@ -10,7 +10,7 @@ DROP, DELETE_ROWS = ("DROP",), ("DELETE", "ROWS")
 _ACTIONS = (DROP, DELETE_ROWS, ("PRESERVE", "ROWS"))
 
 
-def cut_on_commit(sql: str) -> tuple[str, tuple[str, ...]]:
+def extract_on_commit(sql: str) -> tuple[str, tuple[str, ...]]:
     """Return the text with ON COMMIT blanked out, and the words of its action (empty without the clause)."""
     lexemes = significant(sql) if "commit" in sql.lower() else []
     words = tuple(lexeme.upper for lexeme in lexemes)

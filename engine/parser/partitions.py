@@ -32,10 +32,10 @@ class Verb(StrEnum):
     KEEP = "KEEP"
 
 
-_DIGITS_MAX = 18
+_MAX_DIGITS = 18
 
 
-def statement_of(verb: Verb, *arguments: str | int) -> str:
+def partitions_sql(verb: Verb, *arguments: str | int) -> str:
     """Return the SQL `PARTITIONS <verb> <arguments>`, with string arguments quoted."""
     listed = (quote_string(one) if isinstance(one, str) else str(one) for one in arguments)
     return f"PARTITIONS {verb} {', '.join(listed)}"
@@ -56,7 +56,7 @@ def _argument(lexeme: Lexeme) -> str | int:
     text = lexeme.text
     if lexeme.kind is Kind.STRING and len(text) > 1 and text[0] == text[-1] == "'":
         return text[1:-1].replace("''", "'")
-    if text.isascii() and text.isdigit() and len(text) <= _DIGITS_MAX:
+    if text.isascii() and text.isdigit() and len(text) <= _MAX_DIGITS:
         return int(text)
     raise malformed()
 

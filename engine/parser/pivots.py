@@ -20,21 +20,21 @@ _NESTING = {"[": 1, "{": 1, "CASE": 1, "]": -1, "}": -1, "END": -1}
 _NO_VALUE = "no value to pivot on"
 
 
-def with_values(sql: str, ask: Callable[[str], Sequence[str]]) -> str:
+def with_values(sql: str, run_query: Callable[[str], Sequence[str]]) -> str:
     """Return SQL in which every PIVOT lists its values in `IN (…)`, looking up missing lists with queries.
 
-    `ask` runs a query that returns one text column.
+    `run_query` runs a query that returns one text column.
     """
     if "PIVOT" not in sql.upper():
         return sql
     lexemes = significant(sql)
     for at, lexeme in enumerate(lexemes):
-        if lexeme.upper in _PIVOTS and (listed := _listed(sql, lexemes, at, ask)) is not None:
-            return with_values(listed, ask)
+        if lexeme.upper in _PIVOTS and (listed := _add_value_list(sql, lexemes, at, run_query)) is not None:
+            return with_values(listed, run_query)
     return sql
 
 
-def most_columns(sql: str) -> int:
+def max_pivot_columns(sql: str) -> int:
     """Return an upper bound on the value combinations that a query's PIVOTs list, or 1 without any."""
     lexemes = significant(sql) if "PIVOT" in sql.upper() else []
     if not any(lexeme.upper in _PIVOTS for lexeme in lexemes):
@@ -60,7 +60,9 @@ def _outermost(lexemes: list[Lexeme], level: list[int]) -> list[int]:
     return [at for at, depth in zip(level, depths, strict=True) if not depth]
 
 
-def _listed(sql: str, lexemes: list[Lexeme], pivot: int, ask: Callable[[str], Sequence[str]]) -> str | None:
+def _add_value_list(
+    sql: str, lexemes: list[Lexeme], pivot: int, run_query: Callable[[str], Sequence[str]]
+) -> str | None:
     """Query the values of a PIVOT's first ON column that lists none, and return the SQL with that `IN (…)` list added.
 
     Return None if every column has a list.
@@ -97,7 +99,7 @@ def _listed(sql: str, lexemes: list[Lexeme], pivot: int, ask: Callable[[str], Se
             else f"SELECT DISTINCT CAST({column} AS VARCHAR) FROM {text(pivot + 1, on)}"
             f" WHERE ({column}) IS NOT NULL ORDER BY 1"
         )
-        values = ", ".join(map(quote_string, ask(_with_ctes(sql, lexemes, pivot, query))))
+        values = ", ".join(map(quote_string, run_query(_with_ctes(sql, lexemes, pivot, query))))
         listed = f"({column}) IN ({values or f'NULL AS {quote_string(_NO_VALUE)}'})"
         whole = (
             sql[lexemes[pivot].start : lexemes[start].start]

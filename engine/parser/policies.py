@@ -110,7 +110,7 @@ def parse_switch(text: str) -> SecuritySwitch:
     return SecuritySwitch(kind, table, if_exists, fields)
 
 
-def cut_invoker_option(text: str) -> tuple[str, bool] | None:
+def extract_invoker_option(text: str) -> tuple[str, bool] | None:
     """Return a CREATE VIEW without its WITH (security_invoker), and the value; or None if it has no options."""
     words, reader = Words(text, "CREATE VIEW name WITH (security_invoker = true) AS query"), Reader(text)
     if (at := reader.find(0, "WITH", "AS")) is None or reader.word(at) != "WITH":

@@ -30,7 +30,7 @@ class Reader:
         self.depths: list[int] = []
         depth = 0
         for lexeme in self.lexemes:
-            step = _step(lexeme)
+            step = _depth_change(lexeme)
             depth += min(step, 0)
             self.depths.append(depth)
             depth += max(step, 0)
@@ -104,7 +104,7 @@ class Reader:
         return None if end - start == 1 and self.word(start) == "DEFAULT" else self.piece(start, end)
 
 
-def _step(lexeme: Lexeme) -> int:
+def _depth_change(lexeme: Lexeme) -> int:
     """Return how a lexeme changes the nesting depth: 1 for an opening bracket or CASE, -1 for their ends, else 0."""
     if lexeme.kind is Kind.SYMBOL:
         return NESTING.get(lexeme.text, 0)

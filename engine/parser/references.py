@@ -153,7 +153,7 @@ def reference_at(lexemes: list[Lexeme], index: int, sort: ReferenceKind) -> tupl
     return (Reference(sort, (text,), lexemes[index].start, lexemes[index].end), index + 1) if text else None
 
 
-def in_string(lexeme: Lexeme, sort: ReferenceKind) -> list[Reference]:
+def references_in_string(lexeme: Lexeme, sort: ReferenceKind) -> list[Reference]:
     """Parse the object name in a string literal, as in `nextval('s.a')`, into a list of one `Reference`, or none."""
     inside = significant(lexeme.string or "")
     found = name_at(inside, 0)
@@ -244,15 +244,15 @@ class _Reader:
         elif level.verb in ("TRUNCATE", "LOCK"):
             level.wants = _TARGET
 
-    def _begin(self, level: _Level, clause: _Clause, index: int, wants: str = "") -> None:
+    def _begin(self, level: _Level, clause: _Clause, index: int, expected_role: str = "") -> None:
         """Start a clause, or its next element, after `index`, and record any select list item that ends there."""
         if level.clause is _Clause.SELECT and level.element < index:
             self._found.items.append((self._lexemes[level.element].start, self._lexemes[index - 1].end))
-        level.clause, level.element, level.wants = clause, index + 1, wants
+        level.clause, level.element, level.wants = clause, index + 1, expected_role
 
     def _keyword(self, level: _Level, index: int) -> bool:
         """Consume the word at `index` if it is a structural keyword, and return whether it was."""
-        word, before, behind = self._word(index), self._word(index - 1), self._word(index + 1)
+        word, before, following = self._word(index), self._word(index - 1), self._word(index + 1)
         in_from = level.clause in (_Clause.FROM, _Clause.ON)
         if word == "UNION" and level.recurring:
             level.expressions |= {level.recurring}
@@ -271,19 +271,19 @@ class _Reader:
         elif word == "ON" and in_from:
             level.clause = _Clause.ON
         elif word == "WITH" and self._begins_ctes(index):
-            level.is_recursive = behind == "RECURSIVE"
+            level.is_recursive = following == "RECURSIVE"
             self._begin(level, _Clause.WITH, index + level.is_recursive)
         elif word == "REFERENCES":
             level.wants = _PARENT
-        elif word == "TABLE" and before in ("OLD", "NEW") and behind:
-            alias = self._lexemes[min(index + 1 + (behind == "AS"), len(self._lexemes) - 1)]
+        elif word == "TABLE" and before in ("OLD", "NEW") and following:
+            alias = self._lexemes[min(index + 1 + (following == "AS"), len(self._lexemes) - 1)]
             level.expressions |= {folded(alias.identifier)}  # This names a trigger's transition table.
         elif word in ("TABLE", "INTO") or (word, before) == ("WITH", "COLOCATE"):
             level.clause, level.wants = _Clause.OTHER, _TARGET
         elif (
             (word in ENDS_CLAUSE and before not in ("WITHIN", "AS"))
             or (word in ("SET", "VALUES") and level.clause is not _Clause.SELECT)
-            or (word == "WHEN" and level.verb == "merge" and behind in ("MATCHED", "NOT"))
+            or (word == "WHEN" and level.verb == "merge" and following in ("MATCHED", "NOT"))
         ):
             self._begin(level, _Clause.OTHER, index)
         else:
@@ -329,18 +329,20 @@ class _Reader:
             return index + 1
         if self._word(index + 1) == ":":
             return index + 2  # Skip a prefix alias.
-        wants, level.wants = level.wants, ""
+        expected_role, level.wants = level.wants, ""
         found = reference_at(self._lexemes, index, ReferenceKind.RELATION)
         if found is None:
             return index + 1
-        reference, behind = found
-        if wants == _SOURCE and self._word(behind) == "(":
-            self._call(replace(reference, sort=ReferenceKind.FUNCTION, is_source=True), behind)
+        reference, following = found
+        if expected_role == _SOURCE and self._word(following) == "(":
+            self._call(replace(reference, sort=ReferenceKind.FUNCTION, is_source=True), following)
         elif (
-            len(reference.name) > 1 or wants != _SOURCE or folded(reference.name[0]) not in level.expressions
+            len(reference.name) > 1
+            or expected_role != _SOURCE
+            or folded(reference.name[0]) not in level.expressions
         ):
-            self._found.names.append(replace(reference, is_parent=wants == _PARENT))
-        return behind
+            self._found.names.append(replace(reference, is_parent=expected_role == _PARENT))
+        return following
 
     def _name(self, level: _Level, index: int) -> int:
         """Consume a name, recording it if it is a type, a called function or a new CTE; return the next index."""
@@ -348,8 +350,8 @@ class _Reader:
         found = reference_at(lexemes, index, ReferenceKind.FUNCTION)
         if found is None:
             return index + 1
-        reference, behind = found
-        is_literal = behind < len(lexemes) and lexemes[behind].kind is Kind.STRING
+        reference, following = found
+        is_literal = following < len(lexemes) and lexemes[following].kind is Kind.STRING
         if level.clause is _Clause.WITH:
             if index == level.element:
                 level.defined = folded(reference.name[-1])
@@ -357,15 +359,19 @@ class _Reader:
             self._found.names.append(
                 replace(reference, sort=ReferenceKind.TYPE, is_source=self._word(index - 1) == "IN")
             )
-        elif self._word(behind) == "(" and level.clause is not _Clause.FROM:
-            if self._word(behind - 2) == ".":
-                receiver = (lexemes[level.operand].start, lexemes[behind - 2].start, lexemes[behind].end)
+        elif self._word(following) == "(" and level.clause is not _Clause.FROM:
+            if self._word(following - 2) == ".":
+                receiver = (
+                    lexemes[level.operand].start,
+                    lexemes[following - 2].start,
+                    lexemes[following].end,
+                )
                 reference = replace(reference, receiver=receiver)
             if self._word(index - 1) == ".":
                 # The empty qualifier matches no schema.
                 reference = replace(reference, name=("", *reference.name))
-            self._call(reference, behind)
-        return behind
+            self._call(reference, following)
+        return following
 
     def _is_type(self, level: _Level, index: int) -> bool:
         """Return whether a type is expected at `index`."""
@@ -401,7 +407,7 @@ class _Reader:
             if self._word(index + 1) not in (",", ")", "]", "::"):
                 break
             if function in _IN_STRINGS:
-                self._found.names += in_string(self._lexemes[index], _IN_STRINGS[function])
+                self._found.names += references_in_string(self._lexemes[index], _IN_STRINGS[function])
             elif function == "QUERY":
                 self._found.queries.append(self._lexemes[index])
             if not is_list or self._word(index + 1) != ",":

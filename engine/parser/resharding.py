@@ -104,7 +104,7 @@ class _Parser(ClauseParser):
         elif verb is Verb.ALTER:
             verb = self.alteration()
         elif verb not in (Verb.REBALANCE, Verb.REWRITE):
-            self.of_shards(verb)
+            self.shard_operation(verb)
         elif self.current.text not in ("", ";") and self.current.upper not in ("CHECK", "NOWAIT"):
             self.fields["table"] = self.qualified_name()
         is_check = verb not in TASK_VERBS and self.take("CHECK")
@@ -119,7 +119,7 @@ class _Parser(ClauseParser):
         """Parse the table and new layout of a resharding ALTER TABLE into `fields`, and return the operation."""
         self.fields["if_exists"] = self.take("IF", "EXISTS")
         self.fields["table"] = self.qualified_name()
-        verb = self.of_bounds_or_entries()
+        verb = self.bound_or_value_change()
         if verb is not None:
             return verb
         self.fields["clause"] = self.clauses()
@@ -133,7 +133,7 @@ class _Parser(ClauseParser):
             self.index += 1
         return Verb.ALTER
 
-    def of_bounds_or_entries(self) -> Verb | None:
+    def bound_or_value_change(self) -> Verb | None:
         """Parse ADD, DROP or MOVE BOUND, or ADD or MOVE VALUES, into `fields`; return its verb, or None if absent."""
         if self.take("ADD", "VALUES") or self.take("MOVE", "VALUES"):
             self.fields["values"] = self.expressions()
@@ -149,7 +149,7 @@ class _Parser(ClauseParser):
                 return verb
         return None
 
-    def of_shards(self, verb: Verb) -> None:
+    def shard_operation(self, verb: Verb) -> None:
         """Parse the shard numbers, table, split point and destination of a SPLIT, MERGE or MOVE into `fields`."""
         numbers = [self.number()]
         if verb is Verb.MERGE:

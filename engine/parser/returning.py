@@ -36,7 +36,7 @@ def split_returning(sql: str) -> tuple[str, str | None]:
     return head, None if at is None else sql[lexemes[at + 1].start : lexemes[-1].end]
 
 
-def returned_query(sql: str) -> str | None:
+def returning_query(sql: str) -> str | None:
     """Return `SELECT <RETURNING list> FROM <target>` for a write, or None without RETURNING. Raises errors.Error."""
     if (listed := split_returning(sql)[1]) is None:
         return None

@@ -1,9 +1,9 @@
 """This module finds and rewrites the sequence calls `nextval('name')` and `setval('name', …)`.
 
 Sequences belong to the gateway, so a shard cannot use them. On shards, a default that calls `nextval` is stored as a
-placeholder call that fails and names the sequence: `on_shards` writes it, and `at_gateway` restores it. A replication
-group would mistake that placeholder for one of its own sequences, so it gets a different one (`in_groups`,
-`from_groups`).
+placeholder call that fails and names the sequence: `mask_nextval` writes it, and `unmask_nextval` restores it. A
+replication group would mistake that placeholder for one of its own sequences, so it gets a different one
+(`mask_group_nextval`, `unmask_group_nextval`).
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ from ..types import quote_identifier, quote_string
 from .lexer import significant
 from .names import name_at
 
-_DRAWS = re.compile(r"\b(?:next|set)val\b", re.IGNORECASE)
+_SEQUENCE_CALL = re.compile(r"\b(?:next|set)val\b", re.IGNORECASE)
 _REASON = "only the gateway can draw from it"
 _REASON_IN_GROUPS = "a group of nodes cannot draw from it"
-_STAND_IN, _STAND_IN_IN_GROUPS = (
+_SHARD_PLACEHOLDER, _GROUP_PLACEHOLDER = (
     re.compile(rf"(?:\"?system\"?\.\"?main\"?\.)?\"?error\"?\('nextval\(((?:[^']|'')*)\): {reason}'\)")
     for reason in (_REASON, _REASON_IN_GROUPS)
 )
@@ -27,7 +27,7 @@ _STAND_IN, _STAND_IN_IN_GROUPS = (
 
 def may_advance_sequence(text: str) -> bool:
     """Return whether a text may advance a sequence. False positives are possible."""
-    return _DRAWS.search(text) is not None
+    return _SEQUENCE_CALL.search(text) is not None
 
 
 def texts_advancing_sequences(text: str, macros: Mapping[str, str]) -> list[str]:
@@ -50,31 +50,31 @@ def sequence_names(text: str, function: str = "nextval") -> list[tuple[str, ...]
     return names
 
 
-def with_sequences(text: str, other: Callable[[tuple[str, ...]], tuple[str, ...] | None]) -> str:
-    """Rename the sequences in `nextval` calls. `other` returns the new name, or None to keep the old one."""
+def rename_sequences(text: str, new_name: Callable[[tuple[str, ...]], tuple[str, ...] | None]) -> str:
+    """Rename the sequences in `nextval` calls. `new_name` returns the new name, or None to keep the old one."""
     for start, end, literal in reversed(_calls(text)):
         found = name_at(significant(_unquoted(literal)), 0)
-        if found is not None and (name := other(found[0])) is not None:
+        if found is not None and (name := new_name(found[0])) is not None:
             text = f"{text[:start]}nextval({quote_string('.'.join(map(quote_identifier, name)))}){text[end:]}"
     return text
 
 
-def on_shards(text: str) -> str:
+def mask_nextval(text: str) -> str:
     """Replace each `nextval('name')` in SQL with an `error()` call that names it, since shards have no sequences."""
-    return _with_stand_ins(text, _REASON)
+    return _with_placeholders(text, _REASON)
 
 
-def in_groups(text: str) -> str:
+def mask_group_nextval(text: str) -> str:
     """Replace each `nextval('name')` in SQL for a replication group with an `error()` call that names the sequence."""
-    return _with_stand_ins(text, _REASON_IN_GROUPS)
+    return _with_placeholders(text, _REASON_IN_GROUPS)
 
 
-def from_groups(text: str) -> str:
+def unmask_group_nextval(text: str) -> str:
     """Turn the `error()` placeholders in DDL from a replication group back into `nextval('name')` calls."""
-    return _STAND_IN_IN_GROUPS.sub(lambda found: f"nextval('{found.group(1)}')", text)
+    return _GROUP_PLACEHOLDER.sub(lambda found: f"nextval('{found.group(1)}')", text)
 
 
-def _with_stand_ins(text: str, reason: str) -> str:
+def _with_placeholders(text: str, reason: str) -> str:
     """Replace each `nextval('name')` with an `error()` call whose message has the sequence's name and `reason`."""
     pieces: list[str] = []
     end = 0
@@ -85,14 +85,14 @@ def _with_stand_ins(text: str, reason: str) -> str:
     return "".join([*pieces, text[end:]])
 
 
-def at_gateway(default: str) -> str:
+def unmask_nextval(default: str) -> str:
     """Turn the `error()` placeholders in a column default from a shard back into `nextval('name')` calls."""
-    return _STAND_IN.sub(lambda found: f"nextval('{found.group(1)}')", default)
+    return _SHARD_PLACEHOLDER.sub(lambda found: f"nextval('{found.group(1)}')", default)
 
 
-def at_gateway_sql(column: str) -> str:
+def unmask_nextval_sql(column: str) -> str:
     """Return an SQL expression that turns the shards' placeholders in a text column back into `nextval` calls."""
-    return f"system.main.regexp_replace({column}, {quote_string(_STAND_IN.pattern)}, 'nextval(''\\1'')', 'g')"
+    return f"system.main.regexp_replace({column}, {quote_string(_SHARD_PLACEHOLDER.pattern)}, 'nextval(''\\1'')', 'g')"
 
 
 def _calls(text: str, function: str = "nextval") -> list[tuple[int, int, str]]:

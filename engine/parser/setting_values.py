@@ -18,8 +18,8 @@ _SIZE = regex(r"([0-9]+)([KMGT])(I?)B")
 
 
 @dataclass(frozen=True, slots=True)
-class Values:
-    """`Values` defines what a setting accepts.
+class SettingType:
+    """`SettingType` defines what a setting accepts.
 
     `takes` describes that for users. `read` takes a value and the setting's name, and returns the canonical text, or
     None if invalid.
@@ -29,7 +29,7 @@ class Values:
     read: Callable[[str, str], str | None]
 
 
-def one_of(*words: str, unsupported: Collection[str] = ()) -> Values:
+def one_of(*words: str, unsupported: Collection[str] = ()) -> SettingType:
     """Return a setting validator that accepts one of `words`, in any case and with blanks, hyphens or underscores.
 
     It raises NotSupportedError for PostgreSQL's `unsupported` values.
@@ -43,13 +43,13 @@ def one_of(*words: str, unsupported: Collection[str] = ()) -> Values:
             )
         return known.get(re.sub(r"[\s_-]+", " ", folded))
 
-    return Values(", ".join(known.values()), read)
+    return SettingType(", ".join(known.values()), read)
 
 
-def boolean(*others: str) -> Values:
+def boolean(*others: str) -> SettingType:
     """Return a setting validator that normalizes Boolean spellings to `on` or `off`, and also accepts `others`."""
     known = _BOOLEANS | {word: word for word in others}
-    return Values(", ".join(("on", "off", *others)), lambda value, _: known.get(value.strip().lower()))
+    return SettingType(", ".join(("on", "off", *others)), lambda value, _: known.get(value.strip().lower()))
 
 
 def is_on(name: str, value: str) -> bool:
@@ -59,35 +59,35 @@ def is_on(name: str, value: str) -> bool:
     return text == "on"
 
 
-def matching(pattern: str, takes: str, fold: Callable[[str], str] = str.lower) -> Values:
+def matching(pattern: str, accepts: str, fold: Callable[[str], str] = str.lower) -> SettingType:
     """Return a setting validator that accepts a regex's matches in any case, removes blanks, and folds their case."""
 
     def read(value: str, _name: str) -> str | None:
         is_valid = re.fullmatch(pattern, value.strip(), re.IGNORECASE | re.ASCII)
         return fold("".join(value.split())) if is_valid else None
 
-    return Values(takes, read)
+    return SettingType(accepts, read)
 
 
-def duration(least: str = "", most: str = "", *, zero: str = "", off: str = "") -> Values:
+def duration(minimum: str = "", maximum: str = "", *, zero: str = "", off: str = "") -> SettingType:
     """Return a setting validator that accepts a duration within optional bounds, and normalizes it, as in `5s`.
 
     `zero` and `off` describe those values if they are special.
     """
-    takes = "a duration" + (most and f" from {least} to {most}") + (zero and f"; 0 for {zero}")
+    accepts = "a duration" + (maximum and f" from {minimum} to {maximum}") + (zero and f"; 0 for {zero}")
 
     def read(value: str, name: str) -> str:
         if off and value.lower() == "off":
             return "off"
         given_ms = milliseconds(value, name)
-        is_bounded = most and (given_ms or not zero)
-        if is_bounded and not milliseconds(least, name) <= given_ms <= milliseconds(most, name):
+        is_bounded = maximum and (given_ms or not zero)
+        if is_bounded and not milliseconds(minimum, name) <= given_ms <= milliseconds(maximum, name):
             raise ProgrammingError(
-                f'{value} is outside the valid range for "{name}"', sqlstate="22023", hint=f"Use {takes}."
+                f'{value} is outside the valid range for "{name}"', sqlstate="22023", hint=f"Use {accepts}."
             )
         return format_duration(given_ms)
 
-    return Values(takes + (off and f", off for {off}"), read)
+    return SettingType(accepts + (off and f", off for {off}"), read)
 
 
 def size_bytes(value: str) -> int:
@@ -97,7 +97,7 @@ def size_bytes(value: str) -> int:
     return int(int(found[1]) * (1024 if found[3] else 1000) ** ("KMGT".index(found[2]) + 1))
 
 
-def web_address(value: str, _name: str) -> str | None:
+def http_url(value: str, _name: str) -> str | None:
     """Validate a setting's HTTP or HTTPS URL. Return the URL, `none` for "" or `none`, or None if it is invalid."""
     if (url := value.strip()).lower() in ("", "none"):
         return "none"

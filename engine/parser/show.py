@@ -14,8 +14,8 @@ UNRESERVED_LISTS = ("ARCHIVE", "BACKUPS", "CERTIFICATES", "COMMITS", "JOBS", "ST
 
 
 @dataclass(frozen=True, slots=True)
-class ShownList:
-    """A `ShownList` is a parsed SHOW of the system table `name`.
+class SystemTableShow:
+    """A `SystemTableShow` is a parsed SHOW of the system table `name`.
 
     The query reads from `relation`, and continues with the statement's text at `rest_start`. `table`, at offset
     `table_start`, is the table of SHOW SHARDS FROM, if any.
@@ -28,19 +28,19 @@ class ShownList:
     table_start: int = 0
 
 
-def parse_shown_list(statement: Statement) -> ShownList:
+def parse_system_table_show(statement: Statement) -> SystemTableShow:
     """Parse `SHOW <system table> …` into the relation to query and the offset of any further clauses, such as WHERE."""
     name, start = LIST_ALIASES.get(statement.object_kind, statement.object_kind), statement.body_start
     relation = f"memory.duckraft.{name}"
     lexemes = significant(statement.text[start:])
     found = name_at(lexemes, 1) if name == "shards" and lexemes and lexemes[0].upper == "FROM" else None
     if found is None:
-        return ShownList(name, relation, start)
+        return SystemTableShow(name, relation, start)
     table, end = found
     schema = table[-2] if len(table) > 1 else "main"
     key = f"{quote_string(schema.lower())}, {quote_string(table[-1].lower())}"
     condition = f"(system.main.lower(table_schema), system.main.lower(table_name)) = ({key})"
-    return ShownList(
+    return SystemTableShow(
         name,
         f"(FROM {relation} WHERE {condition}) AS shards",
         start + lexemes[end - 1].end,

@@ -13,7 +13,7 @@ from ..lazy import dataclass
 from .lexer import Kind, scan
 from .text_cache import cached_by_text
 
-_ONE = re.compile(r"""(?>[^;'"`$/-]++|'[^'\\]*+'|"[^"]*+"|\$[0-9]|-(?!-)|/(?!\*))*+[;\s]*+""")
+_SINGLE_STATEMENT = re.compile(r"""(?>[^;'"`$/-]++|'[^'\\]*+'|"[^"]*+"|\$[0-9]|-(?!-)|/(?!\*))*+[;\s]*+""")
 """This recognizes most single statements without lexing, which is expensive for a long INSERT."""
 
 
@@ -78,7 +78,9 @@ def split_script(text: str) -> Script:
 
 def several_statements(text: str) -> tuple[StatementText, ...]:
     """Return a text's statements if there are several, otherwise an empty tuple."""
-    statements = () if ";" not in text or _ONE.fullmatch(text) else split_script(text).all_statements()
+    statements = (
+        () if ";" not in text or _SINGLE_STATEMENT.fullmatch(text) else split_script(text).all_statements()
+    )
     return statements if len(statements) > 1 else ()
 
 

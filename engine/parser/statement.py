@@ -12,7 +12,7 @@ from ..lazy import cached_property
 from .advisory import AdvisoryCall, parse_advisory
 from .alter import Alteration, parse_alter
 from .bodies import definition_kind
-from .classify import Classified, StatementKind, classify, names_files
+from .classify import Classified, StatementKind, classify, may_read_text_files
 from .clauses import CreateTable, parse_create_table
 from .configuration import Configuration, parse_configuration
 from .constraints import IndexClause, index_clause
@@ -376,6 +376,6 @@ class Statement:
         return is_plain_setting or self.kind in (StatementKind.TRANSACTION, StatementKind.EMPTY)
 
     @property
-    def names_files(self) -> bool:
+    def may_read_text_files(self) -> bool:
         """Return whether the statement may read a CSV or JSON file."""
-        return names_files(self.text, self._classified)
+        return may_read_text_files(self.text, self._classified)

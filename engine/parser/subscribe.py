@@ -19,13 +19,13 @@ from .lexer import Kind, Lexeme
 from .names import name_at
 from .reader import Reader
 
-ASK_POSITION = "SUBSCRIBE POSITION"
+POSITION_SQL = "SUBSCRIBE POSITION"
 """Nodes send this to the primary, which returns an archived position that follows all commits so far.
 
 Given tables, it first enables their change capture, and also returns the position as a time.
 """
 
-LEADING = (
+METADATA_COLUMNS = (
     Column("_position", "VARCHAR"),
     Column("_time", "TIMESTAMP WITH TIME ZONE"),
     Column("_transaction", "VARCHAR"),

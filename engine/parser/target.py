@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from .brackets import find_word
 from .lexer import Lexeme, significant
-from .names import after_condition, name_at
+from .names import name_at, skip_if_exists
 
-_DEFINING = ("CREATE", "DROP", "ALTER", "COMMENT", "REFRESH")
+_DDL_VERBS = ("CREATE", "DROP", "ALTER", "COMMENT", "REFRESH")
 _BEFORE_KIND = frozenset(
     {
         "OR",
@@ -30,15 +30,15 @@ _WORDS_AFTER_VERB = {
     "COPY": (),
 }
 """These keywords may appear between a DML verb and its target, and cannot be names there."""
-_BEGINNING = 1000
+_PREFIX_LENGTH = 1000
 
 
-def beginning_of(sql: str) -> str:
+def statement_prefix(sql: str) -> str:
     """Return a prefix of a statement that is long enough to contain its verb and target."""
-    head = sql[:_BEGINNING]
+    head = sql[:_PREFIX_LENGTH]
     if "--" in head or "/*" in head:
-        return " ".join(lexeme.text for lexeme in significant(sql)[:_BEGINNING])
-    return sql.lstrip()[:_BEGINNING]
+        return " ".join(lexeme.text for lexeme in significant(sql)[:_PREFIX_LENGTH])
+    return sql.lstrip()[:_PREFIX_LENGTH]
 
 
 def name_of_target(sql: str) -> tuple[str, ...] | None:
@@ -79,10 +79,10 @@ def start_of_target(lexemes: list[Lexeme], start: int = 0) -> int:
         for word in _WORDS_AFTER_VERB[words[start]]:
             at += words[at : at + 1] == [word]
         return at
-    if words[start : start + 1] and words[start] in _DEFINING:
+    if words[start : start + 1] and words[start] in _DDL_VERBS:
         while words[at : at + 1] and words[at] in _BEFORE_KIND:
             at += 1
         at += 2 if words[at : at + 2] in (["MACRO", "TABLE"], ["FUNCTION", "TABLE"]) else 1
         at += words[start] == "REFRESH" and words[at : at + 1] == ["CONCURRENTLY"]
-        return after_condition(lexemes, at)
+        return skip_if_exists(lexemes, at)
     return start

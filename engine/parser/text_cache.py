@@ -12,7 +12,7 @@ from typing import TypeVar
 
 _T = TypeVar("_T")
 
-LONGEST_TEXT = 65_536
+MAX_CACHED_LENGTH = 65_536
 """Longer statements rarely repeat and are never cached."""
 
 _TEXTS = 128
@@ -29,6 +29,6 @@ def cached_by_text(read: Callable[[str], _T]) -> Callable[[str], _T]:
     def reading(text: str) -> _T:
         if (length := len(text)) < _SHORT:
             return short(text)
-        return (medium if length <= _LONG else long if length <= LONGEST_TEXT else read)(text)
+        return (medium if length <= _LONG else long if length <= MAX_CACHED_LENGTH else read)(text)
 
     return reading

@@ -33,7 +33,7 @@ _SPAN = re.compile(f"(?:{_PART.pattern})+")
 _NAMED_ZONE = re.compile(r"(.*[0-9])\s+([A-Za-z][\w/+-]*)")
 
 
-def span_us(text: str) -> int | None:
+def parse_interval_us(text: str) -> int | None:
     """Convert an interval such as `'90s'` or `'1h 30min'` to microseconds, or return None if invalid."""
     folded = text.strip().lower()
     parts = _PART.findall(folded) if _SPAN.fullmatch(folded) else []
@@ -51,7 +51,7 @@ def parse_timestamp_us(text: str, zone: str = "", now_us: int | None = None) -> 
     folded = text.strip().lower()
     if folded == "now":
         return now_us
-    if folded.endswith(" ago") and (span := span_us(folded.removesuffix("ago"))) is not None:
+    if folded.endswith(" ago") and (span := parse_interval_us(folded.removesuffix("ago"))) is not None:
         return max(now_us - span, 0)
     named = _NAMED_ZONE.fullmatch(text.strip())
     try:

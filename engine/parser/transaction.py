@@ -134,7 +134,7 @@ TransactionStatement = (
     | HoldSnapshot
 )
 
-HOLD_MS_MAX = 4000
+MAX_HOLD_MS = 4000
 
 _MODES = (
     "The modes are ISOLATION LEVEL READ UNCOMMITTED | READ COMMITTED | REPEATABLE READ | SERIALIZABLE,"
@@ -151,7 +151,7 @@ _USAGE = {
     "SAVEPOINT": "SAVEPOINT name",
     "RELEASE": "RELEASE [SAVEPOINT] name",
     "PREPARE": "PREPARE TRANSACTION 'name'",
-    "HOLD": f"HOLD COMMITS FOR n MILLISECONDS (at most {HOLD_MS_MAX}; 0 resumes commits), or HOLD SNAPSHOT [OFF]",
+    "HOLD": f"HOLD COMMITS FOR n MILLISECONDS (at most {MAX_HOLD_MS}; 0 resumes commits), or HOLD SNAPSHOT [OFF]",
 }
 
 
@@ -204,12 +204,12 @@ def _statement(verb: str, words: Words) -> TransactionStatement:
 
 
 def _hold(words: Words) -> HoldCommits | HoldSnapshot:
-    """Parse the rest of HOLD SNAPSHOT [OFF], or of HOLD COMMITS FOR n MILLISECONDS with n up to `HOLD_MS_MAX`."""
+    """Parse the rest of HOLD SNAPSHOT [OFF], or of HOLD COMMITS FOR n MILLISECONDS with n up to `MAX_HOLD_MS`."""
     if words.take("SNAPSHOT"):
         return HoldSnapshot(is_on=not words.take("OFF"))
     words.expect("COMMITS", "FOR")
     number = words.value()
-    if not number.isdecimal() or int(number) > HOLD_MS_MAX:
+    if not number.isdecimal() or int(number) > MAX_HOLD_MS:
         words.index -= 1
         raise words.error()
     words.expect("MILLISECONDS")

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from ..lazy import dataclass
 from ..types import quote_identifier
-from .names import after_condition, name_at
+from .names import name_at, skip_if_exists
 from .reader import Reader
 from .writable_ctes import cte_names, prepend_ctes
 
@@ -33,7 +33,7 @@ class TriggerParts:
     body: str
     body_start: int
 
-    def body_over(self, old: str, new: str) -> str:
+    def body_with_transition_tables(self, old: str, new: str) -> str:
         """Return the trigger body's SQL with its OLD and NEW transition tables defined as CTEs over the given queries.
 
         A table is left out if the body has its own CTE of that name.
@@ -106,7 +106,7 @@ def _head(reader: Reader) -> tuple[str, tuple[str, ...], int, int, int] | None:
     index = reader.find(0, "TRIGGER")
     if index is None:
         return None
-    name = name_at(reader.lexemes, after_condition(reader.lexemes, index + 1))
+    name = name_at(reader.lexemes, skip_if_exists(reader.lexemes, index + 1))
     on = None if name is None else reader.find(name[1], "ON")
     table = None if on is None else name_at(reader.lexemes, on + 1)
     if name is None or on is None or table is None:

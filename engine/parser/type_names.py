@@ -18,7 +18,7 @@ _TOKEN = re.compile(
     r"""\s*(?:"(?P<quoted>(?:[^"]|"")*)"|'(?P<string>(?:[^']|'')*)'|(?P<other>[^\s"'()\[\],]+|.))"""
 )
 
-_OTHER_SPELLINGS = {
+_ALIASES = {
     "INT": "INTEGER", "INT4": "INTEGER", "SIGNED": "INTEGER", "INT8": "BIGINT", "LONG": "BIGINT",
     "INT2": "SMALLINT", "SHORT": "SMALLINT", "INT1": "TINYINT", "INT128": "HUGEINT",
     "FLOAT4": "FLOAT", "REAL": "FLOAT", "FLOAT8": "DOUBLE", "DOUBLE PRECISION": "DOUBLE",
@@ -30,7 +30,7 @@ _OTHER_SPELLINGS = {
 
 _MAX_DEPTH = 100
 
-_REMEMBERED_CHARACTERS = 1000
+_MAX_CACHED_LENGTH = 1000
 """Longer names are not cached, so that a client cannot exhaust memory with them."""
 
 _One = TypeVar("_One")
@@ -56,7 +56,7 @@ class Type:
 
 def parse_type(text: str) -> Type:
     """Parse a type name. Raises ProgrammingError (42601) if it is malformed."""
-    return _parse_cached(text) if len(text) <= _REMEMBERED_CHARACTERS else _Parser(text).parse()
+    return _parse_cached(text) if len(text) <= _MAX_CACHED_LENGTH else _Parser(text).parse()
 
 
 @lru_cache(maxsize=2048)
@@ -90,8 +90,8 @@ class _Parser:
         if self._depth > _MAX_DEPTH:
             raise self._error()
         found = self._base()
-        while self._takes("["):
-            if self._takes("]"):
+        while self._accept("["):
+            if self._accept("]"):
                 found = Type("LIST", (found,))
             else:
                 length = self._number()
@@ -111,8 +111,8 @@ class _Parser:
         while self._peek() not in (None, "(", ")", "[", "]", ","):
             words.append(self._token()[1].upper())
         name = " ".join(words)
-        name = _OTHER_SPELLINGS.get(name, name)
-        if not self._takes("("):
+        name = _ALIASES.get(name, name)
+        if not self._accept("("):
             return Type(name)
         match name:
             case "STRUCT" | "UNION":
@@ -128,7 +128,7 @@ class _Parser:
     def _list(self, one: Callable[[], _One]) -> list[_One]:
         """Parse comma-separated items through the closing parenthesis."""
         found = [one()]
-        while self._takes(","):
+        while self._accept(","):
             found.append(one())
         self._expect(")")
         return found
@@ -159,7 +159,7 @@ class _Parser:
         kind, text = self._tokens[self._next]
         return text if kind == "other" else f"{kind} {text}"
 
-    def _takes(self, sign: str) -> bool:
+    def _accept(self, sign: str) -> bool:
         """Consume the next token if it is the given punctuation, and return whether it was."""
         found = self._peek() == sign
         self._next += found
@@ -167,7 +167,7 @@ class _Parser:
 
     def _expect(self, sign: str) -> None:
         """Consume the given punctuation, or raise ProgrammingError if something else is next."""
-        if not self._takes(sign):
+        if not self._accept(sign):
             raise self._error()
 
     def _error(self) -> ProgrammingError:

@@ -18,8 +18,8 @@ from .insert import InsertParts, parse_insert
 _NULL = "[nN][uU][lL][lL]"
 _BLANK = r"[ \t\r\n]*+"
 _VALUES = regex(rf"\bVALUES{_BLANK}(?=\()", re.IGNORECASE)
-_LONGEST_HEAD = 65_536
-LONG = 8_192
+_MAX_HEAD_LENGTH = 65_536
+LONG_INSERT_LENGTH = 8_192
 """Below this many characters, a real parser is just as fast."""
 _STRING = r"'([^']*+(?>''[^']*+)*+)'"
 _LITERALS = {
@@ -41,7 +41,7 @@ _TEXT = r"'[^'\\]*+(?>''[^'\\]*+)*+'"
 _WORD = r"(?i:null|true|false)"
 
 
-def _insert_of(value: str, resolution: str = "") -> re.Pattern[str]:
+def _insert_pattern(value: str, resolution: str = "") -> re.Pattern[str]:
     """Build a pattern for an INSERT whose cells match `value`. It captures the head and the first row."""
     name = rf"{_NAME}(?:\.{_NAME}){{0,2}}+"
     columns = rf"(?>\({_BLANK}{_NAME}(?>{_BLANK},{_BLANK}{_NAME})*+{_BLANK}\){_BLANK})?+"
@@ -52,8 +52,8 @@ def _insert_of(value: str, resolution: str = "") -> re.Pattern[str]:
     )
 
 
-_LITERAL_INSERT = _insert_of(rf"(?:{_TEXT}|-?[0-9]++(?>\.[0-9]++)?+|{_WORD})")
-_CONSTANT_INSERT = _insert_of(
+_LITERAL_INSERT = _insert_pattern(rf"(?:{_TEXT}|-?[0-9]++(?>\.[0-9]++)?+|{_WORD})")
+_CONSTANT_INSERT = _insert_pattern(
     rf"(?:{_TEXT}|[-+]?[\d.]++(?>[eE][-+]?\d++)?+|{_WORD}|(?i:default)|\$\d++|\?)",
     "(?: OR (?:REPLACE|IGNORE))?",
 )
@@ -72,13 +72,13 @@ class ValuesList:
         """Return whether the text has doubled quotes, which `rows` does not unescape."""
         return "''" in self.text
 
-    def is_certain(self) -> bool:
+    def has_only_safe_literals(self) -> bool:
         """Return whether the list consists only of literals that are safe to cast from text."""
         patterns = _patterns(self.types)
         return patterns is not None and patterns[1].fullmatch(self.text, self.begin) is not None
 
     def rows(self, count: int) -> Iterator[Sequence[tuple[str | None, ...]]]:
-        """Yield batches of `count` rows of literal texts, with None for NULL. Requires `is_certain`."""
+        """Yield batches of `count` rows of literal texts, with None for NULL. Requires `has_only_safe_literals`."""
         patterns = _patterns(self.types)
         found = iter(()) if patterns is None else patterns[0].finditer(self.text, self.begin)
         while some := [row.groups() for row in islice(found, count)]:
@@ -90,7 +90,7 @@ def insert_head(text: str) -> tuple[str, InsertParts] | None:
 
     The rows are not tokenized.
     """
-    if (found := _VALUES.search(text, 0, _LONGEST_HEAD)) is None:
+    if (found := _VALUES.search(text, 0, _MAX_HEAD_LENGTH)) is None:
         return None
     head = text[: found.end()]
     parts = parse_insert(f"{head}(NULL)")
@@ -104,7 +104,7 @@ def with_first_row(text: str) -> str | None:
 
     The result suffices for any analysis that ignores values. Strings that could be arrays or bytes are not plain.
     """
-    if len(text) < LONG or "\\" in text or "{" in text:
+    if len(text) < LONG_INSERT_LENGTH or "\\" in text or "{" in text:
         return None
     found = _LITERAL_INSERT.match(text)
     if found is None or text[found.end() :].strip(" \t\r\n") not in ("", ";"):
@@ -181,7 +181,7 @@ class Rows:
         return self.values in ([["?"]] * width, [[f"${number + 1}"] for number in range(width)])
 
 
-def rows_in(sql: str) -> Rows | None:
+def parse_value_rows(sql: str) -> Rows | None:
     """Parse an INSERT … VALUES of constants and parameters into its head and each column's value texts and casts.
 
     Any other text gives None.

@@ -11,16 +11,16 @@ from .lexer import Kind
 from .reader import Reader
 from .target import name_of_target
 
-CHANGES = ("INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE")
+DML_VERBS = ("INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE")
 _QUERIES = ("SELECT", "FROM", "VALUES")
 _BEFORE_RELATIONS = frozenset({"FROM", "JOIN", "USING", "TABLE", "PIVOT", "UNPIVOT", ",", "("})
 _WITH = re.compile(r"\bWITH\b", re.IGNORECASE)
-_CHANGE = re.compile(r"\b(?:INSERT|UPDATE|DELETE|TRUNCATE)\b", re.IGNORECASE)
+_DML_KEYWORD = re.compile(r"\b(?:INSERT|UPDATE|DELETE|TRUNCATE)\b", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
-class CommonTable:
-    """A `CommonTable` is a CTE whose body, without parentheses, spans `start` to `end`.
+class CteSpan:
+    """A `CteSpan` is a CTE whose body, without parentheses, spans `start` to `end`.
 
     `before` is the SQL of the preceding CTEs, which it can see. `is_at_top` means that it belongs to the top-level
     statement.
@@ -32,30 +32,30 @@ class CommonTable:
     is_at_top: bool
 
 
-def find_writable_ctes(text: str) -> list[CommonTable]:
+def find_writable_ctes(text: str) -> list[CteSpan]:
     """Return a statement's data-modifying CTEs in order."""
     first = _WITH.search(text)
-    if first is None or not _CHANGE.search(text, first.end()):
+    if first is None or not _DML_KEYWORD.search(text, first.end()):
         return []
     reader = Reader(text)
     found = []
     for opening in range(1, reader.end):
         is_body = reader.symbol(opening) == "(" and reader.word(opening - 1) in ("AS", "MATERIALIZED")
         closing = (
-            reader.closing(opening) if is_body and reader.word(opening + 1) in (*CHANGES, "WITH") else None
+            reader.closing(opening) if is_body and reader.word(opening + 1) in (*DML_VERBS, "WITH") else None
         )
         if closing is None:
             continue
         start, end = reader.lexemes[opening].end, reader.lexemes[closing].start
-        head = _with_of(reader, opening) if _is_change(reader, opening, closing) else None
+        head = _with_of(reader, opening) if _is_dml(reader, opening, closing) else None
         if head is not None:
-            commas = [at for at in range(head, opening) if _is_between(reader, at, head)]
+            commas = [at for at in range(head, opening) if _is_cte_separator(reader, at, head)]
             before = reader.piece(head + 1, commas[-1]) if commas else None
-            found.append(CommonTable(start, end, before.text if before else "", _is_at_top(reader, head)))
+            found.append(CteSpan(start, end, before.text if before else "", _is_at_top(reader, head)))
     return found
 
 
-def shared_before(text: str, change: CommonTable) -> list[CommonTable]:
+def materialized_ctes_before(text: str, change: CteSpan) -> list[CteSpan]:
     """Return the CTEs before a data-modifying CTE that must be evaluated once, at their position in the WITH.
 
     These are declared MATERIALIZED or referenced several times. The rest are evaluated where they are used, as in
@@ -70,15 +70,15 @@ def shared_before(text: str, change: CommonTable) -> list[CommonTable]:
         if reader.word(body - 1) == "MATERIALIZED":
             is_shared = reader.word(body - 2) != "NOT"
         else:
-            is_shared = _readers(reader, reader.lexemes[first].identifier, end) > 1
+            is_shared = _count_references(reader, reader.lexemes[first].identifier, end) > 1
         if is_shared:
             before = reader.piece(head + 1, first - 1)
             start, stop = reader.lexemes[body].end, reader.lexemes[end - 1].start
-            found.append(CommonTable(start, stop, before.text if before else "", is_at_top=True))
+            found.append(CteSpan(start, stop, before.text if before else "", is_at_top=True))
     return found
 
 
-def _readers(reader: Reader, name: str, start: int) -> int:
+def _count_references(reader: Reader, name: str, start: int) -> int:
     """Count the uses of a name as a relation from `start` on. The count may be too high."""
     return sum(
         reader.lexemes[at].identifier.lower() == name.lower()
@@ -121,11 +121,11 @@ def cte_names(statement: str) -> set[str]:
     if reader.word(0) != "WITH":
         return set()
     first = 2 if reader.word(1) == "RECURSIVE" else 1
-    spans = reader.listed(first, reader.find(first, *CHANGES) or first)
+    spans = reader.listed(first, reader.find(first, *DML_VERBS) or first)
     return {reader.lexemes[start].identifier.lower() for start, _ in spans}
 
 
-def _is_change(reader: Reader, opening: int, closing: int) -> bool:
+def _is_dml(reader: Reader, opening: int, closing: int) -> bool:
     """Return whether the CTE body between two parentheses is a write, possibly after a WITH of its own."""
     if reader.word(opening + 1) != "WITH":
         return reader.lexemes[opening + 2].kind is not Kind.SYMBOL
@@ -134,7 +134,7 @@ def _is_change(reader: Reader, opening: int, closing: int) -> bool:
         for at in range(opening + 1, closing)
         if reader.depths[at] == reader.depths[opening + 1]
     )
-    return next((word for word in words if word in CHANGES + _QUERIES), "") in CHANGES
+    return next((word for word in words if word in DML_VERBS + _QUERIES), "") in DML_VERBS
 
 
 def _with_of(reader: Reader, opening: int) -> int | None:
@@ -147,7 +147,7 @@ def _with_of(reader: Reader, opening: int) -> int | None:
     return None
 
 
-def _is_between(reader: Reader, at: int, head: int) -> bool:
+def _is_cte_separator(reader: Reader, at: int, head: int) -> bool:
     """Return whether a lexeme is a comma that separates the CTEs of the WITH at index `head`."""
     return reader.symbol(at) == "," and reader.depths[at] == reader.depths[head]
 
@@ -155,5 +155,5 @@ def _is_between(reader: Reader, at: int, head: int) -> bool:
 def _is_at_top(reader: Reader, head: int) -> bool:
     """Return whether a WITH begins the statement, or the query of a COPY or CREATE TABLE."""
     before = [reader.word(at) for at in range(head) if reader.symbol(at) != "("]
-    is_made = before[:1] == ["CREATE"] and "TABLE" in before[1:5] and before[-1] == "AS"
-    return before in ([], ["COPY"]) or (is_made and "WITH" not in before)
+    is_create_table_as = before[:1] == ["CREATE"] and "TABLE" in before[1:5] and before[-1] == "AS"
+    return before in ([], ["COPY"]) or (is_create_table_as and "WITH" not in before)

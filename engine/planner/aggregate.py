@@ -12,8 +12,8 @@ from .analysis import TableRef
 from .binder import Binder
 from .block import Block, function_name
 from .conditions import has_column
-from .estimates import Counted
-from .mergeable import needs_rows, plain_call
+from .estimates import CardinalitySource
+from .mergeable import merge_obstacle, plain_call
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +44,7 @@ def grouping_of(block: Block, binder: Binder) -> Grouping | str:
     scope = [*select.expressions, select.args.get("having"), select.args.get("order")]
     for part in scope:
         if part is not None:
-            if _aggregates_from_within(part, block, binder):
+            if _has_outer_aggregate(part, block, binder):
                 return "a subquery aggregates rows of the outer query"
             _collect_aggregates(part, binder, aggregates)
     groups: list[exp.Expr] = []
@@ -63,7 +63,7 @@ def grouping_of(block: Block, binder: Binder) -> Grouping | str:
     return Grouping(tuple(dict.fromkeys(groups)), tuple(dict.fromkeys(aggregates)))
 
 
-def _aggregates_from_within(part: exp.Expr, block: Block, binder: Binder) -> bool:
+def _has_outer_aggregate(part: exp.Expr, block: Block, binder: Binder) -> bool:
     """Return whether a subquery may aggregate only outer columns, which SQL assigns to the outer query."""
     for subquery in part.find_all(exp.Select):
         own = [ref for ref in block.refs if ref.scope is subquery]
@@ -128,19 +128,19 @@ def _unaliased(projection: exp.Expr) -> exp.Expr:
     return plain
 
 
-def counted_in(select: exp.Select, grouping: Grouping) -> Counted | None:
+def cardinality_source(select: exp.Select, grouping: Grouping) -> CardinalitySource | None:
     """Return where a SELECT's actual group or row count can be observed: in its RESULT, its PROFILE, or None."""
     parts = {name for name, part in select.args.items() if part}
     if select.parent is not None or parts & {"distinct", "qualify"} or select.find(exp.Explode, exp.Unnest):
         return None
     if not parts & {"having", "limit", "offset"}:
-        return Counted.RESULT
-    return Counted.PROFILE if grouping.groups else None
+        return CardinalitySource.RESULT
+    return CardinalitySource.PROFILE if grouping.groups else None
 
 
-def not_mergeable(grouping: Grouping) -> str | None:
+def unmergeable_reason(grouping: Grouping) -> str | None:
     """Return why the aggregates cannot be merged from partial results, or None if they can."""
-    return next((reason for aggregate in grouping.aggregates if (reason := needs_rows(aggregate))), None)
+    return next((reason for aggregate in grouping.aggregates if (reason := merge_obstacle(aggregate))), None)
 
 
 def anchor_grouped_by_shard_key(block: Block, grouping: Grouping) -> TableRef | None:

@@ -18,7 +18,7 @@ from ..parser.lexer import significant
 from .sqlglot_parser import DIALECT, parse
 
 _DATABASE_NAME = re.compile(r"\bcurrent_(database|catalog|schemas)\b", re.IGNORECASE)
-_FROM_END = re.compile(r"\[-\d")
+_NEGATIVE_SUBSCRIPT = re.compile(r"\[-\d")
 
 REF = "duckraft_ref"
 """This key in a table node's `meta` holds its index in `Analysis.refs`."""
@@ -56,7 +56,7 @@ class Analysis:
     others: list[str] = field(default_factory=list)
     by_scope: dict[int, list[TableRef]] = field(default_factory=dict)
 
-    def uses_row_numbers(self) -> bool:
+    def uses_rowid(self) -> bool:
         """Return whether the statement uses the pseudo-column `rowid`, which is local to each shard."""
         return any(
             column.name.lower() == "rowid" and not any("rowid" in ref.column_names for ref in self.refs)
@@ -76,12 +76,12 @@ class Analysis:
         return self.by_scope.get(id(scope), [])
 
 
-_LONGEST_TEXT = 65_536
+_MAX_TEXT_LENGTH = 65_536
 """Above this many characters, parsing alone would take longer than DuckDB needs for the whole statement."""
 _SHORT_TEXT = 400
-_MOST_LEXEMES = 6_000
-_MOST_NODES = 1_500
-_DEEPEST = 150
+_MAX_LEXEMES = 6_000
+_MAX_NODES = 1_500
+_MAX_DEPTH = 150
 """These limit the size of a parsed statement.
 
 Larger statements are generated lists and condition chains, where planning costs more than it saves. Deeper ones could
@@ -95,8 +95,8 @@ def analyse(text: str, catalog: Catalog, *, must: bool = False) -> Analysis | No
     Return None if sqlglot fails, a table's span is uncertain, or the statement is too large. `must` lifts the size
     limits, for SQL that DuckDB cannot run over the views.
     """
-    is_long = len(text) > _LONGEST_TEXT or (
-        len(text) > _SHORT_TEXT and len(significant(text)) > _MOST_LEXEMES
+    is_long = len(text) > _MAX_TEXT_LENGTH or (
+        len(text) > _SHORT_TEXT and len(significant(text)) > _MAX_LEXEMES
     )
     if is_long and not must:
         return None
@@ -107,7 +107,7 @@ def analyse(text: str, catalog: Catalog, *, must: bool = False) -> Analysis | No
         return None
     analysis = Analysis(text, root)
     for node in analysis.root.find_all(exp.Table):
-        if not _add(analysis, node, catalog):
+        if not _record_table(analysis, node, catalog):
             return None
     return analysis
 
@@ -119,7 +119,7 @@ def _is_misread(text: str, root: exp.Expr) -> bool:
     `$[-2]` as equal, because it compares hashes, and -1 and -2 have the same hash.
     """
     return ("#" in text and root.find(exp.PositionalColumn) is not None) or (
-        _FROM_END.search(text) is not None and root.find(exp.JSONPathSubscript) is not None
+        _NEGATIVE_SUBSCRIPT.search(text) is not None and root.find(exp.JSONPathSubscript) is not None
     )
 
 
@@ -129,13 +129,13 @@ def _is_too_large(root: exp.Expr, *, must: bool) -> bool:
     while level:
         count += len(level)
         depth += 1
-        if (count > _MOST_NODES and not must) or depth > _DEEPEST:
+        if (count > _MAX_NODES and not must) or depth > _MAX_DEPTH:
             return True
         level = [child for node in level for child in node.iter_expressions()]
     return False
 
 
-def _add(analysis: Analysis, node: exp.Table, catalog: Catalog) -> bool:
+def _record_table(analysis: Analysis, node: exp.Table, catalog: Catalog) -> bool:
     """Record a table node as a catalog table or another relation, and skip CTEs.
 
     Return False if its span or columns are uncertain.
@@ -144,7 +144,7 @@ def _add(analysis: Analysis, node: exp.Table, catalog: Catalog) -> bool:
     if not isinstance(node.this, exp.Identifier):
         analysis.others.append(node.this.sql(dialect=DIALECT) if node.this else name)
         return True
-    if not schema and _is_common_table(node, name):
+    if not schema and _is_cte(node, name):
         return True
     table = None if node.catalog else catalog.table(schema or "main", name)
     if table is None:
@@ -156,7 +156,7 @@ def _add(analysis: Analysis, node: exp.Table, catalog: Catalog) -> bool:
         return False
     first = node.args.get("db") or node.this
     start, end = first.meta.get("start"), node.this.meta.get("end")
-    if start is None or end is None or not _names(analysis.text[start : end + 1], schema, name):
+    if start is None or end is None or not _spells_name(analysis.text[start : end + 1], schema, name):
         return False
     reference = TableRef(node, table, _scope_of(node), node.alias or name, start, end + 1, bool(node.alias))
     # Copies keep `meta`, which identifies the tables in a copied or rebuilt expression.
@@ -181,14 +181,14 @@ def _scope_of(node: exp.Table) -> exp.Expr:
     return parent
 
 
-def _names(span: str, schema: str, name: str) -> bool:
+def _spells_name(span: str, schema: str, name: str) -> bool:
     """Return whether `span` spells the given, possibly quoted, table name."""
     folded = span.replace('"', "").replace(" ", "").lower()
     wanted = (f"{schema}.{name}" if schema else name).replace('"', "").replace(" ", "").lower()
     return folded == wanted
 
 
-def _is_common_table(node: exp.Expr, name: str) -> bool:
+def _is_cte(node: exp.Expr, name: str) -> bool:
     """Return whether a CTE of this name is in scope at `node`."""
     ancestor: exp.Expr | None = node
     while ancestor is not None:

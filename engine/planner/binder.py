@@ -8,7 +8,7 @@ from typing import Protocol
 from ..catalog.model import Table
 from ..lazy import dataclass
 from ..types import Column
-from .estimates import Counted
+from .estimates import CardinalitySource
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +46,7 @@ class Binder(Protocol):
         """Run a small counting query for an estimate, and return its single row, or None on failure."""
         ...
 
-    def estimated_rows(self, sql: str, counted: Counted | None = None) -> int | None:
+    def estimated_rows(self, sql: str, counted: CardinalitySource | None = None) -> int | None:
         """Estimate a query's row count, or return None if DuckDB cannot.
 
         `counted` says where execution reveals the actual count, which enables cardinality feedback.

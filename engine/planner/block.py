@@ -84,18 +84,18 @@ def as_block(query: Query, select: exp.Expr, binder: Binder) -> Block | str:
         return "it reads reference tables only"
     if not aligned(sharded, query.conditions):
         return "its tables are not joined on their shard keys"
-    if trouble := _join_pushdown_obstacle(select, own) or function_pushdown_obstacle(select, binder):
-        return trouble
+    if obstacle := _join_pushdown_obstacle(select, own) or function_pushdown_obstacle(select, binder):
+        return obstacle
     anchors, shards = _shards(select, own, routes)
     return Block(analysis, select, refs, shards, anchors)
 
 
 def _join_pushdown_obstacle(select: exp.Select, own: list[TableRef]) -> str | None:
     """Return why the joins cannot run per shard, or None if they can."""
-    spread = {id(ref.node): not ref.table.is_reference for ref in own}
-    left_sharded = spread[id(select.args["from_"].this)]
+    is_sharded = {id(ref.node): not ref.table.is_reference for ref in own}
+    left_sharded = is_sharded[id(select.args["from_"].this)]
     for join in select.args.get("joins") or []:
-        right_sharded = spread[id(join.this)]
+        right_sharded = is_sharded[id(join.this)]
         side, kind, method = join.side.upper(), join.kind.upper(), join.method.upper()
         if method:
             return f"a {method} join needs all rows in one place"

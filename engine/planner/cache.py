@@ -25,10 +25,10 @@ from .comparison import Comparison, Constant
 from .plan import Plan
 from .planner import Planned, RoutedShape
 from .route import RefRouter
-from .unique_keys import named_values
+from .unique_keys import lookup_values
 
 CAPACITY = 1024
-LONGEST_TEXT = 65_536
+MAX_CACHED_LENGTH = 65_536
 """Statements with more characters rarely repeat, and their plans are large."""
 
 
@@ -40,11 +40,11 @@ def plan_key(text: str, parameters: Parameters) -> str | None:
     if parameters is None:
         return text
     values = list(parameters.items()) if isinstance(parameters, Mapping) else list(enumerate(parameters))
-    kinds = [(name, _kind(value)) for name, value in values]
+    kinds = [(name, _parameter_type(value)) for name, value in values]
     return None if any(kind is None for _, kind in kinds) else f"{text}\0{kinds}"
 
 
-def _kind(value: object) -> str | None:
+def _parameter_type(value: object) -> str | None:
     """Return a label for the type that DuckDB gives a parameter value, for cache keys, or None if uncertain."""
     if isinstance(value, int) and not isinstance(value, bool):
         bits = next((bits for bits in (31, 63) if -(1 << bits) <= value < 1 << bits), None)
@@ -77,7 +77,7 @@ class PlanCache:
 
     def routed_shape(self, text: str, catalog_version: int) -> tuple[RoutedShape, Sequence[str]] | None:
         """Return the routing rule cached for a statement's fingerprint, with the statement's literals, or None."""
-        if not self._shapes or len(text) > LONGEST_TEXT or (found := fingerprint(text)) is None:
+        if not self._shapes or len(text) > MAX_CACHED_LENGTH or (found := fingerprint(text)) is None:
             return None
         shape = self._shapes.get(found[0])
         return None if shape is None or shape.catalog_version != catalog_version else (shape, found[1])
@@ -95,13 +95,13 @@ class PlanCache:
         self, text: str, parameters: Parameters, catalog_version: int
     ) -> tuple[Table, UniqueKey, list[tuple[Any, ...]]] | None:
         """Return the table, unique key and key values that select a statement's rows, or None if not cached."""
-        if not self._has_unique_keys or len(text) > LONGEST_TEXT:
+        if not self._has_unique_keys or len(text) > MAX_CACHED_LENGTH:
             return None
         found = fingerprint(text)
         shape = None if found is None else self._shapes.get(found[0])
         if found is None or shape is None or shape.unique is None or shape.catalog_version != catalog_version:
             return None
-        values = named_values(shape.routers[0].comparisons, parameters, found[1])
+        values = lookup_values(shape.routers[0].comparisons, parameters, found[1])
         return None if values is None else (shape.routers[0].table, shape.unique, values)
 
     def keep(self, text: str, shape: RoutedShape) -> None:
@@ -109,7 +109,7 @@ class PlanCache:
 
         Nothing is cached unless each routing constant can be located in the text unambiguously.
         """
-        found = fingerprint(text) if len(text) <= LONGEST_TEXT else None
+        found = fingerprint(text) if len(text) <= MAX_CACHED_LENGTH else None
         if found is None:
             return
         placed = _with_slots(shape, found[1])
@@ -135,16 +135,18 @@ class PlanCache:
 
         Skip very long keys.
         """
-        if len(key) > LONGEST_TEXT:
+        if len(key) > MAX_CACHED_LENGTH:
             return
         if parameters is not None:
             self._routers[key] = (planned.plan.catalog_version, planned.routers)
             key = _with_shards(key, planned.routers, parameters)
         self._plans[key] = planned.plan
 
-    def forget(self, question: str) -> None:
+    def forget(self, estimate_key: str) -> None:
         """Drop the plans that were chosen by an estimate which has proved wrong."""
-        self._plans.discard_if(lambda plan: plan.estimate is not None and plan.estimate.question == question)
+        self._plans.discard_if(
+            lambda plan: plan.estimate is not None and plan.estimate.question == estimate_key
+        )
 
     def clear(self) -> None:
         """Remove all entries."""
@@ -168,11 +170,13 @@ def _with_slots(shape: RoutedShape, literals: Sequence[str]) -> RoutedShape | No
     for router in shape.routers:
         comparisons: list[tuple[Comparison, str, str]] = []
         for comparison, column, kind in router.comparisons:
-            if (placed := _placed(comparison, values)) is None:
+            if (placed := _with_literal_slots(comparison, values)) is None:
                 return None
             comparisons.append((placed, column, kind))
         equalities = tuple(
-            (known, field) for one, field in router.filter.equalities if (known := _placed(one, values))
+            (known, field)
+            for one, field in router.filter.equalities
+            if (known := _with_literal_slots(one, values))
         )
         routers.append(
             replace(
@@ -182,7 +186,7 @@ def _with_slots(shape: RoutedShape, literals: Sequence[str]) -> RoutedShape | No
     return replace(shape, routers=tuple(routers))
 
 
-def _placed(comparison: Comparison, values: Sequence[Any]) -> Comparison | None:
+def _with_literal_slots(comparison: Comparison, values: Sequence[Any]) -> Comparison | None:
     """Return a comparison whose literals record their positions among the statement's literal `values`.
 
     Return None unless each occurs exactly once.

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from ..catalog.colocation import colocated
 from .analysis import TableRef
-from .conditions import Conditions, Link
+from .conditions import Conditions, JoinEquality
 
 
 def aligned(refs: Sequence[TableRef], conditions: Conditions) -> bool:
@@ -23,7 +23,7 @@ def aligned(refs: Sequence[TableRef], conditions: Conditions) -> bool:
     return len(reached) == len(refs)
 
 
-def _key_equated(one: TableRef, other: TableRef, links: Sequence[Link]) -> bool:
+def _key_equated(one: TableRef, other: TableRef, links: Sequence[JoinEquality]) -> bool:
     """Return whether two tables are co-located, and join equalities equate their shard keys column by column."""
     if one.table is not other.table and not colocated(one.table, other.table):
         return False
@@ -39,7 +39,9 @@ def _key_equated(one: TableRef, other: TableRef, links: Sequence[Link]) -> bool:
     )
 
 
-def _is_link(link: Link, source: TableRef, source_column: str, target: TableRef, target_column: str) -> bool:
+def _is_link(
+    link: JoinEquality, source: TableRef, source_column: str, target: TableRef, target_column: str
+) -> bool:
     """Return whether a join equality leads from the given source column to the given target column."""
     return (
         link.source is source

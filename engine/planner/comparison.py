@@ -50,7 +50,7 @@ class Constant:
             value = -value
         if self.as_type is None or value is UNDECIDED:
             return value
-        return coerce(value, _SAME_TYPES[self.as_type] if self.as_type in ("INT", "TEXT") else self.as_type)
+        return coerce(value, _TYPE_ALIASES[self.as_type] if self.as_type in ("INT", "TEXT") else self.as_type)
 
 
 def _parameter(parameters: Parameters, which: int | str) -> Any:
@@ -62,12 +62,12 @@ def _parameter(parameters: Parameters, which: int | str) -> Any:
     return parameters.get(str(which), UNDECIDED)
 
 
-_SAME_TYPES = {"INT": "INTEGER", "TEXT": "VARCHAR", "LONG": "BIGINT", "REAL": "FLOAT"}
+_TYPE_ALIASES = {"INT": "INTEGER", "TEXT": "VARCHAR", "LONG": "BIGINT", "REAL": "FLOAT"}
 
 
 def is_comparable(as_type: str | None, key_type: str) -> bool:
     """Return whether a constant of `as_type` compares with the key without a cast that could affect equality."""
-    if as_type is None or _SAME_TYPES.get(as_type, as_type) == key_type:
+    if as_type is None or _TYPE_ALIASES.get(as_type, as_type) == key_type:
         return True
     return as_type == "DATE" and key_type == "TIMESTAMP"
 
@@ -199,7 +199,7 @@ def comparison_of(condition: exp.Expr) -> tuple[exp.Column, Comparison] | None:
     if is_null and isinstance(condition.this, exp.Column):
         return _comparison(condition.this, Operator.IS_NULL, (), condition)
     if isinstance(condition, exp.Or):
-        return _one_of_many(condition)
+        return _or_to_in_list(condition)
     return None
 
 
@@ -216,7 +216,7 @@ def _constants(nodes: Sequence[exp.Expr | None]) -> tuple[Constant, ...] | None:
     return tuple(found) if len(found) == len(nodes) else None
 
 
-def _one_of_many(condition: exp.Or) -> tuple[exp.Column, Comparison] | None:
+def _or_to_in_list(condition: exp.Or) -> tuple[exp.Column, Comparison] | None:
     """Convert `k = 1 OR k = 2 OR k IN (3, 4)` to `k IN (1, 2, 3, 4)`, or return None."""
     parts = [comparison_of(part) for part in condition.flatten()]
     constants: list[Constant] = []

@@ -22,8 +22,9 @@ from .sqlglot_parser import DIALECT
 
 
 @dataclass(frozen=True, slots=True)
-class Link:
-    """A `Link` is a directed column equality: a row of `target` matters only if it matches a row of `source`."""
+class JoinEquality:
+    """A `JoinEquality` is a directed column equality: a row of `target` matters only if it matches a row of
+    `source`."""
 
     source: TableRef
     source_column: str
@@ -37,7 +38,7 @@ class Conditions:
     """`Conditions` holds the comparisons on each table reference, and the links between references."""
 
     comparisons: dict[TableRef, list[Comparison]]
-    links: list[Link]
+    links: list[JoinEquality]
 
 
 def collect(analysis: Analysis, is_collated: Callable[[Table], bool]) -> Conditions:
@@ -58,11 +59,11 @@ def collect(analysis: Analysis, is_collated: Callable[[Table], bool]) -> Conditi
 def _collect_scope(analysis: Analysis, scope: exp.Expr, conditions: Conditions) -> None:
     """Add the filters and join equalities in one SELECT's or write's WHERE and joins to `conditions`."""
     refs = analysis.refs_of(scope)
-    optional = {ref for ref in refs if null_supplying(ref, scope)}
+    nullable = {ref for ref in refs if null_supplying(ref, scope)}
     allowed = {ref for ref in refs if not is_position_sensitive(ref, scope)}
     where = scope.args.get("where")
     for condition in conjuncts(where.this if where is not None else None):
-        _collect_condition(analysis, scope, condition, conditions, allowed, optional)
+        _collect_condition(analysis, scope, condition, conditions, allowed, nullable)
     for join in scope.args.get("joins") or []:
         _collect_join(analysis, scope, join, conditions)
 
@@ -73,18 +74,18 @@ def _collect_condition(
     condition: exp.Expr,
     conditions: Conditions,
     allowed: set[TableRef],
-    optional: set[TableRef],
+    nullable: set[TableRef],
 ) -> None:
     """Record a condition as a constant filter or a join equality of the `allowed` references, if it is either.
 
-    An outer join may NULL-extend the references in `optional`.
+    An outer join may NULL-extend the references in `nullable`.
     """
     found = comparison_of(condition)
     if found is not None:
         ref = resolve(analysis, scope, found[0])
         # A condition that accepts NULL cannot filter the nullable side of an outer join.
         accepts_null = found[1].operator in (Operator.IS_NULL, Operator.IS_NOT_DISTINCT)
-        if ref in allowed and not (ref in optional and accepts_null):
+        if ref in allowed and not (ref in nullable and accepts_null):
             conditions.comparisons[ref].append(found[1])
         return
     if isinstance(condition, exp.In):
@@ -92,10 +93,10 @@ def _collect_condition(
     if isinstance(condition, exp.EQ):
         left, right = condition.left.unnest(), condition.right.unnest()
         if isinstance(left, exp.Column) and isinstance(right, exp.Column):
-            _link(analysis, scope, (left, right), condition, conditions, allowed)
+            _record_equality(analysis, scope, (left, right), condition, conditions, allowed)
 
 
-_WITHIN = frozenset({"expressions", "from_", "joins", "where", "group", "having", "distinct"})
+_IN_SUBQUERY_CLAUSES = frozenset({"expressions", "from_", "joins", "where", "group", "having", "distinct"})
 
 
 def _collect_membership(
@@ -104,23 +105,26 @@ def _collect_membership(
     """Record `x IN (SELECT y …)` as a join equality of x and y, if rows with another y cannot affect the result."""
     subquery = condition.args.get("query")
     inner = subquery.unnest() if subquery is not None else None
-    if not isinstance(inner, exp.Select) or {name for name, value in inner.args.items() if value} - _WITHIN:
+    if (
+        not isinstance(inner, exp.Select)
+        or {name for name, value in inner.args.items() if value} - _IN_SUBQUERY_CLAUSES
+    ):
         return
     given, distinct, group = inner.expressions, inner.args.get("distinct"), inner.args.get("group")
     if len(given) != 1 or not isinstance(given[0], exp.Column) or (distinct and distinct.args.get("on")):
         return
     if given[0] not in group.expressions if group is not None else inner.args.get("having") is not None:
         return
-    theirs, mine = resolve(analysis, inner, given[0]), condition.this.unnest()
-    ours = resolve(analysis, scope, mine) if isinstance(mine, exp.Column) else None
-    if theirs is None or ours is None or ours not in allowed or null_supplying(theirs, inner):
+    inner_ref, outer_column = resolve(analysis, inner, given[0]), condition.this.unnest()
+    outer_ref = resolve(analysis, scope, outer_column) if isinstance(outer_column, exp.Column) else None
+    if inner_ref is None or outer_ref is None or outer_ref not in allowed or null_supplying(inner_ref, inner):
         return
     text = condition.sql(dialect=DIALECT)
-    conditions.links.append(Link(ours, mine.name, theirs, given[0].name, text))
-    conditions.links.append(Link(theirs, given[0].name, ours, mine.name, text))
+    conditions.links.append(JoinEquality(outer_ref, outer_column.name, inner_ref, given[0].name, text))
+    conditions.links.append(JoinEquality(inner_ref, given[0].name, outer_ref, outer_column.name, text))
 
 
-def _link(
+def _record_equality(
     analysis: Analysis,
     scope: exp.Expr,
     columns: tuple[exp.Column, exp.Column],
@@ -135,7 +139,9 @@ def _link(
         origin, destination = owners[source], owners[target]
         if origin is None or destination is None or destination not in targets or origin is destination:
             continue
-        conditions.links.append(Link(origin, columns[source].name, destination, columns[target].name, text))
+        conditions.links.append(
+            JoinEquality(origin, columns[source].name, destination, columns[target].name, text)
+        )
 
 
 def _resolve_outwards(analysis: Analysis, scope: exp.Expr, column: exp.Column) -> TableRef | None:
@@ -170,23 +176,23 @@ def _collect_join(analysis: Analysis, scope: exp.Expr, join: exp.Join, condition
     side, kind, method = join.side.upper(), join.kind.upper(), join.method.upper()
     if side == "FULL" or method in ("POSITIONAL", "NATURAL", "ASOF"):
         return
-    held_right = {here} if here is not None and side != "RIGHT" else set()
-    held_left = earlier if (not side and kind != "ANTI") or side == "RIGHT" else set()
-    held_left = {ref for ref in held_left if not is_position_sensitive(ref, scope)}
-    allowed = held_right | held_left
-    optional = {ref for ref in allowed if null_supplying(ref, scope)}
+    filtered_right = {here} if here is not None and side != "RIGHT" else set()
+    filtered_left = earlier if (not side and kind != "ANTI") or side == "RIGHT" else set()
+    filtered_left = {ref for ref in filtered_left if not is_position_sensitive(ref, scope)}
+    allowed = filtered_right | filtered_left
+    nullable = {ref for ref in allowed if null_supplying(ref, scope)}
     for condition in conjuncts(join.args.get("on")):
-        _collect_condition(analysis, scope, condition, conditions, allowed, optional)
+        _collect_condition(analysis, scope, condition, conditions, allowed, nullable)
     for name in join.args.get("using") or []:
         owners = [ref for ref in earlier if has_column(ref, name.name)]
         if here is None or len(owners) != 1 or len(earlier) != len(_sources_before(scope, join)):
             continue
         column = name.name
         text = f"USING ({column})"
-        if here in held_right:
-            conditions.links.append(Link(owners[0], column, here, column, text))
-        if owners[0] in held_left:
-            conditions.links.append(Link(here, column, owners[0], column, text))
+        if here in filtered_right:
+            conditions.links.append(JoinEquality(owners[0], column, here, column, text))
+        if owners[0] in filtered_left:
+            conditions.links.append(JoinEquality(here, column, owners[0], column, text))
 
 
 def has_column(ref: TableRef, name: str) -> bool:
@@ -206,14 +212,14 @@ def _sources_before(scope: exp.Expr, join: exp.Join) -> list[exp.Expr]:
     return [source for source in before if source is not None]
 
 
-def _place(ref: TableRef, scope: exp.Expr) -> int | None:
+def _join_position(ref: TableRef, scope: exp.Expr) -> int | None:
     """Return 0 if `ref` is the FROM source of `scope`, n if it is the n-th join's, and otherwise None."""
     return next((index for index, source in enumerate(_joined(scope)) if source is ref.node), None)
 
 
 def null_supplying(ref: TableRef, scope: exp.Expr) -> bool:
     """Return whether an outer join in `scope` can fill the columns of `ref` with NULL."""
-    joins, position = scope.args.get("joins") or [], _place(ref, scope)
+    joins, position = scope.args.get("joins") or [], _join_position(ref, scope)
     if position is None:
         # The table is in parentheses or an unknown position, so assume the worst.
         return True
@@ -233,7 +239,7 @@ def is_position_sensitive(ref: TableRef, scope: exp.Expr) -> bool:
         return True
     if not any(join.method.upper() in ("ASOF", "POSITIONAL") for join in scope.find_all(exp.Join)):
         return False
-    joins, position = scope.args.get("joins") or [], _place(ref, scope)
+    joins, position = scope.args.get("joins") or [], _join_position(ref, scope)
     if position is None:
         return True  # The table is in parentheses, so assume the worst.
     own_method = joins[position - 1].method.upper() if position else ""
@@ -248,16 +254,16 @@ def _propagate(conditions: Conditions, is_collated: Callable[[Table], bool]) -> 
     while changed:
         changed = False
         for link in conditions.links:
-            learnt = [
+            source_filters = [
                 comparison
                 for comparison in conditions.comparisons[link.source]
                 if comparison.column.lower() == link.source_column.lower()
                 and comparison.operator not in (Operator.IS_NULL, Operator.IS_NOT_DISTINCT)
             ]
-            if not learnt or not _compare_alike(link, is_collated):
+            if not source_filters or not _compare_alike(link, is_collated):
                 continue
-            for comparison in learnt:
-                carried = Comparison(
+            for comparison in source_filters:
+                propagated = Comparison(
                     link.target_column,
                     comparison.operator,
                     comparison.constants,
@@ -268,14 +274,14 @@ def _propagate(conditions: Conditions, is_collated: Callable[[Table], bool]) -> 
                 known = conditions.comparisons[link.target]
                 if not any(
                     (one.column, one.operator, one.constants)
-                    == (carried.column, carried.operator, carried.constants)
+                    == (propagated.column, propagated.operator, propagated.constants)
                     for one in known
                 ):
-                    known.append(carried)
+                    known.append(propagated)
                     changed = True
 
 
-def _compare_alike(link: Link, is_collated: Callable[[Table], bool]) -> bool:
+def _compare_alike(link: JoinEquality, is_collated: Callable[[Table], bool]) -> bool:
     """Return whether a constant compares the same way with both columns of a join equality.
 
     '10' is above '9' as a number but below it as text, and 'A' equals 'a' under the NOCASE collation.

@@ -15,13 +15,14 @@ from ..cache import BoundedCache
 from ..lazy import dataclass
 from ..parser.fingerprint import fingerprint
 
-FAR = 4
-LEAST_ROWS = 2048
-"""Two counts differ significantly if one is at least `FAR` times the other and this large. Fewer rows are cheap."""
+MISESTIMATE_RATIO = 4
+MIN_ROWS = 2048
+"""Two counts differ significantly if one is at least `MISESTIMATE_RATIO` times the other and this large. Fewer rows are
+cheap."""
 CAPACITY = 4096
 
 
-class Counted(Enum):
+class CardinalitySource(Enum):
     """This says where the actual row count can be observed."""
 
     RESULT = auto()
@@ -40,14 +41,14 @@ class Estimate:
 
     question: str
     what: str
-    counted: Counted
+    counted: CardinalitySource
     guess: float
     rows: float
 
     def feedback_lines(self) -> list[str]:
         """Return an EXPLAIN line if earlier runs have significantly corrected DuckDB's row estimate, else []."""
         own = f"about {self.rows:,.0f} {self.what}, instead of the estimated {self.guess:,.0f}"
-        return [own] if _are_far(self.rows, self.guess) else []
+        return [own] if _differ_significantly(self.rows, self.guess) else []
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,22 +70,26 @@ class Estimates:
     def __len__(self) -> int:
         return len(self._corrections)
 
-    def of(self, question: str, what: str, counted: Counted, guess: float) -> Estimate:
+    def of(self, key: str, description: str, counted: CardinalitySource, uncorrected_rows: float) -> Estimate:
         """Return DuckDB's row estimate for a query, corrected by feedback from runs of it or of similar queries."""
         correction = None
         if self._corrections:
-            correction = self._corrections.get(hash(question)) or self._corrections.get(_shape(question))
-        rows = guess if correction is None or correction.factor is None else max(guess, 1) * correction.factor
-        return Estimate(question, what, counted, guess, rows)
+            correction = self._corrections.get(hash(key)) or self._corrections.get(_shape(key))
+        rows = (
+            uncorrected_rows
+            if correction is None or correction.factor is None
+            else max(uncorrected_rows, 1) * correction.factor
+        )
+        return Estimate(key, description, counted, uncorrected_rows, rows)
 
     def learn(self, estimate: Estimate, rows: int) -> bool:
         """Store a correction if the actual row count is far from the estimate, and return whether to replan the query.
 
         If the count depends on parameters, every run may be misestimated, so replanning backs off exponentially.
         """
-        if not _are_far(estimate.rows, rows):
+        if not _differ_significantly(estimate.rows, rows):
             return False
-        factor = rows / max(estimate.guess, 1) if _are_far(estimate.guess, rows) else None
+        factor = rows / max(estimate.guess, 1) if _differ_significantly(estimate.guess, rows) else None
         text = hash(estimate.question)
         with self._lock:
             misses = self._corrections.get(text, _Correction(None)).misses + 1
@@ -93,12 +98,13 @@ class Estimates:
         return misses.bit_count() == 1
 
 
-def _shape(question: str) -> int:
+def _shape(key: str) -> int:
     """Return a hash of a query without its literals, under which queries of one shape share feedback."""
-    found = fingerprint(question)
-    return hash(("shape", question if found is None else found[0]))
+    found = fingerprint(key)
+    return hash(("shape", key if found is None else found[0]))
 
 
-def _are_far(one: float, other: float) -> bool:
-    """Return whether the larger of two row counts is at least `FAR` times the smaller, and at least `LEAST_ROWS`."""
-    return max(one, other) >= max(LEAST_ROWS, FAR * min(one, other))
+def _differ_significantly(one: float, other: float) -> bool:
+    """Return whether the larger of two row counts is at least `MISESTIMATE_RATIO` times the smaller, and at least
+    `MIN_ROWS`."""
+    return max(one, other) >= max(MIN_ROWS, MISESTIMATE_RATIO * min(one, other))

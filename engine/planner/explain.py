@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from .costs import Cost, Costs
-from .plan import Fragment, Move, Plan, TableRoute
+from .plan import Fragment, Plan, PlannedExchange, TableRoute
 from .tier import Tier
 
 NodeOf = Callable[[int], str]
@@ -41,10 +41,10 @@ def explain(
     was one. `shard_of` returns a database shard's display name.
     """
     lines = [TIERS[plan.tier], f"  reason: {plan.reason}", *_total_lines(costs)]
-    lines += [f"  learned: {one}" for one in _learned(plan)]
+    lines += [f"  learned: {one}" for one in _feedback_lines(plan)]
     if plan.is_bound:
-        actual = "" if costs is None else f", actually {_count(_actual_bytes(costs), 'byte')}"
-        lines.append(f"  moved: about {_count(plan.estimated_bytes, 'byte')}{actual}")
+        actual = "" if costs is None else f", actually {_format_count(_actual_bytes(costs), 'byte')}"
+        lines.append(f"  moved: about {_format_count(plan.estimated_bytes, 'byte')}{actual}")
     lines += [f"  hint: {one}" for one in plan.hints]
     if nodes is not None:
         lines.append(f"  nodes: {_nodes_of(plan, node_of)} ({nodes})")
@@ -57,7 +57,7 @@ def explain(
     else:
         lines += _block("merge", plan.merge_sql(lambda fragment: fragment.name), "  ")
         if costs is not None and costs.merge is not None:
-            lines.append(f"  merged: {_cost(costs.merge)}")
+            lines.append(f"  merged: {_format_cost(costs.merge)}")
         fragments = plan.fragments()
         shown: set[str] = set()
         for number, fragment in enumerate(fragments, start=1):
@@ -73,7 +73,7 @@ def explain_write(
         return [f"{verb}: no sharded table is affected", *_total_lines(costs)]
     lines = [verb, *_total_lines(costs), *_table_lines(routes, "  ")]
     return lines + [
-        f"  shard {_database_shard(shard)} on {node_of(shard)}: {_cost(cost)}"
+        f"  shard {_database_shard(shard)} on {node_of(shard)}: {_format_cost(cost)}"
         for shard, cost in sorted(changed.items())
     ]
 
@@ -83,7 +83,7 @@ def plan_values(
 ) -> Values:
     """Return a query plan as a dict for JSON EXPLAIN: its strategy, reason, SQL, shards, fragments and any costs."""
     values: Values = {"tier": str(plan.tier), "reason": plan.reason, **_total_values(costs)}
-    if learned := _learned(plan):
+    if learned := _feedback_lines(plan):
         values["learned"] = learned
     if plan.is_bound:
         values["estimated_bytes"] = plan.estimated_bytes
@@ -133,7 +133,7 @@ def _nodes_of(plan: Plan, node_of: NodeOf) -> str:
             place = fragment.place(shard)
             read.setdefault(node_of(place), set()).add(place)
     return "; ".join(
-        f"{node} reads {_numbers([place for place in sorted(places) if place >= 0])}"
+        f"{node} reads {_format_shards([place for place in sorted(places) if place >= 0])}"
         if any(place >= 0 for place in places)
         else f"{node} reads reference tables"
         for node, places in sorted(read.items())
@@ -145,7 +145,7 @@ def _actual_bytes(costs: Costs) -> int:
     return sum(cost.bytes or 0 for shards in costs.fragments.values() for cost in shards.values())
 
 
-def _learned(plan: Plan) -> list[str]:
+def _feedback_lines(plan: Plan) -> list[str]:
     """Describe the estimates that earlier runs have corrected."""
     return [] if plan.estimate is None else plan.estimate.feedback_lines()
 
@@ -155,7 +155,7 @@ def _total_lines(costs: Costs | None) -> list[str]:
     if costs is None:
         return []
     work = f"; {costs.work_ms():,.1f} ms of work by all threads" if costs.fragments else ""
-    rows = _count(costs.rows, "row")
+    rows = _format_count(costs.rows, "row")
     return [
         f"  total: {rows} in {costs.execution_ms:,.1f} ms, after {costs.planning_ms:,.1f} ms of planning{work}"
     ]
@@ -163,7 +163,7 @@ def _total_lines(costs: Costs | None) -> list[str]:
 
 def _table_lines(routes: Sequence[TableRoute], indent: str) -> list[str]:
     """Return one EXPLAIN line per table that shows which shards are read and why."""
-    return [f"{indent}{route.name}: {_shards(route)} ({route.reason})" for route in routes]
+    return [f"{indent}{route.name}: {_format_route(route)} ({route.reason})" for route in routes]
 
 
 def _fragment_lines(
@@ -171,35 +171,37 @@ def _fragment_lines(
 ) -> list[str]:
     """Render a fragment as a branch of the EXPLAIN tree: its shards, SQL, tables, costs and input exchanges."""
     branch, stem = ("└─ ", "   ") if last else ("├─ ", "│  ")
-    lines = [f"{indent}{branch}{fragment.name}: on {_numbers(fragment.shards)} ({fragment.reason})"]
+    lines = [f"{indent}{branch}{fragment.name}: on {_format_shards(fragment.shards)} ({fragment.reason})"]
     inner = f"{indent}{stem}  "
     lines += _block("sql", fragment.sql(lambda table: table.name), inner)
     lines += _table_lines(fragment.routes, inner)
     if fragment.rows is not None and fragment.bytes is not None:
-        lines.append(f"{inner}estimated: {_count(fragment.rows, 'row')}, {_count(fragment.bytes, 'byte')}")
+        lines.append(
+            f"{inner}estimated: {_format_count(fragment.rows, 'row')}, {_format_count(fragment.bytes, 'byte')}"
+        )
     lines += _shard_lines(fragment, inner, node_of, costs)
-    moves = fragment.moves()
-    for number, move in enumerate(moves, start=1):
-        lines += _move_lines(move, number == len(moves), inner, node_of, costs, shown)
+    exchanges = fragment.moves()
+    for number, exchange in enumerate(exchanges, start=1):
+        lines += _exchange_lines(exchange, number == len(exchanges), inner, node_of, costs, shown)
     return lines
 
 
-def _move_lines(
-    move: Move, last: bool, indent: str, node_of: NodeOf, costs: Costs | None, shown: set[str]
+def _exchange_lines(
+    exchange: PlannedExchange, last: bool, indent: str, node_of: NodeOf, costs: Costs | None, shown: set[str]
 ) -> list[str]:
     """Return EXPLAIN's lines for a shuffle or broadcast and its source, or "see above" if it was already `shown`."""
     branch, stem = ("└─ ", "   ") if last else ("├─ ", "│  ")
-    if move.name in shown:
-        return [f"{indent}{branch}{move.name}: see above"]
-    shown.add(move.name)
-    lines = [f"{indent}{branch}{move.describe()}"]
+    if exchange.name in shown:
+        return [f"{indent}{branch}{exchange.name}: see above"]
+    shown.add(exchange.name)
+    lines = [f"{indent}{branch}{exchange.describe()}"]
     inner = f"{indent}{stem}  "
-    lines += _block("sql", move.source.sql(lambda table: table.name), inner)
-    lines += _table_lines(move.source.routes, inner)
-    lines += _shard_lines(move.source, inner, node_of, costs)
-    deeper = move.source.moves()
+    lines += _block("sql", exchange.source.sql(lambda table: table.name), inner)
+    lines += _table_lines(exchange.source.routes, inner)
+    lines += _shard_lines(exchange.source, inner, node_of, costs)
+    deeper = exchange.source.moves()
     for number, other in enumerate(deeper, start=1):
-        lines += _move_lines(other, number == len(deeper), inner, node_of, costs, shown)
+        lines += _exchange_lines(other, number == len(deeper), inner, node_of, costs, shown)
     return lines
 
 
@@ -213,7 +215,7 @@ def _shard_lines(fragment: Fragment, indent: str, node_of: NodeOf, costs: Costs 
     lines = [f"{indent}with {', '.join(others)}, which read the same tables:"] if others else []
     for shard in fragment.shards:
         cost = costs.fragments[fragment.name].get(shard)
-        done = "not read" if cost is None else _cost(cost)
+        done = "not read" if cost is None else _format_cost(cost)
         lines.append(f"{indent}shard {shard} on {node_of(fragment.place(shard))}: {done}")
     return lines
 
@@ -241,23 +243,25 @@ def _fragment_values(fragment: Fragment, node_of: NodeOf, costs: Costs | None, s
     if together:
         values["counted_with"] = [name for name in together if name != fragment.name]
     if fragment.moves():
-        values["moves"] = [_move_values(move, node_of, costs, shown) for move in fragment.moves()]
+        values["moves"] = [_exchange_values(exchange, node_of, costs, shown) for exchange in fragment.moves()]
     return values
 
 
-def _move_values(move: Move, node_of: NodeOf, costs: Costs | None, shown: set[str]) -> Values:
+def _exchange_values(
+    exchange: PlannedExchange, node_of: NodeOf, costs: Costs | None, shown: set[str]
+) -> Values:
     """Describe a shuffle or broadcast for JSON EXPLAIN: its destinations, estimates and source fragment."""
-    source = move.source
-    if move.name in shown:  # List its inputs only once.
+    source = exchange.source
+    if exchange.name in shown:  # List its inputs only once.
         source = replace(source, pieces=(source.sql(lambda table: table.name),))
-    shown.add(move.name)
+    shown.add(exchange.name)
     return {
-        "name": move.name,
-        "kind": str(move.kind),
-        "reason": move.reason,
-        "to_shards": list(move.destinations),
-        "estimated_rows": move.rows,
-        "estimated_bytes": move.bytes,
+        "name": exchange.name,
+        "kind": str(exchange.kind),
+        "reason": exchange.reason,
+        "to_shards": list(exchange.destinations),
+        "estimated_rows": exchange.rows,
+        "estimated_bytes": exchange.bytes,
         "source": _fragment_values(source, node_of, costs, shown),
     }
 
@@ -294,32 +298,32 @@ def _cost_values(cost: Cost) -> Values:
     }
 
 
-def _cost(cost: Cost) -> str:
+def _format_cost(cost: Cost) -> str:
     """Format a cost for EXPLAIN ANALYZE, as in `3 rows, 24 bytes, 90 rows scanned, 1.5 ms of work`."""
-    parts = [_count(cost.rows, "row")]
+    parts = [_format_count(cost.rows, "row")]
     if cost.bytes is not None:
-        parts.append(_count(cost.bytes, "byte"))
+        parts.append(_format_count(cost.bytes, "byte"))
     if cost.scanned is not None:
-        parts.append(f"{_count(cost.scanned, 'row')} scanned")
+        parts.append(f"{_format_count(cost.scanned, 'row')} scanned")
     return f"{', '.join(parts)}, {cost.work_ms:,.1f} ms of work"
 
 
-def _count(number: int, noun: str) -> str:
+def _format_count(number: int, noun: str) -> str:
     """Format a number with a singular or plural noun, as in `1 row` or `1,000 rows`."""
     return f"{number:,} {noun}" if number == 1 else f"{number:,} {noun}s"
 
 
-def _shards(route: TableRoute) -> str:
+def _format_route(route: TableRoute) -> str:
     """Describe the shards that a table's route selects, as in `all 4 shards` or `shards 0, 2 of 4`."""
     if route.table.is_reference:
         return "reference"
     count = route.table.strategy.shard_count
     if len(route.shards) == count:
         return f"all {count} shards"
-    return f"{_numbers(route.shards)} of {count}" if route.shards else f"none of {count} shards"
+    return f"{_format_shards(route.shards)} of {count}" if route.shards else f"none of {count} shards"
 
 
-def _numbers(shards: Sequence[int]) -> str:
+def _format_shards(shards: Sequence[int]) -> str:
     """Format shard numbers as `shard 1` or `shards 1, 2`."""
     listed = ", ".join(str(shard) for shard in shards)
     return f"shard {listed}" if len(shards) == 1 else f"shards {listed}"

@@ -36,7 +36,7 @@ def render_plan(values: Values, form: str) -> str:
     return "".join(f"{line}\n" for line in lines)
 
 
-def _parts(value: Any) -> list[Values]:
+def _children(value: Any) -> list[Values]:
     """Return the child plan nodes in a JSON value: the value itself if it is a dict, or the dicts in a list."""
     return [one for one in (value if isinstance(value, list) else [value]) if isinstance(one, dict)]
 
@@ -44,11 +44,11 @@ def _parts(value: Any) -> list[Values]:
 def _yaml(values: Values) -> Iterator[str]:
     """Yield the lines of a plan's JSON values as nested YAML."""
     for name, value in values.items():
-        if not _parts(value):
+        if not _children(value):
             yield f"{name}: {json.dumps(value)}"  # JSON is valid YAML.
             continue
         yield f"{name}:"
-        for part in _parts(value):
+        for part in _children(value):
             for index, line in enumerate(_yaml(part)):
                 yield f"{'- ' if index == 0 and isinstance(value, list) else '  '}{line}"
 
@@ -56,11 +56,11 @@ def _yaml(values: Values) -> Iterator[str]:
 def _box(title: str, values: Values, numbers: Iterator[int]) -> _Box:
     """Convert a plan's JSON values to a tree of numbered boxes, with nested objects as children."""
     number = next(numbers)
-    facts = [f"{name}: {value}" for name, value in values.items() if not _parts(value)]
+    facts = [f"{name}: {value}" for name, value in values.items() if not _children(value)]
     children = [
         _box(name.removesuffix("s"), part, numbers)
         for name, value in values.items()
-        for part in _parts(value)
+        for part in _children(value)
     ]
     return _Box(number, [title, *(line for fact in facts for line in fact.splitlines())], children)
 

@@ -20,10 +20,10 @@ from ..types import Parameters
 from .analysis import Analysis, TableRef, analyse, receivers
 from .binder import Binder
 from .conditions import collect
-from .filters import own_filters
-from .gather import asks_for_rows, mentioned_names, table_fragment
+from .filters import pushable_filters
+from .gather import mentioned_names, star_needs_no_columns, table_fragment
 from .plan import Fragment, Plan, TableRoute
-from .portability import portable_in
+from .portability import condition_translator
 from .route import routers
 from .sqlglot_parser import DIALECT
 from .tier import Tier
@@ -56,7 +56,9 @@ def plan_fallback(used: Sources, parameters: Parameters, binder: Binder, reason:
         readers = [one for source, one in zip(sources, analyses, strict=True) if key in source.scans]
         names = everywhere or _union(mentioned_names(one) if one else None for one in readers)
         scans = [(one, ref) for one in readers if one for ref in one.refs if ref.table is table]
-        route, where = _rows(table, [] if needs_all_rows or None in readers else scans, parameters, binder)
+        route, where = _covering_scan(
+            table, [] if needs_all_rows or None in readers else scans, parameters, binder
+        )
         copies.append(table_fragment(f"copy_{len(copies) + 1}", route, names, where))
     routes, merge = tuple(copy.routes[0] for copy in copies), (sources[0].text,)
     return Plan(
@@ -74,7 +76,7 @@ def _analysed(source: Source, catalog: Catalog) -> Analysis | None:
     return analysis if is_whole else None
 
 
-def _rows(
+def _covering_scan(
     table: Table, scans: Sequence[tuple[Analysis, TableRef]], parameters: Parameters, binder: Binder
 ) -> tuple[TableRoute, str]:
     """Return the shards and WHERE clause that cover all of a query's scans of one table; without scans, all rows."""
@@ -91,7 +93,7 @@ def _rows(
 
 def scan_filter(analysis: Analysis, ref: TableRef, binder: Binder) -> str:
     """Return a scan's filters as one condition without the table alias, or an empty string."""
-    filters = own_filters(analysis, ref, portable_in(analysis, binder))
+    filters = pushable_filters(analysis, ref, condition_translator(analysis, binder))
     text = " AND ".join(f"({one.sql(dialect=DIALECT)})" for one in filters)
     lexemes = significant(text)
     for at in reversed(range(1, len(lexemes) - 3)):
@@ -115,7 +117,7 @@ def _names_used_through_stars(analyses: Sequence[Analysis | None]) -> frozenset[
     A `*` counts as harmless if it only feeds queries that select by name.
     """
     return _union(
-        mentioned_names(one, partial(_passes_on, is_view=at > 0))
+        mentioned_names(one, partial(_is_pass_through_star, is_view=at > 0))
         if one and _reads_by_name(one.root)
         else None
         for at, one in enumerate(analyses)
@@ -134,10 +136,10 @@ def _reads_by_name(root: exp.Expr) -> bool:
     return relations.isdisjoint([*(one.name.lower() for one in root.find_all(exp.Column)), *receivers(root)])
 
 
-def _passes_on(star: exp.Star, *, is_view: bool) -> bool:
+def _is_pass_through_star(star: exp.Star, *, is_view: bool) -> bool:
     """Return whether a star needs no columns, or is the whole select list of a simple CTE, view or subquery."""
     select = star.parent
-    if asks_for_rows(star):
+    if star_needs_no_columns(star):
         return True
     if not isinstance(select, exp.Select) or len(select.expressions) > 1:
         return False

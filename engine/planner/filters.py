@@ -30,15 +30,15 @@ Portable = Callable[[exp.Expr], exp.Expr | None]
 """This converts a condition to a form with the same value on a shard, or returns None if there is none."""
 
 
-def own_filters(analysis: Analysis, ref: TableRef, portable: Portable) -> list[exp.Expr]:
+def pushable_filters(analysis: Analysis, ref: TableRef, portable: Portable) -> list[exp.Expr]:
     """Return the conditions that can be pushed down to the scan of `ref`."""
     scope = ref.scope
     if not isinstance(scope, exp.Select) or is_position_sensitive(ref, scope):
         return []
     found: list[exp.Expr] = []
-    kept = not null_supplying(ref, scope)
+    is_preserved = not null_supplying(ref, scope)
     where = scope.args.get("where")
-    if where is not None and kept:
+    if where is not None and is_preserved:
         found += conjuncts(where.this)
     for join in scope.args.get("joins") or []:
         if join.side.upper() == "FULL" or join.method:
@@ -47,14 +47,14 @@ def own_filters(analysis: Analysis, ref: TableRef, portable: Portable) -> list[e
             holds = join.side.upper() != "RIGHT"
         else:
             inner = not join.side and join.kind.upper() != "ANTI"
-            holds = inner and kept and ref in refs_before(analysis, scope, join)
+            holds = inner and is_preserved and ref in refs_before(analysis, scope, join)
         if holds:
             found += conjuncts(join.args.get("on"))
     filters = []
     for condition in found:
         if (part := _implied(analysis, ref, condition, portable)) is not None:
             filters.append(part)
-        elif _is_about(analysis, ref, condition, _COMPUTED) and (part := portable(condition)):
+        elif _references_only(analysis, ref, condition, _COMPUTED) and (part := portable(condition)):
             tried = exp.Try(this=exp.Coalesce(this=part.copy(), expressions=[exp.false()]))
             filters.append(exp.Coalesce(this=tried, expressions=[exp.true()]))
     return filters
@@ -62,18 +62,22 @@ def own_filters(analysis: Analysis, ref: TableRef, portable: Portable) -> list[e
 
 def _implied(analysis: Analysis, ref: TableRef, condition: exp.Expr, portable: Portable) -> exp.Expr | None:
     """Return the filter that a condition implies for `ref`: `(a.x AND b.x) OR (a.y AND b.y)` gives `a.x OR a.y`."""
-    if _is_about(analysis, ref, condition):
+    if _references_only(analysis, ref, condition):
         return portable(condition)
     if not isinstance(condition, exp.Or):
         return None
     cases = [
-        [sent for part in conjuncts(case) if _is_about(analysis, ref, part) and (sent := portable(part))]
+        [
+            sent
+            for part in conjuncts(case)
+            if _references_only(analysis, ref, part) and (sent := portable(part))
+        ]
         for case in condition.flatten()
     ]
     return exp.or_(*(exp.and_(*parts) for parts in cases)) if all(cases) else None
 
 
-def _is_about(
+def _references_only(
     analysis: Analysis, ref: TableRef, condition: exp.Expr, kinds: tuple[type, ...] = _PLAIN
 ) -> bool:
     """Return whether a condition uses columns of `ref`, and otherwise only constants and operators of `kinds`."""

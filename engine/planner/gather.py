@@ -16,7 +16,7 @@ from ..lazy import dataclass
 from ..parser.lexer import Kind, significant
 from ..types import quote_identifier
 from .analysis import REF, Analysis, TableRef, receivers
-from .filters import Portable, own_filters
+from .filters import Portable, pushable_filters
 from .plan import Fragment, FragmentSlot, Plan, TableRoute, TableSlot
 from .sqlglot_parser import DIALECT
 from .tier import Tier
@@ -60,7 +60,7 @@ def mentioned_names(
     if not isinstance(root, (exp.Select, exp.SetOperation, exp.Pivot, exp.Update, exp.Delete)):
         return None
     for node in root.find_all(exp.Star, exp.Pivot, exp.Join, exp.Anonymous, exp.Columns):
-        if isinstance(node, exp.Star) and not (is_harmless or _means_no_column)(node):
+        if isinstance(node, exp.Star) and not (is_harmless or _needs_no_table_columns)(node):
             return None
         if isinstance(node, exp.Columns) or (isinstance(node, exp.Pivot) and not _names_its_columns(node)):
             return None
@@ -90,10 +90,10 @@ def _names_its_columns(pivot: exp.Pivot) -> bool:
     )
 
 
-def _means_no_column(star: exp.Star) -> bool:
+def _needs_no_table_columns(star: exp.Star) -> bool:
     """Return whether a star needs no columns, or only those of subqueries."""
     around = star.parent
-    return asks_for_rows(star) or (
+    return star_needs_no_columns(star) or (
         isinstance(around, exp.Select)
         and not any(
             REF in table.meta and table.parent_select is around for table in around.find_all(exp.Table)
@@ -101,7 +101,7 @@ def _means_no_column(star: exp.Star) -> bool:
     )
 
 
-def asks_for_rows(star: exp.Star) -> bool:
+def star_needs_no_columns(star: exp.Star) -> bool:
     """Return whether a star is in `count(*)` or `EXISTS (SELECT * FROM …)`, and so needs no columns."""
     around = star.parent
     if not isinstance(around, exp.Select):
@@ -136,20 +136,22 @@ def gather(
     mentioned = mentioned_names(analysis)
     refs = sorted(analysis.refs, key=lambda ref: ref.start)
     number = len(pushed)
-    shields = _needs_optimization_fences(analysis)
+    needs_fences = _needs_optimization_fences(analysis)
     for ref in refs:
         if any(span.start <= ref.start < span.end for span in pushed):
             continue
         number += 1
         name = f"fragment_{number}"
-        start, opening = _opening(analysis.text, ref)
+        start, opening = _replacement_start(analysis.text, ref)
         if opening:  # SUMMARIZE and TABLE use all columns and rows.
             fragment = table_fragment(name, routes[ref], None)
         else:
             where = _where(analysis, ref, portable) if portable else ""
             fragment = table_fragment(name, routes[ref], mentioned, where)
         alias = None if ref.has_alias else ref.node.name
-        pieces = _with_optimization_fence(fragment, alias) if shields else (FragmentSlot(fragment, alias),)
+        pieces = (
+            _with_optimization_fence(fragment, alias) if needs_fences else (FragmentSlot(fragment, alias),)
+        )
         replacements.append(Replacement(start, ref.end, (opening, *pieces)))
     merge: list[str | FragmentSlot] = []
     position = 0
@@ -163,11 +165,13 @@ def gather(
 
 def _where(analysis: Analysis, ref: TableRef, portable: Portable) -> str:
     """Return ` AS alias WHERE …` with the filters that concern one table alone, or "" if there are none."""
-    filters = " AND ".join(f"({one.sql(dialect=DIALECT)})" for one in own_filters(analysis, ref, portable))
+    filters = " AND ".join(
+        f"({one.sql(dialect=DIALECT)})" for one in pushable_filters(analysis, ref, portable)
+    )
     return f" AS {quote_identifier(ref.name)} WHERE {filters}" if filters else ""
 
 
-def _opening(text: str, ref: TableRef) -> tuple[int, str]:
+def _replacement_start(text: str, ref: TableRef) -> tuple[int, str]:
     """Return the offset at which a subquery replaces a table name, and the prefix that it needs: "FROM " or "".
 
     SUMMARIZE and TABLE need the prefix, since they take only a name or a whole query. TABLE is itself replaced.

@@ -66,13 +66,13 @@ def nearest_zone(shards: Sequence[int], readers: Sequence[Reader], turn: int) ->
 
 
 def _assign_greedily(
-    shards: Sequence[int], readers: Sequence[Reader], burden: Callable[[Reader, int], float]
+    shards: Sequence[int], readers: Sequence[Reader], load: Callable[[Reader, int], float]
 ) -> dict[int, Reader]:
-    """Assign each shard to the first reader with the lowest `burden`, given its shard count so far."""
+    """Assign each shard to the first reader with the lowest `load`, given its shard count so far."""
     assigned = dict.fromkeys(readers, 0)
     found = {}
     for shard in shards:
-        found[shard] = min(readers, key=lambda reader: burden(reader, assigned[reader]))
+        found[shard] = min(readers, key=lambda reader: load(reader, assigned[reader]))
         assigned[found[shard]] += 1
     return found
 

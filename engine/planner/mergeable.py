@@ -82,7 +82,7 @@ AGGREGATES = frozenset({*BY_VALUE, *BY_STATE, *_BY_ROWS})
 HOLISTIC = _QUANTILES | {"median", "mad"}
 """These merge by state, but the state contains every input value."""
 
-_WITH_COUNT = _EXTREMES | {"min", "max"}
+_HAS_TOP_N_FORM = _EXTREMES | {"min", "max"}
 """Given an extra argument n, these return the top n values. That form has no exportable state."""
 
 IDEMPOTENT = _EXTREMES | {"min", "max", "bool_and", "bool_or", "bit_and", "bit_or"}
@@ -134,7 +134,7 @@ def plain_call(aggregate: exp.Expr) -> exp.Expr:
     return aggregate
 
 
-def needs_rows(aggregate: exp.Expr) -> str | None:
+def merge_obstacle(aggregate: exp.Expr) -> str | None:
     """Return why an aggregate cannot be merged from partial results, or None if it can."""
     call = plain_call(aggregate)
     name = function_name(call)
@@ -144,7 +144,7 @@ def needs_rows(aggregate: exp.Expr) -> str | None:
         return f"{name} {_BY_ROWS.get(name, 'is not known to be mergeable from parts')}"
     if name != "any_value" and aggregate.find(exp.IgnoreNulls):
         return f"{name} with IGNORE NULLS needs all rows in one place"
-    if has_count(name, len(arguments_of(call))):
+    if is_top_n_form(name, len(arguments_of(call))):
         return f"{name} with a count {_NO_STATE}"
     if name not in IDEMPOTENT and call.find(exp.Distinct):
         return f"{name} with DISTINCT needs all rows in one place"
@@ -153,13 +153,13 @@ def needs_rows(aggregate: exp.Expr) -> str | None:
     return None
 
 
-def has_count(name: str, arguments: int) -> bool:
+def is_top_n_form(name: str, arguments: int) -> bool:
     """Return whether a call is the top-n form of a minimum or maximum, which has one extra argument."""
-    return name in _WITH_COUNT and arguments > (1 if name in ("min", "max") else 2)
+    return name in _HAS_TOP_N_FORM and arguments > (1 if name in ("min", "max") else 2)
 
 
 @dataclass(frozen=True, slots=True)
-class Kinds:
+class AggregateTypes:
     """These are the types of an aggregate's result and of its `type_sensitive_arguments`."""
 
     result: str
@@ -167,7 +167,7 @@ class Kinds:
 
 
 def two_phase_aggregate(
-    aggregate: exp.Expr, others: Sequence[exp.Expr], grouped: bool, kinds: Kinds
+    aggregate: exp.Expr, others: Sequence[exp.Expr], grouped: bool, kinds: AggregateTypes
 ) -> TwoPhaseAggregate:
     """Split a mergeable aggregate into its partial and merge phases.
 
@@ -177,12 +177,16 @@ def two_phase_aggregate(
     name = function_name(call) or ""
     if name in BY_VALUE:
         return TwoPhaseAggregate(
-            (aggregate,), exported=False, merge=f"CAST({BY_VALUE[name]}({{0}}) AS {_verbatim(kinds.result)})"
+            (aggregate,),
+            exported=False,
+            merge=f"CAST({BY_VALUE[name]}({{0}}) AS {_escape_braces(kinds.result)})",
         )
     if name in MEANS and kinds.result == "DOUBLE":
-        merge = average(kinds.arguments[0], divides=not grouped or _shares_its_parts(aggregate, others))
+        merge = average_template(
+            kinds.arguments[0], divides=not grouped or _is_average_decomposed(aggregate, others)
+        )
         if merge is not None:
-            parts = tuple(_same_call(aggregate, function) for function in (exp.Sum, exp.Count))
+            parts = tuple(_with_function(aggregate, function) for function in (exp.Sum, exp.Count))
             return TwoPhaseAggregate(parts, exported=False, merge=merge.format("sum({0})", "sum({1})"))
     return TwoPhaseAggregate(
         (aggregate,),
@@ -205,16 +209,16 @@ def restored_state(name: str, kinds: Sequence[str], arguments: Sequence[str] = (
     elif (
         name in _QUANTILES and len(kinds) == 2 and not (name == "quantile_cont" and kinds[0].startswith("U"))
     ):
-        fraction = _verbatim(arguments[1])
+        fraction = _escape_braces(arguments[1])
         kinds = [kinds[0], "DOUBLE[]" if kinds[1].endswith("[]") else "DOUBLE"]
         constants = f", [NULL, {fraction}]"
     elif name not in _POLYMORPHIC_AGGREGATES:
         return None
-    listed = _verbatim(", ".join(map(quote_string, kinds)))
+    listed = _escape_braces(", ".join(map(quote_string, kinds)))
     return f"to_aggregate_state({{0}}, '{name}', [{listed}]{constants})"
 
 
-def _verbatim(sql: str) -> str:
+def _escape_braces(sql: str) -> str:
     """Escape braces for a template, since ENUM labels and STRUCT fields may contain them."""
     return sql.replace("{", "{{").replace("}", "}}")
 
@@ -232,7 +236,7 @@ def arguments_of(aggregate: exp.Expr) -> list[exp.Expr]:
     return [argument.this if isinstance(argument, exp.Order) else argument for argument in found]
 
 
-def _shares_its_parts(aggregate: exp.Expr, others: Sequence[exp.Expr]) -> bool:
+def _is_average_decomposed(aggregate: exp.Expr, others: Sequence[exp.Expr]) -> bool:
     """Return whether DuckDB rewrites an average as sum / count to save an aggregate, as EXPLAIN (SQL) shows."""
     argument = arguments_of(aggregate)
     for other in others:
@@ -246,7 +250,7 @@ def _shares_its_parts(aggregate: exp.Expr, others: Sequence[exp.Expr]) -> bool:
     return False
 
 
-def average(kind: str, *, divides: bool) -> str | None:
+def average_template(kind: str, *, divides: bool) -> str | None:
     """Return a template that reproduces DuckDB's average from the sum {0} and count {1}, or None.
 
     `divides` means that DuckDB divides the fractional sum even for decimals. Otherwise it divides the unscaled sum,
@@ -261,8 +265,10 @@ def average(kind: str, *, divides: bool) -> str | None:
     return f"CAST({unscaled} AS DOUBLE) / (CAST({{1}} AS DOUBLE) * 1e{decimal[2]})"
 
 
-def _same_call(aggregate: exp.Expr, function: type[exp.Func]) -> exp.Expr:
+def _with_function(aggregate: exp.Expr, function: type[exp.Func]) -> exp.Expr:
     """Replace an average with another function of the same argument and FILTER."""
     if isinstance(aggregate, exp.Filter):
-        return exp.Filter(this=_same_call(aggregate.this, function), expression=aggregate.expression.copy())
+        return exp.Filter(
+            this=_with_function(aggregate.this, function), expression=aggregate.expression.copy()
+        )
     return function(this=arguments_of(aggregate)[0].copy())

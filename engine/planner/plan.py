@@ -46,7 +46,7 @@ class TableSlot:
     table: Table
 
 
-class MoveKind(StrEnum):
+class ExchangeKind(StrEnum):
     """These are the kinds of exchange."""
 
     BROADCAST = "broadcast"
@@ -63,11 +63,11 @@ class MoveKind(StrEnum):
     @property
     def copies(self) -> bool:
         """Return whether every destination gets every row."""
-        return self in (MoveKind.BROADCAST, MoveKind.KEYS)
+        return self in (ExchangeKind.BROADCAST, ExchangeKind.KEYS)
 
 
 @dataclass(frozen=True, slots=True)
-class Move:
+class PlannedExchange:
     """This exchange delivers the rows of `source` to another fragment before that runs.
 
     - `name` labels the relation in EXPLAIN, and `destinations` are the consuming fragment's shards.
@@ -77,7 +77,7 @@ class Move:
     """
 
     name: str
-    kind: MoveKind
+    kind: ExchangeKind
     source: Fragment
     destinations: tuple[int, ...]
     number_sql: str | None
@@ -89,39 +89,41 @@ class Move:
     def describe(self) -> str:
         """Return an EXPLAIN line with the exchange's source, destinations, size and reason."""
         what = ", ".join(dict.fromkeys(route.name for route in self.source.routes)) or self.source.name
-        if self.kind is MoveKind.MATERIALIZE:
-            return f"{self.name}: {self.kind} of {what} on {_numbers(self.destinations)} ({self.reason})"
+        if self.kind is ExchangeKind.MATERIALIZE:
+            return (
+                f"{self.name}: {self.kind} of {what} on {_format_shards(self.destinations)} ({self.reason})"
+            )
         where = {
-            MoveKind.BROADCAST: "to each of",
-            MoveKind.REPARTITION: "each row to one of",
-            MoveKind.GATHER: "to",
-            MoveKind.KEYS: "distinct join keys to each of",
+            ExchangeKind.BROADCAST: "to each of",
+            ExchangeKind.REPARTITION: "each row to one of",
+            ExchangeKind.GATHER: "to",
+            ExchangeKind.KEYS: "distinct join keys to each of",
         }[self.kind]
         return (
-            f"{self.name}: {self.kind} of {what} from {_numbers(self.source.shards)}, {where} "
-            f"{_numbers(self.destinations)}; about {self.rows} rows, {self.bytes} bytes ({self.reason})"
+            f"{self.name}: {self.kind} of {what} from {_format_shards(self.source.shards)}, {where} "
+            f"{_format_shards(self.destinations)}; about {self.rows} rows, {self.bytes} bytes ({self.reason})"
         )
 
 
-def _numbers(shards: Sequence[int]) -> str:
+def _format_shards(shards: Sequence[int]) -> str:
     """Format shard numbers as `shard 1` or `shards 1, 2`."""
     listed = ", ".join(map(str, shards))
     return f"shard {listed}" if len(shards) == 1 else f"shards {listed}"
 
 
 @dataclass(frozen=True, slots=True)
-class MoveSlot:
+class ExchangeSlot:
     """This placeholder in a fragment's SQL stands for an exchange's output."""
 
-    move: Move
+    move: PlannedExchange
 
 
 @dataclass(frozen=True, slots=True)
-class PlaceSlot:
+class ShardNumberSlot:
     """This placeholder in a fragment's SQL stands for the number of the executing shard."""
 
 
-Piece = str | TableSlot | MoveSlot | PlaceSlot
+Piece = str | TableSlot | ExchangeSlot | ShardNumberSlot
 """A fragment's SQL is a sequence of text and placeholders."""
 
 
@@ -149,7 +151,7 @@ class Fragment:
     def sql(
         self,
         name_of: Callable[[Table], str],
-        moved: Callable[[Move], str] = lambda move: move.name,
+        moved: Callable[[PlannedExchange], str] = lambda move: move.name,
         shard: int | None = None,
     ) -> str:
         """Render the SQL, naming tables with `name_of` and exchange outputs with `moved`."""
@@ -157,15 +159,15 @@ class Fragment:
         for piece in self.pieces:
             if isinstance(piece, TableSlot):
                 parts.append(name_of(piece.table))
-            elif isinstance(piece, PlaceSlot):
+            elif isinstance(piece, ShardNumberSlot):
                 parts.append("this_shard" if shard is None else str(shard))
             else:
                 parts.append(piece if isinstance(piece, str) else moved(piece.move))
         return "".join(parts)
 
-    def moves(self) -> tuple[Move, ...]:
+    def moves(self) -> tuple[PlannedExchange, ...]:
         """Return the distinct exchanges that this fragment reads, in text order."""
-        found = {piece.move.name: piece.move for piece in self.pieces if isinstance(piece, MoveSlot)}
+        found = {piece.move.name: piece.move for piece in self.pieces if isinstance(piece, ExchangeSlot)}
         return tuple(found.values())
 
     def collates(self) -> bool:
@@ -236,7 +238,7 @@ class Plan:
     @property
     def moved_bytes(self) -> int:
         """Return the estimated bytes transferred between shards."""
-        return sum(move.bytes for move in self.moves())
+        return sum(exchange.bytes for exchange in self.moves())
 
     @property
     def estimated_bytes(self) -> int:
@@ -250,15 +252,15 @@ class Plan:
         }
         return (*found.values(), *self.copies)
 
-    def moves(self) -> list[Move]:
+    def moves(self) -> list[PlannedExchange]:
         """Return all distinct exchanges, each after those that its source reads."""
-        found: dict[str, Move] = {}
+        found: dict[str, PlannedExchange] = {}
 
         def visit(fragment: Fragment) -> None:
-            for move in fragment.moves():
-                if move.name not in found:
-                    visit(move.source)
-                    found[move.name] = move
+            for exchange in fragment.moves():
+                if exchange.name not in found:
+                    visit(exchange.source)
+                    found[exchange.name] = exchange
 
         for fragment in self.fragments():
             visit(fragment)
@@ -266,7 +268,7 @@ class Plan:
 
     def all_fragments(self) -> list[Fragment]:
         """Return the merge SQL's fragments, followed by the sources of all exchanges."""
-        return [*self.fragments(), *(move.source for move in self.moves())]
+        return [*self.fragments(), *(exchange.source for exchange in self.moves())]
 
     def places(self) -> set[int]:
         """Return the numbers of the database shards, or replication groups, that run any of the plan's fragments."""

@@ -31,7 +31,7 @@ from .fallback import Sources, plan_fallback
 from .gather import gather, over_views
 from .mergeable import merge_functions_shadowed
 from .plan import Plan, TableRoute
-from .portability import portable_in
+from .portability import condition_translator
 from .pruning import prune, prune_by_key
 from .query import Query
 from .rewrite.rules import rewrite
@@ -40,10 +40,10 @@ from .split import split
 from .statistics import Statistics
 from .subquery_pushdown import push_subqueries
 from .tier import Tier
-from .unique_keys import named_key
+from .unique_keys import matched_unique_key
 
 if TYPE_CHECKING:
-    from .distributed.environment import Exchanges
+    from .distributed.environment import ExchangeContext
 
 _SYSTEM = re.compile(r"\bduckraft\s*\.", re.IGNORECASE)
 
@@ -60,7 +60,7 @@ class Shards:
     """Without statistics, only shard keys prune shards."""
     copies_rows: bool = False
     """Rows are copied to the gateway, so as few as possible should leave a shard."""
-    exchanges: Exchanges | None = None
+    exchanges: ExchangeContext | None = None
     """Without exchanges, no row moves between shards."""
     remote_sources: Callable[[], Sources] | None = None
     """This is set if the shards are replication groups, whose rows the gateway's views do not have."""
@@ -148,7 +148,7 @@ class _Planner:
             return None
         query = self._query = self._with_routes(analysis)
         may_route = Tier.ROUTE in shards.allow and _may_route(analysis)
-        if may_route and (plan := _routed(_rows_read(query), self._version)) is not None:
+        if may_route and (plan := _routed(_required_routes(query), self._version)) is not None:
             self._shape = RoutedShape(tuple(self._routers[0].values()), self._version)
             return plan
         query = self._query = _pruned(query, self._parameters, shards.statistics)
@@ -193,7 +193,7 @@ class _Planner:
     def exchange(self) -> Plan | None:
         """Return a plan with shuffles and broadcasts, made from DuckDB's bound plan, or None if that does not apply."""
         exchanges = self._shards.exchanges
-        if exchanges is None or not (self._is_remote or self._joins_streams()):
+        if exchanges is None or not (self._is_remote or self._may_benefit_from_shuffle()):
             return None
         from .distributed.operators import UnsupportedError  # Imported lazily: attached shards never need it.
         from .distributed.planner import plan_bound
@@ -214,7 +214,7 @@ class _Planner:
             return over_views(self._text, self._version, self._reason)
         analysis = query.analysis
         pushed = push_subqueries(query, binder) if self._may_push else ()
-        portable = portable_in(analysis, binder) if query.copies_rows else None
+        portable = condition_translator(analysis, binder) if query.copies_rows else None
         plan = gather(analysis, query.routes, self._version, self._reason, pushed, portable)
         if _has_derived_column_names(analysis) and (columns := binder.describe(analysis.text)) is not None:
             return replace(plan, names=tuple(column.name for column in columns))
@@ -241,7 +241,7 @@ class _Planner:
         )
         return Query(analysis, conditions, routes, copies_rows)
 
-    def _joins_streams(self) -> bool:
+    def _may_benefit_from_shuffle(self) -> bool:
         """Return whether a shuffle may pay off, because several sharded tables would stream to the gateway."""
         query = self._query
         if query is None or not self._may_push or not query.copies_rows or query.analysis.others:
@@ -249,7 +249,7 @@ class _Planner:
         return sum(not ref.table.is_reference for ref in query.analysis.refs) > 1
 
 
-def _rows_read(query: Query) -> dict[TableRef, TableRoute]:
+def _required_routes(query: Query) -> dict[TableRef, TableRoute]:
     """Return the shards to read for each table of a query, which are none for DESCRIBE.
 
     Any one shard can answer DESCRIBE, since it knows the keys and defaults of the columns.
@@ -275,7 +275,7 @@ def _pruned(query: Query, parameters: Parameters, statistics: Statistics | None)
 
 def _may_route(analysis: Analysis) -> bool:
     """Return whether a statement means the same on a shard as on the gateway."""
-    return not analysis.others and not analysis.uses_row_numbers() and not analysis.exposes_database_name()
+    return not analysis.others and not analysis.uses_rowid() and not analysis.exposes_database_name()
 
 
 def _routed(routes: dict[TableRef, TableRoute], version: int) -> Plan | None:
@@ -291,7 +291,7 @@ def _by_unique_key(
 ) -> RoutedShape | None:
     """Return a cacheable routing rule for a single-table lookup by a unique key and not the shard key, or None."""
     ref, router = next(iter(by_ref.items()))
-    named = named_key(ref.table, conditions.comparisons[ref]) if len(by_ref) == 1 else None
+    named = matched_unique_key(ref.table, conditions.comparisons[ref]) if len(by_ref) == 1 else None
     if named is None or router.comparisons:
         return None
     return RoutedShape((replace(router, comparisons=named[1]),), version, named[0])

@@ -15,7 +15,7 @@ from .rewrite.names import is_repeatable
 from .sqlglot_parser import DIALECT, condition_span
 
 
-def portable_in(analysis: Analysis, binder: Binder) -> Portable:
+def condition_translator(analysis: Analysis, binder: Binder) -> Portable:
     """Return a function that gives a statement's condition in a form that is safe to run on a shard, or None."""
     is_faithful = binder.same_meaning(analysis.text, analysis.root.sql(dialect=DIALECT))
     return partial(_portable, analysis.text, binder, is_faithful)

@@ -20,7 +20,7 @@ from ..types import Parameters
 from .comparison import Comparison
 from .plan import TableRoute
 from .statistics import Bounds, ShardBounds, Statistics
-from .unique_keys import named_key, named_values
+from .unique_keys import lookup_values, matched_unique_key
 
 MIN_SHARDS_TO_REPLAN = 16
 """With fewer shards than this, parameter values are not used for pruning.
@@ -46,20 +46,20 @@ def prune(
     if not any(bounds is None or _has_rows(bounds) for bounds in known):
         # Do not prune an empty table: nothing is gained, and it gets the same plan as when populated.
         return route
-    left_out = {
+    pruned = {
         shard: bounds
         for shard in route.shards
         if (bounds := known[shard]) is not None and not _can_match(bounds, wanted, kinds)
     }
     provisional = by_value or any(known[shard] is None for shard in route.shards)
-    if not left_out:
+    if not pruned:
         return replace(route, provisional=provisional)
     texts = dict.fromkeys(one.text for one in used if one.column.lower() in wanted)
     return replace(
         route,
-        shards=tuple(shard for shard in route.shards if shard not in left_out),
-        reason=f"{route.reason}; statistics rule out {_count(len(left_out))}: {' and '.join(texts)}",
-        left_out=tuple((bounds.number, bounds.changes) for bounds in left_out.values()),
+        shards=tuple(shard for shard in route.shards if shard not in pruned),
+        reason=f"{route.reason}; statistics rule out {_format_shard_count(len(pruned))}: {' and '.join(texts)}",
+        left_out=tuple((bounds.number, bounds.changes) for bounds in pruned.values()),
         provisional=provisional,
     )
 
@@ -76,22 +76,22 @@ def prune_by_key(
 
     `is_alone` means that the statement reads no other table, so its next execution needs no planning.
     """
-    named = named_key(route.table, comparisons) if len(route.shards) > 1 else None
-    values = None if named is None else named_values(named[1], parameters)
+    named = matched_unique_key(route.table, comparisons) if len(route.shards) > 1 else None
+    values = None if named is None else lookup_values(named[1], parameters)
     if named is None or values is None:
         return route
     by_value = any(constant.parameter is not None for one, _, _ in named[1] for constant in one.constants)
     if by_value and len(route.shards) < MIN_SHARDS_TO_REPLAN and not (is_alone and len(values) == 1):
         return route
     lacking = statistics.lacking(route.table, named[0], values)
-    left_out = [shard for shard in route.shards if shard in lacking]
-    if not left_out:
+    pruned = [shard for shard in route.shards if shard in lacking]
+    if not pruned:
         return route
     return replace(
         route,
         shards=tuple(shard for shard in route.shards if shard not in lacking),
         reason=f"the unique key {named[0].name}: {' and '.join(one.text for one, _, _ in named[1])}",
-        left_out=tuple((route.table.placements[shard], lacking[shard]) for shard in left_out),
+        left_out=tuple((route.table.placements[shard], lacking[shard]) for shard in pruned),
         provisional=by_value,
     )
 
@@ -114,7 +114,7 @@ def _restrictions(
     return found
 
 
-def _count(shards: int) -> str:
+def _format_shard_count(shards: int) -> str:
     """Format a number of shards as `1 shard` or `3 shards`."""
     return "1 shard" if shards == 1 else f"{shards} shards"
 

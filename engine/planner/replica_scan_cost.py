@@ -15,19 +15,19 @@ from .tier import Tier
 if TYPE_CHECKING:
     from .plan import Plan  # A session that reads no tables never imports this.
 
-LEAST_BYTES = 1 << 30
+MIN_BYTES_PER_THREAD = 1 << 30
 """A query must read this much per local thread, about 0.4 s of work, before other nodes help."""
 
 BytesOf = Callable[[Table, int], int]
 """This estimates the uncompressed bytes in one shard of a table."""
 
 
-def why_small(read: int, threads: int = 1) -> str | None:
+def small_scan_reason(read: int, threads: int = 1) -> str | None:
     """Return why a scan is too small to share with other nodes, or None if it is large enough.
 
     `read` comes from `bytes_read`, and `threads` is a lower bound on the node's threads.
     """
-    if read >= LEAST_BYTES * threads:
+    if read >= MIN_BYTES_PER_THREAD * threads:
         return None
     return f"it reads about {read >> 20} MB, too little to benefit from other nodes"
 

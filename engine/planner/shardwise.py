@@ -35,7 +35,7 @@ def shardwise(text: str, parameters: Parameters, catalog: Catalog, binder: Binde
         return "the query is too deeply nested"
     if isinstance(block, str):
         return block
-    if (why := _why_merged(block, binder)) is not None:
+    if (why := _merge_reason(block, binder)) is not None:
         return why
     table = next(ref.table for ref in block.own_refs if not ref.table.is_reference)
     return {shard: table.placements[shard] for shard in block.shards}
@@ -53,7 +53,7 @@ def _block(text: str, parameters: Parameters, catalog: Catalog, binder: Binder) 
         return f"it reads relations that are not tables of the database: {', '.join(dict.fromkeys(analysis.others))}"
     if not analysis.refs:
         return "it reads no table"
-    if analysis.uses_row_numbers() or analysis.exposes_database_name():
+    if analysis.uses_rowid() or analysis.exposes_database_name():
         return "it uses values that differ between shards"
     if not binder.same_meaning(text, analysis.root.sql(dialect=DIALECT)):
         return "the query could not be parsed reliably"
@@ -81,7 +81,7 @@ def _only_source(select: exp.Expr, binder: Binder) -> exp.Expr | None:
     return None if function_pushdown_obstacle(select, binder) else source.this
 
 
-def _why_merged(block: Block, binder: Binder) -> str | None:
+def _merge_reason(block: Block, binder: Binder) -> str | None:
     """Return why the per-shard results need a merge, or None if they do not."""
     for part, words in _NEED_ALL_ROWS.items():
         if block.select.args.get(part) is not None:

@@ -14,11 +14,11 @@ from ..lazy import dataclass
 from ..parser.fingerprint import number_parameters
 from ..parser.sort_keys import SortColumn, SortKey, is_sortable
 from .analysis import analyse, conjuncts
-from .rewrite.names import owner
+from .rewrite.names import owning_table
 
 _EQUALITIES = (exp.EQ, exp.NullSafeEQ, exp.In)
 _RANGES = (exp.LT, exp.LTE, exp.GT, exp.GTE, exp.Between)
-_MOST_COLUMNS = 3
+_MAX_COLUMNS = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +47,11 @@ def filters_in(sql: str, catalog: Catalog) -> Iterator[Filter]:
         equal, ranged = set[str](), set[str]()
         for condition in conjuncts(where.this):
             column = _compared_column(condition)
-            if column and owner(analysis, ref.scope, column) is ref and column.name.lower() in sortable:
+            if (
+                column
+                and owning_table(analysis, ref.scope, column) is ref
+                and column.name.lower() in sortable
+            ):
                 (equal if isinstance(condition, _EQUALITIES) else ranged).add(sortable[column.name.lower()])
         if (equal or ranged) and not _is_unique(ref.table, equal):
             yield Filter(ref.table.key, frozenset(equal), frozenset(ranged - equal))
@@ -59,7 +63,7 @@ def suggested_key(weights: Mapping[Filter, float]) -> SortKey:
     A column helps only the filters that fix all columns before it, so an equality counts twice as much as a range.
     """
     names: list[str] = []
-    while len(names) < _MOST_COLUMNS:
+    while len(names) < _MAX_COLUMNS:
         scores = defaultdict[str, float](float)
         for one, weight in weights.items():
             for name in (one.equal | one.ranged).difference(names) if one.equal.issuperset(names) else ():

@@ -21,28 +21,34 @@ from sqlglot import exp
 
 from ..lazy import dataclass
 from ..types import Column, quote_identifier
-from .aggregate import Grouping, anchor_grouped_by_shard_key, counted_in, grouping_of, not_mergeable
+from .aggregate import (
+    Grouping,
+    anchor_grouped_by_shard_key,
+    cardinality_source,
+    grouping_of,
+    unmergeable_reason,
+)
 from .analysis import TableRef
 from .binder import Binder
 from .block import Block, as_block, render
-from .mergeable import Kinds, TwoPhaseAggregate, two_phase_aggregate, type_sensitive_arguments
+from .mergeable import AggregateTypes, TwoPhaseAggregate, two_phase_aggregate, type_sensitive_arguments
 from .plan import Fragment, FragmentSlot, Piece, Plan
 from .query import Query
 from .sqlglot_parser import DIALECT
 from .tier import Tier
 
-MOST_GROUPS = 4096
+MAX_GROUPS = 4096
 """Above this many groups, two-phase aggregation costs more than it saves.
 
 On TPC-H's lineitem, split takes 0.86 times as long as gather for 4 groups, 1.03 for 2,500, and 1.26 for 10,000.
 """
 
-MOST_REPEATED_ROWS = 4096
+MAX_REPEATED_ROWS = 4096
 """Pushdown may be skipped if the shards would redundantly process more reference table rows than this.
 
 On star joins with a calendar over four shards, split takes 1.2 to 2.3 times as long as gather.
 """
-_ROWS_TO_A_REPEATED = 100
+_REPEATED_ROW_WEIGHT = 100
 
 _ALIAS = "merged"
 """This is the fragment's alias in its block's merge SQL."""
@@ -116,10 +122,10 @@ class Shape(Enum):
     ALL_ROWS = "all rows"
 
 
-def _reason(shape: Shape, apart_by: TableRef | None) -> str:
+def _reason(shape: Shape, grouped_table: TableRef | None) -> str:
     """Return EXPLAIN's explanation of the work that each shard does for a pushed-down SELECT."""
-    if shape is Shape.GROUPS_APART and apart_by is not None:
-        return f"grouped by the shard key of {apart_by.name}: no group spans shards"
+    if shape is Shape.GROUPS_APART and grouped_table is not None:
+        return f"grouped by the shard key of {grouped_table.name}: no group spans shards"
     if shape is Shape.PARTIAL_AGGREGATES:
         return "each shard computes partial aggregates, which are then merged"
     if shape is Shape.ALL_ROWS:
@@ -138,7 +144,7 @@ def _shape_of(block: Block, grouping: Grouping, *, copies_rows: bool) -> Shape |
             return Shape.GROUPS_APART
         if distinct is not None:
             return "DISTINCT of aggregates is merged at the gateway"
-        return not_mergeable(grouping) or Shape.PARTIAL_AGGREGATES
+        return unmergeable_reason(grouping) or Shape.PARTIAL_AGGREGATES
     if select.args.get("having") is not None:
         return "HAVING without aggregates treats all rows as one group"
     if distinct is not None:
@@ -159,7 +165,7 @@ def _push_partial_aggregates(
 ) -> Pushed | str:
     """Return the SQL for partial aggregation on each shard and for merging it at the gateway, or why that fails."""
     select = block.select
-    steps = _two_steps(block, grouping, binder)
+    steps = _two_phase_aggregates(block, grouping, binder)
     if steps is None:
         return "the types of the aggregates cannot be determined"
     key, value = _unused_prefix("g", select), _unused_prefix("a", select)
@@ -188,7 +194,7 @@ def _push_partial_aggregates(
     if grouping.groups:
         # Group by position, because a name would resolve to a table column first.
         text_of.append(f" GROUP BY {', '.join(map(str, range(1, len(grouping.groups) + 1)))}")
-    merge = _merge_of_parts(select, grouping, names, columns)
+    merge = _final_aggregate_sql(select, grouping, names, columns)
     return merge if isinstance(merge, str) else (tuple(text_of), *merge, tuple(states.items()))
 
 
@@ -200,8 +206,8 @@ def _repeats_reference_work(block: Block, binder: Binder) -> bool:
     sharded = [count for ref, count in rows.items() if not ref.table.is_reference]
     repeated = (sum(rows.values()) - sum(sharded)) * (len(block.shards) - 1)
     # Only a join between sharded tables is faster shard by shard.
-    return repeated > MOST_REPEATED_ROWS and (
-        len(sharded) == 1 or repeated * _ROWS_TO_A_REPEATED > sum(sharded)
+    return repeated > MAX_REPEATED_ROWS and (
+        len(sharded) == 1 or repeated * _REPEATED_ROW_WEIGHT > sum(sharded)
     )
 
 
@@ -212,9 +218,9 @@ def _has_many_groups(block: Block, grouping: Grouping, binder: Binder) -> bool:
     groups = ", ".join(group.sql(dialect=DIALECT) for group in grouping.groups)
     rows = binder.estimated_rows(
         f"SELECT 1{_source(block.select).sql(dialect=DIALECT)[8:]} GROUP BY {groups}",
-        counted_in(block.select, grouping),
+        cardinality_source(block.select, grouping),
     )
-    return rows is not None and rows > MOST_GROUPS
+    return rows is not None and rows > MAX_GROUPS
 
 
 def _source(select: exp.Select) -> exp.Select:
@@ -234,7 +240,7 @@ def _select_of(parts: Mapping[str, exp.Expr | Sequence[exp.Expr] | None]) -> exp
     )
 
 
-def _two_steps(block: Block, grouping: Grouping, binder: Binder) -> list[TwoPhaseAggregate] | None:
+def _two_phase_aggregates(block: Block, grouping: Grouping, binder: Binder) -> list[TwoPhaseAggregate] | None:
     """Return the two phases of each aggregate, or None if DuckDB cannot determine their types."""
     arguments = [type_sensitive_arguments(aggregate) for aggregate in grouping.aggregates]
     listed = [aggregate.sql(dialect=DIALECT) for aggregate in grouping.aggregates]
@@ -249,12 +255,14 @@ def _two_steps(block: Block, grouping: Grouping, binder: Binder) -> list[TwoPhas
     results = [next(kinds) for _ in grouping.aggregates]
     others, grouped = grouping.aggregates, bool(grouping.groups)
     return [
-        two_phase_aggregate(aggregate, others, grouped, Kinds(result, tuple(next(kinds) for _ in given)))
+        two_phase_aggregate(
+            aggregate, others, grouped, AggregateTypes(result, tuple(next(kinds) for _ in given))
+        )
         for aggregate, result, given in zip(grouping.aggregates, results, arguments, strict=True)
     ]
 
 
-def _merge_of_parts(
+def _final_aggregate_sql(
     select: exp.Select,
     grouping: Grouping,
     names: dict[exp.Expr, exp.Expr],
@@ -385,7 +393,7 @@ def _order_keys(
         if isinstance(key, exp.Column) and key.name.lower() == "all" and not key.table:
             return None
         number = _result_column(select, key)
-        if number is None and _aliases_in(key, select):
+        if number is None and _uses_output_alias(key, select):
             return None
         keys.append((key if number is None else number, item))
     return keys
@@ -401,7 +409,7 @@ def _result_column(select: exp.Select, key: exp.Expr) -> int | None:
     return next((number for number, projection in projections if projection.unalias() == key), None)
 
 
-def _aliases_in(node: exp.Expr, select: exp.Select) -> bool:
+def _uses_output_alias(node: exp.Expr, select: exp.Select) -> bool:
     """Return whether an expression uses a name that is also an output alias, and so is ambiguous."""
     aliases = {item.alias.lower() for item in select.expressions if isinstance(item, exp.Alias)}
     return any(not column.table and column.name.lower() in aliases for column in node.find_all(exp.Column))
@@ -448,7 +456,7 @@ def _renamed(node: exp.Expr, names: dict[exp.Expr, exp.Expr]) -> exp.Expr:
 
 def _renamed_having(having: exp.Expr, select: exp.Select, names: dict[exp.Expr, exp.Expr]) -> exp.Expr | None:
     """Rewrite HAVING to use the merged partial aggregates and keys, or return None if it uses an output alias."""
-    return None if _aliases_in(having, select) else _renamed(having, names)
+    return None if _uses_output_alias(having, select) else _renamed(having, names)
 
 
 def _renamed_order(order: exp.Expr, select: exp.Select, names: dict[exp.Expr, exp.Expr]) -> exp.Expr | None:
@@ -460,7 +468,7 @@ def _renamed_order(order: exp.Expr, select: exp.Select, names: dict[exp.Expr, ex
         number = _result_column(select, item.this)
         if number is not None:
             item.set("this", exp.Literal.number(number))
-        elif _aliases_in(item.this, select):
+        elif _uses_output_alias(item.this, select):
             return None
         else:
             item.set("this", _renamed(item.this, names))

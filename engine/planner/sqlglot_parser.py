@@ -24,9 +24,9 @@ logging.getLogger("sqlglot").setLevel(logging.ERROR)
 
 _SHORT_TEXT = 100
 """A text of at most this many characters cannot be expensive to parse."""
-_MOST_OPEN = 100
+_MAX_NESTING = 100
 """Parentheses, brackets and braces may nest this deep."""
-_MOST_REPEATED = 10_000
+_MAX_REVISITED_LEXEMES = 10_000
 """sqlglot may revisit this many lexemes for subscripts and dot calls, at about 10 microseconds each."""
 
 
@@ -35,7 +35,7 @@ _CLOSING = frozenset({")", "]", "}", "END"})
 _BEFORE_CONDITION = frozenset({"WHERE", "ON", "AND", "OR", "("})
 _BEGINS_JOIN = frozenset({"JOIN", "INNER", "LEFT", "CROSS", "SEMI", "ANTI"})
 _AFTER_CONDITION = ENDS_CLAUSE | _BEGINS_JOIN | {"AND", "OR", ")", ",", ";", "SELECT"}
-_MOST_BOUNDARIES = 6
+_MAX_BOUNDARIES = 6
 """This many candidate starts, and as many ends, are tried for a condition."""
 
 
@@ -74,7 +74,7 @@ def condition_span(text: str, condition: exp.Expr) -> tuple[int, int] | None:
         one.end for one in reversed(lexemes) if one.end <= first and one.text.upper() in _BEFORE_CONDITION
     ]
     ends = [one.start for one in lexemes if one.start > last and one.text.upper() in _AFTER_CONDITION]
-    spans = product(starts[:_MOST_BOUNDARIES], [*ends, len(text)][:_MOST_BOUNDARIES])
+    spans = product(starts[:_MAX_BOUNDARIES], [*ends, len(text)][:_MAX_BOUNDARIES])
     wanted = exp.Paren(this=condition.copy())
     return next(((start, end) for start, end in spans if parse(f"({text[start:end]}\n)") == wanted), None)
 
@@ -104,7 +104,7 @@ def _is_costly(lexemes: list[Lexeme]) -> bool:
             begin = begin if mark == "." else at + 1
         elif before[1] != ".":
             begin = at
-        if len(opened) > _MOST_OPEN or repeated > _MOST_REPEATED:
+        if len(opened) > _MAX_NESTING or repeated > _MAX_REVISITED_LEXEMES:
             return True
         before = [before[1], mark]
     return False

@@ -29,7 +29,7 @@ def target_ref(analysis: Analysis) -> TableRef | None:
     return next((ref for ref in analysis.refs if ref.node is analysis.root.this), None)
 
 
-def needed_rows(
+def semi_join_filters(
     analysis: Analysis, catalog: Catalog, binder: Binder, hidden: Collection[str]
 ) -> dict[TableRef, str]:
     """Map each table of an UPDATE or DELETE to an SQL condition that keeps all rows that can affect the write.
@@ -43,7 +43,7 @@ def needed_rows(
     for source in sources:  # The list grows, by each table at most once.
         for ref in (one for one in refs if one not in sources and one.table.is_distributed):
             for column, other in _equalities(analysis, source, ref):
-                condition = _occurs_in(source, needed[source], column, other)
+                condition = _semi_join_sql(source, needed[source], column, other)
                 # DuckDB casts between more types for `=` than for IN.
                 if binder.describe(f"SELECT 1 FROM {_relation(ref)} WHERE {condition}") is None:
                     continue
@@ -65,11 +65,11 @@ def member_condition(
         return None
     for condition in _where(analysis.root):
         query = condition.args.get("query")
-        if isinstance(condition, exp.In) and query is not None and _is_of(condition.this, target):
+        if isinstance(condition, exp.In) and query is not None and _is_column_of(condition.this, target):
             places = [name.meta.get("start", -1) for name in query.find_all(exp.Identifier)]
             if places and all(start <= place < end for place in places):
                 rows = _own_filter(analysis, target, catalog, binder)
-                return _occurs_in(target, rows, column, condition.this)
+                return _semi_join_sql(target, rows, column, condition.this)
     return None
 
 
@@ -96,7 +96,7 @@ def _relation(ref: TableRef) -> str:
     return f"{schema}.{table} AS {alias}"
 
 
-def _occurs_in(source: TableRef, rows: str, column: str, value: exp.Expr) -> str:
+def _semi_join_sql(source: TableRef, rows: str, column: str, value: exp.Expr) -> str:
     """Return the condition that `column` equals `value` in some row of `source` that satisfies `rows`."""
     text = value.sql(dialect=DIALECT)
     if not isinstance(value, exp.Column):
@@ -128,11 +128,12 @@ def _equalities(analysis: Analysis, source: TableRef, ref: TableRef) -> Iterator
         for own, other in (sides, sides[::-1]) if isinstance(condition, exp.EQ) else ():
             columns = list(other.find_all(exp.Column))
             if (
-                _is_of(own, ref)
+                _is_column_of(own, ref)
                 and columns
                 and all(isinstance(node, _ARITHMETIC) for node in other.walk())
                 and all(
-                    _is_of(one, source) and (one.table or one.name).lower() not in hidden for one in columns
+                    _is_column_of(one, source) and (one.table or one.name).lower() not in hidden
+                    for one in columns
                 )
             ):
                 yield own.name, other
@@ -160,7 +161,7 @@ def _where(scope: exp.Expr) -> list[exp.Expr]:
     return conjuncts(where and where.this)
 
 
-def _is_of(node: exp.Expr, ref: TableRef) -> bool:
+def _is_column_of(node: exp.Expr, ref: TableRef) -> bool:
     """Return whether a node is a column of the referenced table, unqualified or qualified by its alias."""
     return (
         isinstance(node, exp.Column)

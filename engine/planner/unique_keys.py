@@ -15,13 +15,13 @@ from ..sharding.strategy import OneOf
 from ..types import Parameters
 from .comparison import Comparison, Operator
 
-MOST_VALUES = 64
+MAX_LOOKUP_VALUES = 64
 
 ColumnComparison = tuple[Comparison, str, str]
 """This is a comparison with its column's name and type."""
 
 
-def named_key(
+def matched_unique_key(
     table: Table, comparisons: Sequence[Comparison]
 ) -> tuple[UniqueKey, tuple[ColumnComparison, ...]] | None:
     """Return a unique key without the shard key whose columns are all fixed by `=` or IN, and those comparisons.
@@ -38,7 +38,7 @@ def named_key(
     return None
 
 
-def named_values(
+def lookup_values(
     comparisons: Sequence[ColumnComparison], parameters: Parameters, literals: Sequence[str] | None = None
 ) -> list[tuple[Any, ...]] | None:
     """Return every key tuple that `=` and IN comparisons on a unique key allow, or None if uncertain or too many."""
@@ -48,4 +48,4 @@ def named_values(
         if not isinstance(predicate, OneOf):
             return None
         columns.append(predicate.values)
-    return list(product(*columns)) if prod(map(len, columns)) <= MOST_VALUES else None
+    return list(product(*columns)) if prod(map(len, columns)) <= MAX_LOOKUP_VALUES else None

@@ -91,7 +91,7 @@ class PostgresClient(Protocol):
         """Return a context manager that runs its block in the open transaction, or else in a new one."""
         ...
 
-    def tell(self, notice: Notice) -> None:
+    def add_notice(self, notice: Notice) -> None:
         """Queue a notice or warning to be sent to the client."""
         ...
 

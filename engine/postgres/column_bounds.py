@@ -17,18 +17,18 @@ from typing import Any
 
 from ..errors import DataError, Error
 from ..lazy import dataclass
-from ..parser.declared_types import DECIMALS, DIGITS, NUMERIC, digits_of
+from ..parser.declared_types import DEFAULT_SCALE, MAX_PRECISION, NUMERIC, digits_of
 from ..types import Column, quote_string
 
 _LENGTH = re.compile(r"(varchar|bpchar)\((\d+)\)")
 _ELEMENT = re.compile(r'"((?:[^"\\]|\\.)*)"|([^{},"]+)')
 """This matches one element in PostgreSQL's text format for arrays."""
 _NAMES = {"varchar": "character varying", "bpchar": "character"}
-_REFUSED = re.compile(
+_GUARD_ERROR = re.compile(
     r"""^Could not convert string ['"]column (.*) does not fit (numeric|(\w+)\((\d+)\)): (.*)['"] to""",
     re.DOTALL,
 )
-_SHOWN = 100
+_MAX_SHOWN_CHARS = 100
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +66,7 @@ class Bound:
         except InvalidOperation:
             return True
         whole, decimals = digits_of(number)
-        if not number.is_finite() or decimals > DECIMALS or whole > DIGITS - DECIMALS:
+        if not number.is_finite() or decimals > DEFAULT_SCALE or whole > MAX_PRECISION - DEFAULT_SCALE:
             raise self.refusal(str(value))
         return True
 
@@ -83,15 +83,15 @@ class Bound:
         value = f"({expression})"
         text = f"CAST({value} AS VARCHAR)"
         if self.length:
-            failing = f"CAST({self._failing(text, 'BIGINT')} AS VARCHAR)"
+            failing = f"CAST({self._failing_cast(text, 'BIGINT')} AS VARCHAR)"
             is_long = f"length(rtrim({text}, ' ')) > {self.length}"
             return f"CASE WHEN {is_long} THEN {failing} ELSE {self.cut(text)} END"
         number = f"CAST({value} AS DOUBLE)"
         is_approximate = f"typeof({value}) IN ('DOUBLE', 'FLOAT')"
         vanishes = f"abs({number}) < 0.0001 AND CAST(CAST({value} AS {NUMERIC}) AS DOUBLE) <> {number}"
-        has_more = f"regexp_matches({text}, '[.][0-9]{{{DECIMALS}}}[0-9]*[1-9]')"
+        has_more = f"regexp_matches({text}, '[.][0-9]{{{DEFAULT_SCALE}}}[0-9]*[1-9]')"
         loses = f"CASE WHEN {is_approximate} THEN {vanishes} ELSE {has_more} END"
-        return f"CASE WHEN {loses} THEN {self._failing(text, NUMERIC)} ELSE {value} END"
+        return f"CASE WHEN {loses} THEN {self._failing_cast(text, NUMERIC)} ELSE {value} END"
 
     def cut(self, expression: str) -> str:
         """Return SQL that truncates a string, or each string of an array, to the column's length."""
@@ -108,16 +108,16 @@ class Bound:
                 sqlstate="22001",
                 detail=f'The value is for column "{self.column}".',
             )
-        shown = value if len(value) <= _SHOWN else f"{value[:_SHOWN]}..."
+        shown = value if len(value) <= _MAX_SHOWN_CHARS else f"{value[:_MAX_SHOWN_CHARS]}..."
         return DataError(
             f'value {shown} is out of range for column "{self.column}": a numeric without a precision has '
-            f"{DIGITS - DECIMALS} digits before the decimal point and {DECIMALS} after it",
+            f"{MAX_PRECISION - DEFAULT_SCALE} digits before the decimal point and {DEFAULT_SCALE} after it",
             sqlstate="22003",
-            hint=f"Use SET round_numeric = on to round such values to {DECIMALS} decimal places, or declare the "
+            hint=f"Use SET round_numeric = on to round such values to {DEFAULT_SCALE} decimal places, or declare the "
             "column with a precision and scale, such as numeric(38, 20).",
         )
 
-    def _failing(self, text: str, kind: str) -> str:
+    def _failing_cast(self, text: str, kind: str) -> str:
         """Return SQL for a cast that always fails, with the column and the rejected value in its error message.
 
         The WAL treats a cast as harmless, but not a call of `error`.
@@ -144,7 +144,7 @@ def translate_guard_error(error: Error) -> Error:
 
     Return other errors unchanged.
     """
-    found = _REFUSED.match(error.message)
+    found = _GUARD_ERROR.match(error.message)
     if found is None:
         return error
     bound = Bound(found[1], found[3] or "", int(found[4] or 0))

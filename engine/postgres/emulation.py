@@ -13,8 +13,10 @@ from .settings.statements import find_pragma, find_reset, find_set, find_show
 from .signals import find_signal
 from .statement import Statement
 
-_OF_SETTINGS = {"SET": find_set, "PRAGMA": find_pragma, "RESET": find_reset, "SHOW": find_show}
-_ABOUT = re.compile(r"\b(?:set_config|current_setting|(pg_(?:cancel|terminate)_backend))\b", re.IGNORECASE)
+_SETTING_PARSERS = {"SET": find_set, "PRAGMA": find_pragma, "RESET": find_reset, "SHOW": find_show}
+_EMULATED_FUNCTION = re.compile(
+    r"\b(?:set_config|current_setting|(pg_(?:cancel|terminate)_backend))\b", re.IGNORECASE
+)
 
 
 def find_emulated(
@@ -27,8 +29,8 @@ def find_emulated(
     """
     if verb == "DO":
         return find_do(client, sql, find_nested)
-    if verb in _OF_SETTINGS:
-        return _OF_SETTINGS[verb](client, sql)
-    if verb == "SELECT" and (about := _ABOUT.search(sql)) is not None:
+    if verb in _SETTING_PARSERS:
+        return _SETTING_PARSERS[verb](client, sql)
+    if verb == "SELECT" and (about := _EMULATED_FUNCTION.search(sql)) is not None:
         return find_signal(client, sql) if about[1] else find_set_config(client, sql)
     return find_ddl(client, verb, sql)

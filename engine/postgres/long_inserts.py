@@ -12,10 +12,10 @@ from functools import partial
 from typing import Any
 
 from ..errors import Error
-from ..executor.dml.pinned_keys import MOST_KEYS
+from ..executor.dml.pinned_keys import MAX_KEYS
 from ..gateway.results.result import Result
 from ..parser.classify import StatementKind
-from ..parser.value_rows import Rows, rows_in
+from ..parser.value_rows import Rows, parse_value_rows
 from ..types import Parameters
 from .client import PostgresClient
 from .insert_types import AcceptedValues, Destination, destination_of
@@ -53,7 +53,7 @@ class LongInsert(Statement):
         if into is None:
             return self._run_as_sql(given)
         values = [[_value(text, given) for text in column] for column in self._rows.values]
-        if not into.fits(values) or not all(map(_are_certain, into.takes, self._rows.values, values)):
+        if not into.fits(values) or not all(map(_can_pass_as_text, into.takes, self._rows.values, values)):
             return self._run_as_sql(given)
         rows = into.text_rows([[[None if one is None else str(one) for one in column] for column in values]])
         text = into.from_texts("now()" if at in self._rows.clocks else f"c{at}" for at in range(len(values)))
@@ -68,7 +68,7 @@ class LongInsert(Statement):
         try:
             return state.run(self._sql if found is None else found.text, values or None)
         except Error as error:
-            raise (error if found is None else found.told(error)) from None
+            raise (error if found is None else found.client_error(error)) from None
 
 
 def find_long_insert(
@@ -78,23 +78,23 @@ def find_long_insert(
 
     `declared` holds the parameter OIDs that the client gave. Raises errors.Error.
     """
-    rows = rows_in(sql)
+    rows = parse_value_rows(sql)
     if (
-        rows is None or len(rows.values[0]) <= MOST_KEYS
+        rows is None or len(rows.values[0]) <= MAX_KEYS
     ):  # A short list is locked by key, which rows from a query are not.
         return None
     into = destination_of(state.session, rows, in_duckdb)
-    types = None if into is None else _types(rows, into, declared)
+    types = None if into is None else _parameter_oids(rows, into, declared)
     if into is None or types is None:
         return None
-    for takes, column in zip(into.takes, rows.values, strict=True):
+    for accepted, column in zip(into.takes, rows.values, strict=True):
         literals = [text for text in column if text[0] != "$"]
-        if not _are_certain(takes, literals, [_value(text, ()) for text in literals]):
+        if not _can_pass_as_text(accepted, literals, [_value(text, ()) for text in literals]):
             return None
     return LongInsert(state, sql, rows, types, in_duckdb)
 
 
-def _types(rows: Rows, into: Destination, declared: Sequence[int]) -> tuple[int, ...] | None:
+def _parameter_oids(rows: Rows, into: Destination, declared: Sequence[int]) -> tuple[int, ...] | None:
     """Return each parameter's declared OID, or else its column's. Return None unless each occurs exactly once."""
     placed = sorted(
         (int(text[1:]), oid)
@@ -119,14 +119,14 @@ def _value(text: str, parameters: Sequence[Any]) -> Any:
     return None if text[0] in "nN" else text
 
 
-def _are_certain(takes: AcceptedValues, texts: Sequence[str], values: Sequence[Any]) -> bool:
+def _can_pass_as_text(accepted: AcceptedValues, texts: Sequence[str], values: Sequence[Any]) -> bool:
     """Return whether all values for a column can be passed as strings without changing what is stored.
 
     `texts` holds the SQL of each value.
     """
-    fits = re.compile(takes.texts).fullmatch
+    fits = re.compile(accepted.texts).fullmatch
     return all(
-        (type(value) in takes.kinds if text[0] == "$" else (text[-1] == "'") == takes.is_quoted)
+        (type(value) in accepted.kinds if text[0] == "$" else (text[-1] == "'") == accepted.is_quoted)
         and fits(str(value))
         for text, value in zip(texts, values, strict=True)
         if value is not None

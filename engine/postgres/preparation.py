@@ -25,28 +25,28 @@ from ..parser.dialect import Dialect
 from ..parser.explain import parse_explain
 from ..parser.literals import selects_literals
 from ..parser.target import name_of_target
-from ..parser.value_rows import LONG, with_first_row
+from ..parser.value_rows import LONG_INSERT_LENGTH, with_first_row
 from ..types import Column
 from .client import PostgresClient
 from .column_bounds import translate_guard_error
 from .ddl.recognition import without_noise_words
-from .dialect.additions import depends_on_values, is_about_catalog, translated
+from .dialect.additions import depends_on_values, translated, uses_pg_catalog
 from .dialect.additions.time_offsets import ZONED
-from .dialect.additions.untyped import types_of_texts
+from .dialect.additions.untyped import complex_parameter_types
 from .long_inserts import find_long_insert
 from .pg_catalog.population import refresh
 from .pg_catalog.types import (
     BPCHAR,
     TEXT,
     VARCHAR,
-    as_in_catalog,
+    catalog_type_name,
     duckdb_type,
-    in_catalog,
     is_unbounded,
     pg_type,
+    with_catalog_types,
 )
 from .statement import Statement
-from .value_checks import ValueCheckCache, ValueChecks, with_digits
+from .value_checks import ValueCheckCache, ValueChecks, fit_numeric_casts
 
 if TYPE_CHECKING:
     from ..catalog.model import Catalog
@@ -109,14 +109,14 @@ class Prepared:
     session_state: tuple[object, ...] = ()
     """The translation also depends on this session state."""
 
-    def located(self, error: Error) -> Error:
+    def client_error(self, error: Error) -> Error:
         """Return an error with its position mapped to the client's SQL, and a failed value check reworded."""
         if self.translation is not None:
             self.translation.relocate(error)
         if self.resolution is not None:
             self.resolution.relocate(error)
         if self.written is not None:
-            return self.written.told(error)
+            return self.written.client_error(error)
         return (
             translate_guard_error(error)
             if self.kind in (StatementKind.PREPARED, StatementKind.EXPLAIN)
@@ -140,7 +140,7 @@ class Prepared:
         self.described = None
 
     @property
-    def has_one_text(self) -> bool:
+    def is_value_independent(self) -> bool:
         """Return whether the translated SQL can be run as it is for any parameter values, without emulation."""
         return not (self.own or self.is_catalog or depends_on_values(self.sql) or NUMERIC in self.text)
 
@@ -171,7 +171,7 @@ class Preparer(Generic[_P]):
         self._make, self._find = make, find
         self._state = state
         self._is_console = is_console
-        self._texts = ValueCheckCache()
+        self._value_checks = ValueCheckCache()
         self.has_caught_up = False
         """This is set once this node has all DDL that was committed before the current series of messages."""
 
@@ -210,7 +210,9 @@ class Preparer(Generic[_P]):
         gateway = session.context.gateway
         if self.has_caught_up or gateway.cluster is None or gateway.cluster.is_primary:
             return
-        if _MAY_WRITE.match(sql) and not gateway.find_grouped(name_of_target(sql[:LONG]) or ("",)):
+        if _MAY_WRITE.match(sql) and not gateway.find_distributed(
+            name_of_target(sql[:LONG_INSERT_LENGTH]) or ("",)
+        ):
             session.catch_up()
             self.has_caught_up = True
 
@@ -259,7 +261,7 @@ class Preparer(Generic[_P]):
     ) -> _P:
         """Prepare SQL whose names are resolved: find its emulation, or translate it and add value checks and types."""
         short = with_first_row(sql)
-        if len(sql) >= LONG and (short is None or _LONG_NUMBER.search(sql)):
+        if len(sql) >= LONG_INSERT_LENGTH and (short is None or _LONG_NUMBER.search(sql)):
             listed = find_long_insert(self._state, sql, declared, self.in_duckdb)
             if listed is not None:
                 return self._make(sql, sql, listed.kind, listed.types, listed)
@@ -267,13 +269,13 @@ class Preparer(Generic[_P]):
             # Prepare only the first row, and check the whole text just for what further literals can affect.
             one = self._prepare(short, declared)
             is_as_written = one.text is short and not (one.own or one.described or one.translation)
-            if is_as_written and self._texts.written(self._state, sql, one.kind) is None:
+            if is_as_written and self._value_checks.written(self._state, sql, one.kind) is None:
                 return replace(one, sql=sql, text=sql)
         sql = without_noise_words(sql)
-        own = self._find(sql)
-        if own is not None:
-            types = self._types(own.query, declared)[0] if own.query else ()
-            return self._make(sql, sql, own.kind, types, own)
+        emulation = self._find(sql)
+        if emulation is not None:
+            types = self._types(emulation.query, declared)[0] if emulation.query else ()
+            return self._make(sql, sql, emulation.kind, types, emulation)
         if selects_literals(sql) and not declared:
             return self._make(sql, sql, StatementKind.QUERY, (), is_literal=True)
         kind = classify(sql).kind
@@ -285,8 +287,8 @@ class Preparer(Generic[_P]):
             {str(number): known for number, oid in enumerate(declared, 1) if (known := duckdb_type(oid))},
             {str(number): value for number, value in enumerate(values, 1)},
         )
-        is_catalog = text is not sql and is_about_catalog(text)
-        bounded = self._texts.written(self._state, text, kind, guards_all=guards_all)
+        is_catalog = text is not sql and uses_pg_catalog(text)
+        bounded = self._value_checks.written(self._state, text, kind, guards_all=guards_all)
         if bounded is not None:
             text = bounded.text
         translation = self._state.session.translation(text)
@@ -315,24 +317,24 @@ class Preparer(Generic[_P]):
         """
         while True:
             with suppress(OutdatedTranslationError):
-                return self._attempt(self._for_this_run(prepared, values), values)
+                return self._attempt(self._prepare_for_values(prepared, values), values)
 
     def _attempt(self, prepared: _P, values: list[Any] | None) -> Result:
         """Run a prepared statement once, and map any error back to the client's SQL."""
         try:
             return self._run_translated(prepared, values)
         except Error as error:
-            if (told := prepared.located(error)) is error:
+            if (reported := prepared.client_error(error)) is error:
                 raise
-            raise told from None
+            raise reported from None
 
     def _run_translated(self, prepared: _P, values: list[Any] | None) -> Result:
         """Execute the translated SQL or its emulation. A repeated catalog query first refreshes its catalog tables."""
-        own = prepared.own
-        text = with_digits(prepared.text, values)
+        emulation = prepared.own
+        text = fit_numeric_casts(prepared.text, values)
         is_as_written = prepared.translation is None and prepared.kind is not StatementKind.PREPARED
         written = text if is_as_written else prepared.sql
-        if own is None and not prepared.is_catalog:
+        if emulation is None and not prepared.is_catalog:
             self._state.uses_tables = self._state.uses_tables or prepared.kind not in DDL_KINDS
             session = self._state.session
             if prepared.catalog is not None and prepared.kind in ROW_STATEMENTS:
@@ -341,17 +343,17 @@ class Preparer(Generic[_P]):
                 return session.execute(text, values, arrow=self._state.takes_arrow, written=written)
             finally:
                 session.context.translated = None
-        if own is None:
+        if emulation is None:
             if prepared.has_run:
                 self._state.session.catch_up()
                 context = self._state.session.context
                 refresh(context.gateway, prepared.sql, context.connections.transactions.session)
             result = self._state.session.execute(text, values, written=written)
-            prepared.has_run, result.columns = True, as_in_catalog(result.columns)
+            prepared.has_run, result.columns = True, with_catalog_types(result.columns)
             return result
-        return own.run(values)
+        return emulation.run(values)
 
-    def _for_this_run(self, prepared: _P, values: Sequence[Any] | None) -> _P:
+    def _prepare_for_values(self, prepared: _P, values: Sequence[Any] | None) -> _P:
         """Return the statement to run, prepared again if it is outdated or these values need another translation.
 
         Raises errors.Error, for example if a value exceeds its column's limit.
@@ -390,14 +392,16 @@ class Preparer(Generic[_P]):
         if all(duckdb_type(one) is not None for one in types):
             return self._with_inferred_types(text, types), None
         described = self._state.session.describe(text, [duckdb_type(one) if one else None for one in types])
-        told = zip(types, described.parameters, strict=False)
-        named = in_catalog if is_catalog else str
-        return tuple(oid if duckdb_type(oid) else pg_type(named(kind)).oid for oid, kind in told), described
+        reported = zip(types, described.parameters, strict=False)
+        named = catalog_type_name if is_catalog else str
+        return tuple(
+            oid if duckdb_type(oid) else pg_type(named(kind)).oid for oid, kind in reported
+        ), described
 
     def _with_inferred_types(self, text: str, types: tuple[int, ...]) -> tuple[int, ...]:
         """Replace declared string types by the types that the parameters' positions require, such as `bytea`."""
         if not _TEXTS.isdisjoint(types):
-            places = types_of_texts(self._state.session.context, text)
+            places = complex_parameter_types(self._state.session.context, text)
             return tuple(
                 pg_type(places[number]).oid if number in places and oid in _TEXTS else oid
                 for number, oid in enumerate(types, start=1)
@@ -413,7 +417,7 @@ class Preparer(Generic[_P]):
         if prepared.described is None:
             return None
         columns = prepared.described.columns
-        return as_in_catalog(columns) if prepared.is_catalog and columns else columns
+        return with_catalog_types(columns) if prepared.is_catalog and columns else columns
 
     def describe(self, prepared: _P) -> None:
         """Ask the engine for the statement's parameter types and result columns, and store them in `prepared`."""
@@ -452,8 +456,8 @@ def is_side_effect_free(prepared: Prepared) -> bool:
 
 def check_columns(prepared: Prepared, columns: Sequence[Column]) -> None:
     """Raise NotSupportedError if the result types differ from those reported when the statement was prepared."""
-    told = prepared.described.columns if prepared.described is not None else None
-    if told is None or prepared.is_catalog or types_of(told) == types_of(columns):
+    reported = prepared.described.columns if prepared.described is not None else None
+    if reported is None or prepared.is_catalog or types_of(reported) == types_of(columns):
         return
     prepared.forget_columns()
     raise NotSupportedError("cached plan must not change result type", hint="Prepare the statement again.")

@@ -44,7 +44,7 @@ class Signal(Statement):
         session = self._state.session
         if session.context.gateway.sessions.find(f"s{number}") is None:
             message = f"PID {number} is not a PostgreSQL server process"
-            self._state.tell(Notice(message, sqlstate="01000", severity="WARNING"))
+            self._state.add_notice(Notice(message, sqlstate="01000", severity="WARNING"))
             return False
         session.execute(f"{_COMMANDS[self._function]} 's{number}'").close()
         return True

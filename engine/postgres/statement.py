@@ -55,5 +55,5 @@ class NoticeOnly(Statement):
         """Send the notice to the client, and return an empty result with the statement's command tag."""
         refuse_parameters(parameters)
         self._state.check_usable()
-        self._state.tell(self._warning)
+        self._state.add_notice(self._warning)
         return Result((), self._tag)

@@ -22,7 +22,7 @@ from ..commands.describe import parameter_count
 from ..errors import Error
 from ..lazy import dataclass
 from ..parser.classify import StatementKind, classify
-from ..parser.declared_types import DECIMALS, DIGITS, NUMERIC, digits_of, numeric_for
+from ..parser.declared_types import DEFAULT_SCALE, MAX_PRECISION, NUMERIC, digits_of, numeric_for
 from ..parser.dml import parse_dml
 from ..parser.edits import Edit, edited
 from ..parser.explain import parse_explain
@@ -36,7 +36,7 @@ from ..types import Column, quote_identifier, quote_string
 from .client import ClientSession, PostgresClient
 from .column_bounds import Bound, bound_of, translate_guard_error
 
-_REMEMBERED_TEXTS, _LONG = 256, 16_384
+_CACHE_SIZE, _LONG = 256, 16_384
 _WRITES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.MERGE})
 _NAME = r'(?:"(?:[^"]|"")+"|\w+)'
 _TARGET = re.compile(
@@ -47,13 +47,13 @@ _UNCERTAIN = re.compile(r"[$*/|:]|[a-z_\"]\s*\(|\d{20}|[.]\d{11}|\d+e|'nan|'[+-]
 """This matches a VALUES list in which a value may have too many digits, or is not a plain literal."""
 _DECIMAL = re.compile(r"DECIMAL\(\d+,(\d+)\)")
 _CAST_PARAMETER = re.compile(rf"([$](\d+)(?:::| AS )){re.escape(NUMERIC)}")
-_WHOLE = frozenset(
+_INTEGER_TYPES = frozenset(
     {"TINYINT", "SMALLINT", "INTEGER", "BIGINT", "UTINYINT", "USMALLINT", "UINTEGER", "UBIGINT"}
 )
 _HARMLESS = frozenset("+-()., ")
 _EXPONENT = re.compile(r"[\d.]e[+-]?\d", re.IGNORECASE)
 _WITH_EXPONENT = re.compile(r"[\d.]+e[+-]?\d+", re.IGNORECASE)
-_OF_ARRAYS = frozenset({"ARRAY", "NULL", "[", "]", ",", "-", "+"})
+_ARRAY_TOKENS = frozenset({"ARRAY", "NULL", "[", "]", ",", "-", "+"})
 
 
 @dataclass(slots=True)
@@ -79,7 +79,7 @@ class ValueChecks:
                 return False
         return True
 
-    def told(self, error: Error) -> Error:
+    def client_error(self, error: Error) -> Error:
         """Return an error for the client, rewording a failed length or scale check so that it names the column.
 
         The error's position is dropped if checks were inserted into the SQL.
@@ -94,7 +94,7 @@ class ValueCheckCache:
 
     def __init__(self) -> None:
         self._version: tuple[object, ...] = ()
-        self._found: BoundedCache[str, ValueChecks] = BoundedCache(_REMEMBERED_TEXTS)
+        self._found: BoundedCache[str, ValueChecks] = BoundedCache(_CACHE_SIZE)
 
     def written(
         self, state: PostgresClient, sql: str, kind: StatementKind, *, guards_all: bool = False
@@ -111,7 +111,7 @@ class ValueCheckCache:
         gateway = session.context.gateway
         version = (gateway.catalog.version, rounds, session.context.temporaries and gateway.names_epoch)
         if self._version != version:
-            self._version, self._found = version, BoundedCache(_REMEMBERED_TEXTS)
+            self._version, self._found = version, BoundedCache(_CACHE_SIZE)
         if sql in self._found:
             return self._found[sql]
         found = value_checks_for(session, sql, kind, rounds=rounds)
@@ -137,7 +137,9 @@ def value_checks_for(
         ):
             text = text[:start] + found.text + text[end:]
             parameters += found.parameters
-    if kind in _WRITES and (found := _of_write(session, text, kind, rounds=rounds, guards_all=guards_all)):
+    if kind in _WRITES and (
+        found := _checks_for_write(session, text, kind, rounds=rounds, guards_all=guards_all)
+    ):
         return ValueChecks(found.text, found.text != sql, parameters + found.parameters)
     return ValueChecks(text, text != sql, parameters) if parameters or text != sql else None
 
@@ -155,7 +157,7 @@ def _nested_writes(sql: str, kind: StatementKind) -> list[tuple[int, int]]:
     return [(one.start, one.end) for one in find_writable_ctes(sql) if one.is_at_top] if may_have_with else []
 
 
-def _of_write(
+def _checks_for_write(
     session: ClientSession, sql: str, kind: StatementKind, *, rounds: bool, guards_all: bool
 ) -> ValueChecks | None:
     """Return the VARCHAR and NUMERIC limit checks of one INSERT, UPDATE or MERGE, or None if it needs none.
@@ -228,7 +230,7 @@ def _is_plain(sql: str, bounds: dict[str, Bound]) -> bool:
     return not shortest or re.search(too_long, sql) is None
 
 
-def with_digits(text: str, values: Sequence[Any] | None) -> str:
+def fit_numeric_casts(text: str, values: Sequence[Any] | None) -> str:
     """Return the SQL with its NUMERIC casts of parameters adjusted so that these values keep all their digits.
 
     Raises DataError for a value that exceeds the maximum precision.
@@ -332,14 +334,17 @@ class _CheckBuilder:
             if bound is not None:
                 self._check_value(bound, value.text, value.offset + offset)
             if folded(name) in self._decimals and _EXPONENT.search(value.text) is not None:
-                self._write_out(value.text, value.offset + offset)
+                self._expand_exponents(value.text, value.offset + offset)
 
-    def _write_out(self, text: str, start: int) -> None:
+    def _expand_exponents(self, text: str, start: int) -> None:
         """Expand a number in exponent notation, or an array of such numbers, to all its digits."""
         lexemes = significant(text)
-        if all(lexeme.kind is Kind.NUMBER or lexeme.text.upper() in _OF_ARRAYS for lexeme in lexemes):
+        if all(lexeme.kind is Kind.NUMBER or lexeme.text.upper() in _ARRAY_TOKENS for lexeme in lexemes):
             for lexeme in lexemes:
-                if _WITH_EXPONENT.fullmatch(lexeme.text) and sum(digits_of(Decimal(lexeme.text))) <= DIGITS:
+                if (
+                    _WITH_EXPONENT.fullmatch(lexeme.text)
+                    and sum(digits_of(Decimal(lexeme.text))) <= MAX_PRECISION
+                ):
                     digits = format(Decimal(lexeme.text), "f")
                     self._edits.append(Edit(start + lexeme.start, start + lexeme.end, digits))
 
@@ -363,7 +368,7 @@ class _CheckBuilder:
         if rest and (rest[0].text != "::" or _symbols(rest[1:])):
             return self._is_harmless(bound, lexemes)
         if any(lexeme.text == "(" for lexeme in rest) and not text.endswith(NUMERIC):
-            return _is_cut_by(rest, bound)
+            return _cast_ensures_fit(rest, bound)
         if value.kind is Kind.PARAMETER and value.text[1:].isdecimal():
             self._parameters.append((int(value.text[1:]) - 1, bound))
         elif value.kind is Kind.NUMBER:
@@ -379,7 +384,7 @@ class _CheckBuilder:
     def _elements_fit(self, bound: Bound, lexemes: list[Lexeme]) -> bool:
         """Check an array of literals against its column's limit. Return False if it needs a run-time check in SQL."""
         end = next((at for at, lexeme in enumerate(lexemes) if lexeme.text == "::"), len(lexemes))
-        values = [lexeme for lexeme in lexemes[:end] if lexeme.text.upper() not in _OF_ARRAYS]
+        values = [lexeme for lexeme in lexemes[:end] if lexeme.text.upper() not in _ARRAY_TOKENS]
         if all(lexeme.kind in (Kind.NUMBER, Kind.STRING) for lexeme in values):
             texts = [lexeme.text if lexeme.string is None else lexeme.string for lexeme in values]
             return bound.fits(texts[0] if lexemes[0].kind is Kind.STRING else texts)
@@ -423,7 +428,7 @@ def _is_decimal(column: Column) -> bool:
     return column.type.startswith("DECIMAL(")
 
 
-def _is_cut_by(cast: Sequence[Lexeme], bound: Bound) -> bool:
+def _cast_ensures_fit(cast: Sequence[Lexeme], bound: Bound) -> bool:
     """Return whether a cast with modifiers makes a value fit: it rounds on purpose, or its length is short enough."""
     lengths = (int(lexeme.text) for lexeme in cast if lexeme.text.isdecimal())
     return not bound.length or next(lengths, 0) <= bound.length
@@ -448,4 +453,4 @@ def _fits(bound: Bound, duckdb_type: str) -> bool:
     if bound.length:
         return False
     found = _DECIMAL.fullmatch(duckdb_type)
-    return duckdb_type in _WHOLE if found is None else int(found[1]) <= DECIMALS
+    return duckdb_type in _INTEGER_TYPES if found is None else int(found[1]) <= DEFAULT_SCALE

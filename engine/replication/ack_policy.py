@@ -9,19 +9,19 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 
 from ..lazy import dataclass
-from ..settings import CLUSTER_SETTINGS, ReplicationMode, replication
+from ..settings import CLUSTER_SETTINGS, ReplicationMode, parse_replication_mode
 
 
 @dataclass(slots=True)
 class AckPolicy:
     """This is a node's acknowledgment policy. Modes are strings such as `semi sync (2)`.
 
-    An empty mode stands for `mode`, the cluster's default. `is_there` reports whether a node is reachable; commits do
+    An empty mode stands for `mode`, the cluster's default. `is_present` reports whether a node is reachable; commits do
     not wait for unreachable nodes.
     """
 
     mode: str = CLUSTER_SETTINGS["replication_mode"].default
-    is_there: Callable[[int], bool] = lambda _: True
+    is_present: Callable[[int], bool] = lambda _: True
 
     def is_asynchronous(self, modes: Collection[str]) -> bool:
         """Return whether a commit to tables with these modes need only be durable on the primary."""
@@ -30,18 +30,18 @@ class AckPolicy:
     def is_met_by(self, replicas: int, modes: Collection[str]) -> bool:
         """Return whether acknowledgments from this many replicas always satisfy all these replication modes."""
         return all(
-            mode is not ReplicationMode.SYNC and asked <= replicas for mode, asked in self._read(modes)
+            mode is not ReplicationMode.SYNC and required <= replicas for mode, required in self._read(modes)
         )
 
     def has_enough(self, index: int, matches: Mapping[int, int], modes: Collection[str]) -> bool:
         """Return whether enough replicas have the entry at `index`. `matches` holds each peer's match index."""
-        reachable = [match for number, match in matches.items() if self.is_there(number)]
+        reachable = [match for number, match in matches.items() if self.is_present(number)]
         having = sum(match >= index for match in reachable)
-        asked = self._read(modes)
-        if any(mode is ReplicationMode.SYNC for mode, _ in asked):
+        required = self._read(modes)
+        if any(mode is ReplicationMode.SYNC for mode, _ in required):
             return having == len(reachable)
-        return having >= min(len(reachable), max(replicas for _, replicas in asked))
+        return having >= min(len(reachable), max(replicas for _, replicas in required))
 
     def _read(self, modes: Collection[str]) -> list[tuple[ReplicationMode, int]]:
         """Parse replication modes into (mode, replica count) pairs, using the cluster's default where none is given."""
-        return [replication(mode or self.mode) for mode in modes or ("",)]
+        return [parse_replication_mode(mode or self.mode) for mode in modes or ("",)]

@@ -23,7 +23,7 @@ from ..consensus.raft.core import Raft
 from ..consensus.raft.driver import Driver, Status
 from ..consensus.raft.state import ReadState, Refused
 from ..errors import OperationalError
-from ..settings import FAILURE_TIMEOUT_LEAST_MS
+from ..settings import MIN_FAILURE_TIMEOUT_MS
 
 _ATTEMPT_S = 0.5
 """An unanswered request is repeated after this long. A reply to any attempt is valid."""
@@ -32,7 +32,7 @@ _BUSY_S = 2.0
 _POLL_S = 0.05
 _PAUSE_S = 0.02
 """This is the pause after a request that was rejected at once, as happens during a leader change."""
-LEASE_S = 0.75 * FAILURE_TIMEOUT_LEAST_MS / 1000
+LEASE_S = 0.75 * MIN_FAILURE_TIMEOUT_MS / 1000
 """A lease lasts this long. The margin covers clock drift, and a follower's first tick coming at once."""
 
 
@@ -48,13 +48,13 @@ class _ReadRequest:
 
 
 class Barriers:
-    """This class issues read barriers and is thread-safe. The driver calls `answered`, `ticked` and `ended`."""
+    """This class issues read barriers and is thread-safe. The driver calls `on_replies`, `ticked` and `ended`."""
 
     def __init__(self, driver: Driver) -> None:
         self._driver = driver
         self._guard = threading.Lock()
         self._next: _ReadRequest | None = None
-        self._asked: dict[int, _ReadRequest] = {}
+        self._in_flight: dict[int, _ReadRequest] = {}
         # The start is random, so that a reply from before a restart cannot match a new request.
         self._context = secrets.randbits(62)
         self._lease_term = 0
@@ -75,7 +75,7 @@ class Barriers:
             status = self._driver.status()
             before, primary = primary, (status.term, status.leader)
             if request is None:
-                request = self._ask()
+                request = self._shared_request()
             elif primary != before or since_boot_s() - request.tried_s > _ATTEMPT_S:
                 request.tried_s = since_boot_s()
                 self._driver.call(partial(self._send_request, request))
@@ -97,16 +97,16 @@ class Barriers:
 
         A busy primary would never answer fresh requests in time.
         """
-        is_led = self._driver.status().leader is not None
-        return timeout_s > 0 and waited_s < _BUSY_S and is_led and not interruption.is_cancel_requested()
+        has_leader = self._driver.status().leader is not None
+        return timeout_s > 0 and waited_s < _BUSY_S and has_leader and not interruption.is_cancel_requested()
 
     def has_leader_lease(self) -> bool:
         """Return whether this node holds the leader lease. It may not have applied earlier terms' commits yet."""
         left_s = self._lease_until_s - since_boot_s()
         if left_s <= 0 or self._lease_term != self._driver.status().term:
             return False
-        if left_s < LEASE_S * 2 / 3 and not self._asked:
-            self._ask()  # Renew early, so that the next reads need not wait.
+        if left_s < LEASE_S * 2 / 3 and not self._in_flight:
+            self._shared_request()  # Renew early, so that the next reads need not wait.
         return True
 
     def give_up_lease(self) -> None:
@@ -114,7 +114,7 @@ class Barriers:
         self._lease_until_s = -math.inf
         self._lease_term = -1
 
-    def _ask(self) -> _ReadRequest:
+    def _shared_request(self) -> _ReadRequest:
         """Return the unsent ReadIndex request that concurrent reads share, scheduling a new one if there is none."""
         with self._guard:
             request, is_new = self._next, self._next is None
@@ -137,17 +137,17 @@ class Barriers:
         with self._guard:
             self._context += 1
             context = self._context
-            self._asked[context] = request
+            self._in_flight[context] = request
         try:
             raft.read_index(context)
         except Refused:
-            del self._asked[context]
+            del self._in_flight[context]
             request.over.set()
 
-    def answered(self, reads: Iterable[ReadState]) -> None:
+    def on_replies(self, reads: Iterable[ReadState]) -> None:
         """Wake the readers whose ReadIndex requests were answered, and renew the lease if this node is the leader."""
         for read in reads:
-            request = self._asked.pop(read.context, None)
+            request = self._in_flight.pop(read.context, None)
             if request is None:
                 continue
             status = self._driver.status()
@@ -162,14 +162,14 @@ class Barriers:
         if not status.leads:
             self._lease_term = 0
         long_ago_s = since_boot_s() - 2 * _BUSY_S
-        for context in [one for one, request in self._asked.items() if request.asked_s < long_ago_s]:
-            self._asked.pop(context).over.set()
+        for context in [one for one, request in self._in_flight.items() if request.asked_s < long_ago_s]:
+            self._in_flight.pop(context).over.set()
 
     def ended(self) -> None:
         """Wake all readers that wait for a ReadIndex reply without giving them one, because Raft has stopped."""
         with self._guard:
-            left = [*self._asked.values(), *([self._next] if self._next else [])]
-            self._asked.clear()
+            left = [*self._in_flight.values(), *([self._next] if self._next else [])]
+            self._in_flight.clear()
             self._next = None
         for request in left:
             request.over.set()

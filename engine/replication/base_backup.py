@@ -37,7 +37,7 @@ from ..storage.directory import (
 )
 from .replica import Replica
 
-_PIECE_BYTES = 1 << 20
+_CHUNK_BYTES = 1 << 20
 
 
 def bootstrap_empty(path: Path, cluster: str, number: int, shards: int | None) -> None:
@@ -46,7 +46,7 @@ def bootstrap_empty(path: Path, cluster: str, number: int, shards: int | None) -
     CatalogStore(new).create(Catalog(uuid.uuid4().hex, 1, shards or DEFAULT_SHARDS))
     first = Snapshot(0, 0, Membership(frozenset({number})), b"")
     DiskLog.open(new / JOURNAL_NAME, cluster=cluster, server=number, first=first).close()
-    put_in_place(new, path)
+    install_directory(new, path)
 
 
 def send(replica: Replica) -> Iterator[bytes]:
@@ -81,7 +81,7 @@ def send(replica: Replica) -> Iterator[bytes]:
         yield catalog
         for file, size in zip(opened, sizes, strict=True):
             while size:
-                piece = file.read(min(size, _PIECE_BYTES))
+                piece = file.read(min(size, _CHUNK_BYTES))
                 if not piece:
                     raise OperationalError(f'file "{file.name}" was truncated while it was being copied')
                 size -= len(piece)
@@ -90,10 +90,10 @@ def send(replica: Replica) -> Iterator[bytes]:
 
 def fetch(path: Path, cluster: str, number: int, pieces: Iterable[bytes]) -> None:
     """Replace a directory by the base backup that another node sends. Raises errors.Error."""
-    arriving = _ChunkReader(pieces)
+    reader = _ChunkReader(pieces)
     new = create_staging_directory(path)
     try:
-        head = json.loads(arriving.line())
+        head = json.loads(reader.line())
         snapshot = Snapshot(
             head["index"], head["term"], decode_membership(bytes.fromhex(head["membership"])), b""
         )
@@ -103,7 +103,7 @@ def fetch(path: Path, cluster: str, number: int, pieces: Iterable[bytes]) -> Non
             if not target.resolve().is_relative_to(new.resolve()):
                 raise ValueError(f'"{name}" is not a database file')
             with target.open("xb") as file:
-                for piece in arriving.take(size):
+                for piece in reader.take(size):
                     file.write(piece)
                 file.flush()
                 os.fsync(file.fileno())
@@ -115,7 +115,7 @@ def fetch(path: Path, cluster: str, number: int, pieces: Iterable[bytes]) -> Non
         shutil.rmtree(new, ignore_errors=True)  # Free the disk space.
         raise file_error(error, f'cannot write the base backup to "{new}"') from None
     DiskLog.open(new / JOURNAL_NAME, cluster=cluster, server=number, first=snapshot).close()
-    put_in_place(new, path)
+    install_directory(new, path)
 
 
 def remove_old_files(path: Path) -> bool:
@@ -193,7 +193,7 @@ def create_staging_directory(path: Path) -> Path:
     return new
 
 
-def put_in_place(new: Path, path: Path) -> None:
+def install_directory(new: Path, path: Path) -> None:
     """Durably replace `path` by the directory from `create_staging_directory`. Raises OperationalError."""
     old = _old(path)
     try:

@@ -33,7 +33,7 @@ from ..storage.directory import (
     file_error,
     sync_tree,
 )
-from .base_backup import create_staging_directory, put_in_place
+from .base_backup import create_staging_directory, install_directory
 
 _DATABASES_NAME = "databases"
 
@@ -90,7 +90,7 @@ def bootstrap_from(
         if isinstance(error, OSError):
             raise file_error(error, f'cannot copy "{source}" to "{new}"') from None
         raise
-    put_in_place(new, path)
+    install_directory(new, path)
 
 
 def _open(source: Path) -> DataDirectory:

@@ -11,10 +11,10 @@ from contextlib import suppress
 from dataclasses import replace
 
 from ..catalog.model import Catalog
-from ..catalog.uncommitted import redefined
-from ..commands.ddl.objects import is_named_in_logs
+from ..catalog.uncommitted import redefined_objects
+from ..commands.ddl.objects import may_appear_in_wal
 from ..errors import Error
-from ..gateway.catalog_sync import drop_removed_objects, make_schemas, sync_with_catalog
+from ..gateway.catalog_sync import create_schemas, drop_removed_objects, sync_with_catalog
 from ..gateway.gateway import Gateway
 
 
@@ -29,19 +29,19 @@ def apply_catalog(gateway: Gateway, after: Catalog, save: Callable[[], None], *,
         _checkpoint_before_drop(gateway, before, after)
         save()
         # The DDL is recorded twice: for concurrent statements, and for snapshots taken during the change.
-        if changed := redefined(before, after):
+        if changed := redefined_objects(before, after):
             gateway.transactions.note_ddl(changed)
         gateway.catalogs.adopt(after)
         new = [each for each in after.definitions if each not in before.definitions]
         for each in new:
-            gateway.sequences.note_definition(each.sql)
+            gateway.sequences.record_ddl(each.sql)
         if is_shown:
             sync_with_catalog(gateway, before)
         else:
             # Operations replayed on the shards may name types and call macros.
             drop_removed_objects(gateway, before, replace(before, definitions=after.definitions))
-            make_schemas(gateway, after)
-            gateway.views.await_definitions(each for each in new if each.kind in ("TYPE", "MACRO"))
+            create_schemas(gateway, after)
+            gateway.views.create_or_defer(each for each in new if each.kind in ("TYPE", "MACRO"))
         if changed:
             gateway.transactions.note_ddl(changed)
 
@@ -51,15 +51,15 @@ def _checkpoint_before_drop(gateway: Gateway, before: Catalog, after: Catalog) -
 
     If a reader blocks the checkpoint, a crash may force this node to take a base backup.
     """
-    if any(is_named_in_logs(each) for each in before.definitions if each not in after.definitions):
+    if any(may_appear_in_wal(each) for each in before.definitions if each not in after.definitions):
         for store in list(gateway.transactions.stores.values()):
             with suppress(Error):
                 store.checkpoint()
 
 
-def hide_callable(gateway: Gateway) -> None:
+def drop_sequences_and_macros(gateway: Gateway) -> None:
     """Drop the catalog's sequences and macros from DuckDB, so that an interrupted startup can create them again."""
     catalog = gateway.catalog
     left = tuple(each for each in catalog.definitions if not each.kind.startswith("MACRO"))
     drop_removed_objects(gateway, catalog, replace(catalog, definitions=left, sequences=()))
-    gateway.views.await_definitions(each for each in catalog.definitions if each.kind == "MACRO")
+    gateway.views.create_or_defer(each for each in catalog.definitions if each.kind == "MACRO")

@@ -44,7 +44,7 @@ class ChecksumRuns:
             result.set_exception(error)
             return
         self._snapshots.add(snapshot)
-        self._worker.submit(self._work, snapshot, position, result)
+        self._worker.submit(self._compute, snapshot, position, result)
 
     def result(self, run: str, timeout_s: float) -> tuple[int, Checksums]:
         """Wait for a run, and return the Raft log index of its snapshot and its checksums.
@@ -78,7 +78,9 @@ class ChecksumRuns:
                 self._results[run] = Future()
             return self._results[run]
 
-    def _work(self, snapshot: ChecksumSnapshot, position: int, result: Future[tuple[int, Checksums]]) -> None:
+    def _compute(
+        self, snapshot: ChecksumSnapshot, position: int, result: Future[tuple[int, Checksums]]
+    ) -> None:
         """Compute a snapshot's checksums in the worker thread, store them or the error in `result`, and close it."""
         try:
             with snapshot:

@@ -32,7 +32,7 @@ from .pacer import ReplayPacer
 from .records import PROGRESS, Change, Kind, Record, decode, encode, head_of, time_of
 from .ticket import Ticket
 
-OUTCOME_S = 10.0
+COMMIT_TIMEOUT_S = 10.0
 """A session waits at most this long for the outcome of its commit."""
 _ELECTIONS = 4
 """Without a leader, a session waits this many election timeouts. An election takes one or two."""
@@ -42,9 +42,9 @@ _IN_FLIGHT_BYTES = 2 << 20
 """Loads pause above this many uncommitted bytes, so a commit waits for at most this plus one load record."""
 _POLL_S = 0.002
 """A commit polls for more replica acknowledgments at this interval."""
-_MOVING_S = 2.0
+_PROGRESS_WAIT_S = 2.0
 """A reader waits this long for a replay that is progressing, since each retry would need a later index."""
-_COUNTED = 10_000
+_SAMPLE_ENTRIES = 10_000
 """About this many entries are sampled to estimate a replica's lag, ten times a second."""
 SETTINGS = Settings(trailing_entries=50_000, trailing_bytes_max=64 << 20)
 """A node that restarts, or was unreachable for a minute, should not need a base backup."""
@@ -86,13 +86,13 @@ class Journal:
         """This is notified when there may be records to replay."""
         self._is_woken = False
         """This makes `take` return even without records."""
-        self._led_by: tuple[int, int | None] = (0, None)
+        self._term_and_leader: tuple[int, int | None] = (0, None)
         """This holds the term and leader of the last status."""
         self._tickets: dict[int, Ticket] = {}
         self._applying: dict[int, int] = {}
         """This maps each record that a session or the replay is applying to its `Change.begins_at`."""
-        self._todo: deque[Change] = deque()
-        self._earlier: dict[str, list[tuple[int, bytes, tuple[bytes, ...]]]] = {}
+        self._backlog: deque[Change] = deque()
+        self._open_transactions: dict[str, list[tuple[int, bytes, tuple[bytes, ...]]]] = {}
         """This holds the OPERATIONS of open transactions, as (first index, entry, parts)."""
         self._parts: list[Entry] = []
         """These are the parts of an incomplete record."""
@@ -104,7 +104,7 @@ class Journal:
         self._delivered_term = 0
         self._open_term = 0
         """Sessions may append in this term, or not at all if it is 0."""
-        self._given_up_to = 0
+        self._abandoned_index = 0
         """No session may append until everything up to this index is applied or known to be lost."""
         self._durable = 0
         self._has_diverged = False
@@ -193,7 +193,7 @@ class Journal:
         if ticket.may_be_early:
             wake()
         else:
-            ticket.told.subscribe(wake)
+            ticket.resolved.subscribe(wake)
 
     def may_apply(self, index: int) -> bool:
         """Return whether Raft has committed a record, and no earlier snapshot marker in the log delays applying it."""
@@ -213,16 +213,16 @@ class Journal:
                 def is_shown() -> bool:
                     return self._durable >= index and self._has_no_prior_mark(index)
 
-                self._progress.wait_for(lambda: ticket.told.is_set or is_shown(), OUTCOME_S)
-                if not ticket.told.is_set and is_shown():
+                self._progress.wait_for(lambda: ticket.resolved.is_set or is_shown(), COMMIT_TIMEOUT_S)
+                if not ticket.resolved.is_set and is_shown():
                     ticket.is_early = True
                     self._applying[index] = index
                     return
-        ticket.told.wait(OUTCOME_S)
+        ticket.resolved.wait(COMMIT_TIMEOUT_S)
         with self._guard:
-            if not ticket.told.is_set:
+            if not ticket.resolved.is_set:
                 self._give_up(index)
-            has_its_turn = ticket.change is None or self._may_be_shown(ticket, ticket.change)
+            has_its_turn = ticket.change is None or self._wait_for_prior_snapshots(ticket, ticket.change)
             del self._tickets[index]
         if ticket.committed is None:
             raise too_few_acknowledged()
@@ -231,15 +231,15 @@ class Journal:
         if not has_its_turn:
             raise not_yet_visible()
 
-    def _may_be_shown(self, ticket: Ticket, change: Change) -> bool:
+    def _wait_for_prior_snapshots(self, ticket: Ticket, change: Change) -> bool:
         """Return whether snapshots due before a commit are taken in time. If not, queue the commit for replay."""
 
         def is_decided() -> bool:
             return ticket.is_overtaken or self._is_closed or self._has_no_prior_mark(change.index)
 
-        self._progress.wait_for(is_decided, OUTCOME_S)
+        self._progress.wait_for(is_decided, COMMIT_TIMEOUT_S)
         if ticket.is_overtaken or not self._has_no_prior_mark(change.index):
-            self._leave(change)
+            self._hand_to_replay(change)
             return False
         return True
 
@@ -274,7 +274,8 @@ class Journal:
         """
         with self._progress:
             if not self._progress.wait_for(
-                lambda: not any(at <= index and one.is_early for at, one in self._tickets.items()), OUTCOME_S
+                lambda: not any(at <= index and one.is_early for at, one in self._tickets.items()),
+                COMMIT_TIMEOUT_S,
             ):
                 raise OperationalError(
                     "cannot checkpoint: too few nodes have acknowledged the commits", sqlstate="57P03"
@@ -284,12 +285,12 @@ class Journal:
         """Hand a committed record that its session cannot apply to the replay, which keeps trying."""
         *parts, data = encode(record)
         with self._guard:
-            self._leave(Change(index, self._applying[index], data, tuple(parts)))
+            self._hand_to_replay(Change(index, self._applying[index], data, tuple(parts)))
 
-    def _leave(self, change: Change) -> None:
+    def _hand_to_replay(self, change: Change) -> None:
         """Have the replay thread apply a committed record and all later ones instead of their sessions."""
         del self._applying[change.index]
-        self._todo.insert(bisect([one.index for one in self._todo], change.index), change)
+        self._backlog.insert(bisect([one.index for one in self._backlog], change.index), change)
         self._give_up(change.index)
         for index, ticket in self._tickets.items():
             ticket.is_overtaken = ticket.is_overtaken or index > change.index
@@ -297,10 +298,10 @@ class Journal:
 
     def _give_up(self, first: int) -> None:
         """Block appends, and wake the sessions awaiting records from `first` on. Replay applies any that commit."""
-        self._open_term, self._given_up_to = 0, max([first, *self._tickets])
+        self._open_term, self._abandoned_index = 0, max([first, *self._tickets])
         for index, ticket in self._tickets.items():
             if index >= first and not ticket.is_early:
-                ticket.told.set()
+                ticket.resolved.set()
 
     def applied(self, index: int) -> None:
         """Record that the entry at `index` is applied and visible on this node."""
@@ -309,7 +310,7 @@ class Journal:
             self._catalogs.discard(index)
             self._marks.discard(index)
             self._progress.notify_all()
-            if self._todo:
+            if self._backlog:
                 self._work.notify_all()
         if (status := self.driver.status()).leads and status.matches:
             self.driver.wake()  # Replicas may now make it visible.
@@ -334,14 +335,14 @@ class Journal:
 
     # For the replay
 
-    def take(self, most: int, timeout_s: float) -> list[Change]:
-        """Return up to `most` records to replay, or none after a timeout or `wake_replay`. Call `applied` for each."""
+    def take(self, limit: int, timeout_s: float) -> list[Change]:
+        """Return up to `limit` records to replay, or none after a timeout or `wake_replay`. Call `applied` for each."""
         with self._guard:
             self._work.wait_for(lambda: self._is_woken or self._may_replay(), timeout_s)
             self._is_woken = False
             taken: list[Change] = []
-            while len(taken) < most and self._may_replay():
-                taken.append(self._todo.popleft())
+            while len(taken) < limit and self._may_replay():
+                taken.append(self._backlog.popleft())
             self._applying.update((change.index, change.begins_at) for change in taken)
             return taken
 
@@ -358,7 +359,7 @@ class Journal:
 
     def _may_replay(self) -> bool:
         """Return whether a record is queued, and no earlier one, which it may depend on, is still being applied."""
-        return bool(self._todo) and all(index > self._todo[0].index for index in self._applying)
+        return bool(self._backlog) and all(index > self._backlog[0].index for index in self._applying)
 
     # Progress
 
@@ -382,7 +383,7 @@ class Journal:
 
     def wait_applied(self, index: int, timeout_s: float) -> bool:
         """Wait until all up to `index` is applied, or `timeout_s` passes without progress. Return whether it is."""
-        ends_at = time.monotonic() + max(timeout_s, _MOVING_S)
+        ends_at = time.monotonic() + max(timeout_s, _PROGRESS_WAIT_S)
         with self._progress:
             position = self._position()
             while not self._progress.wait_for(lambda: self._position() >= index, timeout_s):
@@ -400,7 +401,7 @@ class Journal:
 
     def _position(self) -> int:
         """Return the index up to which everything is applied on this node. The caller holds `_guard`."""
-        first = self._todo[0].index if self._todo else self._delivered + 1
+        first = self._backlog[0].index if self._backlog else self._delivered + 1
         return min([first, *self._applying]) - 1
 
     def is_open(self, term: int) -> bool:
@@ -417,18 +418,18 @@ class Journal:
         Records that sessions abandoned in this term must be applied too.
         """
         with self._guard:
-            if self._has_all_before(term):
+            if self._is_caught_up_for(term):
                 self._open_term = term
             return self._open_term == term
 
-    def has_all_before(self, term: int) -> bool:
+    def is_caught_up_for(self, term: int) -> bool:
         """Return whether `term` has begun and every committed or abandoned record is applied, as `open` requires."""
         with self._guard:
-            return self._has_all_before(term)
+            return self._is_caught_up_for(term)
 
-    def _has_all_before(self, term: int) -> bool:
+    def _is_caught_up_for(self, term: int) -> bool:
         """Return whether `term` has begun and all committed or abandoned records are applied. Hold `_guard`."""
-        return self._delivered_term == term and self._position() == self._delivered >= self._given_up_to
+        return self._delivered_term == term and self._position() == self._delivered >= self._abandoned_index
 
     def failure(self) -> Error:
         """Return the error that stopped the journal."""
@@ -439,15 +440,15 @@ class Journal:
     def bytes_after(self, index: int) -> int:
         """Return the size of the uncompacted log after `index`, estimated by sampling if it is long."""
         entries = self.driver.entries_after(index)
-        step = len(entries) // _COUNTED + 1
+        step = len(entries) // _SAMPLE_ENTRIES + 1
         return step * sum(len(entry.data) for entry in entries[::step])
 
-    def needed_from(self) -> int:
+    def oldest_needed_index(self) -> int:
         """Return the index of the first entry that an unapplied record needs."""
         with self._guard:
-            waiting = [found[0][0] for found in self._earlier.values()]
+            waiting = [found[0][0] for found in self._open_transactions.values()]
             waiting += [part.index for part in self._parts[:1]]
-            waiting += [change.begins_at for change in self._todo]
+            waiting += [change.begins_at for change in self._backlog]
             return min([self._position() + 1, *self._applying.values(), *waiting])
 
     def compact(self, index: int) -> None:
@@ -489,10 +490,10 @@ class Journal:
                 self._durable = ready.entries[-1].index
             for entry in ready.committed:
                 self._deliver(entry)
-            if self._todo:
+            if self._backlog:
                 self._work.notify_all()
             self._progress.notify_all()
-        self.barriers.answered(ready.reads)
+        self.barriers.on_replies(ready.reads)
         if self._has_diverged:
             self._failure = BaseBackupNeededError(
                 "this node acknowledged asynchronous commits that no other node received",
@@ -520,9 +521,9 @@ class Journal:
         parts = tuple(part.data for part in self._parts)
         self._parts.clear()
         if kind is Kind.OPERATIONS:
-            self._earlier.setdefault(transaction, []).append((begins_at, entry.data, parts))
+            self._open_transactions.setdefault(transaction, []).append((begins_at, entry.data, parts))
             return
-        earlier = self._earlier.pop(transaction, ()) if kind is not Kind.MARK else ()
+        earlier = self._open_transactions.pop(transaction, ()) if kind is not Kind.MARK else ()
         if kind is Kind.ABORT:
             return
         if earlier:
@@ -534,8 +535,8 @@ class Journal:
             self._catalogs.add(entry.index)
         found = tuple((data, before) for _, data, before in earlier)
         change = Change(entry.index, begins_at, entry.data, parts, found)
-        if ticket is None or ticket.term != entry.term or ticket.told.is_set:
-            self._todo.append(change)
+        if ticket is None or ticket.term != entry.term or ticket.resolved.is_set:
+            self._backlog.append(change)
             if kind is not Kind.COMMIT:  # A query waits for a MARK, and DDL should show everywhere soon.
                 self.pacing.hurry()
         elif ticket.is_early:
@@ -546,19 +547,19 @@ class Journal:
         else:
             self._applying[entry.index] = begins_at
             ticket.change = change
-            ticket.tell(committed=True)
+            ticket.resolve(committed=True)
 
     def _begin_term(self, term: int) -> None:
         """On a new Raft term, discard earlier primaries' uncommitted records, and fail the commits that await them."""
-        self._earlier.clear()
+        self._open_transactions.clear()
         self._parts.clear()
         self._marks = {mark for mark in self._marks if mark < self._delivered}
-        self._given_up_to = 0
+        self._abandoned_index = 0
         self._wake_replay()
         for ticket in self._tickets.values():
-            if ticket.term < term and not ticket.told.is_set:
+            if ticket.term < term and not ticket.resolved.is_set:
                 self._has_diverged = self._has_diverged or ticket.is_early
-                ticket.tell(committed=False)
+                ticket.resolve(committed=False)
 
     def shown(self) -> int | None:
         """Return this node's applied Raft index, which caps what replicas may expose, so none overtakes lease reads."""
@@ -582,8 +583,8 @@ class Journal:
         with self._guard:
             if self._tickets and now_s - self.led_s > _ELECTIONS * self.driver.silence_s:
                 self._give_up(min(self._tickets))  # The quorum is lost indefinitely.
-            if self._led_by != (status.term, status.leader):
-                self._led_by = status.term, status.leader
+            if self._term_and_leader != (status.term, status.leader):
+                self._term_and_leader = status.term, status.leader
                 self._wake_replay()
             self._progress.notify_all()
         self._on_status(status)
@@ -593,7 +594,7 @@ class Journal:
         with self._guard:
             self._is_closed = True
             for ticket in self._tickets.values():
-                ticket.told.set()
+                ticket.resolved.set()
             self._progress.notify_all()
             self._wake_replay()
         self.barriers.ended()

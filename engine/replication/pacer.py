@@ -12,9 +12,9 @@ from collections.abc import Callable, Sequence
 
 from .records import Change
 
-_WANTED_S = 1.0
+_NO_PAUSE_S = 1.0
 """After a reader has waited, more are expected for this long."""
-_REST_PER_WORK, _LONGEST_REST_S = 5, 1.0
+_PAUSE_RATIO, _MAX_PAUSE_S = 5, 1.0
 """Replay then takes a sixth of the time, and a single commit delays the next one by some milliseconds only."""
 MAX_BATCH_RECORDS = 512
 """One DuckDB transaction replays at most this many records. A full batch suggests a backlog."""
@@ -32,7 +32,7 @@ class ReplayPacer:
 
     def hurry(self) -> None:
         """Wake the log replay thread from its batching pause, and keep it from pausing for the next second."""
-        self._wanted_until_s = self._clock() + _WANTED_S
+        self._wanted_until_s = self._clock() + _NO_PAUSE_S
         self._is_wanted.set()
 
     def pause_after(self, replayed: Sequence[Change], took_s: float) -> bool:
@@ -45,5 +45,5 @@ class ReplayPacer:
         )
         if is_large or self._clock() < self._wanted_until_s:
             return False
-        self._is_wanted.wait(min(_REST_PER_WORK * took_s, _LONGEST_REST_S))
+        self._is_wanted.wait(min(_PAUSE_RATIO * took_s, _MAX_PAUSE_S))
         return True

@@ -9,7 +9,7 @@
                 or lists the shards that a query reads (`executor/queries/replica_snapshots.py`)
     PART        the next bytes of a record that is too long for one entry; the last entry has the record's kind
 
-If the kind of a record's last entry has the `_DATED` bit, the record's timestamp (8 bytes) follows the name.
+If the kind of a record's last entry has the `_HAS_TIMESTAMP` bit, the record's timestamp (8 bytes) follows the name.
 
 Encoding round-trips, and decoding anything else raises LogDamagedError. `storage/operations.py` defines the operations,
 and `journal.py` manages the log.
@@ -37,7 +37,7 @@ DDL.
 _HEAD = struct.Struct("<BB")
 _SHARD = struct.Struct("<iQ")
 _TIME = struct.Struct("<Q")
-_DATED = 0x80
+_HAS_TIMESTAMP = 0x80
 
 
 class Kind(IntEnum):
@@ -77,7 +77,7 @@ def encode(record: Record, time_us: int = 0) -> Iterator[bytes]:
         yield _HEAD.pack(Kind.PART, len(name)) + name + body[at : at + PART_BYTES]
         at += PART_BYTES
     if time_us:
-        yield _HEAD.pack(record.kind | _DATED, len(name)) + name + _TIME.pack(time_us) + body[at:]
+        yield _HEAD.pack(record.kind | _HAS_TIMESTAMP, len(name)) + name + _TIME.pack(time_us) + body[at:]
     else:
         yield _HEAD.pack(record.kind, len(name)) + name + body[at:]
 
@@ -86,14 +86,14 @@ def head_of(data: bytes) -> tuple[Kind, str]:
     """Return the kind and transaction name of an entry. Raises LogDamagedError."""
     try:
         number, length = _HEAD.unpack_from(data)
-        return Kind(number & ~_DATED), data[_HEAD.size : _HEAD.size + length].decode("ascii")
+        return Kind(number & ~_HAS_TIMESTAMP), data[_HEAD.size : _HEAD.size + length].decode("ascii")
     except (struct.error, ValueError) as error:
         raise unreadable(error) from None
 
 
 def time_of(data: bytes) -> int:
     """Return the timestamp of an entry with a valid header, in microseconds since 1970, or 0 if it has none."""
-    if not data[0] & _DATED:
+    if not data[0] & _HAS_TIMESTAMP:
         return 0
     start = _HEAD.size + data[1]
     return int.from_bytes(data[start : start + _TIME.size], "little")

@@ -27,7 +27,7 @@ from ..parser.lexer import first_word
 from ..parser.target import name_of_target
 from ..storage import duck, settings, shard
 from ..storage.error_monitor import OUT_OF_MEMORY
-from ..storage.operations import Operation, joined, of_commit
+from ..storage.operations import Operation, merge_operations, of_commit
 from ..transactions.expression_indexes import ExpressionIndex
 from ..transactions.keyed_writes import KeyedWrites
 from ..transactions.store import ShardStore
@@ -41,7 +41,7 @@ _CONFLICT_RETRY_S = 0.02
 _RESOURCE_RETRY_S = 0.2
 """Replay retries at this interval while disk space or memory is short."""
 _DISK_FULL = "53100"
-_MOST_RESTARTS = 3
+_MAX_RESTARTS = 3
 """Replay gives up on a record that has crashed DuckDB this many times."""
 _CONFLICT_TIMEOUT_S = 30.0
 """Replay retries this long on conflicts with transactions that have not yet noticed the failover."""
@@ -57,8 +57,8 @@ log = logging.getLogger("duckraft.replica")
 class Replay:
     """This class replays committed records. Only one thread may use it.
 
-    `follow` applies a catalog, and `mark` handles each MARK in turn. `make_way` is called when an open transaction or a
-    lack of resources blocks the replay. Setting `closing` ends any wait for resources.
+    `follow` applies a catalog, and `mark` handles each MARK in turn. `abort_blockers` is called when an open
+    transaction or a lack of resources blocks the replay. Setting `closing` ends any wait for resources.
     """
 
     def __init__(
@@ -68,7 +68,7 @@ class Replay:
         cluster_log: ClusterLog,
         follow: Callable[[Catalog, int], None],
         mark: Callable[[Record, int], None],
-        make_way: Callable[[], None],
+        abort_blockers: Callable[[], None],
         closing: threading.Event,
     ) -> None:
         self._gateway = gateway
@@ -76,7 +76,7 @@ class Replay:
         self._log = cluster_log
         self._follow = follow
         self._mark = mark
-        self._make_way = make_way
+        self._abort_blockers = abort_blockers
         self._closing = closing
         self._connections: dict[int, duck.Connection] = {}
         self.is_full = False
@@ -150,7 +150,7 @@ class Replay:
                 "Raft log replay is waiting for memory; increase memory_limit: %s",
                 error.message.splitlines()[0],
             )
-        self._make_way()  # Another node may be the primary by now.
+        self._abort_blockers()  # Another node may be the primary by now.
         return not self._closing.wait(_RESOURCE_RETRY_S)
 
     def _commit(self, changes: Sequence[Change]) -> None:
@@ -182,7 +182,7 @@ class Replay:
             except Error as error:
                 was_restarted = self._was_restarted()
                 restarts += was_restarted and error is self._gateway.transactions.supervisor.last_cause
-                if (was_restarted and restarts < _MOST_RESTARTS) or self._wait_for_resources(error):
+                if (was_restarted and restarts < _MAX_RESTARTS) or self._wait_for_resources(error):
                     ends_at = time.monotonic() + _CONFLICT_TIMEOUT_S
                     continue
                 if is_about_rows(error) and not has_rewritten and self._rewrite_for(change, error):
@@ -193,7 +193,7 @@ class Replay:
                         f"could not apply Raft log entry {change.index} on this node: {error.message}",
                         hint="The node copies a base backup from another node when it restarts.",
                     ) from error
-                self._make_way()
+                self._abort_blockers()
                 time.sleep(_CONFLICT_RETRY_S)
             else:
                 return
@@ -208,8 +208,8 @@ class Replay:
             name[-2:] for sql in texts if first_word(sql) in _DDL_VERBS and (name := name_of_target(sql))
         }
         tables = filter(None, map(self._gateway.find_table, names))
-        hindered = [table for table in tables if may_be_from_old_versions(self._gateway, table, error)]
-        return bool(hindered) and all(rewrite(self._gateway, table) for table in hindered)
+        affected = [table for table in tables if may_be_from_old_versions(self._gateway, table, error)]
+        return bool(affected) and all(rewrite(self._gateway, table) for table in affected)
 
     def _apply(self, changes: Sequence[Change]) -> None:
         """Apply a batch of commits using the memory reserve, dropping any expression index that rejects their rows."""
@@ -256,7 +256,7 @@ class Replay:
                 for number in numbers:
                     stores[number].apply(begun[number], by_shard[number][-1][0])
             for number in numbers:
-                self._note(stores[number], by_shard[number])
+                self._account_and_checkpoint(stores[number], by_shard[number])
         return ()
 
     def _by_shard(self, changes: Sequence[Change]) -> _Operations:
@@ -282,11 +282,11 @@ class Replay:
 
     def _run(self, keyed: KeyedWrites, operations: Sequence[tuple[int, bytes]]) -> bool:
         """Run operations in a shard's transaction, and return whether any of them is DDL."""
-        defines = False
-        for operation in joined(_decoded(operations)):
+        has_ddl = False
+        for operation in merge_operations(_decoded(operations)):
             keyed.apply(operation)
-            defines = defines or first_word(operation.sql) in _DDL_VERBS
-        return defines
+            has_ddl = has_ddl or first_word(operation.sql) in _DDL_VERBS
+        return has_ddl
 
     def _roll_back(self, by_shard: _Operations) -> None:
         """Roll back and close the replay connections of these shards, ignoring errors of the rollback."""
@@ -297,7 +297,7 @@ class Replay:
                     duck.clean_up(connection, "ROLLBACK")
                 connection.close()
 
-    def _note(self, store: ShardStore, operations: Sequence[tuple[int, bytes]]) -> None:
+    def _account_and_checkpoint(self, store: ShardStore, operations: Sequence[tuple[int, bytes]]) -> None:
         """Account for a shard's applied records, and checkpoint it if due. The caller holds its mutex."""
         part = self._log.shard_log(store.number)
         for index, encoded in operations:

@@ -19,7 +19,12 @@ from functools import partial
 from pathlib import Path
 
 from ..catalog.model import Catalog
-from ..commands.ddl.recovery import attach_shards, create_gateway_objects, settle_definitions, settle_tables
+from ..commands.ddl.recovery import (
+    attach_shards,
+    create_gateway_objects,
+    resolve_uncommitted_ddl,
+    resolve_unfinished_tables,
+)
 from ..commands.ddl.shard_changes import redo
 from ..consensus.raft.driver import Status
 from ..errors import Error, LockTimeoutError, QueryCanceledError, as_error
@@ -29,7 +34,7 @@ from ..gateway.gateway import Gateway
 from ..restart import restart
 from ..storage.directory import DataDirectory
 from ..threads import start_thread
-from .catalog_replay import apply_catalog, hide_callable
+from .catalog_replay import apply_catalog, drop_sequences_and_macros
 from .catalog_store import ClusterCatalogStore
 from .checksum_runs import ChecksumRuns
 from .failures import BaseBackupNeededError
@@ -44,10 +49,10 @@ log = logging.getLogger("duckraft.replica")
 COMPACT_BYTES = 64 << 20
 COMPACT_ENTRIES = 5_000
 """The log is compacted at these sizes, which a killed node replays in a few seconds."""
-_AWAITED_PART = 8
-AWAITED_BYTES = _AWAITED_PART * COMPACT_BYTES
+_RETENTION_FACTOR = 8
+MAX_RETAINED_BYTES = _RETENTION_FACTOR * COMPACT_BYTES
 """The log retains at most this much for a joining node or the archive, so that neither can exhaust memory."""
-BEHIND_ENTRIES = 200
+LAGGING_ENTRIES = 200
 """A replica with a larger backlog is lagging. This many small commits replay in a fraction of a second."""
 _WAIT_S, _REST_S = 0.05, 1.0
 """The role is polled at these intervals while unsettled and while settled. The journal also signals changes."""
@@ -74,7 +79,7 @@ class Replica:
     ) -> None:
         """Set up the replay and recovery for an opened database, without starting threads. Callers use `open`."""
         self.gateway = gateway
-        gateway.transactions.prepared.may_log_once = lambda: (
+        gateway.transactions.prepared.may_log_by_reference = lambda: (
             False
         )  # Until the node knows its peers' versions.
         self.journal = journal
@@ -83,7 +88,7 @@ class Replica:
         self.is_primary = False
         self.checksums = ChecksumRuns(gateway)
         self.marked = MarkedSnapshots(gateway, journal.driver.id)
-        self._given_up: str | None = None
+        self._base_backup_reason: str | None = None
         self._log = cluster_log
         self._store = store
         self._on_role = on_role
@@ -92,11 +97,17 @@ class Replica:
         """This catalog has pending DDL, which the primary has logged but some shards may still lack."""
         self.is_unfit = False
         """The node sets this if, for reasons outside the database, another node should be the primary."""
-        self.is_awaited: Callable[[], bool] = lambda: False
+        self.must_retain_log: Callable[[], bool] = lambda: False
         """This callback returns whether to retain the log for a node that has taken a base backup."""
         self._closing = threading.Event()
         self._replay = Replay(
-            gateway, journal, cluster_log, self._follow, self._mark, self._make_way, self._closing
+            gateway,
+            journal,
+            cluster_log,
+            self._follow,
+            self._take_marked_snapshot,
+            self._abort_blockers,
+            self._closing,
         )
         self._threads: list[threading.Thread] = []
         if gateway.directory is not None:
@@ -157,7 +168,7 @@ class Replica:
 
     def give_up(self, why: str) -> None:
         """Fail the replica, so that its files are replaced by a base backup."""
-        self._given_up = why
+        self._base_backup_reason = why
         self.journal.wake_replay()
 
     def _recover(self, directory: DataDirectory) -> None:
@@ -170,9 +181,9 @@ class Replica:
         if not self.ready.is_set():
             return
         if self.is_primary and not self._needs_role_change(self.journal.driver.status()):
-            settle_tables(gateway)
+            resolve_unfinished_tables(gateway)
             create_gateway_objects(gateway, lambda: redo(gateway))
-            settle_definitions(gateway)
+            resolve_uncommitted_ddl(gateway)
         else:
             # The shards may have DDL whose catalog has not arrived yet. That catalog will expose its tables.
             create_gateway_objects(gateway, is_changing=self._pending_catalog is not None)
@@ -183,8 +194,8 @@ class Replica:
         """Replay the log and follow role changes until closed. On a failure, step down and call `on_failure`."""
         try:
             while not self._closing.is_set():
-                if self._given_up is not None:
-                    raise BaseBackupNeededError(self._given_up)
+                if self._base_backup_reason is not None:
+                    raise BaseBackupNeededError(self._base_backup_reason)
                 self._step()
         except Exception as error:
             if self._closing.is_set():
@@ -219,7 +230,7 @@ class Replica:
                 store.check()  # A commit that could not be applied would block the replay forever.
             if not self.ready.is_set():
                 with self.gateway.write_lock:  # A restart must know whether the replica serves reads.
-                    self._show_if_caught_up(status)
+                    self._serve_if_caught_up(status)
             elif self._needs_role_change(status):
                 self._change_role(status)
             elif not status.leads:
@@ -228,7 +239,7 @@ class Replica:
             if supervisor.generation == generation:
                 raise
 
-    def _show_if_caught_up(self, status: Status) -> None:
+    def _serve_if_caught_up(self, status: Status) -> None:
         """Open the replica for reads once replay has reached its newest file's position and no DDL is pending.
 
         The shards' checkpoints have different positions. A Raft leader finishes pending DDL itself.
@@ -243,8 +254,8 @@ class Replica:
             try:
                 create_gateway_objects(self.gateway, lambda: redo(self.gateway))
             except Error as error:
-                self._check_is_deposed(error)
-                hide_callable(self.gateway)  # Another primary may change the catalog first.
+                self._raise_unless_deposed(error)
+                drop_sequences_and_macros(self.gateway)  # Another primary may change the catalog first.
                 return
         else:
             return  # The primary finishes the pending DDL and logs that.
@@ -266,7 +277,7 @@ class Replica:
         )
         self._pending_catalog = None
 
-    def _mark(self, record: Record, index: int) -> None:
+    def _take_marked_snapshot(self, record: Record, index: int) -> None:
         """Take the snapshot that a Raft log marker requests, for another node's query or to checksum this replica."""
         if record.data:
             self.marked.reached(record.transaction, record.data)
@@ -274,10 +285,10 @@ class Replica:
             self.checksums.begin(record.transaction, index)
 
     def _delay_candidacy(self) -> None:
-        """Delay this node's Raft candidacy while it is lagging or unhealthy, so that a better node tends to be elected.
-        """
-        is_behind = not self.ready.is_set() or self.journal.backlog > BEHIND_ENTRIES
-        self.journal.driver.hesitate(is_behind or self.is_unfit)
+        """Delay this node's Raft candidacy while it is lagging or unhealthy, so that a better node tends to be
+        elected."""
+        is_behind = not self.ready.is_set() or self.journal.backlog > LAGGING_ENTRIES
+        self.journal.driver.set_low_priority(is_behind or self.is_unfit)
 
     def _needs_role_change(self, status: Status) -> bool:
         """Return whether the node must change its role, or take over again as the primary."""
@@ -291,14 +302,14 @@ class Replica:
                 self._take_over()
             except Error as error:
                 self.gateway.transactions.prepared.forget()
-                self._check_is_deposed(error)
+                self._raise_unless_deposed(error)
                 return
             self.is_primary = True
             self._on_role(True)
 
     def _restore_locks(self, term: int) -> bool:
         """Abort stale writers and relock prepared transactions before writes resume. Return whether that is done."""
-        if not self.journal.has_all_before(term):
+        if not self.journal.is_caught_up_for(term):
             return False
         self._abort_writes()  # They may have locked and read rows before the replay caught up.
         if any(one.may_still_log for one in list(self.gateway.transactions.active.values())):
@@ -310,7 +321,7 @@ class Replica:
                 return False
         return True
 
-    def _check_is_deposed(self, error: Error) -> None:
+    def _raise_unless_deposed(self, error: Error) -> None:
         """Re-raise an error that occurred during promotion to primary. If it is due to lost leadership, only log it."""
         # The status may lag slightly behind the log.
         if error.outcome_known and not error.retryable and self.journal.driver.status().leads:
@@ -322,14 +333,14 @@ class Replica:
         gateway = self.gateway
         with gateway.write_lock:
             if self._pending_catalog is not None:
-                self._finish(self._pending_catalog)
+                self._finish_pending_ddl(self._pending_catalog)
                 self._pending_catalog = None
-            settle_tables(gateway)
+            resolve_unfinished_tables(gateway)
             for sequence in gateway.catalog.sequences:
                 gateway.sequences.skip_block(sequence)
-            settle_definitions(gateway)
+            resolve_uncommitted_ddl(gateway)
 
-    def _finish(self, pending: Catalog) -> None:
+    def _finish_pending_ddl(self, pending: Catalog) -> None:
         """Complete and publish the previous primary's pending DDL. Raises errors.Error, leaving it unpublished."""
         gateway, before = self.gateway, self.gateway.catalog
         gateway.shard_files.follow(pending)
@@ -352,7 +363,7 @@ class Replica:
         self.gateway.transactions.prepared.forget()
         self._on_role(False)
 
-    def _make_way(self) -> None:
+    def _abort_blockers(self) -> None:
         """Abort transactions that block the replay, stepping down first if the failover has not been handled."""
         if self._needs_role_change(self.journal.driver.status()):
             self._step_down()
@@ -370,13 +381,16 @@ class Replica:
     def _run_compaction(self) -> None:
         """Checkpoint the shards and compact the log whenever it grows large. This runs in its own thread."""
         journal = self.journal
-        most = min(COMPACT_BYTES, journal.settings.trailing_bytes_max)
+        threshold_bytes = min(COMPACT_BYTES, journal.settings.trailing_bytes_max)
         while not self._closing.wait(_COMPACT_S):
             if time.monotonic() - self.gateway.transactions.supervisor.restarted_at_s < _AFTER_RESTART_S:
                 continue
-            if journal.size_bytes < most and journal.size_entries < COMPACT_ENTRIES:
+            if journal.size_bytes < threshold_bytes and journal.size_entries < COMPACT_ENTRIES:
                 continue
-            if journal.size_bytes < min(AWAITED_BYTES, _AWAITED_PART * most) and self.is_awaited():
+            if (
+                journal.size_bytes < min(MAX_RETAINED_BYTES, _RETENTION_FACTOR * threshold_bytes)
+                and self.must_retain_log()
+            ):
                 continue
             if self.gateway.transactions.staged.defers_checkpoint():
                 continue
@@ -385,17 +399,17 @@ class Replica:
                 if part.last_sequence > part.covered:
                     with suppress(Error):  # The next round retries, and the commits remain in the log.
                         self.gateway.transactions.checkpoint_shard(
-                            store, is_urgent=journal.size_bytes >= AWAITED_BYTES
+                            store, is_urgent=journal.size_bytes >= MAX_RETAINED_BYTES
                         )
             covered, archived = self.covered(), journal.archived
-            if archived is not None and journal.size_bytes < AWAITED_BYTES:  # Beyond that, accept a gap.
+            if archived is not None and journal.size_bytes < MAX_RETAINED_BYTES:  # Beyond that, accept a gap.
                 covered = min(covered, archived)
             journal.compact(covered)
 
     def covered(self) -> int:
         """Return the index up to which the files have everything, so that the log can be compacted."""
         # Read this first: records applied from now on are in no file, even if their shard was fully checkpointed.
-        applied = self.journal.needed_from() - 1
+        applied = self.journal.oldest_needed_index() - 1
         behind = [
             part.covered for part in list(self._log.shards.values()) if part.last_sequence > part.covered
         ]

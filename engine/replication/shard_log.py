@@ -26,12 +26,12 @@ class ClusterLog:
 
     def __init__(self, journal: Journal, directory: Path) -> None:
         self.journal = journal
-        self.shards: dict[int, ShardPart] = {}
+        self.shards: dict[int, ShardLogView] = {}
         self._directory = directory
 
-    def shard_log(self, number: int) -> ShardPart:
+    def shard_log(self, number: int) -> ShardLogView:
         """Return one shard's view of the log."""
-        return self.shards.setdefault(number, ShardPart(self.journal, number, self._directory))
+        return self.shards.setdefault(number, ShardLogView(self.journal, number, self._directory))
 
     def append_commit(self, transaction: str, operations: Mapping[int, bytes], modes: Collection[str]) -> int:
         """Append a COMMIT record to the Raft log, and return its index without waiting for a quorum."""
@@ -71,7 +71,7 @@ class ClusterLog:
             self.journal.acknowledge(sequence, modes)
 
 
-class ShardPart:
+class ShardLogView:
     """This class tracks one shard's entries in the Raft log.
 
     `last_sequence` is the index of its last entry, and `size_bytes` the size of its entries since the last checkpoint.
@@ -94,7 +94,7 @@ class ShardPart:
         Later commits may still need log entries before that index.
         """
         self.last_sequence = applied
-        self.covered = self._journal.needed_from() - 1
+        self.covered = self._journal.oldest_needed_index() - 1
 
     def note(self, index: int, size_bytes: int) -> None:
         """Advance the shard's last log index, and add the entry's size to the bytes since its checkpoint."""
@@ -119,7 +119,7 @@ class ShardPart:
         """
         self._journal.wait_for_async_commits(self.last_sequence)
         check_checkpoint_space(self._directory, self.size_bytes + _REWRITTEN_BYTES)
-        self._checkpointing = self._journal.needed_from() - 1, self.size_bytes
+        self._checkpointing = self._journal.oldest_needed_index() - 1, self.size_bytes
 
     def checkpointed(self, applied: int) -> None:  # noqa: ARG002  (the journal knows it for all shards)
         """Record that the shard file now has everything that was applied when the checkpoint was prepared."""

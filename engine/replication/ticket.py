@@ -13,8 +13,8 @@ from .records import Change
 class Ticket:
     """A `Ticket` tracks the outcome of a record that a session appended in `term`.
 
-    `may_be_early` means that the session need not wait for a quorum, and `is_early` that it did not. `told` is set when
-    the outcome is known or the record is abandoned. `change` is the committed record, in case the replay needs it.
+    `may_be_early` means that the session need not wait for a quorum, and `is_early` that it did not. `resolved` is set
+    when the outcome is known or the record is abandoned. `change` is the committed record, in case the replay needs it.
     `is_overtaken` means that an earlier record went to the replay, which must therefore apply this one too.
     """
 
@@ -24,9 +24,9 @@ class Ticket:
     is_overtaken: bool = False
     may_be_early: bool = False
     is_early: bool = False
-    told: Signal = field(default_factory=Signal)
+    resolved: Signal = field(default_factory=Signal)
 
-    def tell(self, *, committed: bool) -> None:
+    def resolve(self, *, committed: bool) -> None:
         """Record whether Raft committed the record, and wake the session that waits for it."""
         self.committed = committed
-        self.told.set()
+        self.resolved.set()

@@ -98,11 +98,11 @@ class HashStrategy:
         return {"kind": self.kind, "key": key_to_json(self.key), "shards": self.shard_count}
 
 
-def check_shard_count(count: int, most: int) -> None:
-    """Raise ProgrammingError (22023) unless `count` is between 1 and `most`."""
-    if not 1 <= count <= most:
+def check_shard_count(count: int, maximum: int) -> None:
+    """Raise ProgrammingError (22023) unless `count` is between 1 and `maximum`."""
+    if not 1 <= count <= maximum:
         raise ProgrammingError(
-            f"invalid number of shards {count}: must be between 1 and {most}", sqlstate="22023"
+            f"invalid number of shards {count}: must be between 1 and {maximum}", sqlstate="22023"
         )
 
 

@@ -38,7 +38,7 @@ class _Calendar(KeyType):
         """Clamp a count of days or microseconds since 1970 to the years 2 to 9998."""
         return min(max(canonical, self.first), self.last)
 
-    def beyond(self, text: str) -> int:
+    def clamp_text(self, text: str) -> int:
         """Map the text of a BC, far-future or infinite date to the lowest or highest supported key value.
 
         DuckDB's client returns such text for years outside Python's range. Raises DataError for any other text.
@@ -80,7 +80,7 @@ class DateType(_Calendar):
         if isinstance(value, date) and not isinstance(value, datetime):
             return self.within(value.toordinal() - 719_163)
         if isinstance(value, str):
-            return self.beyond(value)
+            return self.clamp_text(value)
         raise self.mismatch(value)
 
     def value_of(self, canonical: int) -> Value:
@@ -124,7 +124,7 @@ class TimestampType(_Calendar):
                 raise self.mismatch(value)
             return self.within((value - (_EPOCH_UTC if value.tzinfo else _EPOCH)) // MICROSECOND)
         if isinstance(value, str):
-            return self.beyond(value)
+            return self.clamp_text(value)
         raise self.mismatch(value)
 
     def value_of(self, canonical: int) -> Value:

@@ -14,7 +14,7 @@ from ..types import Column
 
 _DAY = r"[1-9]\d{3}-\d\d-\d\d"
 _TIMESTAMP = rf"{_DAY}[ T]\d\d:\d\d:\d\d(\.\d{{1,6}})?"
-_CERTAIN = {
+_UNAMBIGUOUS_FORMATS = {
     "DOUBLE": r"-?\d{1,20}(\.\d{1,20})?",
     "DATE": _DAY,
     "TIMESTAMP": _TIMESTAMP,
@@ -47,7 +47,7 @@ def has_types(schema: pa.Schema, columns: Sequence[Column]) -> bool:
     return bool(schema.types == [_TYPES.get(column.type) for column in columns])
 
 
-def parsed(texts: Sequence[pa.Array], columns: Sequence[Column]) -> pa.RecordBatch | None:
+def parse_string_columns(texts: Sequence[pa.Array], columns: Sequence[Column]) -> pa.RecordBatch | None:
     """Parse string arrays as the types of these columns, or return None if any value needs DuckDB's parser."""
     if not all(
         column.type in _TYPES and one.type == pa.string() for column, one in zip(columns, texts, strict=True)
@@ -66,8 +66,8 @@ def _parsed(texts: pa.Array, kind: str) -> pa.Array:
         return texts
     if kind == "UUID":
         return _uuids(texts)
-    if kind in _CERTAIN:
-        is_doubtful = not _are_certain(texts, kind)
+    if kind in _UNAMBIGUOUS_FORMATS:
+        is_doubtful = not _are_unambiguous(texts, kind)
     else:  # Arrow would also read hexadecimal numbers.
         is_doubtful = bool(_joined(texts)[0].translate(None, b"-0123456789"))
     if is_doubtful:
@@ -75,7 +75,7 @@ def _parsed(texts: pa.Array, kind: str) -> pa.Array:
     return compute.starts_with(texts, "t") if kind == "BOOLEAN" else texts.cast(_TYPES[kind])
 
 
-def _are_certain(texts: pa.Array, kind: str) -> bool:
+def _are_unambiguous(texts: pa.Array, kind: str) -> bool:
     """Return whether all strings are in a format that Arrow and DuckDB parse to the same value of type `kind`.
 
     If dates or timestamps differ only in digits, the first one decides.
@@ -84,8 +84,10 @@ def _are_certain(texts: pa.Array, kind: str) -> bool:
         data, lengths = _joined(texts)
         width, shapes = int(lengths[0]), data.translate(_ONLY_ONES)
         if width and (lengths == width).all() and shapes == shapes[:width] * len(texts):
-            return b"0" not in data[::width] and bool(re.fullmatch(_CERTAIN[kind].encode(), data[:width]))
-    return not compute.match_substring_regex(texts, f"^({_CERTAIN[kind]})$").false_count
+            return b"0" not in data[::width] and bool(
+                re.fullmatch(_UNAMBIGUOUS_FORMATS[kind].encode(), data[:width])
+            )
+    return not compute.match_substring_regex(texts, f"^({_UNAMBIGUOUS_FORMATS[kind]})$").false_count
 
 
 def _uuids(texts: pa.Array) -> pa.Array:

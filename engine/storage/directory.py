@@ -28,7 +28,7 @@ from types import TracebackType
 from ..errors import CatalogFileError, DirectoryInUseError, MissingShardFileError, OperationalError
 from ..forking import guard_against_fork
 from ..types import quote_string
-from .file_systems import warn_of_network
+from .file_systems import warn_if_network_mount
 
 CATALOG_NAME = "catalog.json"
 LOCK_NAME = "LOCK"
@@ -38,8 +38,10 @@ SCRATCH_NAME = "tmp"
 JOURNAL_NAME = "journal"
 """A cluster node has its Raft log in this directory, in place of `logs`."""
 
-_OURS = frozenset({CATALOG_NAME, f"{CATALOG_NAME}.new", LOCK_NAME, SHARDS_NAME, LOGS_NAME, SCRATCH_NAME})
-_OUR_LINES = frozenset({"audit", "slow_queries"})
+_STANDARD_ENTRIES = frozenset(
+    {CATALOG_NAME, f"{CATALOG_NAME}.new", LOCK_NAME, SHARDS_NAME, LOGS_NAME, SCRATCH_NAME}
+)
+_JSON_LOG_STEMS = frozenset({"audit", "slow_queries"})
 """These are the stems of duckraft's JSON Lines files. A rotation number may follow."""
 _OWNER_ONLY = 0o700
 """Other users of the machine must not bypass the database's privileges by reading its files."""
@@ -67,7 +69,7 @@ class DataDirectory:
         """
         path = Path(path).absolute()
         try:
-            _check_is_ours(path, create)
+            _check_is_data_directory(path, create)
             if create and not (path / CATALOG_NAME).exists():
                 path.mkdir(_OWNER_ONLY, exist_ok=True)
                 # A user or a killed process may have created the directory without an fsync.
@@ -77,7 +79,7 @@ class DataDirectory:
         except OSError as error:
             raise file_error(error, f'cannot open the data directory "{path}"') from None
         try:
-            _check_is_whole(path, create)
+            _check_has_catalog(path, create)
             (path / SHARDS_NAME).mkdir(_OWNER_ONLY, exist_ok=True)
             (path / LOGS_NAME).mkdir(_OWNER_ONLY, exist_ok=True)
         except BaseException as error:
@@ -85,7 +87,7 @@ class DataDirectory:
             if isinstance(error, OSError):
                 raise file_error(error, f'cannot open the data directory "{path}"') from None
             raise
-        warn_of_network(path)
+        warn_if_network_mount(path)
         return cls(path, lock)
 
     @property
@@ -255,7 +257,7 @@ def file_error(error: OSError, what: str) -> OperationalError:
     return OperationalError(f"{what}: {reason}", sqlstate=sqlstate, hint=hint)
 
 
-def _check_is_ours(path: Path, create: bool) -> None:
+def _check_is_data_directory(path: Path, create: bool) -> None:
     """Reject a path that is not a duckraft database, before anything is written there."""
     if path.exists() and not path.is_dir():
         raise OperationalError(
@@ -286,10 +288,10 @@ def _check_is_ours(path: Path, create: bool) -> None:
 
 def _is_our_name(name: str) -> bool:
     """Return whether a name is that of a standard entry of a data directory, or of an audit or slow query log."""
-    return name in _OURS or (name.endswith(".jsonl") and name.split(".")[0] in _OUR_LINES)
+    return name in _STANDARD_ENTRIES or (name.endswith(".jsonl") and name.split(".")[0] in _JSON_LOG_STEMS)
 
 
-def _check_is_whole(path: Path, create: bool) -> None:
+def _check_has_catalog(path: Path, create: bool) -> None:
     """Reject a directory that has lost its catalog. The lock is held, so no process is creating one."""
     if (path / CATALOG_NAME).exists():
         return

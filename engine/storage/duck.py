@@ -360,7 +360,7 @@ def arrow_stream(
     import pyarrow as pa
 
     interruption.check()
-    _export(connection, _PLAIN_TEXTS if plain_texts else _EXACT)
+    _set_arrow_format(connection, _PLAIN_TEXTS if plain_texts else _EXACT)
     try:
         # The reader is not assigned to a variable, or an error's traceback would keep it open.
         for batch in (
@@ -395,7 +395,7 @@ def interrupt(connection: Connection) -> None:
         connection.interrupt()
 
 
-def abandon(connection: Connection) -> None:
+def discard_result(connection: Connection) -> None:
     """Discard the unfetched rows of the last statement. DuckDB cannot register a source while they are pending."""
     guarded(connection.abort)
 
@@ -403,7 +403,7 @@ def abandon(connection: Connection) -> None:
 def arrow_schema(connection: Connection, sql: str, parameters: Parameters) -> pa.Schema:
     """Return a query's lossless Arrow schema, without reading its rows. Raises errors.Error."""
     sql = f"SELECT * FROM ({sql}) LIMIT 0"
-    _export(connection, _EXACT)
+    _set_arrow_format(connection, _EXACT)
     try:
         return _for_exact_arrow(relation(connection, sql, parameters)).to_arrow_reader().schema
     except _duckdb.Error as error:
@@ -460,7 +460,7 @@ def open_export(
     selects the format of `arrow_stream`. Raises errors.Error, as does reading through `guarded`.
     """
     interruption.check()
-    _export(connection, _EXACT if is_exact else _AS_CLIENT)
+    _set_arrow_format(connection, _EXACT if is_exact else _AS_CLIENT)
     return guarded(
         lambda: (_for_exact_arrow(relation) if is_exact else relation).to_arrow_reader(batch_rows), sql
     )
@@ -471,7 +471,7 @@ def open_plain_export(
 ) -> tuple[tuple[Column, ...], pa.RecordBatchReader]:
     """Run a query without aggregate states or intervals, and return its columns and a lossless Arrow stream."""
     interruption.check()
-    _export(connection, _EXACT)
+    _set_arrow_format(connection, _EXACT)
     # The public API streams only relations, which are bound once when created and again when run.
     result = guarded(lambda: _with_full_api(connection)._submit(sql, None, "stream", batch_rows), sql)
     columns = tuple(Column(str(name), str(kind)) for name, kind, *_ in result.description)
@@ -488,12 +488,14 @@ def _for_exact_arrow(relation: Relation) -> Relation:
     Aggregate states that would crash DuckDB are cast to plain values, and an interval that overflows causes an error.
     """
     kinds = relation.types
-    if not any(_has_such_state(kind) or long_intervals.has_intervals(kind) for kind in kinds):
+    if not any(_has_unexportable_state(kind) or long_intervals.has_intervals(kind) for kind in kinds):
         return relation
     columns = []
     for number, (name, kind) in enumerate(zip(relation.columns, kinds, strict=True), 1):
         value = (
-            f"CAST(#{number} AS {state_types.value_type(kind)})" if _has_such_state(kind) else f"#{number}"
+            f"CAST(#{number} AS {state_types.value_type(kind)})"
+            if _has_unexportable_state(kind)
+            else f"#{number}"
         )
         if long_intervals.has_intervals(kind):
             value = long_intervals.checked(value, kind)
@@ -501,39 +503,44 @@ def _for_exact_arrow(relation: Relation) -> Relation:
     return relation.project(", ".join(columns))
 
 
-def _has_such_state(kind: Any) -> bool:
+def _has_unexportable_state(kind: Any) -> bool:
     """Return whether a type is or contains an aggregate state whose lossless Arrow export would crash DuckDB."""
     if "AGGREGATE_STATE" not in str(kind):
         return False
     is_nested = kind.id in ("list", "array", "struct", "map", "union", "tuple")
-    return any(_has_such_state(one) for _, one in kind.children) if is_nested else kind.id in _EXTENSIONS
+    return (
+        any(_has_unexportable_state(one) for _, one in kind.children) if is_nested else kind.id in _EXTENSIONS
+    )
 
 
-_COPIES = "Arrow output on a DB-API result"
+_COPY_WARNING = "Arrow output on a DB-API result"
 
 
-def export_waiting(connection: Connection, batch_rows: int, sql: str = "") -> pa.RecordBatchReader:
-    """Stream the unfetched result of `execute` as Arrow, in the client's format. `is_exporting` must be true.
+def export_pending_result(connection: Connection, batch_rows: int, sql: str = "") -> pa.RecordBatchReader:
+    """Stream the unfetched result of `execute` as Arrow, in the client's format. `uses_client_arrow_format` must be
+    true.
 
     DuckDB first materializes all rows, regardless of its memory limit.
     """
-    if not any(message is not None and message.pattern == _COPIES for _, message, *_ in warnings.filters[:1]):
+    if not any(
+        message is not None and message.pattern == _COPY_WARNING for _, message, *_ in warnings.filters[:1]
+    ):
         # One copy of the rows costs less than a second run of their query.
-        warnings.filterwarnings("ignore", _COPIES, UserWarning, re.escape(__name__))
+        warnings.filterwarnings("ignore", _COPY_WARNING, UserWarning, re.escape(__name__))
     return guarded(lambda: _with_full_api(connection).to_arrow_reader(batch_rows), sql)
 
 
 def prepare_export(connection: Connection) -> None:
     """Switch a connection to the Arrow format of DuckDB's client, for its next statement. Raises errors.Error."""
-    _export(connection, _AS_CLIENT)
+    _set_arrow_format(connection, _AS_CLIENT)
 
 
-def is_exporting(connection: Connection) -> bool:
+def uses_client_arrow_format(connection: Connection) -> bool:
     """Return whether a connection's pending rows would be exported in the Arrow format of DuckDB's client."""
-    return _exporting.get(connection) == _AS_CLIENT
+    return _arrow_formats.get(connection) == _AS_CLIENT
 
 
-_EXPORTED = {
+_CLIENT_ARROW_SETTINGS = {
     "arrow_lossless_conversion": "false",
     "arrow_output_version": "'1.0'",
     "produce_arrow_string_view": "false",
@@ -542,25 +549,30 @@ _EXPORTED = {
 
 _EXACT: frozenset[str] = frozenset()
 _PLAIN_TEXTS = frozenset({"produce_arrow_string_view"})
-_AS_CLIENT = frozenset(_EXPORTED)
+_AS_CLIENT = frozenset(_CLIENT_ARROW_SETTINGS)
 
-_exporting: weakref.WeakKeyDictionary[Connection, frozenset[str] | None] = weakref.WeakKeyDictionary()
-"""This records which of `_EXPORTED` are set on each connection. None means unknown, after a cancellation."""
+_arrow_formats: weakref.WeakKeyDictionary[Connection, frozenset[str] | None] = weakref.WeakKeyDictionary()
+"""This records which of `_CLIENT_ARROW_SETTINGS` are set on each connection. None means unknown, after a
+cancellation."""
 
 
-def _export(connection: Connection, wanted: frozenset[str]) -> None:
+def _set_arrow_format(connection: Connection, wanted: frozenset[str]) -> None:
     """Choose a connection's Arrow format: the `wanted` settings get the client's defaults, and the rest are reset.
 
     They persist, and each change takes about 0.1 ms. Raises errors.Error.
     """
-    found = _exporting.get(connection, _EXACT)
+    found = _arrow_formats.get(connection, _EXACT)
     if found == wanted:
         return
-    _exporting[connection] = None
-    for name in _EXPORTED if found is None else found ^ wanted:
-        change = f"SET SESSION {name} = {_EXPORTED[name]}" if name in wanted else f"RESET SESSION {name}"
+    _arrow_formats[connection] = None
+    for name in _CLIENT_ARROW_SETTINGS if found is None else found ^ wanted:
+        change = (
+            f"SET SESSION {name} = {_CLIENT_ARROW_SETTINGS[name]}"
+            if name in wanted
+            else f"RESET SESSION {name}"
+        )
         execute(connection, change)
-    _exporting[connection] = wanted
+    _arrow_formats[connection] = wanted
 
 
 def guarded(call: Callable[[], _T], sql: str = "") -> _T:

@@ -39,7 +39,7 @@ _BY_CLASS: tuple[tuple[type[_duckdb.Error], type[errors.Error], str], ...] = (
 
 _OWN_NAME_SUGGESTED = regex(r'\nDid you mean "duckraft_[^\n]*')
 _INVALIDATED = "has been invalidated"
-_AFTERMATH = f"{_INVALIDATED} because"
+_ALREADY_INVALIDATED = f"{_INVALIDATED} because"
 _FAILED_COMMIT = "Failed to commit"
 _LACKS_MEMORY = regex(r"(?:failed to|could not) (?:pin|allocate) (?:block|data) of size|Out of Memory Error")
 _HINTS = {
@@ -111,7 +111,10 @@ def translated(duck_class: type[_duckdb.Error], text: str, sql: str) -> errors.E
 
 def _classified(duck_class: type[_duckdb.Error], text: str, sql: str) -> errors.Error:
     """Build the error for a DuckDB exception, deriving its SQLSTATE, hint and position from its class and text."""
-    if issubclass(duck_class, _duckdb.InterruptException) and (why := interruption.notice()) is not None:
+    if (
+        issubclass(duck_class, _duckdb.InterruptException)
+        and (why := interruption.acknowledge_cancel()) is not None
+    ):
         return why
     message, byte_offset = _message_and_offset(text)
     message = _OWN_NAME_SUGGESTED.sub("", message)
@@ -133,7 +136,9 @@ def _classified(duck_class: type[_duckdb.Error], text: str, sql: str) -> errors.
         sqlstate = OUT_OF_MEMORY
     if sqlstate == OUT_OF_MEMORY:
         message = message.partition("\n\nPossible solutions:")[0]  # They name settings that do not help here.
-    if sqlstate == "XX000" and (_AFTERMATH in message or issubclass(duck_class, _duckdb.ConnectionException)):
+    if sqlstate == "XX000" and (
+        _ALREADY_INVALIDATED in message or issubclass(duck_class, _duckdb.ConnectionException)
+    ):
         kind, sqlstate = (
             errors.OperationalError,
             "58030",
@@ -147,9 +152,9 @@ def is_invalidated(exception: _duckdb.Error) -> bool:
     return _INVALIDATED in str(exception)
 
 
-def is_aftermath(error: errors.Error) -> bool:
+def is_secondary_error(error: errors.Error) -> bool:
     """Return whether an error only reports that an earlier one invalidated a database or its instance."""
-    return _AFTERMATH in error.message
+    return _ALREADY_INVALIDATED in error.message
 
 
 def mentions_memory(error: errors.Error) -> bool:

@@ -11,7 +11,7 @@ from pathlib import Path
 from ..lazy import logger
 
 _MOUNTS = Path("/proc/self/mountinfo")
-_OF_NETWORKS = frozenset(
+_NETWORK_FILE_SYSTEMS = frozenset(
     {
         *("nfs", "nfs4", "cifs", "smb3", "smbfs", "afs", "ceph", "lustre", "gpfs", "beegfs", "ocfs2", "gfs2"),
         *(
@@ -29,10 +29,10 @@ _OF_NETWORKS = frozenset(
 log = logger("duckraft.storage")
 
 
-def warn_of_network(path: Path) -> None:
+def warn_if_network_mount(path: Path) -> None:
     """Log a warning if a directory is on a network file system."""
     kind = _kind_of(path)
-    if kind in _OF_NETWORKS:
+    if kind in _NETWORK_FILE_SYSTEMS:
         log.warning(
             'data directory "%s" is on a network file system (%s): file locks and fsync may be unreliable, '
             "and committed data may be lost; use a local disk",

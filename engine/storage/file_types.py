@@ -12,7 +12,7 @@ import re
 from ..types import Column, quote_identifier
 
 _AS_TEXT = {"PARQUET": "U?HUGEINT|BIGNUM|INTERVAL|TIME WITH TIME ZONE|VARIANT"}
-_LOST = {
+_LOSSY_TYPES = {
     "PARQUET": "VARIANT|UNION",
     "CSV": "VARIANT|UNION",
     "JSON": "VARIANT|BIGNUM|BIT|JSON",
@@ -37,13 +37,13 @@ def export_expression(column: Column, file_format: str) -> str:
         return f"CASE WHEN TRY({own}) IS NULL THEN CAST(CAST({name} AS VARCHAR) AS VARIANT) ELSE {name} END AS {name}"
     if _has_array_in_struct(kind) and "UNION(" not in _bare(kind):
         return f"CAST({name} AS VARCHAR) AS {name}"
-    texts = with_texts(kind, as_text)
+    texts = replace_with_varchar(kind, as_text)
     return name if texts == kind else f"CAST({name} AS {texts}) AS {name}"
 
 
 def is_lossy(kind: str, file_format: str) -> bool:
     """Return whether values of this type may change when exported in a file format and read back by COPY … FROM."""
-    lost = _LOST.get(file_format)
+    lost = _LOSSY_TYPES.get(file_format)
     if lost is None:
         return False
     # JSON nested in another type is parsed on reading, which reformats it.
@@ -55,7 +55,7 @@ def has_type(kind: str, name: str) -> bool:
     return re.search(rf"\b(?:{name}){_END}", _bare(kind)) is not None
 
 
-def with_texts(kind: str, name: str) -> str:
+def replace_with_varchar(kind: str, name: str) -> str:
     """Replace the scalar types that match the regular expression `name` by VARCHAR, at any depth."""
     return re.sub(rf"{_QUOTED}|\b(?:{name}){_END}", lambda found: found[1] or "VARCHAR", kind)
 

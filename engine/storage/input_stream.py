@@ -27,7 +27,7 @@ def registered_stream(
     import pyarrow as pa
 
     failure: list[Exception] = []
-    reader = pa.RecordBatchReader.from_batches(schema, _watched(batches, failure))
+    reader = pa.RecordBatchReader.from_batches(schema, _capture_failure(batches, failure))
     duck.register(connection, name, reader)
     try:
         yield
@@ -38,7 +38,7 @@ def registered_stream(
     duck.guarded(lambda: connection.unregister(name))  # If this statement fails, the rows are lost.
 
 
-def _watched(batches: Iterable[pa.RecordBatch], failure: list[Exception]) -> Iterator[pa.RecordBatch]:
+def _capture_failure(batches: Iterable[pa.RecordBatch], failure: list[Exception]) -> Iterator[pa.RecordBatch]:
     """Yield the batches, and save any exception in `failure` before DuckDB reduces it to text."""
     try:
         yield from batches

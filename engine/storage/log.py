@@ -44,7 +44,7 @@ __all__ = ["Entry", "EntryKind", "SegmentedLog"]
 
 SEGMENT_BYTES = 64 << 20
 _PREALLOCATED_BYTES = 1 << 20
-_WRITTEN_EARLY_BYTES = 1 << 20
+_EARLY_WRITEBACK_BYTES = 1 << 20
 
 Sync = Callable[[int], None]
 
@@ -83,7 +83,7 @@ class SegmentedLog:
         self._failure: BaseException | None = None
         self._closed = False
         self._clock: LogClock | None = None
-        self.kept_from = 0
+        self.retained_from = 0
         """While entries are timestamped, `truncate` retains everything from this sequence on."""
 
     @classmethod
@@ -109,7 +109,7 @@ class SegmentedLog:
         identity = Identity(database_id, shard)
         try:
             if not create:
-                _check_is_there(directory)
+                _check_exists(directory)
             if not directory.exists():
                 directory.mkdir()
             mark = MarkFile(directory / MARK_NAME, identity)
@@ -234,19 +234,19 @@ class SegmentedLog:
         return next(self._read(segments, sequence, sequence))
 
     def start_timestamps(self, clock: LogClock) -> None:
-        """Start timestamping new entries for the archive, and block truncation until `keep_from` permits it.
+        """Start timestamping new entries for the archive, and block truncation until `retain_from` permits it.
 
         The timestamps increase, and are stored in each entry's `term`.
         """
         if (last := self.last_sequence) >= self.first_sequence:
             clock.advance_to(self.read(last).term)
         with self._lock:
-            self._clock, self.kept_from = clock, self._segments[0].first_sequence
+            self._clock, self.retained_from = clock, self._segments[0].first_sequence
 
-    def keep_from(self, sequence: int) -> None:
+    def retain_from(self, sequence: int) -> None:
         """Allow the truncation of timestamped entries before `sequence`."""
         with self._lock:
-            self.kept_from = sequence
+            self.retained_from = sequence
 
     def stop_timestamps(self) -> None:
         """Stop timestamping new entries, and stop retaining entries from truncation."""
@@ -257,7 +257,7 @@ class SegmentedLog:
         """Return whether `truncate` would delete anything."""
         with self._lock:
             oldest = self._segments[0]
-            return oldest.first_sequence <= oldest.last_sequence < self._releasable(before)
+            return oldest.first_sequence <= oldest.last_sequence < self._truncation_limit(before)
 
     def truncate(self, before: int) -> None:
         """Delete the segments whose entries all precede `before`. `last_sequence` does not change.
@@ -266,18 +266,18 @@ class SegmentedLog:
         """
         with self._lock, self._group_sync.paused():
             self._check_usable()
-            before = self._releasable(before)
+            before = self._truncation_limit(before)
             last = self._segments[-1]
             if last.first_sequence <= last.last_sequence < before:
                 self._begin_segment()
             kept = [segment for segment in self._segments[:-1] if segment.last_sequence >= before]
             kept.append(self._segments[-1])
-            if given_up := self._segments[: -len(kept)]:
+            if obsolete := self._segments[: -len(kept)]:
                 try:
                     # Save the mark first, so that recovery does not report the deleted segments as missing.
                     self._mark.save(Mark(kept[0].first_sequence, self._durable), self._sync)
                     self._segments = kept
-                    for segment in given_up:
+                    for segment in obsolete:
                         segment.path.unlink()
                     sync_directory(self._directory)
                 except OSError as error:
@@ -296,7 +296,7 @@ class SegmentedLog:
                 if self._failure is None:
                     self._finish_segment()
                     with suppress(OSError):
-                        self._mark.save(self._present_mark(), self._sync)
+                        self._mark.save(self._current_mark(), self._sync)
             finally:
                 os.close(self._descriptor)
                 self._mark.close()
@@ -327,11 +327,11 @@ class SegmentedLog:
                 outcome_known=outcome_known,
             )
 
-    def _releasable(self, before: int) -> int:
+    def _truncation_limit(self, before: int) -> int:
         """Return the sequence before which the log may be truncated: `before`, or less if the archive needs more."""
-        return before if self._clock is None else min(before, self.kept_from)
+        return before if self._clock is None else min(before, self.retained_from)
 
-    def _present_mark(self) -> Mark:
+    def _current_mark(self) -> Mark:
         """Return a mark with the log's oldest remaining sequence and its last durable one."""
         return Mark(self._segments[0].first_sequence, self._durable)
 
@@ -406,7 +406,7 @@ class SegmentedLog:
         self._descriptor = descriptor
         self._segments.append(segment)
         self._allocated = segment.end
-        self._mark.note(self._present_mark())
+        self._mark.note(self._current_mark())
 
     def _write(self, parts: list[Buffer], total_bytes: int) -> None:
         """Write an entry at the end of the last segment, without an fsync. On an error, remove it and raise."""
@@ -417,8 +417,8 @@ class SegmentedLog:
                 self._allocate(end)
             write_at(self._descriptor, parts, segment.end, total_bytes)
         except OSError as error:
-            self._cut(segment, error)
-        if total_bytes >= _WRITTEN_EARLY_BYTES:
+            self._undo_partial_write(segment, error)
+        if total_bytes >= _EARLY_WRITEBACK_BYTES:
             # This makes Linux start writeback without waiting, so the next `sync` has little to do.
             with suppress(OSError):
                 os.posix_fadvise(self._descriptor, segment.end, total_bytes, os.POSIX_FADV_DONTNEED)
@@ -430,7 +430,7 @@ class SegmentedLog:
             os.posix_fallocate(self._descriptor, self._allocated, wanted)
         self._allocated = end + _PREALLOCATED_BYTES
 
-    def _cut(self, segment: Segment, error: OSError) -> None:
+    def _undo_partial_write(self, segment: Segment, error: OSError) -> None:
         """Remove a partially written entry, and raise the error."""
         try:
             os.ftruncate(self._descriptor, segment.end)
@@ -452,7 +452,7 @@ class SegmentedLog:
             raise file_error(error, f'cannot read the log in "{self._directory}"') from None
 
 
-def _check_is_there(directory: Path) -> None:
+def _check_exists(directory: Path) -> None:
     """Raise LogDamagedError for a missing log, so that it is not mistaken for a new one."""
     if not any(directory.glob("*.log")):
         problem = "has no segments" if directory.exists() else "is missing"

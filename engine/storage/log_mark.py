@@ -43,8 +43,8 @@ class MarkFile:
         self._descriptor = os.open(path, os.O_RDWR | os.O_CREAT, 0o666)
 
     def read(self) -> Mark | None:
-        """Return the WAL's first and last durable sequences, or None if the mark is missing, damaged or another log's.
-        """
+        """Return the WAL's first and last durable sequences, or None if the mark is missing, damaged or another
+        log's."""
         data = os.pread(self._descriptor, _FIELDS.size + _CHECKSUM.size, 0)
         if len(data) < _FIELDS.size + _CHECKSUM.size:
             return None

@@ -22,10 +22,10 @@ from .log_segment import (
     Identity,
     Segment,
     damaged,
+    inspect_tail,
     offset_of,
     open_segment,
     scan,
-    survey_tail,
     write_at,
 )
 
@@ -48,14 +48,14 @@ def recover(
     Return None if there is no log. Raises LogDamagedError or OSError.
     """
     mark = mark_file.read()
-    paths, left = _segment_paths(directory, mark)
+    paths, leftovers = _segment_paths(directory, mark)
     if not paths:
         if mark is not None:
             raise _incomplete(f'the log in "{directory}" has lost all its segments')
         return None
-    segments, durable, problem = _read(paths, identity, mark)
+    segments, durable, problem = _scan_segments(paths, identity, mark)
     last = segments[-1]
-    torn_end, durable_by_tail = survey_tail(last)
+    torn_end, durable_by_tail = inspect_tail(last)
     durable = max(durable, durable_by_tail)
     if last.last_sequence < durable:
         problem = problem or "unexpected end of file"
@@ -65,10 +65,10 @@ def recover(
             f"{problem}; entries up to {durable} were durable, so this is not a torn write",
         )
     _make_durable(last, durable, sync)
-    if left:
+    if leftovers:
         # Save the mark first, as truncation does. The one that releases these files may be only in the page cache.
         mark_file.save(Mark(segments[0].first_sequence, last.last_sequence), sync)
-        for path in left:
+        for path in leftovers:
             path.unlink()
     # A killed process may have created the last segment without making its directory entry durable.
     sync_directory(directory)
@@ -78,20 +78,22 @@ def recover(
 def _segment_paths(directory: Path, mark: Mark | None) -> tuple[list[Path], list[Path]]:
     """Return the segments in order, and the leftovers of an interrupted creation or truncation."""
     paths = sorted(directory.glob("*.log"))
-    left = list(directory.glob("*.new"))
+    leftovers = list(directory.glob("*.new"))
     if mark is not None:
         needed = [path for path in paths if path.stem <= f"{mark.first:020}"]
-        left += needed[:-1]
+        leftovers += needed[:-1]
         paths = paths[len(needed) - 1 :] if needed else paths
         if paths and not needed:
             raise _incomplete(
                 f'the log in "{directory}" begins with "{paths[0].name}"; '
                 f"the segment with entry {mark.first} is missing"
             )
-    return paths, left
+    return paths, leftovers
 
 
-def _read(paths: list[Path], identity: Identity, mark: Mark | None) -> tuple[list[Segment], int, str | None]:
+def _scan_segments(
+    paths: list[Path], identity: Identity, mark: Mark | None
+) -> tuple[list[Segment], int, str | None]:
     """Scan and verify all segments. Return them, the last sequence known durable, and why the last scan stopped."""
     segments: list[Segment] = []
     durable = mark.durable if mark is not None else 0
@@ -107,9 +109,9 @@ def _read(paths: list[Path], identity: Identity, mark: Mark | None) -> tuple[lis
                     f'the log "{before.path}" ends with entry {before.last_sequence} '
                     f'and "{path.name}" begins with {segment.first_sequence}'
                 )
-        said, problem = scan(segment)
+        recorded_durable, problem = scan(segment)
         # A segment is begun only after the one before it was made durable.
-        durable = max(durable, said, segment.first_sequence - 1)
+        durable = max(durable, recorded_durable, segment.first_sequence - 1)
         segments.append(segment)
     return segments, durable, problem
 

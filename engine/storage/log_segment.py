@@ -155,7 +155,7 @@ def create_segment(
     """
     header = _pack_segment_header(identity, first_sequence)
     path = segment_path(directory, first_sequence)
-    write_whole(path, [header], sync)
+    write_atomically(path, [header], sync)
     return Segment(path, first_sequence, _seed(header), first_sequence - 1)
 
 
@@ -254,7 +254,7 @@ def scan(segment: Segment) -> tuple[int, str | None]:
     return durable, None
 
 
-def survey_tail(segment: Segment) -> tuple[int, int]:
+def inspect_tail(segment: Segment) -> tuple[int, int]:
     """Inspect the bytes after the last valid entry.
 
     Return the offset after the last nonzero byte, and the greatest durable sequence in any valid entry header found
@@ -354,7 +354,7 @@ def _kind(header: EntryHeader) -> EntryKind:
         ) from None
 
 
-def write_whole(path: Path, parts: Sequence[Buffer], sync: Callable[[int], None]) -> None:
+def write_atomically(path: Path, parts: Sequence[Buffer], sync: Callable[[int], None]) -> None:
     """Create a file from these parts, atomically and durably.
 
     Raises OSError, after which the file exists only if the directory's fsync was what failed.

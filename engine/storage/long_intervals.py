@@ -12,7 +12,7 @@ from typing import Any
 
 from ..types import quote_string
 
-_MOST_US = (2**63 - 1) // 1000
+_MAX_US = (2**63 - 1) // 1000
 _PARTS_US = {"hour": 3_600_000_000, "minute": 60_000_000, "microsecond": 1}
 """DuckDB's `microsecond` part includes the seconds."""
 _TOO_LONG = quote_string(
@@ -43,16 +43,16 @@ def _is_too_long(value: str, kind: Any, depth: int) -> str:
             parts = (f"system.main.date_part('{part}', {value}) * {us}" for part, us in _PARTS_US.items())
             # The hours alone rule out nearly all values, at a third of the cost.
             may_be = (
-                f"system.main.abs(system.main.date_part('hour', {value})) >= {_MOST_US // _PARTS_US['hour']}"
+                f"system.main.abs(system.main.date_part('hour', {value})) >= {_MAX_US // _PARTS_US['hour']}"
             )
-            return f"{may_be} AND ({' + '.join(parts)}) NOT BETWEEN -{_MOST_US} AND {_MOST_US}"
+            return f"{may_be} AND ({' + '.join(parts)}) NOT BETWEEN -{_MAX_US} AND {_MAX_US}"
         case "list" | "array":
-            return _in_any(value, kind.children[0][1], depth)
+            return _any_too_long(value, kind.children[0][1], depth)
         case "map":
             (_, key), (_, item) = kind.children
             found = [
-                _in_any(f"system.main.map_keys({value})", key, depth),
-                _in_any(f"system.main.map_values({value})", item, depth),
+                _any_too_long(f"system.main.map_keys({value})", key, depth),
+                _any_too_long(f"system.main.map_values({value})", item, depth),
             ]
         case "struct" | "tuple":
             members = enumerate(kind.children, 1)
@@ -70,7 +70,7 @@ def _is_too_long(value: str, kind: Any, depth: int) -> str:
     return " OR ".join(filter(None, found))
 
 
-def _in_any(values: str, element: Any, depth: int) -> str:
+def _any_too_long(values: str, element: Any, depth: int) -> str:
     """Return SQL that tests whether any list element has an interval too long for Arrow, or "" if none can."""
     inner = _is_too_long(f"x{depth}", element, depth + 1)
     each = f"system.main.list_transform({values}, lambda x{depth}: {inner})"

@@ -50,7 +50,7 @@ _PRESSURE_S = 10.0
 _GROWTH_BYTES_PER_S = 500e6
 """A query can fill about this much memory per second of CPU time."""
 _CANCEL_PAUSE_S = 0.03
-_LEAST_VICTIM_SHARE = 64
+_MIN_VICTIM_SHARE = 64
 """A statement that cannot hold this fraction of the limit is never canceled: an idle result may have the memory."""
 _WARN_PAUSE_S = 60.0
 _ATTEMPTS = 6
@@ -204,7 +204,7 @@ class MemoryBudget:
             return self._index_room_bytes > before_bytes
 
     @property
-    def has_outgrown_indexes(self) -> bool:
+    def indexes_exceed_limit(self) -> bool:
         """Return whether indexes exceeded the limit when they were last measured."""
         limit = self._limit and self._limit[0]
         return bool(limit and self._samples[-1].index_bytes > limit)
@@ -224,7 +224,7 @@ class MemoryBudget:
                 f'out of memory: cannot load more rows into table "{table}" because indexes have outgrown '
                 "memory_limit",
                 sqlstate=OUT_OF_MEMORY,
-                detail=f"Indexes take {_shown(index_bytes)} of memory, and the limit is {_shown(limit)}.",
+                detail=f"Indexes take {_format_mb(index_bytes)} of memory, and the limit is {_format_mb(limit)}.",
                 hint="Run REWRITE, after which the table's keys and indexes need not fit in memory. The table can "
                 "still be read, truncated and dropped.",
             )
@@ -298,7 +298,7 @@ class MemoryBudget:
         usage = self._measure(age_s)
         if self._raised_bytes is None and usage.working_bytes + reserve <= limit:
             return
-        base = _base(limit, usage)
+        base = _base_limit(limit, usage)
         self._raise_to(base + reserve)
         level = base + reserve // 2
         # A short reservation is over before a test would help, and the test itself might fail it.
@@ -309,7 +309,7 @@ class MemoryBudget:
         is_excess = usage.unspillable_bytes > base or (
             not fits and (is_tested or usage.working_bytes > base + 2 * reserve)
         )
-        is_relieved = is_excess and self._relieve(limit, usage)
+        is_relieved = is_excess and self._cancel_largest(limit, usage)
         if fits and not reservations and self._raised_bytes != base + reserve:
             self._set(base + reserve)
         elif reservations and not fits:
@@ -325,11 +325,12 @@ class MemoryBudget:
 
         Return False if this has to be repeated soon.
         """
-        base = _base(limit, usage := self._measure(age_s))
+        base = _base_limit(limit, usage := self._measure(age_s))
         wanted, self._index_room_bytes = None if base == limit else base, base - limit
         if wanted is not None:
             self._warn(
-                limit, f"indexes take {_shown(usage.index_bytes)}, and cannot be evicted; see HELP REWRITE"
+                limit,
+                f"indexes take {_format_mb(usage.index_bytes)}, and cannot be evicted; see HELP REWRITE",
             )
         if wanted == self._raised_bytes:
             return True
@@ -338,9 +339,9 @@ class MemoryBudget:
         except OperationalError as error:
             if error.sqlstate != OUT_OF_MEMORY:
                 raise
-            if _base(limit, usage := self._measure(0.0)) > base:
+            if _base_limit(limit, usage := self._measure(0.0)) > base:
                 return False
-            if self._relieve(limit, usage):
+            if self._cancel_largest(limit, usage):
                 return False
             self._warn(limit, "open transactions and results hold more")
         return True
@@ -376,7 +377,7 @@ class MemoryBudget:
             )
         return self._samples[-1]
 
-    def _relieve(self, limit: int, usage: Usage) -> bool:
+    def _cancel_largest(self, limit: int, usage: Usage) -> bool:
         """Cancel the largest statements if queries hold over half the limit. Return whether memory will be freed."""
         statements = [one for one in self._statements() if one.is_executing]
         if usage.query_bytes <= limit // 2 or not statements:
@@ -387,7 +388,7 @@ class MemoryBudget:
         if time.monotonic() - self._canceled_at_s < _CANCEL_PAUSE_S:
             return True
         while len(statements) - len(victims) < wanted and (
-            victim := largest(victims, self._samples, limit // _LEAST_VICTIM_SHARE)
+            victim := choose_victim(victims, self._samples, limit // _MIN_VICTIM_SHARE)
         ):
             victims.remove(victim)
             victim.stop(_canceled())
@@ -398,7 +399,7 @@ class MemoryBudget:
         """Log why `memory_limit` is being exceeded, at most once a minute."""
         if time.monotonic() - self._warned_at_s >= _WARN_PAUSE_S:
             self._warned_at_s = time.monotonic()
-            log.warning("exceeding memory_limit (%s): %s", _shown(limit), reason)
+            log.warning("exceeding memory_limit (%s): %s", _format_mb(limit), reason)
 
     def _rows(self, sql: str, parameters: Sequence[str | None] = ()) -> list[Any]:
         """Run SQL on the budget's own connection and return its rows, or none if no instance is attached."""
@@ -408,7 +409,9 @@ class MemoryBudget:
         return duck.guarded(lambda: connection.execute(sql, parameters or None).fetchall())
 
 
-def largest(statements: Sequence[Running], samples: Sequence[Usage], least_bytes: int) -> Running | None:
+def choose_victim(
+    statements: Sequence[Running], samples: Sequence[Usage], least_bytes: int
+) -> Running | None:
     """Guess which statement holds the most memory, since DuckDB counts only the total.
 
     A statement holds no more than its CPU time could fill, or than the total has grown since it began. Among those with
@@ -438,7 +441,7 @@ def _canceled() -> QueryCanceledError:
     )
 
 
-def _base(limit: int, usage: Usage) -> int:
+def _base_limit(limit: int, usage: Usage) -> int:
     """Return a limit that leaves statements half of the user's limit, however large the indexes are."""
     return max(limit, usage.index_bytes + limit // 2)
 
@@ -452,6 +455,6 @@ def _set_sql(setting: str | None) -> str:
     )
 
 
-def _shown(size_bytes: int) -> str:
+def _format_mb(size_bytes: int) -> str:
     """Format a number of bytes in whole megabytes, such as `1,500 MB`."""
     return f"{size_bytes / 1e6:,.0f} MB"

@@ -18,8 +18,8 @@ Their parameters are the fields of `StoredParts`. A third directive is never exe
 Only a body with a directive has `VERSION_WITH_DIRECTIVES`, so earlier releases read all other bodies and reject these.
 
 `decode` restores what `encode` was given, as far as DuckDB can distinguish. `apply` runs an operation as it originally
-ran, and `joined` preserves the effect of the operations that it merges. `parser/determinism.py` and `executor/dml`
-ensure determinism, `log.py` stores the bytes, and the caller manages transactions.
+ran, and `merge_operations` preserves the effect of the operations that it merges. `parser/determinism.py` and
+`executor/dml` ensure determinism, `log.py` stores the bytes, and the caller manages transactions.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from ..errors import LogDamagedError, OperationalError
 from ..lazy import dataclass
 from ..types import Parameters
 from . import duck
-from .row_writes import RowWrites, add_logged, is_logged
+from .row_writes import RowWrites, add_logged, has_row_marker
 from .rows import Rows, bound
 from .settings import Settings, overridden
 from .value_codec import read_value, write_value
@@ -44,10 +44,10 @@ VERSION = 2
 VERSION_WITH_DIRECTIVES = 3
 STORE_PREPARED, RUN_PREPARED = "STORE PREPARED", "RUN PREPARED"
 CAPTURED = "CAPTURED"
-MOST_JOINED = 256
+MAX_MERGED_INSERTS = 256
 """At most this many inserts are merged into one statement."""
 
-_MOST_MERGED = 2048
+_MAX_MERGED_WRITES = 2048
 _VECTOR_ROWS = 2048
 _HEAD = struct.Struct("<BI")
 _ROWS = struct.Struct("<BQ")
@@ -174,7 +174,7 @@ def expanded(connection: duck.Connection, operation: Operation) -> Iterator[Oper
     """
     if operation.sql == RUN_PREPARED:
         for _, body in StoredParts.of(operation).read(connection):
-            yield from joined(decode(body))
+            yield from merge_operations(decode(body))
     elif operation.sql != CAPTURED:
         yield operation
 
@@ -245,37 +245,37 @@ def _decode_one(data: bytes, at: int) -> tuple[Operation, int]:
     return Operation(sql, parameters, rows, settings), end
 
 
-def joined(operations: Iterable[Operation]) -> Iterator[Operation]:
+def merge_operations(operations: Iterable[Operation]) -> Iterator[Operation]:
     """Merge operations into as few equivalent statements as possible.
 
     5000 single-row inserts take 3.4 s one by one, and 0.2 s when merged.
     """
     executed = (one for one in operations if one.sql != CAPTURED)
-    for are_rows, group in groupby(executed, key=lambda one: is_logged(one.sql)):
-        yield from (_merged if are_rows else _joined_inserts)(group)
+    for are_rows, group in groupby(executed, key=lambda one: has_row_marker(one.sql)):
+        yield from (_merge_row_writes if are_rows else _merge_inserts)(group)
 
 
-def _merged(operations: Iterator[Operation]) -> Iterator[Operation]:
+def _merge_row_writes(operations: Iterator[Operation]) -> Iterator[Operation]:
     """Reduce logged writes by primary key to their net effect, and yield it as a few batch statements per table."""
-    while some := list(islice(operations, _MOST_MERGED)):
+    while some := list(islice(operations, _MAX_MERGED_WRITES)):
         tables: dict[str, RowWrites] = {}
         for operation in some:
             add_logged(tables, operation.sql, list(operation.parameters or ()))
         yield from (Operation(*batch) for table, writes in tables.items() for batch in writes.batches(table))
 
 
-def _joined_inserts(operations: Iterable[Operation]) -> Iterator[Operation]:
+def _merge_inserts(operations: Iterable[Operation]) -> Iterator[Operation]:
     """Merge consecutive INSERTs with the same prefix and settings into multi-row ones. Pass on all others."""
     for head, group in groupby(operations, key=lambda one: (one.sql[: one.head], one.settings)):
         if not head[0]:
             yield from group  # One at a time: the parts of a load may not fit into memory together.
             continue
         members = list(group)
-        for start in range(0, len(members), MOST_JOINED):
-            yield _join(members[start : start + MOST_JOINED])
+        for start in range(0, len(members), MAX_MERGED_INSERTS):
+            yield _multi_row_insert(members[start : start + MAX_MERGED_INSERTS])
 
 
-def _join(members: Sequence[Operation]) -> Operation:
+def _multi_row_insert(members: Sequence[Operation]) -> Operation:
     """Return one INSERT with the rows and parameters of several that share a prefix."""
     first = members[0]
     rows = ", ".join([one.sql[one.head :] for one in members])

@@ -93,7 +93,7 @@ def run_returning(
         relation = duck.cast_columns(relation, types, sql)
     if isinstance(wants, Texts):
         return columns, duck.guarded(relation.fetchall, sql)
-    is_exact = wants is as_arrow or getattr(wants, "is_exact", False)  # `Always` has this attribute.
+    is_exact = wants is as_arrow or getattr(wants, "is_exact", False)  # `AlwaysArrow` has this attribute.
     reader = duck.open_export(connection, relation, _BATCH_ROWS, sql, is_exact=is_exact)
     table = duck.guarded(reader.read_all, sql)
     return columns, ReturnedArrow(table).rows(has_mark=columns[-1].type == "UBIGINT")

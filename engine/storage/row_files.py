@@ -61,11 +61,11 @@ class RowFiles:
     def _open(self, name: str) -> pa.NativeFile:
         """Open a spooled row file for reading. Raises OperationalError (55000 for an invalid or unknown name)."""
         if not _NAME.fullmatch(name):
-            raise closed()
+            raise spool_closed_error()
         try:
             return pa.OSFile(str(self.directory / name))
         except FileNotFoundError:
-            raise closed() from None
+            raise spool_closed_error() from None
         except OSError as error:
             raise file_error(error, "could not read buffered rows") from None
 
@@ -78,7 +78,7 @@ class _Writer:
             self._file = pa.OSFile(str(path), "wb")
             self._stream = pa.ipc.new_stream(self._file, schema)
         except FileNotFoundError:
-            raise closed() from None
+            raise spool_closed_error() from None
         except OSError as error:
             raise file_error(error, "could not buffer rows") from None
 
@@ -101,7 +101,7 @@ class _Writer:
                 raise file_error(error, "could not buffer rows") from None
 
 
-def closed() -> OperationalError:
+def spool_closed_error() -> OperationalError:
     """Return the error (55000) for spooled result partitions or a load sink that were closed or never existed."""
     return OperationalError(
         "the requested partitions or sink do not exist for this user on this node",

@@ -133,12 +133,12 @@ def rows_query(fields: Sequence[Field], rows: Sequence[Sequence[Any]]) -> tuple[
     return _unnested(fields), _columns(rows)
 
 
-def is_logged(sql: str) -> bool:
+def has_row_marker(sql: str) -> bool:
     """Return whether a WAL statement has the `/*row n*/` marker of a mergeable row write."""
     return _HEAD.match(sql) is not None
 
 
-def unmarked(sql: str) -> str:
+def strip_row_marker(sql: str) -> str:
     """Return a user's SQL with any imitation of the WAL's `/*row n*/` comment blanked, so replay cannot merge it."""
     head = _HEAD.match(sql)
     return sql if head is None else sql[: head.end(2)].ljust(head.end()) + sql[head.end() :]

@@ -58,7 +58,7 @@ class Rows:
     data: bytes
 
 
-def arrow_carries(types: Iterable[str]) -> bool:
+def round_trips_in_arrow(types: Iterable[str]) -> bool:
     """Return whether all these types round-trip through Arrow. A plain ENUM column does, as VARCHAR."""
     return not any(
         _CHANGED_BY_ARROW.search(_QUOTED.sub("", kind)) and not _ENUM_COLUMN.fullmatch(kind) for kind in types
@@ -74,7 +74,7 @@ def rows_of(
     Raises errors.Error, or NotSupportedError if a type needs a file and the query reads objects that only the open
     transaction sees.
     """
-    if arrow_carries(types):
+    if round_trips_in_arrow(types):
         yield from map(arrow_rows, chunked(arrow_batches(connection, query, types), whole=whole))
         return
     side_cursor = connection.cursor()
@@ -95,7 +95,7 @@ def chunked(batches: Iterable[pa.RecordBatch], *, whole: bool = False) -> Iterat
     gathered: list[pa.RecordBatch] = []
     size = 0
     for batch in batches:
-        for part in parts(compact(batch)) if batch.num_rows else ():
+        for part in slice_batch(compact(batch)) if batch.num_rows else ():
             if gathered and not whole and size + part.nbytes > CHUNK_BYTES:
                 yield gathered
                 gathered, size = [], 0
@@ -164,12 +164,12 @@ def without_views(batch: pa.RecordBatch) -> pa.RecordBatch:
     return pa.RecordBatch.from_arrays(columns, schema=pa.schema(fields))
 
 
-def packed(batch: pa.RecordBatch) -> bytes:
+def serialize_batch(batch: pa.RecordBatch) -> bytes:
     """Serialize a batch, with its schema and enum dictionaries, as an uncompressed Arrow stream."""
     return b"".join(stream_pieces([batch]))
 
 
-def unpacked(stream: Piece) -> Iterator[pa.RecordBatch]:
+def deserialize_batches(stream: Piece) -> Iterator[pa.RecordBatch]:
     """Yield the record batches of a serialized Arrow IPC stream."""
     import pyarrow as pa
 
@@ -177,19 +177,19 @@ def unpacked(stream: Piece) -> Iterator[pa.RecordBatch]:
         yield from reader
 
 
-def coalesced(batches: Iterable[pa.RecordBatch], most_rows: int, most_bytes: int) -> Iterator[pa.RecordBatch]:
-    """Merge batches of one schema up to about `most_rows` or `most_bytes`. No empty batch is yielded."""
+def coalesced(batches: Iterable[pa.RecordBatch], max_rows: int, max_bytes: int) -> Iterator[pa.RecordBatch]:
+    """Merge batches of one schema up to about `max_rows` or `max_bytes`. No empty batch is yielded."""
     waiting: list[pa.RecordBatch] = []
     rows = size_bytes = 0
     for batch in batches:
         more_bytes = batch.get_total_buffer_size()
-        if rows and size_bytes + more_bytes > most_bytes:
+        if rows and size_bytes + more_bytes > max_bytes:
             yield _joined(waiting)
             rows = size_bytes = 0
         waiting.append(batch)
         rows += batch.num_rows
         size_bytes += more_bytes
-        if rows >= most_rows:
+        if rows >= max_rows:
             yield _joined(waiting)
             rows = size_bytes = 0
     if rows:
@@ -205,9 +205,9 @@ def _joined(waiting: list[pa.RecordBatch]) -> pa.RecordBatch:
     return whole
 
 
-def parts(batch: pa.RecordBatch, most_bytes: int = 0) -> Iterator[pa.RecordBatch]:
-    """Yield slices of a batch of about `most_bytes`, which defaults to the chunk size."""
-    count = min(batch.num_rows, -(-batch.nbytes // (most_bytes or CHUNK_BYTES)))
+def slice_batch(batch: pa.RecordBatch, max_bytes: int = 0) -> Iterator[pa.RecordBatch]:
+    """Yield slices of a batch of about `max_bytes`, which defaults to the chunk size."""
+    count = min(batch.num_rows, -(-batch.nbytes // (max_bytes or CHUNK_BYTES)))
     if count <= 1:
         yield batch
         return
@@ -216,15 +216,15 @@ def parts(batch: pa.RecordBatch, most_bytes: int = 0) -> Iterator[pa.RecordBatch
         yield batch.slice(start, step)
 
 
-def portions(batches: Iterable[pa.RecordBatch], most_bytes: int) -> Iterator[Iterator[pa.RecordBatch]]:
-    """Split a stream of Arrow batches into streams of about `most_bytes`. Exhaust each before requesting the next."""
-    rest = (part for batch in batches for part in parts(batch, most_bytes))
+def split_stream(batches: Iterable[pa.RecordBatch], max_bytes: int) -> Iterator[Iterator[pa.RecordBatch]]:
+    """Split a stream of Arrow batches into streams of about `max_bytes`. Exhaust each before requesting the next."""
+    rest = (part for batch in batches for part in slice_batch(batch, max_bytes))
 
     def portion(first: pa.RecordBatch) -> Iterator[pa.RecordBatch]:
         size_bytes = 0
         for batch in chain([first], rest):
             yield batch
-            if (size_bytes := size_bytes + batch.nbytes) >= most_bytes:
+            if (size_bytes := size_bytes + batch.nbytes) >= max_bytes:
                 return
 
     return map(portion, rest)

@@ -36,7 +36,7 @@ BASELINE = {
 
 _TIME = frozenset({"TimeZone", "Calendar"})
 _SYNONYMS = {"Etc/UTC": "UTC", "ASCENDING": "ASC"}
-_OUR_OWN = re.compile(r"arrow|progress_bar|profil|_known_extensions|^search_path$|^schema$")
+_PER_STATEMENT_SETTINGS = re.compile(r"arrow|progress_bar|profil|_known_extensions|^search_path$|^schema$")
 """duckraft changes these settings on a connection as each statement requires."""
 
 Settings = tuple[tuple[str, str], ...]
@@ -48,7 +48,7 @@ def apply_baseline(connection: duck.Connection) -> None:
     _set(connection, BASELINE.items())
 
 
-def deviating(connection: duck.Connection) -> Settings:
+def current_overrides(connection: duck.Connection) -> Settings:
     """Return (name, value) for a connection's settings that differ from the defaults that WAL replay assumes.
 
     This takes 0.4 ms. Raises errors.Error.
@@ -59,8 +59,8 @@ def deviating(connection: duck.Connection) -> Settings:
     values = duck.rows(connection, f"SELECT {listed}")[0]
     return tuple(
         (name, value)
-        for (name, settled), value in zip(BASELINE.items(), values, strict=True)
-        if _SYNONYMS.get(value, value) != settled
+        for (name, baseline), value in zip(BASELINE.items(), values, strict=True)
+        if _SYNONYMS.get(value, value) != baseline
     )
 
 
@@ -69,8 +69,8 @@ def digest(connection: duck.Connection) -> str:
     import hashlib  # Imported lazily: it loads OpenSSL.
 
     listed = duck.rows(connection, "SELECT name, value FROM system.main.duckdb_settings() ORDER BY name ASC")
-    values = [pair for pair in listed if _OUR_OWN.search(pair[0]) is None]
-    return hashlib.sha256(repr((values, deviating(connection))).encode()).hexdigest()
+    values = [pair for pair in listed if _PER_STATEMENT_SETTINGS.search(pair[0]) is None]
+    return hashlib.sha256(repr((values, current_overrides(connection))).encode()).hexdigest()
 
 
 def without_time(settings: Settings) -> Settings:
@@ -93,12 +93,12 @@ def overridden(connection: duck.Connection, settings: Settings, before: Settings
     if settings in (before, without_time(before)):
         yield
         return
-    set_deviating(connection, settings, before)
+    switch_overrides(connection, settings, before)
     yield
-    set_deviating(connection, before, settings)
+    switch_overrides(connection, before, settings)
 
 
-def set_deviating(connection: duck.Connection, settings: Settings, before: Settings) -> None:
+def switch_overrides(connection: duck.Connection, settings: Settings, before: Settings) -> None:
     """Switch a connection from the setting overrides `before` to `settings`, resetting dropped ones to the baseline."""
     wanted, found = dict(settings), dict(before)
     _set(
@@ -111,7 +111,7 @@ def set_deviating(connection: duck.Connection, settings: Settings, before: Setti
     )
 
 
-def restore_deviations(connection: duck.Connection, before: Settings) -> None:
+def restore_overrides(connection: duck.Connection, before: Settings) -> None:
     """Reapply a connection's own non-default settings, after a statement that overrode them was rolled back."""
     _set(connection, before)
 

@@ -23,8 +23,8 @@ PREFIX = "duckraft_"
 """Shards are attached under names with this prefix."""
 REFERENCE_ALIAS = f"{PREFIX}ref"
 
-_WRITE_WAIT_S = 5.0
-_WRITE_AGAIN_S = 0.01
+_CHECKPOINT_TIMEOUT_S = 5.0
+_CHECKPOINT_RETRY_S = 0.01
 
 
 def alias(number: int) -> str:
@@ -57,23 +57,23 @@ def create(connection: duck.Connection, number: int, path: Path | None, database
     duck.execute(connection, f"CREATE TABLE {schema}.identity AS SELECT {identity}")
     duck.execute(connection, f"CREATE TABLE {schema}.applied (sequence BIGINT)")
     if path is not None:
-        _write(connection, number)
+        _checkpoint(connection, number)
 
 
-def _write(connection: duck.Connection, number: int) -> None:
+def _checkpoint(connection: duck.Connection, number: int) -> None:
     """Checkpoint a new shard, retrying on conflicts. Raises errors.Error.
 
     A catalog query such as `duckdb_tables()` briefly opens a transaction in every attached database, which blocks
     checkpoints.
     """
-    ends_at = time.monotonic() + _WRITE_WAIT_S
+    ends_at = time.monotonic() + _CHECKPOINT_TIMEOUT_S
     while True:
         try:
             duck.execute(connection, f"CHECKPOINT {alias(number)}")
         except Error as error:
             if error.sqlstate != "40001" or time.monotonic() > ends_at:
                 raise
-            time.sleep(_WRITE_AGAIN_S)
+            time.sleep(_CHECKPOINT_RETRY_S)
         else:
             return
 
@@ -98,12 +98,12 @@ def record_applied(connection: duck.Connection, number: int, sequence: int) -> N
     duck.execute(connection, f"INSERT INTO {alias(number)}.duckraft.applied VALUES (?)", [sequence])
 
 
-def forget_applied(connection: duck.Connection, number: int, last: int) -> None:
+def prune_applied(connection: duck.Connection, number: int, last: int) -> None:
     """Delete the WAL positions before `last` from a shard's bookkeeping table `applied`. Raises errors.Error."""
     duck.execute(connection, f"DELETE FROM {alias(number)}.duckraft.applied WHERE sequence < {last}")
 
 
-def last_change(connection: duck.Connection, number: int) -> int:
+def last_schema_change(connection: duck.Connection, number: int) -> int:
     """Return the number of the last schema change that the shard has applied, or 0."""
     found = duck.rows(
         connection,

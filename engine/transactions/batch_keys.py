@@ -73,7 +73,7 @@ def part_hashes(kind: KeyType, column: pa.Array) -> Words:
     return hashes
 
 
-def combined(parts: Sequence[Words]) -> Words:
+def combine_hashes(parts: Sequence[Words]) -> Words:
     """Return the hashes of shard keys from those of their columns."""
     hashes = parts[0] if parts else NONE
     for part in parts[1:]:

@@ -1,7 +1,8 @@
 """This module tracks the keys locked by batches. A lock table entry per key would cost more than the write.
 
-A transaction with batches on a shard holds one resource of its own there, `batch_of`. A transaction that needs one of
-their keys waits for that resource, so timeouts and deadlock detection work as for any lock. This is not thread-safe.
+A transaction with batches on a shard holds one resource of its own there, `batch_resource`. A transaction that needs
+one of their keys waits for that resource, so timeouts and deadlock detection work as for any lock. This is not
+thread-safe.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ if TYPE_CHECKING:
     from .batch_keys import BatchKeys
 
 
-def batch_of(owner: str, rows: Resource) -> Resource:
+def batch_resource(owner: str, rows: Resource) -> Resource:
     """Return the lock resource that stands for all keys which a transaction has locked in bulk in `rows`.
 
     `rows` is the resource for a table's rows on a shard.
@@ -23,7 +24,7 @@ def batch_of(owner: str, rows: Resource) -> Resource:
     return ("batch", *rows[1:], owner)
 
 
-def turn_of(owner: str) -> Resource:
+def waiter_resource(owner: str) -> Resource:
     """Return the lock resource on which new bulk writes queue while this transaction waits for one key."""
     return ("turn", owner)
 
@@ -47,7 +48,7 @@ class BatchLocks:
 
     def blocker_of_key(self, owner: str, resource: Resource) -> Resource | None:
         """Return the resource to wait for if `resource` is a key in another transaction's batch, or else None."""
-        for blocker, keys in self._of_others(owner, cast("Resource", resource[0])):
+        for blocker, keys in self._batches_of_others(owner, cast("Resource", resource[0])):
             if keys is None or keys.has(cast("Resource", resource[1])):
                 return blocker
         return None
@@ -58,13 +59,13 @@ class BatchLocks:
         It stands for another transaction's batch, or for a single key that one holds or awaits.
         """
         for rows, own in wanted.items():
-            for blocker, keys in self._of_others(owner, rows):
+            for blocker, keys in self._batches_of_others(owner, rows):
                 if keys is None or keys.overlaps(own):
                     return blocker
         singles = [(key, key) for key in self._table.held_by_others(owner)]
         # An owner that already holds batches does not queue behind the waiters, which may be waiting for it.
         if not any(owner in owners for owners in self.held.values()):
-            singles += [(key, turn_of(other)) for other, key in self.wanted.items()]
+            singles += [(key, waiter_resource(other)) for other, key in self.wanted.items()]
         for key, blocker in singles:
             found = wanted.get(cast("Resource", key[0]))
             if found is not None and found.has(cast("Resource", key[1])):
@@ -91,8 +92,8 @@ class BatchLocks:
             if owners.pop(owner, None) is not None and not owners:
                 del self.held[rows]
 
-    def _of_others(self, owner: str, rows: Resource) -> Iterator[tuple[Resource, BatchKeys | None]]:
+    def _batches_of_others(self, owner: str, rows: Resource) -> Iterator[tuple[Resource, BatchKeys | None]]:
         """Yield the lock resource and the keys of each batch that other transactions hold on `rows`."""
         for other, batches in self.held.get(rows, {}).items():
             if other != owner:
-                yield from ((batch_of(other, rows), keys) for keys in batches)
+                yield from ((batch_resource(other, rows), keys) for keys in batches)

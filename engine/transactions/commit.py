@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from .transaction import Transaction
     from .writer import ShardWriter
 
-Applying = Callable[[Sequence[int]], AbstractContextManager[None]]
+ApplyHook = Callable[[Sequence[int]], AbstractContextManager[None]]
 """This hook takes shard numbers and returns a context manager that is held while a commit changes those shards."""
 
 
@@ -108,7 +108,7 @@ class CommitPipeline:
     """The `CommitPipeline` orders, logs and applies the commits of one database. It is thread-safe."""
 
     def __init__(
-        self, gate: CommitGate, applying: Applying, supervisor: Supervisor, memory: MemoryBudget
+        self, gate: CommitGate, applying: ApplyHook, supervisor: Supervisor, memory: MemoryBudget
     ) -> None:
         self._gate = gate
         self._supervisor = supervisor

@@ -34,7 +34,7 @@ class CommitPauses:
         self._committed_s = -math.inf
         self._held: dict[CommitPause, float] = {}
         """This maps each pause to its expiry time."""
-        self._inside = 0
+        self._active_commits = 0
         self._waiting = 0
 
     def committing(self, commit: Task[None]) -> Task[None]:
@@ -46,9 +46,9 @@ class CommitPauses:
             yield from commit
         finally:
             with self._lock:
-                self._inside -= 1
+                self._active_commits -= 1
                 self._committed_s = self._clock()
-                if self._held and not self._inside:
+                if self._held and not self._active_commits:
                     self._changed.notify_all()
 
     def _enter(self, *, waits: bool) -> bool:
@@ -61,7 +61,7 @@ class CommitPauses:
                 if not waits and max(self._held.values()) > self._clock():
                     return False
                 self._wait()
-            self._inside += 1
+            self._active_commits += 1
             return True
 
     def watch(self) -> CommitPause:
@@ -70,41 +70,41 @@ class CommitPauses:
         Raises LockTimeoutError if commits are so frequent that one probably will.
         """
         with self._lock:
-            if self._inside or self._waiting or self._clock() < self._committed_s + _BUSY_S:
+            if self._active_commits or self._waiting or self._clock() < self._committed_s + _BUSY_S:
                 raise LockTimeoutError("could not take a snapshot without pausing commits")
-            self._held[held := CommitPause()] = -math.inf
-            return held
+            self._held[pause := CommitPause()] = -math.inf
+            return pause
 
     def hold(self, duration_s: float) -> CommitPause:
         """Block new commits for `duration_s`, and return once the commits in progress have finished.
 
         Raises LockTimeoutError if they take longer than `duration_s`.
         """
-        ends_s = self._clock() + duration_s
+        deadline_s = self._clock() + duration_s
         with self._changed:
             # Commits that are waiting for an earlier pause go first.
-            self._wait_until(lambda: not self._waiting, ends_s)
-            held = CommitPause()
-            self._held[held] = ends_s
+            self._wait_until(lambda: not self._waiting, deadline_s)
+            pause = CommitPause()
+            self._held[pause] = deadline_s
             try:
-                self._wait_until(lambda: not self._inside, ends_s)
+                self._wait_until(lambda: not self._active_commits, deadline_s)
             except BaseException:
-                self._release(held)
+                self._release(pause)
                 raise
-            self._held[held] = self._clock() + duration_s
-            return held
+            self._held[pause] = self._clock() + duration_s
+            return pause
 
-    def renew(self, held: CommitPause, duration_s: float) -> bool:
+    def renew(self, pause: CommitPause, duration_s: float) -> bool:
         """Extend a pause to `duration_s` from now. Return False if a commit has already broken it."""
         with self._changed:
-            if held in self._held:
-                self._held[held] = self._clock() + duration_s
-            return held in self._held
+            if pause in self._held:
+                self._held[pause] = self._clock() + duration_s
+            return pause in self._held
 
-    def let_go(self, held: CommitPause) -> bool:
+    def release_held(self, pause: CommitPause) -> bool:
         """End a reader's pause of commits. Return False if it was broken, as by a commit after its expiry."""
         with self._changed:
-            return self._release(held)
+            return self._release(pause)
 
     def forget(self) -> None:
         """Invalidate all pauses, because commits now happen on another node, where they are not paused."""
@@ -131,9 +131,9 @@ class CommitPauses:
                 self._changed.notify_all()
         self._held.clear()
 
-    def _wait_until(self, is_free: Callable[[], bool], ends_s: float) -> None:
-        """Wait until `is_free` returns true. Raises LockTimeoutError at the deadline `ends_s`."""
+    def _wait_until(self, is_free: Callable[[], bool], deadline_s: float) -> None:
+        """Wait until `is_free` returns true. Raises LockTimeoutError at the deadline `deadline_s`."""
         while not is_free():
-            if (left_s := ends_s - self._clock()) <= 0:
+            if (left_s := deadline_s - self._clock()) <= 0:
                 raise LockTimeoutError("could not pause commits: commits in progress are taking too long")
             self._changed.wait(left_s)

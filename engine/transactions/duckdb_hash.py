@@ -15,7 +15,7 @@ from ..sharding.arrow_keys import TYPES, halves
 from ..sharding.stable_hash import MASK_32, MASK_64
 from ..storage import duck
 from .key_map import Connect
-from .mapped_keys import MappedKey, words_of
+from .mapped_keys import MappedKey, as_uint64
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 _MULTIPLIER = 0xD6E8_FEB8_6659_FD93
 _TEXT_SEED, _LENGTH_MULTIPLIER = 0xE17A_1465, 0xC6A4_A793_5BD1_E995
 _SAMPLE_ROWS = 256
-_agrees: dict[tuple[str, ...], bool] = {}
+_matches_duckdb: dict[tuple[str, ...], bool] = {}
 
 
 def is_computable(key: MappedKey, connect: Connect) -> bool:
@@ -35,7 +35,7 @@ def is_computable(key: MappedKey, connect: Connect) -> bool:
     """
     if not (key.is_plain and {*key.types} - {"VARCHAR"} <= TYPES):
         return False
-    if key.types not in _agrees:
+    if key.types not in _matches_duckdb:
         values = (f"{_sample(kind, at)} AS {key.parts[at]}" for at, kind in enumerate(key.types))
         rows = f"SELECT {', '.join(values)} FROM system.main.range({_SAMPLE_ROWS}) AS r(i)"
         with connect() as connection:
@@ -47,8 +47,8 @@ def is_computable(key: MappedKey, connect: Connect) -> bool:
             own = [hash_value(key, row) for row in zip(*(one.to_pylist() for one in columns), strict=True)]
         else:
             own = hash_columns(key, columns).tolist()
-        _agrees[key.types] = own == words_of(hashes).tolist()
-    return _agrees[key.types]
+        _matches_duckdb[key.types] = own == as_uint64(hashes).tolist()
+    return _matches_duckdb[key.types]
 
 
 def hash_columns(key: MappedKey, columns: Sequence[pa.Array]) -> Words:

@@ -157,18 +157,18 @@ def expression_indexes(connection: duck.Connection, number: int | None = None) -
     )
     indexes: list[ExpressionIndex] = []
     for database, schema, name, index, sql in found:
-        home = shard.number_of(database)
-        if home is None or number not in (None, home):
+        shard_number = shard.number_of(database)
+        if shard_number is None or number not in (None, shard_number):
             continue
         keys = _keys(sql)
         if _may_fail(keys):
             text = sql[keys[0].start : keys[-1].end]
-            where = _new_rows(connection, shard.qualified(home, schema, name))
-            indexes.append(ExpressionIndex(home, schema, name, index, text, where))
+            where = _new_rows(connection, shard.qualified(shard_number, schema, name))
+            indexes.append(ExpressionIndex(shard_number, schema, name, index, text, where))
     return indexes
 
 
-def indexes_refusing(connection: duck.Connection, number: int) -> list[ExpressionIndex]:
+def rejecting_indexes(connection: duck.Connection, number: int) -> list[ExpressionIndex]:
     """Return the indexes of a shard that reject a row written by the open transaction. Raises errors.Error."""
     return [index for index in expression_indexes(connection, number) if index.refuses(connection)]
 
@@ -184,7 +184,7 @@ def _first_words(sql: str) -> list[str]:
     return [lexeme.upper for lexeme in significant(sql)[:3]] or [""]
 
 
-def check_indexes_made(writer: ShardWriter) -> None:
+def check_new_indexes(writer: ShardWriter) -> None:
     """Raise if an index rejects the rows of a table that was created with it in the writer's transaction."""
     _check(writer, expression_indexes(writer.connection, writer.number))
 
@@ -201,7 +201,7 @@ def check_new_rows(writers: Mapping[int, ShardWriter], indexes: Iterable[Express
 
 def _check(writer: ShardWriter, indexes: Iterable[ExpressionIndex]) -> None:
     """Evaluate the indexes' expressions on a writer's new rows. On an error, roll it back and raise."""
-    own = settings.deviating(writer.connection)
+    own = settings.current_overrides(writer.connection)
     try:
         with settings.overridden(
             writer.connection, (), own
@@ -210,7 +210,7 @@ def _check(writer: ShardWriter, indexes: Iterable[ExpressionIndex]) -> None:
                 index.check(writer.connection)
     except Error:
         writer.roll_back()
-        settings.restore_deviations(writer.connection, own)
+        settings.restore_overrides(writer.connection, own)
         raise
 
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from ..errors import Error, OperationalError
 
-REOPEN = "Check the disk and its free space, then reopen the database. Committed data is safe in the WAL."
+REOPEN_HINT = (
+    "Check the disk and its free space, then reopen the database. Committed data is safe in the WAL."
+)
 
 
 def outcome_unknown(error: Error) -> Error:

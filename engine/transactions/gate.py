@@ -29,17 +29,17 @@ class CommitGate:
 
     `flush` and `flush_now` flush the committed writes of the given shards (None for all) to DuckDB. A snapshot calls
     `flush` before it enters the gate. Inside, where no commit can arrive, it calls `flush_now` for the remainder, which
-    must not wait for a commit. `is_held_up` returns whether `flush_now` would wait for a checkpoint, in which case the
-    snapshot starts over.
+    must not wait for a commit. `flush_would_block` returns whether `flush_now` would wait for a checkpoint, in which
+    case the snapshot starts over.
     """
 
     def __init__(
         self,
         flush: Flush = lambda _: None,
         flush_now: Flush = lambda _: None,
-        is_held_up: Callable[[Collection[int] | None], bool] = lambda _: False,
+        flush_would_block: Callable[[Collection[int] | None], bool] = lambda _: False,
     ) -> None:
-        self._is_held_up = is_held_up
+        self._flush_would_block = flush_would_block
         self._flush = flush
         self._flush_now = flush_now
         self._changed = threading.Condition(threading.Lock())
@@ -89,7 +89,7 @@ class CommitGate:
         while True:
             self._flush(numbers)
             number = self._enter(_Side.SNAPSHOTS)
-            if not self._is_held_up(numbers):
+            if not self._flush_would_block(numbers):
                 break
             self._leave()
         try:

@@ -50,7 +50,7 @@ class HashRuns:
             while runs and len(runs[-1]) <= max(_GROWTH * len(run), _MERGED_ROWS):
                 run = np.concatenate([runs.pop(), run])
                 run.sort(kind="stable")  # This merges two sorted parts in linear time.
-            segments[number] = (*runs, _stored(run, scratch))
+            segments[number] = (*runs, _spill_if_large(run, scratch))
             words, numbers = words[~is_inside], numbers[~is_inside]
         return HashRuns(segments)
 
@@ -104,7 +104,7 @@ def contains(ascending: Words, values: Words) -> NDArray[np.bool_]:
     return found
 
 
-def repeated(ascending: Words) -> Words:
+def duplicates(ascending: Words) -> Words:
     """Return the values that a sorted array has more than once."""
     found: Words = ascending[1:][ascending[1:] == ascending[:-1]]
     return found
@@ -115,7 +115,7 @@ def _has(run: Words, lowest: Words) -> NDArray[np.bool_]:
     return (run.take(run.searchsorted(lowest), mode="clip") ^ lowest) <= _OFFSET
 
 
-def _stored(run: Words, scratch: Path | None) -> Words:
+def _spill_if_large(run: Words, scratch: Path | None) -> Words:
     """Move a large run to a memory-mapped scratch file, and return a small run as it is."""
     if len(run) >= _MAPPED_ROWS:
         # A full disk must not stop the DELETE that would make room, so the run then stays on the heap.

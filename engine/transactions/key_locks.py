@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from ..errors import SerializationError
 from ..lazy import dataclass
 from .locks import Mode, Resource
-from .snapshots import Locked
+from .snapshots import LockTarget
 
 if TYPE_CHECKING:
     from .lock_manager import Locks, WaitPolicy
@@ -98,7 +98,7 @@ def await_shared(locks: Locks, owner: str, lock: ValueLock, timeout_s: float | N
         locks.release(owner, resource, mode)
 
 
-def referred(resource: Resource, mode: Mode) -> Locked | None:
+def foreign_key_lock_entry(resource: Resource, mode: Mode) -> LockTarget | None:
     """Return (resource, key value) for a shared lock that a foreign key check took, or None for other locks.
 
     The pair is an entry for `Transaction.locked`.

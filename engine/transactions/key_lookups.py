@@ -16,11 +16,11 @@ from ..parser.parameters import parameters_in
 from ..storage import duck
 from ..storage.settings import Settings, overridden
 from ..types import INTEGER_TYPES, Parameters, quote_string
-from .key_map import LISTED_ROWIDS, Candidates, KeyMaps, TableMaps
+from .key_map import MAX_LISTED_ROWIDS, Candidates, KeyMaps, TableMaps
 from .mapped_keys import MappedKey
 from .write_set import TableKey
 
-_MOST_JOINED = 1 << 14
+_MAX_JOINED_ROWS = 1 << 14
 
 
 def find_candidates(
@@ -45,7 +45,7 @@ def find_candidates(
             return []
         own = deviating() if any("TIME" in kind or kind == "DATE" for kind in key.types) else ()
         with shards[0].connect() as connection, overridden(connection, own):
-            hashes = wanted_hashes(connection, key, equal, parameters)
+            hashes = lookup_hashes(connection, key, equal, parameters)
         if hashes is None:
             return []
         states = (one.current(key) if tick is None else one.as_of(key, tick) for one in maps)
@@ -61,12 +61,12 @@ def key_for(maps: TableMaps, equal: Equalities) -> MappedKey | None:
     Raises errors.Error.
     """
     for key in maps.keys:
-        if key.is_plain and 0 < prod(len(equal.get(name, ())) for name in key.columns) <= LISTED_ROWIDS:
+        if key.is_plain and 0 < prod(len(equal.get(name, ())) for name in key.columns) <= MAX_LISTED_ROWIDS:
             return None if "VARCHAR" in key.types and maps.is_collated else key
     return None
 
 
-def wanted_hashes(
+def lookup_hashes(
     connection: duck.Connection, key: MappedKey, equal: Equalities, parameters: Parameters, source: str = ""
 ) -> list[int] | None:
     """Return the hashes of the key values that the equalities allow. Raises errors.Error.
@@ -75,15 +75,15 @@ def wanted_hashes(
     settings. The values may refer to columns of the relation `source`.
     """
     hashes = (
-        f"CASE WHEN {' AND '.join(map(_is_exact, values, key.types))} THEN {key.hash_of(values)} END"
+        f"CASE WHEN {' AND '.join(map(_exact_match_sql, values, key.types))} THEN {key.hash_of(values)} END"
         for values in product(*(equal[name] for name in key.columns))
     )
-    query = f"SELECT {', '.join(hashes)}" + (f" FROM {source} LIMIT {_MOST_JOINED}" if source else "")
+    query = f"SELECT {', '.join(hashes)}" + (f" FROM {source} LIMIT {_MAX_JOINED_ROWS}" if source else "")
     found = [value for row in duck.rows(connection, query, parameters_in(query, parameters)) for value in row]
-    return None if None in found or len(found) >= _MOST_JOINED else found
+    return None if None in found or len(found) >= _MAX_JOINED_ROWS else found
 
 
-def _is_exact(value: str, kind: str) -> str:
+def _exact_match_sql(value: str, kind: str) -> str:
     """Return SQL that tests whether a value's type allows a hash lookup in a column of type `kind`.
 
     It does if `=` can match only that very value, cast to the column's type.

@@ -42,11 +42,11 @@ SMALL_ROWS = 8192
 """DuckDB scans the key of this many rows in about the time that it takes to fetch one row by rowid."""
 VERIFY = False
 """In this test mode, every use of a map first compares it with a scan."""
-LISTED_ROWIDS = 64
+MAX_LISTED_ROWIDS = 64
 """DuckDB uses a list of up to this many rowids to skip vectors. For more, a semi-join is faster."""
-_BRANCHES = 3
-_RECOUNT_ASKS = 64
-_REMEMBERED = 1024
+_MAX_UNION_BRANCHES = 3
+_RECOUNT_CALLS = 64
+_HISTORY_LENGTH = 1024
 
 tick = itertools.count(1).__next__
 """A logical clock, which orders the beginnings of transactions and the changes of shards."""
@@ -65,10 +65,10 @@ class Candidates:
     def condition(self, rowid: str = "rowid") -> str:
         """Return an SQL condition for the rowids that an index lookup found and those not yet indexed.
 
-        It has a subquery if more than `LISTED_ROWIDS` were found.
+        It has a subquery if more than `MAX_LISTED_ROWIDS` were found.
         """
         listed, uncovered = ", ".join(map(str, self.rowids)), f"{rowid} >= {self.covered}"
-        if len(self.rowids) > LISTED_ROWIDS:
+        if len(self.rowids) > MAX_LISTED_ROWIDS:
             tail = f"SELECT rowid FROM {self.table} WHERE rowid >= {self.covered}"
             return f"{rowid} IN (SELECT unnest(CAST('[{listed}]' AS BIGINT[])) UNION ALL {tail})"
         # DuckDB would turn a list of one rowid into a filter that reads its whole row group.
@@ -77,7 +77,7 @@ class Candidates:
     @property
     def query(self) -> str:
         """Return a SELECT for the rows that an index lookup found and the rows not yet indexed."""
-        if len(self.rowids) > _BRANCHES:
+        if len(self.rowids) > _MAX_UNION_BRANCHES:
             return f"SELECT * FROM {self.table} WHERE {self.condition()}"
         conditions = [*(f"= {rowid}" for rowid in self.rowids), f">= {self.covered}"]
         return " UNION ALL ".join(f"SELECT * FROM {self.table} WHERE rowid {one}" for one in conditions)
@@ -95,7 +95,9 @@ class KeyMap:
         """Return the rows that may have these hashes, or None if a scan is faster than fetching them."""
         import numpy as np
 
-        rowids = self.runs.rowids(np.asarray(hashes, np.uint64), max(self.covered // SMALL_ROWS, _BRANCHES))
+        rowids = self.runs.rowids(
+            np.asarray(hashes, np.uint64), max(self.covered // SMALL_ROWS, _MAX_UNION_BRANCHES)
+        )
         if rowids is None:
             return None
         return Candidates(self.table, [rowid for rowid in rowids if rowid < self.covered], self.covered)
@@ -106,27 +108,27 @@ class TableMaps:
 
     def __init__(self, owner: KeyMaps, number: int, table: Table, keys: tuple[MappedKey, ...]) -> None:
         self.name = shard.qualified(number, table.schema, table.name)
-        self._place = shard.alias(number), table.schema, table.name
+        self._name_parts = shard.alias(number), table.schema, table.name
         self.keys = keys
         self._owner = owner
         self._locks = {key: threading.Lock() for key in keys}
         self._maps: dict[MappedKey, tuple[int, KeyMap]] = {}
         """Each value is (the number of shard commits that the map includes, the map)."""
-        self._history = {key: deque[tuple[float, int]](maxlen=_REMEMBERED) for key in keys}
+        self._history = {key: deque[tuple[float, int]](maxlen=_HISTORY_LENGTH) for key in keys}
         """Each entry is (the tick of the last commit that the map may have seen, the rowids covered by then)."""
         self._is_large = False
         self._counted_at = (-1, -1)
-        self._asks = 0
+        self._calls_since_count = 0
 
     def is_large(self) -> bool:
         """Return whether the table has enough rows on this shard for a hash index lookup to beat a scan."""
         owner, (commits, loads) = self._owner, self._counted_at
-        self._asks += 1
+        self._calls_since_count += 1
         is_due = loads != owner.loads or (
-            commits != owner.commits and self._asks >= min(_RECOUNT_ASKS, SMALL_ROWS)
+            commits != owner.commits and self._calls_since_count >= min(_RECOUNT_CALLS, SMALL_ROWS)
         )
         if is_due and not self._is_large:
-            self._counted_at, self._asks = (owner.commits, owner.loads), 0
+            self._counted_at, self._calls_since_count = (owner.commits, owner.loads), 0
             with suppress(ProgrammingError, DataError):  # DDL has dropped or changed the table.
                 self._is_large = self._has_row(f"rowid >= {SMALL_ROWS}") and self._matches_catalog()
         return self._is_large
@@ -143,20 +145,22 @@ class TableMaps:
         """Return whether a collation may make different strings of a column compare equal."""
         parts = " AND ".join(
             f"{column} = {quote_string(part)}"
-            for column, part in zip(("database_name", "schema_name", "table_name"), self._place, strict=True)
+            for column, part in zip(
+                ("database_name", "schema_name", "table_name"), self._name_parts, strict=True
+            )
         )
         return not self._rows(
             f"SELECT 1 FROM system.main.duckdb_tables() WHERE {parts} AND sql NOT LIKE '%COLLATE%'"
         )
 
     @cached_property
-    def _words(self) -> set[str]:
+    def _identifiers(self) -> set[str]:
         """Return the lowercase names of the columns, functions and types that the table's keys may use."""
         return {word for key in self.keys for word in key.words}
 
     def uses(self, columns: Collection[str]) -> bool:
         """Return whether any indexed key of the table refers to one of these lowercase column names."""
-        return not self._words.isdisjoint(columns)
+        return not self._identifiers.isdisjoint(columns)
 
     @cached_property
     def has_generated_key(self) -> bool:

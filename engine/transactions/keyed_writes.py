@@ -24,8 +24,8 @@ from ..storage import duck, operations
 from ..storage.operations import Operation
 from ..storage.settings import Settings
 from ..types import Parameters, quote_identifier
-from .key_lookups import key_for, wanted_hashes
-from .key_map import LISTED_ROWIDS, KeyMaps, TableMaps, may_compute_keys
+from .key_lookups import key_for, lookup_hashes
+from .key_map import MAX_LISTED_ROWIDS, KeyMaps, TableMaps, may_compute_keys
 from .mapped_keys import MappedKey, hashed_rows
 from .write_set import TableKey
 
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 _MAY_CHANGE_ROWS = regex(r"(?i)\b(?:update|delete|merge|replace)\b")
 _DML = regex(r"(?i)\s*(?:insert|update|delete|merge|with|captured)\b")
-_OWN_SOURCE = regex(r'AS "duckraft \w+"$')
+_INTERNAL_SOURCE = regex(r'AS "duckraft \w+"$')
 """The relations that duckraft joins to a target can be read twice, and have no collations."""
 _MOVE_UPDATED_ROWS = "SET SESSION force_update_to_del_and_insert"
 _LOAD_BYTES, _LOAD_ROWS = 1 << 15, 1 << 11
@@ -69,7 +69,7 @@ def _effect(sql: str) -> Effect:
     if verb not in ("INSERT", "UPDATE", "DELETE", "MERGE"):
         return Effect()
     if verb == "INSERT" and (insert := parse_insert(sql)) is not None:
-        if not insert.resolves or insert.ignores:
+        if not insert.handles_conflicts or insert.ignores:
             return Effect(inserts=True)
         conflict = parse_conflict(insert.tail)
         return Effect(
@@ -126,7 +126,7 @@ class KeyedWrites:
 
     def rolled_back(self) -> None:
         """Make DuckDB update rows in place again, after a failed statement that ran as delete and insert."""
-        self._stop_moving()
+        self._restore_in_place_updates()
 
     def apply(self, operation: Operation, deviating: Settings = ()) -> None:
         """Execute a WAL operation in the transaction, using hash indexes to find rows and noting DDL or loads."""
@@ -144,14 +144,14 @@ class KeyedWrites:
         table = self._table(effect.target)
         maps = None if table is None else self.maps_of(table)
         if maps is not None and effect.parts is not None and maps.is_large():
-            sql = self._narrowed(maps, sql, effect.parts, parameters)
+            sql = self._add_rowid_filter(maps, sql, effect.parts, parameters)
         if table is not None and (
             self._updates_sort_key(table, effect) or (maps is not None and self.updates_key(table, effect))
         ):
             self._moves_rows = True  # After an error, DuckDB takes no SET until the rollback.
             duck.execute(self.connection, f"{_MOVE_UPDATED_ROWS} = true")
         yield sql
-        self._stop_moving()
+        self._restore_in_place_updates()
 
     def updates_key(self, table: TableKey, effect: Effect) -> bool:
         """Return whether a statement may change the value of a key or index in a row that exists."""
@@ -187,7 +187,7 @@ class KeyedWrites:
             yield hashes, before
         self._added[table, key] = runs, start
 
-    def _stop_moving(self) -> None:
+    def _restore_in_place_updates(self) -> None:
         """Turn off the setting that makes DuckDB run updates as a delete and an insert, if it is on."""
         if self._moves_rows:
             duck.clean_up(self.connection, f"{_MOVE_UPDATED_ROWS} = false")
@@ -201,7 +201,7 @@ class KeyedWrites:
         # The first of two parts may also be a database.
         return (schema, table) if len(name) != 2 or (schema, table) in catalog.tables else ("main", table)
 
-    def _narrowed(self, maps: TableMaps, sql: str, parts: DmlParts, parameters: Parameters) -> str:
+    def _add_rowid_filter(self, maps: TableMaps, sql: str, parts: DmlParts, parameters: Parameters) -> str:
         """Return DML text with a rowid filter from a hash index added, or unchanged unless it names few keys."""
         where, numbered = parts.condition, effect_of(number_parameters(sql)).parts
         if where is None or where.offset is None or numbered is None or numbered.condition is None:
@@ -212,17 +212,17 @@ class KeyedWrites:
             parts.alias or parts.target[-1],
             "" if numbered.source is None else numbered.source.text,
         )
-        reader, joins = Reader(numbered.condition.text), _OWN_SOURCE.search(source) is not None
+        reader, joins = Reader(numbered.condition.text), _INTERNAL_SOURCE.search(source) is not None
         equal = equalities(reader, 0, reader.end, [alias.lower()] + [""] * (not source), joins=joins)
         if (key := key_for(maps, equal)) is None:
             return sql
         try:
-            hashes = wanted_hashes(self.connection, key, equal, parameters, source * joins)
+            hashes = lookup_hashes(self.connection, key, equal, parameters, source * joins)
         except Error as error:  # The statement would raise it too.
             error.position = None
             raise
         found = None if hashes is None else maps.current(key).candidates(hashes)
-        if found is None or (parts.verb == "MERGE" and len(found.rowids) > LISTED_ROWIDS):
+        if found is None or (parts.verb == "MERGE" and len(found.rowids) > MAX_LISTED_ROWIDS):
             return sql
         end = where.offset + len(where.text)
         return f"{sql[:end]} AND {found.condition(f'{quote_identifier(alias)}.rowid')}{sql[end:]}"

@@ -29,7 +29,7 @@ ALL_SHARDS = -2
 """The headers of the WAL's segments carry this shard number."""
 
 _CHECKPOINTS_NAME = "checkpoints"
-_RESTORE = "Part of the directory comes from an older copy. Restore the whole directory from one backup."
+_RESTORE_HINT = "Part of the directory comes from an older copy. Restore the whole directory from one backup."
 
 
 class LocalWal:
@@ -46,7 +46,7 @@ class LocalWal:
             self.log.close()
             raise
         self._writer = WalWriter(self.log)
-        self._parts: dict[int, LocalShardLog] = {}
+        self._shard_logs: dict[int, LocalShardLog] = {}
         self._truncating = threading.Lock()
         self._lock = threading.Lock()
         """This lock guards the attributes below."""
@@ -59,7 +59,7 @@ class LocalWal:
 
     def shard_log(self, number: int) -> LocalShardLog:
         """Return a shard's view of the WAL."""
-        return self._parts.setdefault(number, LocalShardLog(self, number))
+        return self._shard_logs.setdefault(number, LocalShardLog(self, number))
 
     def append_operations(self, transaction: str, number: int, operations: bytes) -> int:
         """Log operations ahead of their commit, and return the record's sequence number."""
@@ -88,7 +88,7 @@ class LocalWal:
         """Append a record without an fsync, count it for its shards, and return its sequence number."""
         sequence = self.log.append(kind, transaction, records.encode(operations))
         for number, encoded in operations.items():
-            self._parts[number].note(sequence, len(encoded))
+            self._shard_logs[number].note(sequence, len(encoded))
         return sequence
 
     def retain(self, number: int, first: int) -> None:
@@ -122,7 +122,7 @@ class LocalWal:
     def applied(self, sequence: int) -> None:
         """Do nothing, since there are no replicas."""
 
-    def retaining(self, sequence: int) -> list[int]:
+    def shards_retaining(self, sequence: int) -> list[int]:
         """Return the shards that need a checkpoint before the records up to `sequence` can be deleted."""
         with self._lock:
             return [number for number, first in self._dirty.items() if first <= sequence]
@@ -217,12 +217,12 @@ def check_position(number: int, applied: int, lowest: int, highest: int) -> None
         raise CatalogFileError(
             f"the file of {shard.alias(number)} is {'older' if applied < lowest else 'newer'} than its WAL: the "
             f"file is at record {applied}, but must be between {lowest} and {highest}",
-            hint=_RESTORE,
+            hint=_RESTORE_HINT,
         )
 
 
 def unlisted_shard(path: Path) -> CatalogFileError:
     """Return the error for WAL records of a shard that the catalog lacks."""
     return CatalogFileError(
-        f'catalog file is older than the WAL in "{path}" and does not list all its shards', hint=_RESTORE
+        f'catalog file is older than the WAL in "{path}" and does not list all its shards', hint=_RESTORE_HINT
     )

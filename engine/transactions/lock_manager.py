@@ -22,7 +22,7 @@ from ..errors import DeadlockError, Error, LockTimeoutError, NotSupportedError, 
 from ..lazy import dataclass
 from ..tasks import BLOCKING, Signal, Task, complete
 from . import deadlock
-from .batch_locks import BatchLocks, batch_of, rows_of_batch, turn_of
+from .batch_locks import BatchLocks, batch_resource, rows_of_batch, waiter_resource
 from .deadlock import Deadlock
 from .locks import HeldLock, LockInfo, LockTable, Mode, Request, Resource
 
@@ -41,7 +41,7 @@ GRACE_S = 10.0
 YIELD_S = 1.0
 """Once a lock has been held this long, a yielding request for it stops delaying later requests."""
 
-_REMEMBERED = 64
+_DEADLOCK_HISTORY = 64
 _BATCH_WAITS = 32
 
 
@@ -63,7 +63,7 @@ class Locks:
         self._wakers: dict[Request, Signal] = {}
         self._killed: dict[str, Error] = {}
         self._revocable: dict[str, _Revocable] = {}
-        self._deadlocks: deque[Deadlock] = deque(maxlen=_REMEMBERED)
+        self._deadlocks: deque[Deadlock] = deque(maxlen=_DEADLOCK_HISTORY)
         self._statement = statement
 
     def enlist(self, transaction: str, session: str) -> None:
@@ -156,7 +156,7 @@ class Locks:
         self, batch: Resource, owner: str, key: Resource, mode: Mode, timeout_s: float | None
     ) -> None:
         """Wait for the batch that holds a key, and then lock the key. New batches queue behind this request."""
-        self.acquire(owner, turn_of(owner), Mode.EXCLUSIVE)
+        self.acquire(owner, waiter_resource(owner), Mode.EXCLUSIVE)
         with self._mutex:
             self._batches.wanted[owner] = key
         try:
@@ -166,7 +166,7 @@ class Locks:
         finally:
             with self._mutex:
                 self._batches.wanted.pop(owner, None)
-            self.release(owner, turn_of(owner))
+            self.release(owner, waiter_resource(owner))
 
     def acquire_batch(
         self, owner: str, wanted: Mapping[Resource, BatchKeys], timeout_s: float | None
@@ -176,7 +176,7 @@ class Locks:
         It holds none of them while it waits, and so could wait for ever. After many attempts it returns False instead.
         """
         for rows in wanted:
-            self.acquire(owner, batch_of(owner, rows), Mode.EXCLUSIVE)
+            self.acquire(owner, batch_resource(owner, rows), Mode.EXCLUSIVE)
         awaited: Resource | None = None
         for _ in range(_BATCH_WAITS):
             with self._mutex:
@@ -205,7 +205,7 @@ class Locks:
         with self._mutex:
             return self._batches.count(owner)
 
-    def try_all(self, owner: str, wanted: Sequence[tuple[Resource, Mode]]) -> bool:
+    def try_acquire_all(self, owner: str, wanted: Sequence[tuple[Resource, Mode]]) -> bool:
         """Acquire all of these non-key locks without waiting, or none and return False. Raises like `acquire`."""
         now, table = time.time(), self._table
         with self._mutex:
@@ -277,7 +277,7 @@ class Locks:
                 self._killed[owner] = error
             waits = self._table.waits_of(owner)
             for request in waits:
-                self._refuse(request, error)
+                self._fail_request(request, error)
         return enlisted or bool(waits)
 
     @property
@@ -309,8 +309,8 @@ class Locks:
         begun = time.monotonic()
         try:
             with interruption.wake_on_cancel(event.set):
-                self._end_deadlocks(request)
-                self._pass_yielding(request)
+                self._resolve_deadlocks(request)
+                self._overtake_yielding(request)
                 if not request.granted and (timeout_s is None or timeout_s >= _DEADLOCK_CHECK_S):
                     yield event.subscribe
                 while not request.granted:
@@ -322,8 +322,8 @@ class Locks:
                     if left_s <= 0:
                         self._give_up(request)
                     elif not event.wait(min(left_s, _DEADLOCK_CHECK_S)):
-                        self._end_deadlocks(request)
-                        self._pass_yielding(request)
+                        self._resolve_deadlocks(request)
+                        self._overtake_yielding(request)
                         if time.monotonic() - begun >= GRACE_S:
                             self._revoke_blockers(request)
                     event.is_set = False
@@ -335,7 +335,7 @@ class Locks:
             with self._mutex:
                 self._wakers.pop(request, None)
 
-    def _end_deadlocks(self, request: Request) -> None:
+    def _resolve_deadlocks(self, request: Request) -> None:
         """Break each deadlock of a waiting request, by granting out of turn or failing the youngest transaction."""
         while True:
             with self._mutex:
@@ -353,9 +353,9 @@ class Locks:
                     self._wake([passed])
                 else:
                     self._deadlocks.append(found)
-                    self._refuse(deadlock.youngest(cycle), _deadlock_error(found))
+                    self._fail_request(deadlock.youngest(cycle), _deadlock_error(found))
 
-    def _pass_yielding(self, request: Request) -> None:
+    def _overtake_yielding(self, request: Request) -> None:
         """Grant a lock out of turn if only stalled low-priority (`yields`) requests are blocking it.
 
         A request is stalled once one of its own blockers is `YIELD_S` old.
@@ -382,7 +382,7 @@ class Locks:
             if one is not None and request.resource in one.acquisitions:
                 one.revoke()  # Not under the mutex, which the rollback needs.
 
-    def _refuse(self, request: Request, error: Error) -> None:
+    def _fail_request(self, request: Request, error: Error) -> None:
         """Withdraw a waiting lock request, and wake its waiter to raise `error`. The caller holds the mutex."""
         request.error = error
         self._wake([request, *self._table.withdraw(request, time.time())])

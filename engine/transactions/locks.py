@@ -56,11 +56,11 @@ _ONE = tuple(1 << 32 * mode for mode in Mode)
 """Lock counts are packed into one integer, with 32 bits per mode. This is a count of one for each mode."""
 
 
-_ANY = tuple((one << 32) - one for one in _ONE)
+_COUNT_MASK = tuple((one << 32) - one for one in _ONE)
 """This is the bit mask of each mode's count."""
 
 _CONFLICTS = tuple(
-    sum(_ANY[mode] for mode in modes)
+    sum(_COUNT_MASK[mode] for mode in modes)
     for modes in ((_X,), (_S, _SIX, _X), (_IX, _SIX, _X), (_IX, _S, _SIX, _X), tuple(Mode))
 )
 """For each mode, this masks the counts of the modes that conflict with it."""
@@ -133,8 +133,8 @@ class _Entry:
 
     def enqueue(self, request: Request) -> None:
         """Queue a lock request: last, or ahead of the first request that its own session already blocks."""
-        place = _place(self, request.session)
-        self.queue = (*self.queue[:place], request, *self.queue[place:])
+        position = _queue_position(self, request.session)
+        self.queue = (*self.queue[:position], request, *self.queue[position:])
 
     def dequeue(self, request: Request) -> None:
         """Remove a request from the resource's wait queue."""
@@ -197,8 +197,8 @@ class LockTable:
             entry = self._entries[resource] = _Entry()
         elif entry.queue or entry.held & _CONFLICTS[mode]:
             session = self._sessions.get(owner, owner)
-            place = _place(entry, session)
-            if not _is_grantable(entry, session, mode, entry.queue[:place]):
+            position = _queue_position(entry, session)
+            if not _is_grantable(entry, session, mode, entry.queue[:position]):
                 return False
         self._grant(entry, owner, resource, mode, now)
         return True
@@ -249,7 +249,7 @@ class LockTable:
         entry.held -= _ONE[holding.mode]
         holding.counts -= holding.counts if mode is None else _ONE[mode]
         if holding.counts:
-            left = (each for each in Mode if holding.counts & _ANY[each])
+            left = (each for each in Mode if holding.counts & _COUNT_MASK[each])
             holding.mode = reduce(combine_modes, left)
             entry.held += _ONE[holding.mode]
         else:
@@ -289,7 +289,7 @@ class LockTable:
     def holds(self, owner: str, resource: Resource, mode: Mode | None = None) -> bool:
         """Return whether an owner has acquired the resource in `mode`, or in any mode for None."""
         holding = self._held.get(owner, {}).get(resource)
-        return holding is not None and (mode is None or holding.counts & _ANY[mode] > 0)
+        return holding is not None and (mode is None or holding.counts & _COUNT_MASK[mode] > 0)
 
     def waits_of(self, owner: str) -> list[Request]:
         """Return the waiting requests of an owner's session."""
@@ -401,11 +401,11 @@ def _is_grantable(entry: _Entry, session: str, mode: Mode, ahead: Sequence[Reque
     return not any(conflicts & _ONE[other.mode] and other.session != session for other in ahead)
 
 
-def _place(entry: _Entry, session: str) -> int:
+def _queue_position(entry: _Entry, session: str) -> int:
     """Return a new request's queue index: before the first request that the session blocks, or else the end."""
     held = entry.held_by(session)
     if held:
-        for place, other in enumerate(entry.queue):
+        for position, other in enumerate(entry.queue):
             if other.session != session and _CONFLICTS[other.mode] & held:
-                return place
+                return position
     return len(entry.queue)

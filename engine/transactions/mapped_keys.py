@@ -106,7 +106,7 @@ def hashed_rows(
         yield _chunk(batches)
 
 
-def words_of(column: pa.Array) -> Words:
+def as_uint64(column: pa.Array) -> Words:
     """View a non-NULL 64-bit Arrow column as a NumPy uint64 array. Unlike `to_numpy`, this avoids pandas."""
     import numpy as np
 
@@ -117,7 +117,7 @@ def _chunk(batches: Sequence[pa.RecordBatch]) -> tuple[Words, Words, int]:
     """Merge Arrow batches into (hashes, rowids) of the rows with a key value, and the highest rowid plus 1."""
     import numpy as np
 
-    hashes, rowids = (np.concatenate([words_of(batch.column(at)) for batch in batches]) for at in (0, 1))
+    hashes, rowids = (np.concatenate([as_uint64(batch.column(at)) for batch in batches]) for at in (0, 1))
     has_value = hashes != 0
     return hashes[has_value], rowids[has_value], int(rowids.max()) + 1
 

@@ -52,7 +52,7 @@ class Memtable:
     ) -> None:
         self.cache = RowCache(number, self._query, key_maps=key_maps)
         self.flushes = 0
-        self.was_wanted = False
+        self.was_flush_blocked = False
         """This is true if a flush was needed during the latest checkpoint."""
         self._key_maps = key_maps
         self._number = number
@@ -83,9 +83,9 @@ class Memtable:
 
     def is_flush_blocked(self) -> bool:
         """Return whether a checkpoint or compaction blocks the flush of buffered writes, and record that if so."""
-        is_held_up = not self._unpinned.is_set() and not self.is_empty
-        self.was_wanted |= is_held_up
-        return is_held_up
+        is_blocked = not self._unpinned.is_set() and not self.is_empty
+        self.was_flush_blocked |= is_blocked
+        return is_blocked
 
     def affects(self, filters: Filters) -> bool:
         """Return whether a query with these filters may need buffered writes that are not yet flushed to DuckDB."""
@@ -97,7 +97,7 @@ class Memtable:
     @contextmanager
     def pinned(self) -> Iterator[None]:
         """Keep new writes out of DuckDB during the block, as for a checkpoint. The memtable must start empty."""
-        self.was_wanted = False
+        self.was_flush_blocked = False
         self._unpinned.clear()
         self.cache.is_checkpointing = True
         try:
@@ -162,7 +162,7 @@ class Memtable:
         if is_pinned:  # A pin that begins later has flushed these writes first.
             if not waits:
                 raise MemtablePinnedError
-            self.wait_for_pin()
+            self.wait_until_unpinned()
         with self._flushing:
             self.write_frozen()
             if self._active is wanted:
@@ -192,7 +192,7 @@ class Memtable:
             if self._frozen is not None:
                 self._write(*self._frozen)
 
-    def wait_for_pin(self) -> None:
+    def wait_until_unpinned(self) -> None:
         """Wait for the end of any checkpoint or compaction step that keeps buffered writes from being flushed."""
         if self.is_flush_blocked():
             self._unpinned.wait()
@@ -243,7 +243,7 @@ class Memtable:
                 shard.record_applied(connection, number, sequence)
                 if not self._has_log:
                     # Without a WAL, no checkpoint does this.
-                    shard.forget_applied(connection, number, sequence)
+                    shard.prune_applied(connection, number, sequence)
                 with keyed.committing():
                     duck.execute(connection, "COMMIT")
 

@@ -47,7 +47,7 @@ from ..storage.value_codec import read_value, write_value
 from ..types import quote_string
 from .batch_locks import rows_of_batch
 from .distributed.names import PREFIX, prepared_in, public_name
-from .key_locks import referred
+from .key_locks import foreign_key_lock_entry
 from .locks import Mode, Resource, relation
 from .transaction import State, Transaction
 from .write_set import RowLayout, WriteSet
@@ -112,7 +112,9 @@ class Head:
     @property
     def changes(self) -> list[tuple[Hashable, Hashable | None]]:
         """Return (resource, key or None) for each non-advisory exclusive lock and each foreign key reference."""
-        return [found for resource, mode in self.locks if (found := referred(resource, mode))] + [
+        return [
+            found for resource, mode in self.locks if (found := foreign_key_lock_entry(resource, mode))
+        ] + [
             (resource[0], resource[1])
             if isinstance(resource[0], tuple)
             else (rows_of_batch(resource) or resource, None)
@@ -160,7 +162,7 @@ class PreparedTransactions:
         self._tables: set[int] = set()
         """These shards are known to have the table `duckraft.prepared`."""
         self._create_lock = threading.Lock()
-        self.may_log_once: Callable[[], bool] = lambda: True
+        self.may_log_by_reference: Callable[[], bool] = lambda: True
         """This returns whether every node can replay transactions that are logged by reference."""
 
     # Preparing
@@ -209,7 +211,7 @@ class PreparedTransactions:
         return self._tables.issuperset(numbers)
 
     @contextmanager
-    def tables_on(self, numbers: Collection[int]) -> Iterator[Collection[int]]:
+    def ensuring_tables(self, numbers: Collection[int]) -> Iterator[Collection[int]]:
         """Wrap a write to `duckraft.prepared` on these shards. Yield the shards where it must be created first."""
         if self.has_tables(numbers):
             yield ()
@@ -314,7 +316,7 @@ class PreparedTransactions:
     def stored(self, instance: duck.Connection) -> Sequence[Head]:
         """Flush the memtables, and read all prepared transactions' metadata, oldest first. Raises errors.Error."""
         self._flush()
-        return _stored(instance)[1]
+        return _read_stored(instance)[1]
 
     def load(self, instance: duck.Connection) -> None:
         """Load the stored prepared transactions and reacquire their locks, before any write is accepted.
@@ -322,7 +324,7 @@ class PreparedTransactions:
         Raises LockTimeoutError if another transaction holds one of the locks. Retry after that transaction has ended.
         """
         self._flush()
-        self._tables, heads = _stored(instance)
+        self._tables, heads = _read_stored(instance)
         with self._guard:
             self._forget()
             try:
@@ -518,7 +520,7 @@ def _table(number: int) -> str:
     return f"{shard.alias(number)}.duckraft.prepared"
 
 
-def _stored(instance: duck.Connection) -> tuple[set[int], list[Head]]:
+def _read_stored(instance: duck.Connection) -> tuple[set[int], list[Head]]:
     """Return the shards that have `duckraft.prepared`, and its transactions' metadata, oldest first."""
     with closing(instance.cursor()) as connection:
         databases = duck.rows(

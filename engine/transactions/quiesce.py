@@ -22,10 +22,10 @@ class Quiescer:
         return bool(self._ends_at) and any(time.monotonic() < at for at in list(self._ends_at.values()))
 
     @contextmanager
-    def quiesced(self, longest_s: float) -> Iterator[None]:
-        """Delay new read-write transactions during the block, for at most `longest_s`, so open ones can finish."""
+    def quiesced(self, max_duration_s: float) -> Iterator[None]:
+        """Delay new read-write transactions during the block, for at most `max_duration_s`, so open ones can finish."""
         ended = threading.Event()
-        self._ends_at[ended] = time.monotonic() + longest_s
+        self._ends_at[ended] = time.monotonic() + max_duration_s
         try:
             yield
         finally:

@@ -18,9 +18,9 @@ from ..errors import Error, LogDamagedError
 from ..storage import duck, settings, shard
 from ..storage.log import EntryKind
 from ..storage.memory_budget import MemoryBudget
-from ..storage.operations import Operation, joined, of_commit
+from ..storage.operations import Operation, merge_operations, of_commit
 from . import records
-from .expression_indexes import ExpressionIndex, indexes_refusing
+from .expression_indexes import ExpressionIndex, rejecting_indexes
 from .keyed_writes import KeyedWrites
 from .local_wal import LocalWal, unlisted_shard
 from .store import ShardStore
@@ -28,7 +28,7 @@ from .store import ShardStore
 _BATCH_COMMITS = 1024
 _BATCH_BYTES = 4 << 20
 """A shard replays at most this much in one DuckDB transaction."""
-_NOT_THE_RECORDS_FAULT = ("53", "58")
+_ENVIRONMENT_ERROR_CLASSES = ("53", "58")
 """The SQLSTATE classes for a lack of resources and for I/O errors, which must not be reported as corruption."""
 
 
@@ -143,7 +143,7 @@ class _Replay:
         try:
             self._memory.run_with_reserve(partial(self._commit, batch))
         except Error as error:
-            if error.sqlstate[:2] in _NOT_THE_RECORDS_FAULT or error.sqlstate == "XX000":
+            if error.sqlstate[:2] in _ENVIRONMENT_ERROR_CLASSES or error.sqlstate == "XX000":
                 raise
             # DuckDB cannot do everything in one transaction that it did in several, such as index updated rows.
             if half := len(batch) // 2:
@@ -160,7 +160,7 @@ class _Replay:
         """Retry a batch without the indexes that reject its rows, and return whether that succeeded."""
         try:
             self._run(batch)
-            refusing = indexes_refusing(self._connection, self._store.number)
+            refusing = rejecting_indexes(self._connection, self._store.number)
             self._roll_back()
             for index in refusing:
                 duck.execute(self._connection, f"DROP INDEX IF EXISTS {index.qualified}")
@@ -184,7 +184,7 @@ class _Replay:
         """Begin a transaction and run these commits in it, skipping the DDL of the indexes in `without`."""
         keyed = KeyedWrites(self._store.key_maps, self._connection)
         keyed.begin()
-        for operation in joined(self._operations(batch)):
+        for operation in merge_operations(self._operations(batch)):
             if not any(index.is_defined_by(operation.sql) for index in without):
                 keyed.apply(operation)
         return keyed

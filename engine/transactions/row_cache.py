@@ -30,11 +30,11 @@ from ..types import Parameters, Row
 from .key_map import Candidates, KeyMaps
 from .write_set import ENTRY_BYTES, INEXACT, UNKNOWN, RowLayout, TableKey, WriteSet, size_of
 
-LONGEST_BYTES = 4000
+MAX_VALUE_BYTES = 4000
 """A value in a cache or write set has at most this size. DuckDB's indexes accept at least as much."""
 PAGE_BITS = 10
 _PAGE_BYTES = 500
-_SETTLED_MISSES = 8
+_WARMUP_MISSES = 8
 """After this many misses with only point writes to a table, its cached rows are likely to stay for a while."""
 _MAPPED_MISSES = 64
 _SMALL_ROWS = 100_000
@@ -179,37 +179,37 @@ class RowCache:
         if len(numbers) <= 1:
             spent_s, before_s = self._clock() - began_s, table.cost_s[is_whole]
             table.cost_s[is_whole] = before_s + (spent_s - before_s) * (_SMOOTHING if before_s else 1)
-        greatest = self._read_greatest(table) if row is None and table.greatest is None else None
+        max_key = self._read_max_key(table) if row is None and table.greatest is None else None
         with self._lock:
             if generation == self._generation and not self._changing:
-                table.greatest = table.greatest or greatest
+                table.greatest = table.greatest or max_key
                 for page, block in blocks.items():
                     self._store_block((layout.name, page), block)
                 if not is_whole:
                     self._store(self._page(name), key, row)
         return row
 
-    def _read_greatest(self, table: _Table) -> Key | None:
+    def _read_max_key(self, table: _Table) -> Key | None:
         """Return the greatest VARCHAR primary key of a small table, or None.
 
-        The query runs only when the table's count of cache misses is a power of two, from `_SETTLED_MISSES` on.
+        The query runs only when the table's count of cache misses is a power of two, from `_WARMUP_MISSES` on.
         """
         (name, kind), *others = table.layout.key
-        if others or kind != "VARCHAR" or table.misses < _SETTLED_MISSES or table.misses.bit_count() > 1:
+        if others or kind != "VARCHAR" or table.misses < _WARMUP_MISSES or table.misses.bit_count() > 1:
             return None
         keys = (
             f"SELECT system.main.encode({name}) AS k FROM {table.layout.on(self._number)} LIMIT {_SMALL_ROWS}"
         )
-        ((greatest, count),) = self._query(
+        ((max_key, count),) = self._query(
             f"SELECT system.main.max(k), system.main.count(k) FROM ({keys})", None
         )
-        return ((greatest or b"").decode(),) if count < _SMALL_ROWS else None
+        return ((max_key or b"").decode(),) if count < _SMALL_ROWS else None
 
     def note_miss(self, layout: RowLayout) -> bool:
         """Return True if a table has had enough misses to be worth caching; else count one and return False."""
         with self._lock:
             table = self._table(layout)
-            is_settled = table.misses >= _SETTLED_MISSES
+            is_settled = table.misses >= _WARMUP_MISSES
             if not is_settled:
                 self._count_miss(layout)
             return is_settled
@@ -283,7 +283,7 @@ class RowCache:
         """Return whether to read a whole page: it is cheap and fits, or its single rows have already cost as much."""
         row_s, page_s = table.cost_s
         if (
-            table.misses > _SETTLED_MISSES
+            table.misses > _WARMUP_MISSES
             and not table.was_free
             and 0 < row_s >= page_s / _CHEAP_PAGE
             and self.size_bytes < self.limit_bytes * 0.9
@@ -341,7 +341,7 @@ class RowCache:
             if maps is None
             else next((one for one in maps.keys if one.parts == names and one.is_plain), None)
         )
-        if maps is None or mapped is None or not (maps.is_large() or self._keeps_missing(layout, key)):
+        if maps is None or mapped is None or not (maps.is_large() or self._misses_often(layout, key)):
             return None
         # Imported lazily: it loads the sharding strategies.
         from .duckdb_hash import hash_value, is_computable
@@ -354,7 +354,7 @@ class RowCache:
             )
         return maps.current(mapped).candidates(hashes)
 
-    def _keeps_missing(self, layout: RowLayout, key: Key) -> bool:
+    def _misses_often(self, layout: RowLayout, key: Key) -> bool:
         """Return whether a table with a non-integer key misses the cache often enough to warrant a hash index.
 
         Even in a small table, the index shows without a query that a key is absent.
@@ -426,31 +426,31 @@ def page_of(key: Key) -> Key:
 
 def _row_sql(layout: RowLayout) -> str:
     """Return the select list for caching a row: its columns, and a flag that the copy would be inexact."""
-    return f"{_bounded(layout, LONGEST_BYTES)}, {layout.is_inexact}"
+    return f"{_bounded_select_list(layout, MAX_VALUE_BYTES)}, {layout.is_inexact}"
 
 
 def _run_sql(layout: RowLayout) -> str:
     """Return the select list for reading many cache pages at once, which omits and flags overlong strings."""
     texts = [column for column in layout.fields[len(layout.key) :] if _length_sql(*column)]
-    longest_bytes = (_RUN_BYTES >> PAGE_BITS + _RUN_BITS) // max(len(texts), 1)
-    is_long = " OR ".join(is_long_sql(*column, longest_bytes) for column in texts) or "false"
+    max_bytes = (_RUN_BYTES >> PAGE_BITS + _RUN_BITS) // max(len(texts), 1)
+    is_long = " OR ".join(is_long_sql(*column, max_bytes) for column in texts) or "false"
     state = f"CASE WHEN {is_long} THEN {_TOO_LONG} WHEN {layout.is_inexact} THEN 1 END"
-    return f"{_bounded(layout, longest_bytes)}, {state}"
+    return f"{_bounded_select_list(layout, max_bytes)}, {state}"
 
 
-def _bounded(layout: RowLayout, longest_bytes: int) -> str:
+def _bounded_select_list(layout: RowLayout, max_bytes: int) -> str:
     """Return a select list that replaces long values with NULL, since a page could hold gigabytes of them."""
     return ", ".join(
         f"CASE WHEN NOT {long} THEN {name} END"
-        if at >= len(layout.key) and (long := is_long_sql(name, kind, longest_bytes))
+        if at >= len(layout.key) and (long := is_long_sql(name, kind, max_bytes))
         else name
         for at, (name, kind) in enumerate(layout.fields)
     )
 
 
-def is_long_sql(name: str, kind: str, longest_bytes: int = LONGEST_BYTES) -> str:
-    """Return SQL that tests whether a column exceeds `longest_bytes`, or "" if its type cannot."""
-    return f"{length} > {longest_bytes}" if (length := _length_sql(name, kind)) else ""
+def is_long_sql(name: str, kind: str, max_bytes: int = MAX_VALUE_BYTES) -> str:
+    """Return SQL that tests whether a column exceeds `max_bytes`, or "" if its type cannot."""
+    return f"{length} > {max_bytes}" if (length := _length_sql(name, kind)) else ""
 
 
 def _length_sql(name: str, kind: str) -> str:

@@ -56,7 +56,7 @@ class RowidPins:
         return any(number in one.pinned_shards for one in list(self._active.values()))
 
     @contextmanager
-    def refusing(self, number: int) -> Iterator[None]:
+    def blocking_new_pins(self, number: int) -> Iterator[None]:
         """Make transactions wait before they start to write a shard in DuckDB, while the block compacts it.
 
         An earlier writer may be waiting for one of them, so the block needs a timeout.

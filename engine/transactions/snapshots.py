@@ -10,7 +10,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Hashable, Iterable
 
-Locked = tuple[Hashable, Hashable | None]
+LockTarget = tuple[Hashable, Hashable | None]
 """A lock target is the resource for a table's rows on a shard, and a key or None for all rows."""
 
 
@@ -19,7 +19,7 @@ class Snapshots:
 
     def __init__(self) -> None:
         self._held: list[int] = []
-        self._keys: dict[Locked, int] = {}
+        self._keys: dict[LockTarget, int] = {}
         self._parts: dict[Hashable, int] = {}
         self._lock = threading.Lock()
 
@@ -28,7 +28,7 @@ class Snapshots:
         with self._lock:
             self._held.append(snapshot)
 
-    def let_go(self, snapshot: int) -> None:
+    def release_held(self, snapshot: int) -> None:
         """Unregister a snapshot when its transaction ends."""
         with self._lock:
             self._held.remove(snapshot)
@@ -36,7 +36,7 @@ class Snapshots:
                 self._keys.clear()
                 self._parts.clear()
 
-    def changed(self, commit: int, locked: Iterable[Locked]) -> None:
+    def changed(self, commit: int, locked: Iterable[LockTarget]) -> None:
         """Record the keys that a commit wrote, so that older open snapshots can detect write conflicts.
 
         The commit must still hold its locks.

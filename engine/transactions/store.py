@@ -27,7 +27,7 @@ from ..types import Parameters
 from .commit import ShardMutex
 from .commit_log import CommitLog
 from .connection_pool import ConnectionPool
-from .failures import REOPEN
+from .failures import REOPEN_HINT
 from .key_map import KeyMaps
 from .keyed_writes import KeyedWrites
 from .memtable import Memtable
@@ -45,7 +45,7 @@ _RETRY_DIVISOR = 16
 
 _INDEX_DIVISOR = 64
 """The interval is divided by this while indexes exceed the memory limit, as a checkpoint frees their blocks."""
-_MOST_DOUBLINGS = 4
+_MAX_DOUBLINGS = 4
 
 STATEMENT_CACHE_SIZE = 128
 MAX_CACHED_SQL_LENGTH = 8192
@@ -123,14 +123,14 @@ class ShardStore:
 
     def reset_log_position(self) -> None:
         """Clear the applied position of a copied shard file that starts a new WAL. Raises errors.Error."""
-        shard.forget_applied(self._instance, self.number, shard.last_applied(self._instance, self.number) + 1)
+        shard.prune_applied(self._instance, self.number, shard.last_applied(self._instance, self.number) + 1)
 
     def _note_applied(self, sequence: int) -> None:
         """Record the last WAL sequence number that DuckDB has, and call `on_changed`."""
         self.applied = sequence
         self.on_changed()
 
-    def look(self, connection: duck.Connection) -> None:
+    def begin_snapshot(self, connection: duck.Connection) -> None:
         """Run an empty query, so that a DuckDB transaction takes its snapshot of this and the reference shard."""
         tables = ", ".join(
             f"{shard.alias(number)}.duckraft.identity" for number in sorted({self.number, REFERENCE_SHARD})
@@ -144,7 +144,7 @@ class ShardStore:
             raise OperationalError(
                 f"{shard.alias(self.number)} no longer accepts writes: {self.failure.message}",
                 sqlstate=self.failure.sqlstate if self.failure.outcome_known else "58030",
-                hint=f"{REOPEN} Until then, the shard is read-only.",
+                hint=f"{REOPEN_HINT} Until then, the shard is read-only.",
             )
 
     def fail(self, error: Error) -> None:
@@ -292,7 +292,7 @@ class ShardStore:
             if error.sqlstate == "40001":
                 return False
             if mentions_memory(error):
-                self._failed_checkpoints = min(self._failed_checkpoints + 1, _MOST_DOUBLINGS)
+                self._failed_checkpoints = min(self._failed_checkpoints + 1, _MAX_DOUBLINGS)
             raise
         finally:
             connection.close()
@@ -311,14 +311,14 @@ class ShardStore:
         # Avoid dirtying a file that is otherwise unchanged.
         if shard.last_applied(connection, self.number) != self.applied:
             shard.record_applied(connection, self.number, self.applied)
-        shard.forget_applied(connection, self.number, self.applied)
+        shard.prune_applied(connection, self.number, self.applied)
 
     @property
     def is_checkpoint_due(self) -> bool:
         """Return whether the WAL is long enough to slow recovery, or indexes must be evicted from memory."""
         log, due_bytes = self.log, self._due_bytes
         # This does not apply just after a failed checkpoint.
-        if self.memory.has_outgrown_indexes and due_bytes == CHECKPOINT_BYTES:
+        if self.memory.indexes_exceed_limit and due_bytes == CHECKPOINT_BYTES:
             due_bytes //= _INDEX_DIVISOR
         if log is None or (log.size_bytes < due_bytes and log.last_sequence < self._due_sequence):
             return False

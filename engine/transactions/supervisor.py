@@ -47,7 +47,7 @@ class Supervisor:
         self.on_failure: Callable[[Error], None] = lambda _: None
         """This callback receives `failure`, on any thread."""
         self.restarted_at_s = -math.inf
-        self._setback: Error | None = None
+        self._attempt_error: Error | None = None
         """This error was reported during the current attempt."""
         self._changed = threading.Condition()
         self._closing = threading.Event()
@@ -56,7 +56,7 @@ class Supervisor:
     @property
     def is_down(self) -> bool:
         """Return whether DuckDB has failed and is not yet restarted. The restart itself may use the new instance."""
-        return self.cause is not None and (_restarting.get() is not self or self._setback is not None)
+        return self.cause is not None and (_restarting.get() is not self or self._attempt_error is not None)
 
     def check(self, generation: int | None = None) -> None:
         """Raise errors.Error if DuckDB is down, or has failed since the caller read the counter `generation`."""
@@ -75,7 +75,7 @@ class Supervisor:
         return QueryCanceledError(
             "transaction aborted: the database is recovering from a failure of DuckDB",
             sqlstate="40001",
-            detail=None if cause is None else _kind_of(cause),
+            detail=None if cause is None else _redacted_detail(cause),
             hint="Retry the transaction. Committed data is safe in the WAL.",
             retryable=True,
         )
@@ -84,7 +84,7 @@ class Supervisor:
         """Mark DuckDB as failed and restart it in the background, or give up if impossible. This never waits."""
         with self._changed:
             if _restarting.get() is self:
-                self._setback = self._setback or cause
+                self._attempt_error = self._attempt_error or cause
             if self.cause is not None:
                 return
             self.cause = self.last_cause = cause
@@ -135,16 +135,16 @@ class Supervisor:
 
     def _attempt(self, restart: Callable[[], None]) -> Error | None:
         """Try one restart. Mark the instance as up and return None, or return the error that prevented it."""
-        self._setback = None
+        self._attempt_error = None
         try:
             restart()
         except Exception as error:  # A bug must end in a failure that the probes show, not in a dead thread.
-            return self._setback or as_error(error)
+            return self._attempt_error or as_error(error)
         with self._changed:
-            if self._setback is None:
+            if self._attempt_error is None:
                 self.cause, self.restarted_at_s = None, time.monotonic()
                 self._changed.notify_all()
-            return self._setback
+            return self._attempt_error
 
     def _give_up(self, error: Error) -> None:
         """Mark the database as permanently down, log why, wake the waiters and call `on_failure`."""
@@ -193,7 +193,7 @@ def _advice(error: Error) -> str:
     }.get(_root_sqlstate(error), "Check the disk and the limits of the process")
 
 
-def _kind_of(cause: Error) -> str:
+def _redacted_detail(cause: Error) -> str:
     """Describe a failure for other users, without its text: that may quote values which they must not see."""
     return f"The failure has SQLSTATE {_root_sqlstate(cause)}. The log has its message."
 

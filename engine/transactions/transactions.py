@@ -127,7 +127,7 @@ class Transactions:
         self.prepared = PreparedTransactions(self.locks, self.active, self.staged, self.show)
         self.outcomes = {"committed": 0, "rolled back": 0}
         """This counts the finished transactions by outcome."""
-        self._counting = Lock()
+        self._outcomes_lock = Lock()
         self.cluster_log: ClusterLog | None = None
         """This is the WAL of a cluster node."""
         self.local_wal: LocalWal | None = None
@@ -227,7 +227,7 @@ class Transactions:
             while True:
                 for memtable in memtables.values():
                     if waits:
-                        memtable.wait_for_pin()
+                        memtable.wait_until_unpinned()
                     memtable.wait_for_flush()  # Otherwise all commits would wait for it.
                 last = gate.enter_context(self.gate.snapshot(()))
                 if not (waits and self.is_flush_blocked(shards)):
@@ -280,7 +280,7 @@ class Transactions:
         """
         began_s = time.monotonic()
         is_written = store.checkpoint(is_urgent=is_urgent)
-        if is_written and store.memtable.was_wanted:
+        if is_written and store.memtable.was_flush_blocked:
             ended_s = time.monotonic()
             while time.monotonic() < min(2 * ended_s - began_s, max(ended_s, self._snapshot_s) + _QUIET_S):
                 interruption.check()
@@ -363,7 +363,7 @@ class Transactions:
             self.check_accepts_writes(transaction)
         whole = rows_of(table, shard)
         owner = transaction.id
-        for resource, mode in _parts(whole, key, shared=shared):
+        for resource, mode in _lock_hierarchy(whole, key, shared=shared):
             if not self.locks.acquire(owner, resource, mode, timeout_s=timeout_s, wait=wait):
                 return False
         self.stores[shard].check()
@@ -379,7 +379,7 @@ class Transactions:
     ) -> None:
         """Release a lock early. Nothing that the transaction has read or written may depend on it."""
         whole = rows_of(table, shard)
-        for resource, mode in _parts(whole, key, shared=shared):
+        for resource, mode in _lock_hierarchy(whole, key, shared=shared):
             self.locks.release(transaction.id, resource, mode)
         if not shared:
             transaction.locked.remove((whole, key))
@@ -416,7 +416,7 @@ class Transactions:
                 if indexes := self.indexes_written(transaction):
                     yield BLOCKING
                     check_new_rows(transaction.writers, indexes)
-            interruption.decide()
+            interruption.forbid_cancel()
             transaction.state = State.COMMITTING
             if writers:
                 commit = self._pipeline.commit(self.wal, transaction, writers)
@@ -478,7 +478,7 @@ class Transactions:
                 return
             previous = store.checkpoint_tried_at
             store.try_checkpoint()
-        for number in wal.retaining(previous):
+        for number in wal.shards_retaining(previous):
             if (idle := self.stores[number]) is not store:
                 with idle.mutex:
                     idle.try_checkpoint()
@@ -514,7 +514,7 @@ class Transactions:
             with suppress(Error):
                 writer.roll_back()
         if transaction.snapshot is not None:
-            self.snapshots.let_go(transaction.snapshot)
+            self.snapshots.release_held(transaction.snapshot)
         self.locks.release_all(transaction.id)
 
     def _end(self, transaction: Transaction) -> None:
@@ -529,7 +529,7 @@ class Transactions:
         if changed and transaction.locked:
             self.snapshots.changed(max(changed.values()), transaction.locked)
         if transaction.snapshot is not None:
-            self.snapshots.let_go(transaction.snapshot)
+            self.snapshots.release_held(transaction.snapshot)
         for watch in self.watches.all:
             watch.note(transaction.locked)
         if transaction.committed and transaction.on_committed is not None:
@@ -543,7 +543,7 @@ class Transactions:
 
     def count(self, outcome: str) -> None:
         """Increment the count of finished transactions for an outcome, "committed" or "rolled back"."""
-        with self._counting:
+        with self._outcomes_lock:
             self.outcomes[outcome] += 1
 
 
@@ -557,7 +557,7 @@ def note_append(transaction: Transaction, table: Table, shard: int) -> None:
     transaction.locked.append((rows_of(table, shard), None))
 
 
-def _parts(whole: Resource, key: Hashable | None, *, shared: bool) -> list[tuple[Resource, Mode]]:
+def _lock_hierarchy(whole: Resource, key: Hashable | None, *, shared: bool) -> list[tuple[Resource, Mode]]:
     """Return the locks needed for a key, or for None for all rows, from coarse to fine."""
     mode = Mode.SHARED if shared else Mode.EXCLUSIVE
     if key is None:

@@ -34,7 +34,7 @@ _COUNT = struct.Struct("<H")
 
 def has_wal(directory: DataDirectory) -> bool:
     """Return whether a directory has the shared WAL, or a migration to it that can no longer be undone."""
-    return _guard(directory).exists() or directory.wal_path.exists()
+    return _guard_path(directory).exists() or directory.wal_path.exists()
 
 
 def create_wal(
@@ -44,7 +44,7 @@ def create_wal(
 
     `applied` has the position of each shard file that has a log of its own. Raises errors.Error.
     """
-    new, guard = _unfinished(directory), _guard(directory)
+    new, guard = _new_wal_path(directory), _guard_path(directory)
     try:
         with ExitStack() as stack:
             logs = _open_logs(directory, database_id, applied, stack)
@@ -72,7 +72,7 @@ def create_wal(
 
 def install_wal(directory: DataDirectory) -> None:
     """Delete the old per-shard logs and rename `wal.new` into place, unless done. Raises errors.Error."""
-    new, guard = _unfinished(directory), _guard(directory)
+    new, guard = _new_wal_path(directory), _guard_path(directory)
     folders = [directory.log_path(number) for number in sorted(directory.shards_with_logs())]
     try:
         old = [file for folder in folders for file in folder.iterdir() if file != guard]
@@ -96,12 +96,12 @@ def install_wal(directory: DataDirectory) -> None:
         raise file_error(error, f'cannot open the WAL in "{directory.wal_path}"') from None
 
 
-def _guard(directory: DataDirectory) -> Path:
+def _guard_path(directory: DataDirectory) -> Path:
     """Return the path of the guard segment, which keeps earlier versions from opening the directory."""
     return directory.log_path(REFERENCE_SHARD) / _GUARD_NAME
 
 
-def _unfinished(directory: DataDirectory) -> Path:
+def _new_wal_path(directory: DataDirectory) -> Path:
     """Return the path of `wal.new`, where the WAL is built before it is renamed into place."""
     return directory.wal_path.with_suffix(".new")
 
@@ -159,13 +159,15 @@ def _commits(
 
 def _copy_for_archive(logs: Mapping[int, SegmentedLog], wal: SegmentedLog) -> None:
     """Merge the old per-shard logs' timestamped entries into the WAL by time, for archiving but not replay."""
-    for time_us, number, entry in heapq.merge(*(_dated(number, log) for number, log in logs.items())):
+    for time_us, number, entry in heapq.merge(
+        *(_timestamped_entries(number, log) for number, log in logs.items())
+    ):
         kind = EntryKind.OPERATIONS if entry.kind is EntryKind.PREPARE else entry.kind
         body = [] if kind is EntryKind.ABORT else records.encode({number: _operations(entry)})
         wal.append(EntryKind.ARCHIVE_ONLY, entry.transaction, [bytes([kind]), *body], time_us)
 
 
-def _dated(number: int, log: SegmentedLog) -> Iterator[tuple[int, int, Entry]]:
+def _timestamped_entries(number: int, log: SegmentedLog) -> Iterator[tuple[int, int, Entry]]:
     """Yield a per-shard log's timestamped entries, except COMMIT_PREPARED, as (time, shard, entry)."""
     return ((one.term, number, one) for one in log if one.term and one.kind is not EntryKind.COMMIT_PREPARED)
 

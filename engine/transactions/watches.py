@@ -12,7 +12,7 @@ from collections.abc import Hashable, Iterable, Mapping
 from contextlib import AbstractContextManager
 from typing import cast
 
-from .snapshots import Locked
+from .snapshots import LockTarget
 
 MAX_KEYS = 200_000
 """Beyond this many keys, all keys are reported as written, because comparing all rows is then faster."""
@@ -32,7 +32,7 @@ class Watch:
         self._lock = threading.Lock()
         self.is_whole = True
 
-    def note(self, locked: Iterable[Locked]) -> None:
+    def note(self, locked: Iterable[LockTarget]) -> None:
         """Record the shard keys that a finished transaction locked for writing, in the tables being resharded."""
         for whole, key in locked:
             number = self._numbers.get(cast("tuple[str, str, str]", whole)[:3])

@@ -15,12 +15,12 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from ..errors import Error, OperationalError, SerializationError
-from ..parser.target import beginning_of, name_of_target
+from ..parser.target import name_of_target, statement_prefix
 from ..storage import duck
 from ..storage.error_monitor import error_monitor
 from ..storage.log import EntryKind
-from ..storage.operations import Operation, decode, encode, joined
-from ..storage.row_writes import unmarked
+from ..storage.operations import Operation, decode, encode, merge_operations
+from ..storage.row_writes import strip_row_marker
 from ..storage.settings import Settings
 from ..types import Parameters
 from .keyed_writes import KeyedWrites
@@ -73,7 +73,7 @@ class ShardWriter:
         """This counts the operations in the records of `_logged`."""
         self.changed = False
         """This is true if there is anything to commit. A caller that skips `record` must set it."""
-        self._keeps = False
+        self._has_savepoint = False
         self._errors_before = error_monitor.serial
 
     @cached_property
@@ -115,9 +115,9 @@ class ShardWriter:
         self.keyed.note(operation)
         if not self.recording:
             return
-        sql = unmarked(operation.sql)
+        sql = strip_row_marker(operation.sql)
         self._pending.append(operation if sql is operation.sql else replace(operation, sql=sql))
-        may_log = self.store.log is not None and not self._keeps
+        may_log = self.store.log is not None and not self._has_savepoint
         if operation.rows is not None and may_log and self._has_many_rows():
             self.log_pending()
 
@@ -134,7 +134,9 @@ class ShardWriter:
             body = encode(self._pending)
             self._logged.append(self.store.append(EntryKind.OPERATIONS, self.transaction, body))
             self._logged_count += len(self._pending)
-            for sql in map(beginning_of, dict.fromkeys(one.sql[: one.head or None] for one in self._pending)):
+            for sql in map(
+                statement_prefix, dict.fromkeys(one.sql[: one.head or None] for one in self._pending)
+            ):
                 verb = sql[:4].upper()
                 self.summary.setdefault(sql if verb == "WITH" else (verb, name_of_target(sql)), sql)
             self._pending = []
@@ -159,15 +161,15 @@ class ShardWriter:
 
     def rebuild(self, own: Settings) -> None:
         """Redo the writes on a new snapshot. `own` has the connection's settings. Raises errors.Error."""
-        for operation in joined(self.operations()):
+        for operation in merge_operations(self.operations()):
             self.keyed.apply(operation, own)
 
     def mark(self) -> int:
         """Return the number of operations so far as a savepoint, and keep later ones in memory until commit."""
-        self._keeps = True
+        self._has_savepoint = True
         return self._logged_count + len(self._pending)
 
-    def forget_since(self, mark: int) -> None:
+    def discard_since(self, mark: int) -> None:
         """Discard the operations after a mark. The caller must then restart the DuckDB transaction and `rebuild`."""
         del self._pending[max(mark - self._logged_count, 0) :]
         self.changed = bool(self._pending or self._logged)

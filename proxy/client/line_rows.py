@@ -38,17 +38,17 @@ class LineRows:
         """This is set once the rows arrive as Arrow. Each batch then counts as one row."""
         self._ready: list[Row] = []
         self._next = 0
-        self._is_over = False
+        self._is_finished = False
         self._is_held = False
         """This is true while the server waits for a fetch request before sending the rest."""
-        self._is_begun = False
+        self._has_fetched = False
         """This is true once the caller has fetched rows."""
 
     def fetchmany(self, size: int) -> list[Row]:
         """Return up to `size` more rows, or an empty list at the end. Raises errors.Error."""
-        self._is_begun = True
+        self._has_fetched = True
         while self._next >= len(self._ready):
-            if self._is_over:
+            if self._is_finished:
                 return []
             self._load()
         if self._next == 0 and size >= len(self._ready):
@@ -91,24 +91,24 @@ class LineRows:
         from duckraft.engine.gateway.results.arrow import rows_of_values  # Imported lazily: it loads Arrow.
 
         session = self._session
-        if self._is_begun:
+        if self._has_fetched:
             return None
-        while not (self._is_over or self._is_held):
+        while not (self._is_finished or self._is_held):
             if len(self._ready) > AHEAD_ROWS:
                 return None  # The server is sending all rows as values.
             self._load()
-        has_all = self._is_over
+        has_all = self._is_finished
         if has_all:
             if session._cancelled == self._id or are_exact(self._columns, self._ready):
                 return None
-            self._is_over = False
+            self._is_finished = False
             session._resume(self._id, self)
         try:
             header = self._fetch({"arrow": PLAIN})
         except Error:
             if not (has_all and session.closed):
                 raise
-            self._is_over = True  # The connection is gone, but all rows have already arrived.
+            self._is_finished = True  # The connection is gone, but all rows have already arrived.
             return None
         if "zone" in header:
             return rows_of_values(self._columns, self.fetchmany, ARROW_BATCH_ROWS, header["zone"])
@@ -120,20 +120,20 @@ class LineRows:
     def abandon(self) -> None:
         """Discard the remaining rows. This never blocks, because the garbage collector may call it."""
         self._ready, self._next = [], 0
-        if not self._is_over:
-            self._session._give_up_rows(waits=False)
+        if not self._is_finished:
+            self._session._discard_rows(waits=False)
 
     def drain(self) -> None:
         """Read and discard the rest of the result."""
         session = self._session
-        session._give_up_rows(waits=True)
+        session._discard_rows(waits=True)
         try:
-            while not (self._is_over or self._is_held):
+            while not (self._is_finished or self._is_held):
                 self._load(skips_rows=True)
         except Error:
             if session.closed:
                 raise
-        self._ready, self._is_over = [], True
+        self._ready, self._is_finished = [], True
         session._running = session._rows = None
 
     def _load(self, *, skips_rows: bool = False) -> None:
@@ -151,7 +151,7 @@ class LineRows:
             self._is_held = True
             session.transaction_state = str(line["end"]["transaction"])
         elif "columns" not in line:  # A header here belongs to a fetch whose caller was interrupted.
-            self._is_over = True
+            self._is_finished = True
             session._ended(line)
         elif "schema" in line and not skips_rows:
             self.drain()
@@ -170,7 +170,7 @@ class LineRows:
         try:
             return self._session._read(skips_rows=skips_rows, read_rows=self._decode)
         except Error:
-            self._is_over = True
+            self._is_finished = True
             raise
 
     def _decode(self, reply: bytes | Frame) -> list[Row]:

@@ -50,7 +50,7 @@ def log_in(target: Target) -> Wire:
         _authenticate(wire, target, bool(greeting.get("login")))
         wire.max_line_bytes = int(greeting.get("max_line_bytes", 0))
         wire.takes_arrow = greeting.get("arrow") is True
-        wire.takes_frames = greeting.get("frames") is True
+        wire.supports_frames = greeting.get("frames") is True
         wire.established()
     except BaseException:
         wire.close()

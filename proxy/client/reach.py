@@ -14,7 +14,7 @@ from .login import log_in_anywhere
 from .session import RemoteSession
 from .target import Target
 
-_NODE_S = 5.0
+_NODE_TIMEOUT_S = 5.0
 """This timeout is short because a node's own address may be firewalled, and the URL is then tried next."""
 
 
@@ -35,6 +35,6 @@ class Reach:
                 port=int(port),
                 others=(),
                 password=target.find_password(),  # The password file knows the server by its name in the URL.
-                connect_timeout_s=min(target.connect_timeout_s, _NODE_S),
+                connect_timeout_s=min(target.connect_timeout_s, _NODE_TIMEOUT_S),
             )
         return RemoteSession(log_in_anywhere(target)[0])

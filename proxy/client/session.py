@@ -28,7 +28,7 @@ from duckraft.engine.errors import (
     ProgrammingError,
     QueryCanceledError,
 )
-from duckraft.engine.gateway.results.query_start import WantsArrow, always, exactly
+from duckraft.engine.gateway.results.query_start import WantsArrow, always, exact_arrow
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.gateway.results.row_source import BATCH_ROWS
 from duckraft.engine.parser.split import single_statement
@@ -37,7 +37,7 @@ from duckraft.engine.types import Column, Parameters
 
 from ..lines.framing import Frame
 from ..lines.requests import LOSSLESS, MAX_ROWS_PER_LINE, PLAIN, rows_request
-from ..lines.values import described_parameters
+from ..lines.values import encode_parameters
 from .line_rows import LineRows
 from .login import error_of
 from .wire import Wire
@@ -68,13 +68,13 @@ class RemoteSession:
 
     def __init__(self, wire: Wire) -> None:
         self._wire = wire
-        self._numbers = itertools.count(1)
+        self._request_ids = itertools.count(1)
         self._rows: LineRows | None = None
         """This is the row source of the previous statement, if it has unread rows."""
         self._open: weakref.ref[Result] | None = None
         self._running: int | None = None
         self._cancelled: int | None = None
-        self._given_up: int | None = None
+        self._discarded: int | None = None
         self._unread: int | None = None
         """This is the ID of a request whose reply has not been read."""
         self._closed = False
@@ -85,7 +85,7 @@ class RemoteSession:
         """This is the Unix time at which that statement began."""
         self.transaction_state = "none"
         """This is the state of the explicit transaction: `none`, `open` or `failed`."""
-        forking.guard_against_fork(self, RemoteSession._leave_result)
+        forking.guard_against_fork(self, RemoteSession._detach_result)
 
     def execute(
         self,
@@ -98,14 +98,14 @@ class RemoteSession:
         """Run exactly one statement.
 
         `parameters` is a sequence for `?` and `$1`, or a mapping for `$name`. `rows` and `arrow` are as in an embedded
-        session. For `always` and `exactly` the server sends Arrow, unless it is too old. Otherwise rows arrive as
+        session. For `always` and `exact_arrow` the server sends Arrow, unless it is too old. Otherwise rows arrive as
         values, and timestamps and intervals that Python cannot represent arrive as DuckDB's text.
 
         Raises errors.Error. A lost connection raises OperationalError 08006 with `outcome_known` false.
         """
         request = {**self._format_options(arrow), "sql": single_statement(sql) if ";" in sql else sql}
         if parameters is not None:
-            request["params"] = described_parameters(parameters)
+            request["params"] = encode_parameters(parameters)
         return complete(self._round_trip(request, sql, rows))
 
     def _round_trip(
@@ -120,7 +120,7 @@ class RemoteSession:
         if self._rows is not None or self._unread is not None:
             yield BLOCKING
             self.set_aside()
-        identifier = next(self._numbers)
+        identifier = next(self._request_ids)
         line = self._request_line(request, identifier)
         if 0 < self._wire.max_line_bytes < len(line):
             raise ProgrammingError(
@@ -134,7 +134,7 @@ class RemoteSession:
         self.statement, self.since = sql, time.time()
         self._running = identifier
         if rows is not None:
-            self._send_ahead(rows, identifier)
+            self._upload_rows(rows, identifier)
         try:
             self._send(line)
             if self._cancelled == identifier:
@@ -154,17 +154,17 @@ class RemoteSession:
     def _request_line(self, request: dict[str, Any], identifier: int | None) -> bytes:
         """Encode a statement or fetch request, asking for the fastest row framing that the server supports."""
         request = {**request, "id": identifier, "rows_per_line": MAX_ROWS_PER_LINE}
-        if "arrow" in request and self._wire.takes_frames:
+        if "arrow" in request and self._wire.supports_frames:
             request["frames"] = True
         return json.dumps(request).encode() + b"\n"
 
     def _format_options(self, arrow: WantsArrow | None) -> dict[str, Any]:
         """Return the request fields that select the result format."""
-        if arrow in (always, exactly):
-            return {"arrow": LOSSLESS if arrow == exactly else PLAIN, "exact": True}
+        if arrow in (always, exact_arrow):
+            return {"arrow": LOSSLESS if arrow == exact_arrow else PLAIN, "exact": True}
         return {"hold": True} if arrow is None else {"exact": True}
 
-    def _send_ahead(self, rows: pa.RecordBatchReader, identifier: int) -> None:
+    def _upload_rows(self, rows: pa.RecordBatchReader, identifier: int) -> None:
         """Upload a statement's input rows. On any error, the server discards those already sent."""
         from ..lines.batches import rows_requests  # Imported lazily: it loads Arrow.
 
@@ -174,14 +174,14 @@ class RemoteSession:
                     "server version is too old to accept Arrow data",
                     hint="Upgrade the server, or send the rows with executemany.",
                 )
-            for request in rows_requests(rows, self._wire.max_line_bytes, frames=self._wire.takes_frames):
+            for request in rows_requests(rows, self._wire.max_line_bytes, frames=self._wire.supports_frames):
                 if self._cancelled == identifier:
                     raise QueryCanceledError("canceling statement due to user request")
                 self._send(request)
         except BaseException:
             self._running = None
             if self._wire.takes_arrow and not self._closed:
-                self._send(rows_request((), frames=self._wire.takes_frames))
+                self._send(rows_request((), frames=self._wire.supports_frames))
             raise
 
     def undefined(self, names: Sequence[str]) -> list[str]:
@@ -194,7 +194,7 @@ class RemoteSession:
         if not self._wire.takes_arrow:
             return []
         self.set_aside()
-        identifier = self._unread = next(self._numbers)
+        identifier = self._unread = next(self._request_ids)
         self._send(json.dumps({"undefined": list(names), "id": identifier}).encode() + b"\n")
         try:
             found = self._reply().get("undefined")
@@ -203,7 +203,7 @@ class RemoteSession:
             raise
         self._unread = None
         if not isinstance(found, list):
-            raise self._broken("unexpected response to a name lookup")
+            raise self._protocol_error("unexpected response to a name lookup")
         return found
 
     def take_notices(self) -> list[Notice]:
@@ -232,7 +232,7 @@ class RemoteSession:
             if self._wire.try_send(line):
                 self._cancelled = identifier
 
-    def _give_up_rows(self, *, waits: bool) -> None:
+    def _discard_rows(self, *, waits: bool) -> None:
         """Ask the server to stop sending the current result, without aborting the transaction.
 
         `waits` allows blocking on a full socket.
@@ -240,14 +240,14 @@ class RemoteSession:
         identifier = self._running
         if (
             identifier is not None
-            and identifier not in (self._cancelled, self._given_up)
+            and identifier not in (self._cancelled, self._discarded)
             and not self._closed
         ):
             line = b'{"cancel":%d,"spare":true}\n' % identifier
             if waits:
                 self._wire.send(line)
             if waits or self._wire.try_send(line):
-                self._given_up = identifier
+                self._discarded = identifier
 
     @property
     def in_transaction(self) -> bool:
@@ -277,7 +277,7 @@ class RemoteSession:
         self.set_aside()
         self._send(b'{"ping":true}\n')
         if "pong" not in self._reply():
-            raise self._broken("unexpected response to a ping")
+            raise self._protocol_error("unexpected response to a ping")
 
     def close(self) -> None:
         """Close the session, which cancels any running statement. This is idempotent."""
@@ -291,7 +291,7 @@ class RemoteSession:
         if not self._closed:
             self._wire.close()
 
-    def _leave_result(self) -> None:
+    def _detach_result(self) -> None:
         """Detach the open result in a forked child, because its rows go to the parent."""
         result = self._open() if self._open is not None else None
         if result is not None:
@@ -339,7 +339,7 @@ class RemoteSession:
         """Record the transaction state and notices of a statement's final reply; return its row count or None."""
         end = reply.get("end")
         if not isinstance(end, dict):
-            raise self._broken("unexpected response")
+            raise self._protocol_error("unexpected response")
         self._running = self._rows = None
         self.transaction_state = str(end["transaction"])
         self._collect_notices(end)
@@ -389,7 +389,7 @@ class RemoteSession:
         """Read the next reply, which must be an object. Raise the error that it reports, if any."""
         reply = self._read()
         if not isinstance(reply, dict):
-            raise self._broken("received unexpected rows")
+            raise self._protocol_error("received unexpected rows")
         return reply
 
     def _read(
@@ -409,7 +409,7 @@ class RemoteSession:
             error.outcome_known = False
             raise
         except ValueError as error:
-            raise self._broken(f"could not parse a response: {error}") from None
+            raise self._protocol_error(f"could not parse a response: {error}") from None
         if isinstance(reply, dict) and "error" in reply:
             fields = reply["error"]
             if "id" not in reply:
@@ -431,7 +431,7 @@ class RemoteSession:
                 self.close()
             raise
 
-    def _broken(self, why: str) -> OperationalError:
+    def _protocol_error(self, why: str) -> OperationalError:
         """Close the session, and return the error for a protocol violation by the server."""
         self.close()
         return OperationalError(

@@ -73,8 +73,8 @@ class Target:
         """Parse a URL. Raises ProgrammingError (22023)."""
         try:
             # `urlsplit` handles only one host, and rejects an IPv6 address in a list.
-            start, places, end = _AROUND_HOSTS.split(url)[1:4]
-            first, *others = places.split(",")
+            start, servers, end = _AROUND_HOSTS.split(url)[1:4]
+            first, *others = servers.split(",")
             parts = urlsplit(start + first + end)
             port_offset = 0 if url.startswith(SCHEME) else 1
             port = _port(parts.port, port_offset)
@@ -89,7 +89,7 @@ class Target:
         environment = _options_of_environment()
         options = environment | given
         socket = options.get("socket", "")
-        mode = _encryption(given, {} if socket else environment)
+        mode = _resolve_sslmode(given, {} if socket else environment)
         if socket and mode not in ("disable", "prefer"):
             raise _malformed(f"sslmode={mode} requires encryption, which is not available on a Unix socket")
         return cls(
@@ -112,9 +112,9 @@ class Target:
 
     def each(self) -> Iterator[Target]:
         """Yield this target, and then a copy with each of the other servers first."""
-        places = self._places
-        for index, (host, port) in enumerate(places):
-            yield replace(self, host=host, port=port, others=(*places[index + 1 :], *places[:index]))
+        servers = self._places
+        for index, (host, port) in enumerate(servers):
+            yield replace(self, host=host, port=port, others=(*servers[index + 1 :], *servers[:index]))
 
     def __str__(self) -> str:
         """Return the URL without the password, for messages."""
@@ -122,8 +122,8 @@ class Target:
         database = f"/{quote(self.database, safe='')}" if self.database else ""
         if self.socket:
             return f"{SCHEME}{user}{database or '/'}?socket={self.socket}"
-        places = (f"[{host}]:{port}" if ":" in host else f"{host}:{port}" for host, port in self._places)
-        return f"{SCHEME}{user}{','.join(places)}{database}"
+        servers = (f"[{host}]:{port}" if ":" in host else f"{host}:{port}" for host, port in self._places)
+        return f"{SCHEME}{user}{','.join(servers)}{database}"
 
     @property
     def _places(self) -> tuple[tuple[str, int], ...]:
@@ -192,7 +192,7 @@ def _options(query: str) -> dict[str, str]:
     return given
 
 
-def _encryption(given: dict[str, str], environment: dict[str, str]) -> str:
+def _resolve_sslmode(given: dict[str, str], environment: dict[str, str]) -> str:
     """Return the `sslmode` implied by the URL's options (`given`) and the environment.
 
     As with PostgreSQL clients, a TLS file implies the weakest mode that uses it. If the URL sets a mode, files from the
@@ -252,9 +252,9 @@ def _port(given: int | None, port_offset: int) -> int:
     return port
 
 
-def _host_and_port(place: str, port_offset: int) -> tuple[str, int]:
+def _host_and_port(server: str, port_offset: int) -> tuple[str, int]:
     """Parse `HOST[:PORT]`. Raises ValueError."""
-    parts = urlsplit(f"//{place}")
+    parts = urlsplit(f"//{server}")
     if not parts.hostname:
         raise ValueError("the host list has an empty entry")
     return unquote(parts.hostname), _port(parts.port, port_offset)

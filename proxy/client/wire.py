@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 _READ_BYTES = 1 << 18
 _AFTER_FRAME_BYTES = 1 << 12
 """Reads after a frame are small: another frame is likely, and bytes read with its header must be copied."""
-_MOST_PIECES = 1024
+_IOV_MAX = 1024
 """This is the system's IOV_MAX."""
 _KEEPALIVE_IDLE_S = 60
 _HUNG_UP = select.POLLHUP | select.POLLERR | getattr(select, "POLLRDHUP", 0)
@@ -46,10 +46,10 @@ class Wire:
     def __init__(self, target: Target, connected: socket.socket | None = None) -> None:
         self._target = target
         self._deadline: float | None = time.monotonic() + target.connect_timeout_s
-        self._socket: socket.socket = _connected(target) if connected is None else connected
+        self._socket: socket.socket = _connect(target) if connected is None else connected
         self._socket.setblocking(False)
         guard_against_fork(self, lambda wire: wire._socket.close())
-        self._use = threading.Lock()
+        self._socket_lock = threading.Lock()
         """This lock is held for each non-blocking socket call, because OpenSSL allows one thread at a time."""
         self._sending = threading.Lock()
         """This lock is held until a whole message has been sent."""
@@ -64,7 +64,7 @@ class Wire:
         """This is the longest line that the server accepts, or 0 if it is unknown."""
         self.takes_arrow = False
         """This is true if the server sends and accepts rows as Arrow."""
-        self.takes_frames = False
+        self.supports_frames = False
         """This is true if the server supports binary frames for Arrow."""
 
     @property
@@ -103,7 +103,7 @@ class Wire:
                 hint="Specify its CA certificate with sslrootcert=FILE.",
             ) from None
         except OSError as error:
-            raise _lost(error) from None
+            raise _connection_lost_error(error) from None
         self.is_encrypted = True
 
     def send(self, data: bytes, *more: Piece) -> None:
@@ -116,7 +116,7 @@ class Wire:
             try:
                 while left:
                     if sent := self._send_some(left):
-                        left = _after(left, sent)
+                        left = _skip_bytes(left, sent)
                     else:
                         self._wait(select.POLLOUT)
             finally:
@@ -183,15 +183,15 @@ class Wire:
 
     def _send_some(self, pieces: list[memoryview]) -> int:
         """Send without blocking, and return the number of bytes sent, which is 0 if the socket is not ready."""
-        with self._use:
+        with self._socket_lock:
             try:
                 if len(pieces) == 1 or isinstance(self._socket, ssl.SSLSocket):
                     return self._socket.send(pieces[0])
-                return self._socket.sendmsg(pieces[:_MOST_PIECES])
+                return self._socket.sendmsg(pieces[:_IOV_MAX])
             except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
                 return 0
             except (OSError, ValueError) as error:
-                raise _lost(error) from None
+                raise _connection_lost_error(error) from None
 
     def _read(self) -> None:
         """Buffer the available input, or wait until there is some. A failed read closes the connection."""
@@ -209,7 +209,7 @@ class Wire:
     def _read_available(self) -> int | None:
         """Buffer what the socket has and return None, or the poll event to wait for. Raises OperationalError."""
         space = self._splitter.space
-        with self._use:
+        with self._socket_lock:
             try:
                 read = self._socket.recv(self._read_bytes) if space is None else self._socket.recv_into(space)
             except (BlockingIOError, ssl.SSLWantReadError):
@@ -217,9 +217,9 @@ class Wire:
             except ssl.SSLWantWriteError:
                 return select.POLLOUT
             except (OSError, ValueError) as error:
-                raise _lost(error) from None
+                raise _connection_lost_error(error) from None
         if not read:
-            raise _lost(None)
+            raise _connection_lost_error(None)
         if isinstance(read, int):
             self._received += self._splitter.filled(read)
             self._read_bytes = _AFTER_FRAME_BYTES
@@ -235,7 +235,7 @@ class Wire:
         try:
             poll.register(self._socket, event)
         except ValueError as error:  # It was closed by another thread.
-            raise _lost(error) from None
+            raise _connection_lost_error(error) from None
         if not poll.poll(None if timeout_s is None else timeout_s * 1000):
             raise OperationalError(
                 f"{self._target} is not responding",
@@ -244,7 +244,7 @@ class Wire:
             )
 
 
-def _after(pieces: list[memoryview], sent: int) -> list[memoryview]:
+def _skip_bytes(pieces: list[memoryview], sent: int) -> list[memoryview]:
     """Return the pieces that remain after `sent` bytes. The first of them is not empty."""
     for at, piece in enumerate(pieces):
         if sent < len(piece):
@@ -267,7 +267,7 @@ def _tls(target: Target) -> ssl.SSLContext:
     return context
 
 
-def _connected(target: Target) -> socket.socket:
+def _connect(target: Target) -> socket.socket:
     """Open a Unix socket, or a TCP socket with keepalive, to the target. Raises OperationalError (08001)."""
     try:
         if target.socket:
@@ -293,7 +293,7 @@ def _connected(target: Target) -> socket.socket:
         ) from None  # fmt: skip
 
 
-def _lost(error: Exception | None) -> OperationalError:
+def _connection_lost_error(error: Exception | None) -> OperationalError:
     """Return the error for a lost connection to the server (08006), with the cause if known."""
     why = "" if error is None else f": {getattr(error, 'strerror', None) or error}"
     return OperationalError(f"the connection to the server was lost{why}", sqlstate="08006")

@@ -28,7 +28,7 @@ from starlette.routing import Route
 
 from duckraft.engine.types import quote_string
 
-from .authorization import RefusedError, Visitor, Visitors, check_origin
+from .authorization import Authorizer, RefusedError, Visitor, check_origin
 from .connection import MAX_CONNECTIONS
 from .history import STEP_S, History
 from .page.document import document
@@ -71,7 +71,7 @@ class _Handlers:
 
     def __init__(self, server: Server, host: str, is_closing: threading.Event) -> None:
         self._server = server
-        self._visitors = Visitors(server, host)
+        self._authorizer = Authorizer(server, host)
         self._history = History(server.database.gateway)
         self._publisher = Publisher(Observer(server, self._history))
         self._is_closing = is_closing
@@ -86,9 +86,9 @@ class _Handlers:
                 await asyncio.to_thread(self._history.note, time.time())
                 await asyncio.sleep(STEP_S)
 
-        noting = asyncio.create_task(note())
+        sampler = asyncio.create_task(note())
         yield
-        noting.cancel()
+        sampler.cancel()
 
     async def health(self, _: Request) -> Response:
         """Answer the liveness probe `/healthz` with 200, or with 503 and the reason."""
@@ -102,36 +102,36 @@ class _Handlers:
 
     async def metrics(self, request: Request) -> Response:
         """Authorize the request, and return the node's metrics in Prometheus's text format."""
-        await asyncio.to_thread(self._visitors.admit, request)
+        await asyncio.to_thread(self._authorizer.admit, request)
         text = await asyncio.to_thread(self._server.database.gateway.monitor.exposition)
         return Response(text, media_type="text/plain; version=0.0.4; charset=utf-8")
 
     async def page(self, request: Request) -> Response:
         """Authorize the request, and return the whole dashboard as HTML."""
-        visitor = await asyncio.to_thread(self._visitors.admit, request)
-        parts = await self._publisher.parts(may_operate=self._visitors.may_operate(visitor))
+        visitor = await asyncio.to_thread(self._authorizer.admit, request)
+        parts = await self._publisher.parts(may_operate=self._authorizer.may_operate(visitor))
         return HTMLResponse(document(parts))
 
     async def changes(self, request: Request) -> Response:
         """Authorize the request, and stream dashboard updates. Answer 503 if too many streams are open."""
-        visitor = await asyncio.to_thread(self._visitors.admit, request)
+        visitor = await asyncio.to_thread(self._authorizer.admit, request)
         if self._streams >= MAX_STREAMS:
             raise RefusedError(503, "Too many dashboard connections to this node.")
         return StreamingResponse(self._events(visitor), media_type="text/event-stream")
 
     async def plan(self, request: Request) -> Response:
         """Authorize the request, and return the plan of a session's statement as HTML."""
-        await asyncio.to_thread(self._visitors.admit, request)
+        await asyncio.to_thread(self._authorizer.admit, request)
         name = request.path_params["session"]
         return HTMLResponse(await asyncio.to_thread(plan_of, self._server.database, name))
 
     async def stop(self, request: Request) -> Response:
         """Cancel a session's statement or kill the session, as the URL says, with the visitor's privileges."""
         check_origin(request)
-        visitor = await asyncio.to_thread(self._visitors.admit, request)
+        visitor = await asyncio.to_thread(self._authorizer.admit, request)
         verb = _VERBS[request.url.path.rpartition("/")[2]]
         sql = f"{verb} SESSION {quote_string(request.path_params['session'])}"
-        await asyncio.to_thread(self._visitors.run, visitor, sql)
+        await asyncio.to_thread(self._authorizer.run, visitor, sql)
         return Response(status_code=204)
 
     async def _events(self, visitor: Visitor) -> AsyncIterator[str]:
@@ -139,8 +139,8 @@ class _Handlers:
         sent: dict[str, str] = {}
         self._streams += 1
         try:
-            while self._visitors.is_still_authorized(visitor) and not self._is_closing.is_set():
-                parts = await self._publisher.parts(may_operate=self._visitors.may_operate(visitor))
+            while self._authorizer.is_still_authorized(visitor) and not self._is_closing.is_set():
+                parts = await self._publisher.parts(may_operate=self._authorizer.may_operate(visitor))
                 changed = {name: html for name, html in parts.items() if sent.get(name) != html}
                 yield f"data: {json.dumps(changed, ensure_ascii=False)}\n\n"
                 sent = dict(parts)
@@ -151,19 +151,19 @@ class _Handlers:
 
 def application(server: Server, host: str, is_closing: threading.Event) -> ASGIApp:
     """Build the ASGI application for a listener on `host`. Setting `is_closing` ends its event streams."""
-    answers = _Handlers(server, host, is_closing)
+    handlers = _Handlers(server, host, is_closing)
     routes = [
-        Route("/healthz", answers.health),
-        Route("/readyz", answers.readiness),
-        Route("/metrics", answers.metrics),
-        Route("/", answers.page),
-        Route("/changes", answers.changes),
-        Route("/sessions/{session}/plan", answers.plan),
-        *(Route(f"/sessions/{{session}}/{how}", answers.stop, methods=["POST"]) for how in _VERBS),
+        Route("/healthz", handlers.health),
+        Route("/readyz", handlers.readiness),
+        Route("/metrics", handlers.metrics),
+        Route("/", handlers.page),
+        Route("/changes", handlers.changes),
+        Route("/sessions/{session}/plan", handlers.plan),
+        *(Route(f"/sessions/{{session}}/{how}", handlers.stop, methods=["POST"]) for how in _VERBS),
         *(_static_route(file) for file in sorted(_STATIC.iterdir())),
     ]
     return _rate_limited(
-        Starlette(routes=routes, lifespan=answers.watch, exception_handlers={RefusedError: _refuse})
+        Starlette(routes=routes, lifespan=handlers.watch, exception_handlers={RefusedError: _refuse})
     )
 
 
@@ -186,11 +186,11 @@ async def _refuse(_: Request, error: Exception) -> Response:
 
 def _rate_limited(answer: ASGIApp) -> ASGIApp:
     """Wrap an application in a rate limit per client address."""
-    pace = Throttle()
+    throttle = Throttle()
 
     async def wait(scope: Scope, receive: Receive, send: Send) -> None:
         client = scope.get("client")
-        wait_s = pace.wait_s("" if client is None else client[0], time.monotonic())
+        wait_s = throttle.wait_s("" if client is None else client[0], time.monotonic())
         if wait_s:
             await asyncio.sleep(wait_s)
         await answer(scope, receive, send)

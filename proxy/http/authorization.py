@@ -34,9 +34,9 @@ if TYPE_CHECKING:
 
     from ..server import Server
 
-_REMEMBERED = 100
-_REMEMBERED_S = 3600.0
-_ASK = {"WWW-Authenticate": 'Basic realm="duckraft", charset="UTF-8"'}
+_LOGIN_CACHE_SIZE = 100
+_LOGIN_CACHE_TTL_S = 3600.0
+_CHALLENGE_HEADERS = {"WWW-Authenticate": 'Basic realm="duckraft", charset="UTF-8"'}
 
 
 class RefusedError(Exception):
@@ -58,16 +58,16 @@ class Visitor:
     verifier: Verifier | None = None
 
 
-class Visitors:
+class Authorizer:
     """This thread-safe class authorizes the visitors of one server, which listens on `host`."""
 
     def __init__(self, server: Server, host: str) -> None:
         self._database = server.database
         self._access = server.database.gateway.access
-        self._log_ins = server.log_ins
+        self._logins = server.logins
         self._host = host.lower()
         self._key = secrets.token_bytes(32)
-        self._known: BoundedCache[bytes, tuple[float, Visitor]] = BoundedCache(_REMEMBERED)
+        self._known: BoundedCache[bytes, tuple[float, Visitor]] = BoundedCache(_LOGIN_CACHE_SIZE)
 
     def admit(self, request: Request) -> Visitor:
         """Return an HTTP request's visitor after checking its Basic login and MONITOR privilege. This may block.
@@ -78,15 +78,17 @@ class Visitors:
         if not self._access.has_users:
             self._check_host(request.url.hostname or "")
             return Visitor("", address)
-        given = request.headers.get("authorization", "")
+        header = request.headers.get("authorization", "")
         is_private = request.url.scheme == "https" or is_loopback(address.rpartition(":")[0])
         if not is_private:
             raise RefusedError(
                 403, "Passwords are accepted only over HTTPS. Start the server with --tls-certificate."
             )
-        if not given:
-            raise RefusedError(401, "Log in as a database user with the MONITOR privilege.", _ASK)
-        visitor = self._logged_in(given, address)
+        if not header:
+            raise RefusedError(
+                401, "Log in as a database user with the MONITOR privilege.", _CHALLENGE_HEADERS
+            )
+        visitor = self._authenticate(header, address)
         if not self.is_still_authorized(visitor):
             raise RefusedError(
                 403, f"{visitor.user} needs the MONITOR privilege: GRANT MONITOR ON SYSTEM TO …"
@@ -97,7 +99,7 @@ class Visitors:
         """Return whether a visitor still has its password and MONITOR, or if anonymous, no user exists yet."""
         if not visitor.user:
             return not self._access.has_users
-        return self._is_same(visitor) and self._access.rules.may(visitor.user, Privilege.MONITOR)
+        return self._has_same_password(visitor) and self._access.rules.may(visitor.user, Privilege.MONITOR)
 
     def may_operate(self, visitor: Visitor) -> bool:
         """Return whether a visitor may cancel or end sessions. Unlike in SQL, anonymous visitors may not."""
@@ -113,7 +115,7 @@ class Visitors:
         except Error as error:
             raise RefusedError(403 if error.sqlstate == "42501" else 409, error.message) from None
 
-    def _is_same(self, visitor: Visitor) -> bool:
+    def _has_same_password(self, visitor: Visitor) -> bool:
         """Return whether the user can still log in with the same password."""
         return self._access.authenticate_lookup(visitor.user) == visitor.verifier
 
@@ -125,28 +127,28 @@ class Visitors:
                 "This server has no users, so it must be accessed by its address, not by another host name.",
             )
 
-    def _logged_in(self, given: str, address: str) -> Visitor:
+    def _authenticate(self, header: str, address: str) -> Visitor:
         """Authenticate an Authorization header. Successes are cached, since browsers send it with every request."""
-        mark = hmac.digest(self._key, given.encode(), hashlib.sha256)
-        until, known = self._known.get(mark, (0.0, None))
-        if known is not None and until > time.monotonic() and self._is_same(known):
+        digest = hmac.digest(self._key, header.encode(), hashlib.sha256)
+        until, known = self._known.get(digest, (0.0, None))
+        if known is not None and until > time.monotonic() and self._has_same_password(known):
             return Visitor(known.user, address, known.verifier)
-        user, password = _user_and_password(given)
+        user, password = _user_and_password(header)
         client = Client(user, "http", address)
         # Read the verifier before the check, so that a concurrent password change forces a new login.
         verifier = self._access.authenticate_lookup(user)
         try:
-            self._log_ins.check_rate(user, address)
-            self._log_ins.authentication.check(user, password)
+            self._logins.check_rate(user, address)
+            self._logins.authentication.check(user, password)
         except Error as error:
-            self._log_ins.failed(user, address, error)
+            self._logins.failed(user, address, error)
             if not is_rate_limited(error):
                 self._access.record(client, "refused", outcome=error.sqlstate)
-            raise RefusedError(429 if error.retryable else 401, error.message, _ASK) from None
-        self._log_ins.succeeded(user, address)
+            raise RefusedError(429 if error.retryable else 401, error.message, _CHALLENGE_HEADERS) from None
+        self._logins.succeeded(user, address)
         self._access.record(client, "log-in")
         visitor = Visitor(user, address, verifier)
-        self._known[mark] = (time.monotonic() + _REMEMBERED_S, visitor)
+        self._known[digest] = (time.monotonic() + _LOGIN_CACHE_TTL_S, visitor)
         return visitor
 
 
@@ -165,7 +167,7 @@ def _user_and_password(header: str) -> tuple[str, str]:
     except ValueError:
         text = ""
     if scheme.lower() != "basic" or ":" not in text:
-        raise RefusedError(401, "Log in with HTTP Basic authentication.", _ASK)
+        raise RefusedError(401, "Log in with HTTP Basic authentication.", _CHALLENGE_HEADERS)
     user, _, password = text.partition(":")
     return user, password
 

@@ -14,13 +14,13 @@ from uvicorn.protocols.http.h11_impl import H11Protocol, RequestResponseCycle
 from ..pending_connections import PendingConnections
 
 if TYPE_CHECKING:
-    from ..server import Listening
+    from ..server import ListenerState
 
 MAX_CONNECTIONS = 100
 IDLE_TIMEOUT_S = 20.0
 
 
-def connection_class(listening: Listening) -> type[asyncio.Protocol]:
+def connection_class(listening: ListenerState) -> type[asyncio.Protocol]:
     """Return a uvicorn protocol class that limits and counts HTTP connections, and closes idle ones."""
 
     open_connections: PendingConnections[HttpConnection] = PendingConnections()
@@ -29,7 +29,7 @@ def connection_class(listening: Listening) -> type[asyncio.Protocol]:
         """This uvicorn connection enforces the connection limit and the idle timeout."""
 
         _answered: RequestResponseCycle | None = None
-        _watch: asyncio.TimerHandle | None = None
+        _idle_timer: asyncio.TimerHandle | None = None
 
         def connection_made(self, transport: Any) -> None:
             """Register the client. At the limit, evict an idle connection, or else drop this one."""
@@ -46,15 +46,15 @@ def connection_class(listening: Listening) -> type[asyncio.Protocol]:
             open_connections.join(self, f"{peer[0]}:{peer[1]}" if peer else "")
             listening.accepted += 1
             listening.connections += 1
-            self._watch = self.loop.call_later(IDLE_TIMEOUT_S, self._check_idle)
+            self._idle_timer = self.loop.call_later(IDLE_TIMEOUT_S, self._check_idle)
 
         def connection_lost(self, exc: Exception | None) -> None:
             """Unregister the closed connection, and stop its idle timer."""
             super().connection_lost(exc)
             open_connections.leave(self)
-            if self._watch is not None:
+            if self._idle_timer is not None:
                 listening.connections -= 1
-                self._watch.cancel()
+                self._idle_timer.cancel()
 
         def is_idle(self) -> bool:
             """Return whether no response is in progress."""
@@ -67,6 +67,6 @@ def connection_class(listening: Listening) -> type[asyncio.Protocol]:
                 self.transport.abort()
                 return
             self._answered = self.cycle if is_idle else None
-            self._watch = self.loop.call_later(IDLE_TIMEOUT_S, self._check_idle)
+            self._idle_timer = self.loop.call_later(IDLE_TIMEOUT_S, self._check_idle)
 
     return HttpConnection

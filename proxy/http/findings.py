@@ -71,18 +71,18 @@ def _server(snapshot: Snapshot) -> Iterator[Finding]:
 def _cluster(snapshot: Snapshot) -> Iterator[Finding]:
     """Yield a critical finding if the cluster has no reachable majority or no primary."""
     nodes = [node for node in snapshot.nodes if node["status"] != "joining"]
-    there = sum(node["status"] != "down" for node in nodes)
-    lost_at = _last(snapshot.events, "lost")
-    if 2 * there <= len(nodes):
+    reachable = sum(node["status"] != "down" for node in nodes)
+    lost_at = _last_event_time(snapshot.events, "lost")
+    if 2 * reachable <= len(nodes):
         yield Finding(
             Level.CRITICAL,
-            f"Only {there} of {len(nodes)} nodes are reachable: writes are unavailable",
+            f"Only {reachable} of {len(nodes)} nodes are reachable: writes are unavailable",
             since=lost_at,
             advice="Start nodes until a majority is reachable.",
         )
     elif not any(node["role"] == "primary" and node["status"] != "down" for node in nodes):
-        vacant_at = _last(snapshot.events, "no_primary") or lost_at
-        yield Finding(Level.CRITICAL, "There is no primary: writes are waiting", since=vacant_at)
+        no_primary_at = _last_event_time(snapshot.events, "no_primary") or lost_at
+        yield Finding(Level.CRITICAL, "There is no primary: writes are waiting", since=no_primary_at)
 
 
 def _nodes(snapshot: Snapshot) -> Iterator[Finding]:
@@ -95,7 +95,7 @@ def _nodes(snapshot: Snapshot) -> Iterator[Finding]:
             yield Finding(
                 Level.CRITICAL,
                 f"Node {name} is down",
-                _last(snapshot.events, "lost", name),
+                _last_event_time(snapshot.events, "lost", name),
                 "Restart it, or remove it with REMOVE NODE.",
             )
         elif node["health"] is not None and node["health"] < 100:
@@ -145,7 +145,7 @@ def _alerts(snapshot: Snapshot) -> Iterator[Finding]:
             yield Finding(level, f"Alert {alert['name']}: {alert['message']}", alert["since"])
 
 
-def _last(events: Sequence[Record], kind: str, node: str | None = None) -> datetime | None:
+def _last_event_time(events: Sequence[Record], kind: str, node: str | None = None) -> datetime | None:
     """Return the time of the latest event of a kind, optionally for one node, or None."""
     found = (event for event in reversed(events) if event["event"] == kind and node in (None, event["node"]))
     return next((event["happened_at"] for event in found), None)

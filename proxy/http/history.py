@@ -62,7 +62,7 @@ class History:
             total.merge(stats)
         before, self._before = self._before, (now, total)
         if before is not None and now > before[0]:
-            self._points.append(self._point(now, now - before[0], since(total, before[1])))
+            self._points.append(self._point(now, now - before[0], stats_delta(total, before[1])))
 
     def _point(self, now: float, length_s: float, step: StatementStats) -> Point:
         """Compute a chart point from an interval's statement statistics and the current session states."""
@@ -87,7 +87,7 @@ def is_alert_session(application: str | None, address: str | None) -> bool:
     return application == "alerts" and not address
 
 
-def since(total: StatementStats, before: StatementStats) -> StatementStats:
+def stats_delta(total: StatementStats, before: StatementStats) -> StatementStats:
     """Return the calls, errors and latency histogram added between two cumulative statement statistics."""
     step = StatementStats(_ALL)
     step.calls = total.calls - before.calls

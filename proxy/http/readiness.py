@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 MAX_LAG_S = 10.0
 """A replica whose lag exceeds this has not caught up."""
-_ANSWER_S = 5.0
+_RESPONSE_TIMEOUT_S = 5.0
 
 
 async def why_dead(server: Server) -> str | None:
@@ -25,15 +25,15 @@ async def why_dead(server: Server) -> str | None:
         return failure.message
     asked = asyncio.wrap_future(asyncio.run_coroutine_threadsafe(answer(), server.loop))
     try:
-        await asyncio.wait_for(asked, _ANSWER_S)
+        await asyncio.wait_for(asked, _RESPONSE_TIMEOUT_S)
     except TimeoutError:
-        return f"the server has not responded for {_ANSWER_S:g} s"
+        return f"the server has not responded for {_RESPONSE_TIMEOUT_S:g} s"
     return None
 
 
 def why_not_ready(server: Server) -> str | None:
     """Return why the node should not receive clients, or None if it is ready."""
-    if server.is_stopping or server.stop_asked.done():
+    if server.is_stopping or server.stop_requested.done():
         return "the server is shutting down"
     if not server.may_run.is_set():
         return "the server is paused"

@@ -36,12 +36,12 @@ class HttpServer:
     """
 
     def __init__(self, server: Server, address: Address) -> None:
-        from ..server import Listening
+        from ..server import ListenerState
 
         self._server = server
         self._socket = _listen(address)
         self.address = Address(address.host, self._socket.getsockname()[1])
-        self._listening = Listening(PROTOCOL, self.address)
+        self._listening = ListenerState(PROTOCOL, self.address)
         server.listener_states.append(self._listening)
         self._closing: Future[None] = Future()
         self._is_closing = threading.Event()
@@ -116,13 +116,13 @@ class HttpServer:
 def _listen(address: Address) -> socket.socket:
     """Return a TCP socket that listens on an address. Raises OperationalError if it cannot be bound."""
     try:
-        family, kind, protocol, _, place = socket.getaddrinfo(
+        family, kind, protocol, _, socket_address = socket.getaddrinfo(
             address.host, address.port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
         )[0]
         listener = socket.socket(family, kind, protocol)
         try:
             listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            listener.bind(place)
+            listener.bind(socket_address)
             listener.listen(_BACKLOG)
         except OSError:
             listener.close()

@@ -31,13 +31,13 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-_ANSWER_S = 0.3
+_NODE_TIMEOUT_S = 0.3
 """A snapshot waits at most this long for another node to respond."""
-_OLD_S = 15.0
+_REFRESH_INTERVAL_S = 15.0
 """The expensive data is refreshed when it is this old."""
-_SHARE = 50
+_REFRESH_COST_FACTOR = 50
 """Even with very many tables, counting their rows takes at most a fiftieth of the time."""
-_MOST_SLOW, _MOST_COSTLY = 20, 10
+_MAX_SLOW_QUERIES, _MAX_TOP_STATEMENTS = 20, 10
 
 Record = Mapping[str, Any]
 """A record is a row of a system table, keyed by column name."""
@@ -105,9 +105,9 @@ class Observer:
             cluster_settings=_records(gateway, "cluster_settings"),
             stats=_records(gateway, "stats"),
             version=_records(gateway, "version")[0],
-            sessions=_of_all_nodes(gateway, "sessions", monitoring.sessions(), SessionInfo),
-            transactions=_of_all_nodes(gateway, "transactions", monitoring.active(), TransactionInfo),
-            slow_queries=gateway.monitor.slow_queries.entries()[: -_MOST_SLOW - 1 : -1],
+            sessions=_rows_by_node(gateway, "sessions", monitoring.sessions(), SessionInfo),
+            transactions=_rows_by_node(gateway, "transactions", monitoring.active(), TransactionInfo),
+            slow_queries=gateway.monitor.slow_queries.entries()[: -_MAX_SLOW_QUERIES - 1 : -1],
             tables=self._tables,
             costly=self._costly,
             groups=self._groups,
@@ -128,7 +128,7 @@ class Observer:
         """
         began_s = time.monotonic()
         self._costly = nlargest(
-            _MOST_COSTLY,
+            _MAX_TOP_STATEMENTS,
             self._database.gateway.monitor.statements("hour"),
             key=lambda stats: stats.total_s,
         )
@@ -137,20 +137,20 @@ class Observer:
         with suppress(Error):  # If a table was dropped or is unreadable, keep the previous data.
             self._tables = self._database.sharding.shards()
         took_s = time.monotonic() - began_s
-        self._due_s = began_s + max(_OLD_S, took_s * _SHARE)
+        self._due_s = began_s + max(_REFRESH_INTERVAL_S, took_s * _REFRESH_COST_FACTOR)
 
 
-def _of_all_nodes(
-    gateway: Gateway, name: str, here: Sequence[T], made: Callable[..., T]
+def _rows_by_node(
+    gateway: Gateway, name: str, here: Sequence[T], from_row: Callable[..., T]
 ) -> dict[str, Sequence[T]]:
-    """Return a system table's entries by responding node. `here` has this node's, and `made` converts a row."""
+    """Return a system table's entries by responding node. `here` has this node's, and `from_row` converts a row."""
     cluster = gateway.cluster
     if cluster is None:
         return {"": here}
     found = {cluster.node: here}
-    for node, rows in cluster.rows_elsewhere(name, _ANSWER_S).items():
+    for node, rows in cluster.peer_system_rows(name, _NODE_TIMEOUT_S).items():
         if not isinstance(rows, Error):
-            found[node] = [made(*row) for row in rows]
+            found[node] = [from_row(*row) for row in rows]
     primaries = {node.name for node in cluster.nodes() if node.is_primary}
     return dict(sorted(found.items(), key=lambda item: (item[0] not in primaries, item[0])))
 
@@ -159,7 +159,7 @@ def _subscriptions(gateway: Gateway) -> Sequence[SubscriptionStatus]:
     """Return the status of the subscriptions, from the primary if it responds."""
     if not gateway.catalog.subscriptions:
         return ()
-    by_node = _of_all_nodes(gateway, "subscriptions", gateway.subscriptions.statuses(), SubscriptionStatus)
+    by_node = _rows_by_node(gateway, "subscriptions", gateway.subscriptions.statuses(), SubscriptionStatus)
     return next(iter(by_node.values()))
 
 

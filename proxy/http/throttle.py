@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-PER_S = 10.0
+REQUESTS_PER_S = 10.0
 BURST = 40
 """A burst is enough to load the dashboard and its assets in a few tabs."""
-LONGEST_S = 2.0
+MAX_DELAY_S = 2.0
 """The delay is capped, because a health probe may share its address with a client that never pauses."""
-_REMEMBERED = 1000
+_MAX_ADDRESSES = 1000
 
 
 class Throttle:
@@ -18,8 +18,8 @@ class Throttle:
 
     def wait_s(self, address: str, now_s: float) -> float:
         """Count an HTTP request against its address's rate limit, and return the seconds to delay its response."""
-        if len(self._due_s) > _REMEMBERED:
+        if len(self._due_s) > _MAX_ADDRESSES:
             self._due_s = {known: due_s for known, due_s in self._due_s.items() if due_s > now_s}
-        due_s = max(now_s, self._due_s.get(address, 0.0)) + 1 / PER_S
-        due_s = self._due_s[address] = min(due_s, now_s + BURST / PER_S + LONGEST_S)
-        return max(0.0, due_s - now_s - BURST / PER_S)
+        due_s = max(now_s, self._due_s.get(address, 0.0)) + 1 / REQUESTS_PER_S
+        due_s = self._due_s[address] = min(due_s, now_s + BURST / REQUESTS_PER_S + MAX_DELAY_S)
+        return max(0.0, due_s - now_s - BURST / REQUESTS_PER_S)

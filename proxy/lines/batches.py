@@ -13,7 +13,7 @@ from collections.abc import Iterator
 import pyarrow as pa
 
 from duckraft.engine.errors import ProgrammingError
-from duckraft.engine.storage.rows import Piece, stream_pieces, unpacked, without_views
+from duckraft.engine.storage.rows import Piece, deserialize_batches, stream_pieces, without_views
 
 from .framing import Frame, frame_header
 from .requests import rows_request
@@ -41,7 +41,9 @@ def batch_reply(batch: pa.RecordBatch, *, frames: bool) -> tuple[bytes, *tuple[P
 def read_batches(reply: bytes | Frame) -> list[pa.RecordBatch]:
     """Decode Arrow batches from a base64 line, or from a binary frame without a copy. Raises ValueError."""
     try:
-        return list(unpacked(reply if isinstance(reply, Frame) else b64decode(json.loads(reply)[0][0])))
+        return list(
+            deserialize_batches(reply if isinstance(reply, Frame) else b64decode(json.loads(reply)[0][0]))
+        )
     except (pa.ArrowException, OSError, LookupError, TypeError) as error:
         raise ValueError(str(error)) from None
 

@@ -18,30 +18,26 @@ from duckraft.engine.errors import (
     QueryCanceledError,
     as_error,
 )
-from duckraft.engine.gateway.results.lossless import lossless
-from duckraft.engine.gateway.results.query_start import WantsArrow, always, exactly
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.gateway.results.row_source import BATCH_ROWS
 from duckraft.engine.gateway.services.sessions import Client
-from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.classify import StatementKind, classify
-from duckraft.engine.parser.split import StatementText, split_script
-from duckraft.engine.storage.returning import texts
 
 from ..authentication import Exchange
-from ..connection import Connection, ConnectionLost
+from ..connection import Connection
 from ..logins import is_rate_limited
 from ..server import RUN_WHILE_PAUSED
-from ..wire_protocol import Fatal
+from ..wire_protocol import ConnectionLost, Fatal
 from . import replies, requests
 from .framing import Frame
 from .held_query import AHEAD_BYTES, HeldQuery
+from .jobs import Job, check_cancelled, result_format_of, statements_of
 from .rows import row_encoder
 from .states import State, next_state
 
 if TYPE_CHECKING:
     from ..server import Server
-    from .sent_rows import SentRows
+    from .upload_buffer import UploadBuffer
 
 MAX_LINE_BYTES = 16 << 20
 """A request has at most this size, or the server's message limit if that is lower."""
@@ -56,15 +52,6 @@ _CANCEL_AGAIN_S = 0.02
 """A cancel is repeated at this interval, because it has no effect between two steps of a statement."""
 
 log = logging.getLogger("duckraft.lines")
-
-
-@dataclass(slots=True, eq=False)
-class Job:
-    """A `Job` is a queued or running request. Once `is_cancelled` is set, it must not start or continue."""
-
-    request: requests.Statements
-    is_cancelled: bool = False
-    is_over: bool = False
 
 
 Message = requests.Request | Job
@@ -93,7 +80,7 @@ class LinesConnection(Connection[Message]):
         self._identity = ""
         self._jobs: deque[Job] = deque()
         self._jobs_lock = threading.Lock()
-        self._sent: SentRows | None = None
+        self._sent: UploadBuffer | None = None
         self._held: HeldQuery | None = None
         self._may_hold = False
         self._is_subscribed = False
@@ -113,7 +100,7 @@ class LinesConnection(Connection[Message]):
         begins = next((index for index, one in enumerate(found) if isinstance(one, requests.StartTls)), None)
         if begins is not None and (begins + 1 < len(found) or not self._reader.splitter.is_at_boundary):
             raise OperationalError("received unencrypted data after starttls", sqlstate="08P01")
-        return [self._enqueued(one) for one in found]
+        return [self._to_message(one) for one in found]
 
     def eof_received(self) -> bool:
         """Handle the end of the client's input, whose last line may lack its line break."""
@@ -124,12 +111,12 @@ class LinesConnection(Connection[Message]):
         self.server.loop.call_later(PROBE_S, self._probe)
         return super().eof_received()
 
-    def retire(self) -> None:
+    def close_when_idle(self) -> None:
         """Begin a graceful shutdown, but end a running SUBSCRIBE at once."""
-        super().retire()
+        super().close_when_idle()
         if self._is_subscribed:
-            self.cancel(_stopping())
-            self._end(_stopping())
+            self.cancel(_shutdown_error())
+            self._end(_shutdown_error())
 
     def _probe(self) -> None:
         """Send an empty line periodically, since only a write reveals whether a half-closed client is gone."""
@@ -139,7 +126,7 @@ class LinesConnection(Connection[Message]):
                 self._write(b"\n")
             self.server.loop.call_later(PROBE_S, self._probe)
 
-    def urgent(self, message: Message) -> bool:
+    def handle_urgent(self, message: Message) -> bool:
         """Handle pings, cancels and `starttls` ahead of the queue, and return whether the message is done."""
         match message:
             case requests.Ping(token) if self._writable:
@@ -153,7 +140,7 @@ class LinesConnection(Connection[Message]):
                 return False
         return True
 
-    def _enqueued(self, request: requests.Request) -> Message:
+    def _to_message(self, request: requests.Request) -> Message:
         """Register a statement request as a cancelable job and return that, or return any other request as is."""
         return self._new_job(request) if isinstance(request, requests.Statements) else request
 
@@ -218,10 +205,10 @@ class LinesConnection(Connection[Message]):
             self._state = State.GUARDED  # A user has been created since the client connected.
         state = next_state(self._state, request)
         if state is None:
-            self._out_of_order(request)
+            self._reject_out_of_order(request)
             return
         if not self.is_private and self.server.requires_tls and not isinstance(request, requests.Ping):
-            self._leave(
+            self._end_from_worker(
                 OperationalError(
                     "this server accepts only encrypted connections",
                     sqlstate="28000",
@@ -244,7 +231,7 @@ class LinesConnection(Connection[Message]):
                 self._reply_undefined(message)
             case requests.Malformed(error, identifier):
                 if self._state is not State.READY and self._state is not State.OPEN:
-                    self._leave(error)
+                    self._end_from_worker(error)
                 if identifier is not None:
                     self._after_statements()
                 elif self._sent is not None:
@@ -257,7 +244,7 @@ class LinesConnection(Connection[Message]):
             case requests.Ping(token):
                 self.send(replies.pong(token))
             case _:
-                self._out_of_order(request)
+                self._reject_out_of_order(request)
         self.flush()
 
     def refuse(self, error: Error) -> None:
@@ -266,7 +253,7 @@ class LinesConnection(Connection[Message]):
 
     def ended(self) -> None:
         """Discard any uploaded rows whose statement never arrived."""
-        self._forget_rows()
+        self._discard_upload()
         super().ended()
 
     def client(self) -> Client:
@@ -279,13 +266,15 @@ class LinesConnection(Connection[Message]):
         settings = self.server.settings_of(self._user)
         return {name: value for name, value in settings.items() if name != "client_encoding"}
 
-    def _out_of_order(self, request: requests.Request) -> None:
+    def _reject_out_of_order(self, request: requests.Request) -> None:
         """Reject a request that the connection's state forbids, disconnecting for TLS or a missing login."""
         if isinstance(request, requests.StartTls):
-            self._leave(OperationalError("TLS is not available on this connection", sqlstate="0A000"))
+            self._end_from_worker(
+                OperationalError("TLS is not available on this connection", sqlstate="0A000")
+            )
         if self._state in (State.GUARDED, State.CHALLENGED):
             hint = 'The first request must be {"login": …}.'
-            self._leave(OperationalError("not logged in", sqlstate="28000", hint=hint))
+            self._end_from_worker(OperationalError("not logged in", sqlstate="28000", hint=hint))
         identifier = request.id if isinstance(request, requests.Statements) else None
         error = ProgrammingError("request is not allowed in the current connection state", sqlstate="08P01")
         self.send(replies.error(identifier, error))
@@ -300,10 +289,10 @@ class LinesConnection(Connection[Message]):
             self._welcome(None)
             return
         try:
-            self.server.log_ins.check_rate(login.user, self.address)
+            self.server.logins.check_rate(login.user, self.address)
             self._identity = self._access.identity_of(login.user)
             if login.scram is not None:
-                self._exchange = self.server.log_ins.authentication.exchange(login.user)
+                self._exchange = self.server.logins.authentication.exchange(login.user)
                 answer = self._exchange.first(replies.SCRAM, login.scram.encode())
                 self._state = State.CHALLENGED
                 self.send(replies.challenge(answer.decode()))
@@ -330,7 +319,7 @@ class LinesConnection(Connection[Message]):
                 sqlstate="28000",
                 hint="Send starttls first, or log in with SCRAM-SHA-256.",
             )
-        self.server.log_ins.authentication.check(login.user, login.password)
+        self.server.logins.authentication.check(login.user, login.password)
 
     def _check_response(self, scram: str) -> None:
         """Verify the client's final SCRAM message, and complete the login or end the connection."""
@@ -340,7 +329,7 @@ class LinesConnection(Connection[Message]):
         try:
             if self._login is not None:
                 # Check again, so that many concurrent exchanges do not allow faster guessing.
-                self.server.log_ins.check_rate(self._login.user, self.address)
+                self.server.logins.check_rate(self._login.user, self.address)
             answer = exchange.final(scram.encode())
         except Error as error:
             self._refuse_login(error)
@@ -362,7 +351,7 @@ class LinesConnection(Connection[Message]):
                 self._access.admit(self._user, lambda: self.session)
             except Error as error:
                 self._refuse_login(error)
-            self.server.log_ins.succeeded(self._user, self.address)
+            self.server.logins.succeeded(self._user, self.address)
             self._access.record(self.client(), "log-in")
             self._login = replace(self._login, password=None, scram=None)
         self._state = State.READY
@@ -377,10 +366,10 @@ class LinesConnection(Connection[Message]):
         """
         self._user = self._login.user if self._login is not None else ""
         self.listening.refused += 1
-        self.server.log_ins.failed(self._user, self.address, error)
+        self.server.logins.failed(self._user, self.address, error)
         if not is_rate_limited(error):
             self._access.record(self.client(), "refused", outcome=error.sqlstate)
-        self._leave(error)
+        self._end_from_worker(error)
 
     # Uploaded rows.
 
@@ -394,15 +383,15 @@ class LinesConnection(Connection[Message]):
     def _store_upload(self, data: bytes | Frame) -> None:
         """Buffer uploaded Arrow rows for the next statement. Empty data discards the rows uploaded so far."""
         if not data:
-            self._forget_rows()
+            self._discard_upload()
             return
         if self._sent is None:
-            from .sent_rows import SentRows  # Imported lazily: it loads Arrow.
+            from .upload_buffer import UploadBuffer  # Imported lazily: it loads Arrow.
 
-            self._sent = SentRows(self.served.gateway.scratch.path, is_trusted=self.is_trusted)
+            self._sent = UploadBuffer(self.served.gateway.scratch.path, is_trusted=self.is_trusted)
         self._sent.add(data)
 
-    def _forget_rows(self) -> None:
+    def _discard_upload(self) -> None:
         """Discard any rows that the client has uploaded for its next statement."""
         sent, self._sent = self._sent, None
         if sent is not None:
@@ -410,7 +399,7 @@ class LinesConnection(Connection[Message]):
 
     def _after_statements(self) -> None:
         """Discard the uploaded rows once their request has been answered, whatever its outcome."""
-        self._forget_rows()
+        self._discard_upload()
 
     # Statements.
 
@@ -422,7 +411,7 @@ class LinesConnection(Connection[Message]):
             if isinstance(request, requests.Fetch):
                 self._fetch(job)
                 return
-            statements = _statements(request)
+            statements = statements_of(request)
             if self._sent is not None and len(statements) > 1 and not self.is_trusted:
                 raise ProgrammingError("uploaded rows require a single statement", sqlstate="42601")
             if not statements:
@@ -455,8 +444,8 @@ class LinesConnection(Connection[Message]):
         if kind is not None and kind not in RUN_WHILE_PAUSED:
             self.wait_while_paused()
         self._is_subscribed = kind is StatementKind.SUBSCRIBE
-        if self._is_subscribed and self._retiring:
-            raise _stopping()
+        if self._is_subscribed and self._is_draining:
+            raise _shutdown_error()
         check_cancelled(job)
         self.listening.statements += 1
         since = version_stamp(self.session.context.gateway) if request.hold and not more else None
@@ -464,12 +453,14 @@ class LinesConnection(Connection[Message]):
         if since is not None and result.again is not None:
             self._hold(job, HeldQuery(request.id, self.session, result, since))
         else:
-            self._answer(job, result, more=more)
+            self._send_result(job, result, more=more)
 
-    def _answer(self, job: Job, result: Result, *, more: bool, zone: str = "") -> None:
+    def _send_result(self, job: Job, result: Result, *, more: bool, zone: str = "") -> None:
         """Send a result's rows, if any, and the `end` reply with its tag and row count, and close it."""
         try:
-            rows = self._send_rows(job, result, zone) if result.columns else _known(result.rowcount)
+            rows = (
+                self._send_rows(job, result, zone) if result.columns else _rowcount_or_none(result.rowcount)
+            )
         finally:
             result.close()
         notices = self.session.take_notices()
@@ -506,10 +497,10 @@ class LinesConnection(Connection[Message]):
         try:
             second = held.as_arrow() if job.request.arrow else None
             if second is not None:
-                self._answer(job, second, more=False)
+                self._send_result(job, second, more=False)
             else:
                 check_cancelled(job)
-                self._answer(job, held.result, more=False, zone=held.zone() if job.request.arrow else "")
+                self._send_result(job, held.result, more=False, zone=held.zone() if job.request.arrow else "")
         finally:
             self._release()
 
@@ -586,40 +577,11 @@ class LinesConnection(Connection[Message]):
         return self.session.transaction_state if self.has_session else "none"
 
 
-def result_format_of(request: requests.Statements) -> WantsArrow | None:
-    """Return a request's `arrow` option for `Session.execute`: a kind of Arrow, exact text, or None."""
-    if request.casts:
-        return lossless
-    if request.arrow:
-        return exactly if request.arrow == requests.LOSSLESS else always
-    return texts if request.exact else None
-
-
-def _statements(request: requests.Statements) -> tuple[StatementText, ...]:
-    """Split a request into statements. Raises ProgrammingError if it has several and also parameters."""
-    if request.batch or (";" not in request.sql and request.sql.strip()):
-        return (StatementText(request.sql, 0, 1),)
-    found = split_script(request.sql).all_statements()
-    if request.parameters is not None and len(found) > 1:
-        raise ProgrammingError(
-            "cannot use parameters with multiple statements",
-            sqlstate="42601",
-            hint="Send each statement in a separate request.",
-        )
-    return found
-
-
-def _stopping() -> QueryCanceledError:
+def _shutdown_error() -> QueryCanceledError:
     """Return the retryable error (57P01) that ends a statement because the server is shutting down."""
     return QueryCanceledError("terminating connection due to shutdown", sqlstate="57P01", retryable=True)
 
 
-def _known(count: int) -> int | None:
+def _rowcount_or_none(count: int) -> int | None:
     """Return a row count, or None if it is negative, which means unknown."""
     return count if count >= 0 else None
-
-
-def check_cancelled(job: Job) -> None:
-    """Raise QueryCanceledError if the job has been canceled."""
-    if job.is_cancelled:
-        raise QueryCanceledError("canceling statement due to user request")

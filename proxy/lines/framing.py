@@ -42,7 +42,7 @@ class Splitter:
 
     def __init__(self, max_bytes: int = sys.maxsize) -> None:
         self.max_bytes = max_bytes
-        self._begun = bytearray()
+        self._partial = bytearray()
         """This buffers an incomplete line or frame header."""
         self._body: Frame | None = None
         self._filled = 0
@@ -50,12 +50,12 @@ class Splitter:
     @property
     def is_at_boundary(self) -> bool:
         """Return whether no line or frame is partly received."""
-        return not self._begun and self._body is None
+        return not self._partial and self._body is None
 
     @property
     def is_in_frame(self) -> bool:
         """Return whether a frame is partly received."""
-        return self._body is not None or self._begun.startswith(MARKER)
+        return self._body is not None or self._partial.startswith(MARKER)
 
     @property
     def space(self) -> memoryview | None:
@@ -73,9 +73,9 @@ class Splitter:
 
     def feed(self, data: bytes) -> list[bytes | Frame]:
         """Return the lines and frames that these bytes complete. Raises OperationalError (54000) if one is too long."""
-        if self._begun and MARKER.startswith(self._begun[: len(MARKER)]):
-            data = bytes(self._begun) + data
-            self._begun.clear()
+        if self._partial and MARKER.startswith(self._partial[: len(MARKER)]):
+            data = bytes(self._partial) + data
+            self._partial.clear()
         found: list[bytes | Frame] = []
         at = 0
         while at < len(data):
@@ -84,12 +84,12 @@ class Splitter:
                 space[:count] = memoryview(data)[at : at + count]
                 found += self.filled(count)
                 at += count
-            elif self._begun or not MARKER.startswith(data[at : at + len(MARKER)]):
+            elif self._partial or not MARKER.startswith(data[at : at + len(MARKER)]):
                 end = data.find(b"\n\0", at) + 1 or len(data)
                 found += self._lines(data[at:end])
                 at = end
             elif len(data) - at < _HEADER.size:
-                self._begun += data[at:]
+                self._partial += data[at:]
                 break
             else:
                 self._body = self._allocate(_HEADER.unpack_from(data, at)[1])
@@ -100,17 +100,20 @@ class Splitter:
     def _lines(self, data: bytes) -> list[bytes]:
         """Return the lines that these bytes complete, and buffer the rest. Raises if a line is too long."""
         *lines, rest = data.split(b"\n")
-        if lines and self._begun:
-            lines[0] = b"".join((self._begun, lines[0]))
-            self._begun.clear()
-        if len(self._begun) + len(rest) > self.max_bytes or max(map(len, lines), default=0) > self.max_bytes:
+        if lines and self._partial:
+            lines[0] = b"".join((self._partial, lines[0]))
+            self._partial.clear()
+        if (
+            len(self._partial) + len(rest) > self.max_bytes
+            or max(map(len, lines), default=0) > self.max_bytes
+        ):
             self._refuse_line()
-        self._begun += rest
+        self._partial += rest
         return lines
 
     def _refuse_line(self) -> NoReturn:
         """Discard the partial line, and raise OperationalError (54000) because it exceeds the size limit."""
-        self._begun.clear()
+        self._partial.clear()
         raise OperationalError(
             f"line exceeds the limit of {self.max_bytes:,} bytes",
             sqlstate="54000",

@@ -30,7 +30,7 @@ class HeldQuery:
         self.result = result
         self._session = session
         self._since = since
-        self._again = result.again
+        self._rerun = result.again
 
     def may_wait(self) -> bool:
         """Return whether unsent rows may await the client's fetch: the query is repeatable and has no timeout."""
@@ -39,11 +39,11 @@ class HeldQuery:
     def as_arrow(self) -> Result | None:
         """Rerun the query as Arrow to replace `result`. Return None if the rows might differ. Raises errors.Error."""
         session = self._session
-        if self._again is None or not self._may_repeat():
+        if self._rerun is None or not self._may_repeat():
             return None
         was_counted, session.is_counted = session.is_counted, False  # Both runs count as one statement.
         try:
-            second = self._again(())
+            second = self._rerun(())
         except Error:
             if session.in_transaction:
                 raise  # The error has aborted the transaction.

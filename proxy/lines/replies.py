@@ -92,7 +92,7 @@ def header(
     more += ',"again":true' if again else ""
     more += f',"zone":{_dump(zone)}' if zone else ""
     rows = "" if rowcount < 0 else f',"rows":{rowcount}'
-    payload = _columns(columns) if are_cacheable(columns) else _described(columns)
+    payload = _columns(columns) if are_cacheable(columns) else _encode_columns(columns)
     return f'{{{_id(identifier)}"columns":{payload},"tag":{_dump(tag)}{rows}{more}}}\n'.encode()
 
 
@@ -127,7 +127,7 @@ def error(identifier: Id, failure: Error, transaction: str | None = None) -> byt
         "position": failure.position,
         "reason": failure.reason_code,
         "catalog_version": failure.catalog_version,
-        "violated": None if failure.violated is None else _given(failure.violated),
+        "violated": None if failure.violated is None else _non_null_fields(failure.violated),
     }
     payload = {name: value for name, value in payload.items() if value is not None}
     # Clients know only the classes in `errors`, and would treat any other as the most general one.
@@ -143,11 +143,11 @@ def _notices(notices: Sequence[Notice]) -> str:
     """Return the JSON member for the notices, or "" if there are none."""
     if not notices:
         return ""
-    payload = [_given(notice) for notice in notices]
+    payload = [_non_null_fields(notice) for notice in notices]
     return f',"notices":{_dump(payload)}'
 
 
-def _given(payload: Notice | Violated) -> dict[str, Any]:
+def _non_null_fields(payload: Notice | Violated) -> dict[str, Any]:
     """Return the fields of a dataclass that are not None."""
     return {name: value for name, value in asdict(payload).items() if value is not None}
 
@@ -160,10 +160,10 @@ def _id(identifier: Id) -> str:
 @lru_cache(maxsize=512)
 def _columns(columns: tuple[Column, ...]) -> str:
     """Return the JSON array of column names and types for a result header, from a cache."""
-    return _described(columns)
+    return _encode_columns(columns)
 
 
-def _described(columns: tuple[Column, ...]) -> str:
+def _encode_columns(columns: tuple[Column, ...]) -> str:
     """Encode columns as a JSON array of objects with a name and a type."""
     return _dump([{"name": column.name, "type": column.type} for column in columns])
 

@@ -20,7 +20,7 @@ from duckraft.engine.errors import DataError, Error, OperationalError, Programmi
 from duckraft.engine.lazy import dataclass
 
 from .framing import Frame, Splitter, frame_header
-from .rows import read_described
+from .rows import decode_tagged
 
 if TYPE_CHECKING:
     from duckraft.engine.storage.rows import Piece
@@ -205,12 +205,12 @@ def read_line(line: bytes) -> Request | None:
     return _read_object(fields)
 
 
-def _no_constant(name: str) -> NoReturn:
+def _reject_constant(name: str) -> NoReturn:
     """Raise ValueError for NaN and Infinity, which Python's JSON parser would otherwise accept."""
     raise ValueError(f"{name} is not valid JSON")
 
 
-_decoder = json.JSONDecoder(parse_constant=_no_constant)
+_decoder = json.JSONDecoder(parse_constant=_reject_constant)
 
 
 def _read_object(fields: dict[str, Any]) -> Request:
@@ -220,12 +220,14 @@ def _read_object(fields: dict[str, Any]) -> Request:
         return Malformed(
             _protocol_error(f"id must be an integer or a string of up to {MAX_ID_CHARACTERS} characters")
         )
-    kinds = [name for name in _READERS if name in fields] or [name for name in _FOR_ARROW if name in fields]
+    kinds = [name for name in _READERS if name in fields] or [
+        name for name in _ARROW_READERS if name in fields
+    ]
     if len(kinds) != 1:
         wanted = ", ".join(f'"{name}"' for name in _READERS)
         return Malformed(_protocol_error(f"request must have exactly one of the keys {wanted}"), identifier)
     try:
-        return (_READERS.get(kinds[0]) or _FOR_ARROW[kinds[0]])(fields)
+        return (_READERS.get(kinds[0]) or _ARROW_READERS[kinds[0]])(fields)
     except Error as error:
         return Malformed(error, identifier)
     except RecursionError:
@@ -245,9 +247,9 @@ def read_parameters(given: Any) -> list[Any] | dict[str, Any] | None:
         case None:
             return None
         case list():
-            return [read_described(one) for one in given]
+            return [decode_tagged(one) for one in given]
         case dict():
-            return {name: read_described(one) for name, one in given.items()}
+            return {name: decode_tagged(one) for name, one in given.items()}
     raise _protocol_error('"params" must be an array or an object')
 
 
@@ -377,7 +379,7 @@ _READERS: dict[str, Callable[[dict[str, Any]], Request]] = {
     "login": _login,
     "response": lambda fields: Response(_text(fields, "response")),
 }
-_FOR_ARROW: dict[str, Callable[[dict[str, Any]], Request]] = {
+_ARROW_READERS: dict[str, Callable[[dict[str, Any]], Request]] = {
     "rows": _rows,
     "undefined": _undefined,
     "fetch": _fetch,

@@ -31,7 +31,7 @@ Convert = Callable[[Any], Any]
 """A converter maps one non-NULL value to another representation."""
 
 _NANOSECONDS = re.compile(r"\.\d{7}")
-_REMEMBERED_CHARACTERS = 10_000
+_MAX_CACHE_KEY_LENGTH = 10_000
 _LONG_LINE_BYTES = 32 << 10
 """From this line length on, it pays to import msgspec, which decodes rows in a third of the time."""
 _PLAIN_SCALE = 6
@@ -40,7 +40,7 @@ _PLAIN_SCALE = 6
 _SMALL = frozenset({"TINYINT", "SMALLINT", "INTEGER", "UTINYINT", "USMALLINT", "UINTEGER"})
 _WIDE = frozenset({"BIGINT", "UBIGINT", "HUGEINT", "UHUGEINT"})
 _FLOATING = frozenset({"FLOAT", "DOUBLE"})
-_AS_THEY_ARE = frozenset({"BOOLEAN", "VARCHAR", "JSON", "ENUM", "BIT", "BIGNUM", "NULL"}) | _SMALL
+_JSON_NATIVE = frozenset({"BOOLEAN", "VARCHAR", "JSON", "ENUM", "BIT", "BIGNUM", "NULL"}) | _SMALL
 _DATES = frozenset({"DATE"})
 _TIMES = frozenset({"TIME", "TIME_NS", "TIME WITH TIME ZONE"})
 _TIMESTAMPS = frozenset(
@@ -50,7 +50,7 @@ _TIMESTAMPS = frozenset(
 )  # fmt: skip
 _ZONED = frozenset({"TIME WITH TIME ZONE", "TIMESTAMP WITH TIME ZONE", "TIMESTAMPTZ_NS"})
 _BINARY = frozenset({"BLOB", "GEOMETRY"})
-_NATIVELY_ENCODED = (_AS_THEY_ARE | _DATES | _TIMES | _TIMESTAMPS | _BINARY | {"UUID"}) - _ZONED
+_NATIVELY_ENCODED = (_JSON_NATIVE | _DATES | _TIMES | _TIMESTAMPS | _BINARY | {"UUID"}) - _ZONED
 """msgspec encodes these types as the protocol requires. For zoned types, it would write offset 0 as `Z`."""
 _NESTED = frozenset({"LIST", "ARRAY", "STRUCT", "TUPLE", "MAP", "VARIANT"})
 """A MAP with keys of these types is a dict of two lists in Python, because such keys are not hashable."""
@@ -66,7 +66,7 @@ _READ_AS: dict[str, type] = {
 """msgspec decodes these types exactly like `_reader`, or fails. It would round the nanoseconds of times."""
 
 _SCALARS = (
-    _AS_THEY_ARE
+    _JSON_NATIVE
     | _WIDE
     | _FLOATING
     | _DATES
@@ -100,7 +100,7 @@ class RowEncoder:
             *((index, values.integer) for index in self._wide if not _are_safe(rows, index)),
             *((index, values.double) for index in self._floating if not _are_finite(rows, index)),
         ]
-        written = _converted(rows, converts) if converts else rows
+        written = _convert_columns(rows, converts) if converts else rows
         if rows_per_line == 1:
             return self._json.encode_lines(written)
         starts = range(0, len(written), rows_per_line)
@@ -124,7 +124,7 @@ class RowDecoder:
             with suppress(DecodeError):
                 rows = self._typed(line)
                 rest = [one for one in self._convert if self._types[one[0]].name not in _READ_AS]
-                return _converted(rows, rest) if rest else rows
+                return _convert_columns(rows, rest) if rest else rows
         return self.rows(json.loads(line))
 
     @cached_property
@@ -137,10 +137,10 @@ class RowDecoder:
 
     def rows(self, lines: Iterable[list[Any]]) -> list[Row]:
         """Convert parsed JSON arrays to tuples of Python values, according to the column types."""
-        return _converted(lines, self._convert) if self._convert else list(map(tuple, lines))
+        return _convert_columns(lines, self._convert) if self._convert else list(map(tuple, lines))
 
 
-def _converted(rows: Iterable[Sequence[Any]], converts: Iterable[tuple[int, Convert]]) -> list[Row]:
+def _convert_columns(rows: Iterable[Sequence[Any]], converts: Iterable[tuple[int, Convert]]) -> list[Row]:
     """Return the rows with a converter applied to the non-NULL values of some columns."""
     columns: list[Iterable[Any]] = list(zip(*rows, strict=True))
     if columns:
@@ -161,27 +161,27 @@ def _are_finite(rows: Sequence[Row], index: int) -> bool:
 
 def row_encoder(columns: tuple[Column, ...]) -> RowEncoder:
     """Return an encoder for these columns, from a cache if possible."""
-    return _remembered_encoder(columns) if are_cacheable(columns) else RowEncoder(columns)
+    return _cached_encoder(columns) if are_cacheable(columns) else RowEncoder(columns)
 
 
 def row_decoder(columns: tuple[Column, ...]) -> RowDecoder:
     """Return a decoder for these columns, from a cache if possible."""
-    return _remembered_decoder(columns) if are_cacheable(columns) else RowDecoder(columns)
+    return _cached_decoder(columns) if are_cacheable(columns) else RowDecoder(columns)
 
 
 def are_cacheable(columns: tuple[Column, ...]) -> bool:
     """Return whether the columns are small enough to be a cache key. Names and types can take megabytes."""
-    return sum(len(column.name) + len(column.type) for column in columns) <= _REMEMBERED_CHARACTERS
+    return sum(len(column.name) + len(column.type) for column in columns) <= _MAX_CACHE_KEY_LENGTH
 
 
 @lru_cache(maxsize=512)
-def _remembered_encoder(columns: tuple[Column, ...]) -> RowEncoder:
+def _cached_encoder(columns: tuple[Column, ...]) -> RowEncoder:
     """Return a JSON row encoder for these columns from an LRU cache."""
     return RowEncoder(columns)
 
 
 @lru_cache(maxsize=512)
-def _remembered_decoder(columns: tuple[Column, ...]) -> RowDecoder:
+def _cached_decoder(columns: tuple[Column, ...]) -> RowDecoder:
     """Return a JSON row decoder for these columns from an LRU cache."""
     return RowDecoder(columns)
 
@@ -198,7 +198,7 @@ def _writer(kind: Type) -> Convert | None:
     if name in _FLOATING:
         return values.double
     if name in _ZONED:
-        return values.moment
+        return values.temporal
     simple: dict[str, Convert] = {"DECIMAL": values.decimal, "INTERVAL": values.interval}
     if name in simple:
         return simple[name]
@@ -207,15 +207,15 @@ def _writer(kind: Type) -> Convert | None:
         case "LIST" | "ARRAY":
             return partial(_write_list, inner[0])
         case "TUPLE":
-            return partial(_write_members, inner)
+            return partial(_convert_members, inner)
         case "STRUCT":
-            return partial(_write_struct, dict(zip(kind.names, inner, strict=True)))
+            return partial(_convert_struct, dict(zip(kind.names, inner, strict=True)))
         case "MAP" if len(parts) == 2:
             return partial(_write_map, inner[0], inner[1], parts[0].name in _NESTED)
-    return values.described
+    return values.encode_tagged
 
 
-def _write(convert: Convert | None, value: Any) -> Any:
+def _convert_value(convert: Convert | None, value: Any) -> Any:
     """Apply a converter to a value, or return the value unchanged if either is None."""
     return value if value is None or convert is None else convert(value)
 
@@ -225,26 +225,26 @@ def _write_list(convert: Convert | None, value: Sequence[Any]) -> Any:
     return value if convert is None else [None if one is None else convert(one) for one in value]
 
 
-def _write_members(converts: list[Convert | None], value: Sequence[Any]) -> Any:
+def _convert_members(converts: list[Convert | None], value: Sequence[Any]) -> Any:
     """Convert each member of a tuple with its own converter, to or from JSON, and return a list."""
-    return [_write(convert, one) for convert, one in zip(converts, value, strict=True)]
+    return [_convert_value(convert, one) for convert, one in zip(converts, value, strict=True)]
 
 
-def _write_struct(converts: dict[str, Convert | None], value: dict[str, Any]) -> Any:
+def _convert_struct(converts: dict[str, Convert | None], value: dict[str, Any]) -> Any:
     """Convert each field of a struct with its own converter, to or from JSON."""
-    return {name: _write(converts[name], one) for name, one in value.items()}
+    return {name: _convert_value(converts[name], one) for name, one in value.items()}
 
 
 def _write_map(key: Convert | None, item: Convert | None, is_nested: bool, value: dict[Any, Any]) -> Any:
     """Convert a MAP value to a JSON list of [key, value] pairs."""
     pairs = zip(value["key"], value["value"], strict=True) if is_nested else value.items()
-    return [[_write(key, one), _write(item, other)] for one, other in pairs]
+    return [[_convert_value(key, one), _convert_value(item, other)] for one, other in pairs]
 
 
 def _reader(kind: Type) -> Convert | None:
     """Return the converter from JSON to a type's Python values, or None if none is needed."""
     name, parts = kind.name, kind.parts
-    if name in _AS_THEY_ARE:
+    if name in _JSON_NATIVE:
         return None
     if name in _WIDE:
         return int
@@ -270,12 +270,12 @@ def _reader(kind: Type) -> Convert | None:
         case "ARRAY":
             return lambda value: tuple(_read_list(inner[0], value))
         case "TUPLE":
-            return lambda value: tuple(_write_members(inner, value))
+            return lambda value: tuple(_convert_members(inner, value))
         case "STRUCT":
-            return partial(_write_struct, dict(zip(kind.names, inner, strict=True)))
+            return partial(_convert_struct, dict(zip(kind.names, inner, strict=True)))
         case "MAP" if len(parts) == 2:
             return partial(_read_map, inner[0], inner[1], parts[0].name in _NESTED)
-    return read_described
+    return decode_tagged
 
 
 def _read_temporal(read: Callable[[str], Any], text: str) -> Any:
@@ -295,23 +295,23 @@ def _read_list(convert: Convert | None, value: list[Any]) -> list[Any]:
 
 def _read_map(key: Convert | None, item: Convert | None, is_nested: bool, value: list[Any]) -> dict[Any, Any]:
     """Convert JSON [key, value] pairs to a dict, or for nested keys to a dict of key and value lists."""
-    keys = [_write(key, one) for one, _ in value]
-    items = [_write(item, other) for _, other in value]
+    keys = [_convert_value(key, one) for one, _ in value]
+    items = [_convert_value(item, other) for _, other in value]
     return {"key": keys, "value": items} if is_nested else dict(zip(keys, items, strict=True))
 
 
-def read_described(value: Any) -> Any:
+def decode_tagged(value: Any) -> Any:
     """Decode a self-describing JSON value. Raises DataError or ProgrammingError if it is invalid.
 
     `type` is any DuckDB type name, and the value is encoded as in a row. `STRUCT`, `TUPLE`, `LIST` and `MAP` may omit
     their element types, in which case the elements are self-describing.
     """
     if isinstance(value, list):
-        return [read_described(one) for one in value]
+        return [decode_tagged(one) for one in value]
     if not isinstance(value, dict):
         return value
     if "text" in value and values.CAST_FROM_TEXT.fullmatch(str(value.get("type"))):
-        return duck.typed_value(read_described(value["text"]), value["type"])
+        return duck.typed_value(decode_tagged(value["text"]), value["type"])
     if "type" not in value or "value" not in value or not isinstance(value["type"], str):
         raise DataError(
             'a JSON object is not a valid value without "type" and "value"',
@@ -323,28 +323,30 @@ def read_described(value: Any) -> Any:
         return None
     try:
         return (
-            _read_open(kind, inner) if not kind.parts and kind.name in _OPEN else _read_strictly(kind, inner)
+            _read_untyped_container(kind, inner)
+            if not kind.parts and kind.name in _CONTAINERS
+            else _read_strictly(kind, inner)
         )
     except (ValueError, TypeError, KeyError, AttributeError, ArithmeticError) as error:
         raise DataError(f"invalid value for type {value['type']}: {error}", sqlstate="22P02") from None
 
 
-_WIDE_ENOUGH = Context(prec=80)
+_DECIMAL_CONTEXT = Context(prec=80)
 
-_OPEN = frozenset({"STRUCT", "TUPLE", "LIST", "MAP"})
+_CONTAINERS = frozenset({"STRUCT", "TUPLE", "LIST", "MAP"})
 
 
-def _read_open(kind: Type, value: Any) -> Any:
+def _read_untyped_container(kind: Type, value: Any) -> Any:
     """Decode a STRUCT, TUPLE, LIST or MAP whose elements are self-describing. Raises ValueError."""
     match kind.name, value:
         case "STRUCT", dict():
-            return {name: read_described(one) for name, one in value.items()}
+            return {name: decode_tagged(one) for name, one in value.items()}
         case "TUPLE", list():
-            return tuple(read_described(one) for one in value)
+            return tuple(decode_tagged(one) for one in value)
         case "LIST", list():
-            return [read_described(one) for one in value]
+            return [decode_tagged(one) for one in value]
         case "MAP", list():
-            return {read_described(key): read_described(one) for key, one in value}
+            return {decode_tagged(key): decode_tagged(one) for key, one in value}
     raise ValueError("wrong format")
 
 
@@ -391,7 +393,7 @@ def _read_strictly(kind: Type, value: Any) -> Any:
         _require(value, str)
         return value if reader is None else reader(value)
     if name in ("UNION", "VARIANT"):
-        return read_described(value)
+        return decode_tagged(value)
     raise ProgrammingError(f"type {name} does not exist", sqlstate="42704")
 
 
@@ -423,4 +425,4 @@ def _read_decimal(kind: Type, value: Any) -> Decimal:
         raise DataError(f"{value} is out of range for DECIMAL({precision},{scale})", sqlstate="22003")
     if -read.as_tuple().exponent > scale:  # type: ignore[operator]  # finite, so it is a number
         raise DataError(f"{value} has more than {scale} digits after the decimal point", sqlstate="22003")
-    return read.quantize(Decimal(1).scaleb(-scale), context=_WIDE_ENOUGH)
+    return read.quantize(Decimal(1).scaleb(-scale), context=_DECIMAL_CONTEXT)

@@ -63,7 +63,7 @@ def blob(value: bytes) -> str:
     return b64encode(value).decode()
 
 
-def moment(value: date | time | str) -> str:
+def temporal(value: date | time | str) -> str:
     """Format a date, time or timestamp as ISO 8601. DuckDB's text for an unrepresentable value passes through."""
     return value if isinstance(value, str) else value.isoformat()
 
@@ -133,17 +133,17 @@ def read_blob(text: str) -> bytes:
     return b64decode(text, validate=True)
 
 
-def described_parameters(parameters: Parameters) -> Any:
+def encode_parameters(parameters: Parameters) -> Any:
     """Encode a statement's parameters as a list or dict of self-describing JSON values, or None."""
     if parameters is None:
         return None
     if type(parameters) is not list and isinstance(parameters, Mapping):
-        return {str(name): described(one) for name, one in parameters.items()}
-    return [*map(described, parameters)]
+        return {str(name): encode_tagged(one) for name, one in parameters.items()}
+    return [*map(encode_tagged, parameters)]
 
 
-def described(value: Any) -> Any:
-    """Encode a value as self-describing JSON for `read_described`. Raises ProgrammingError for unsupported types.
+def encode_tagged(value: Any) -> Any:
+    """Encode a value as self-describing JSON for `decode_tagged`. Raises ProgrammingError for unsupported types.
 
     Native JSON values stand for themselves: a number is an integer unless it has a fraction or exponent, which makes it
     a DOUBLE, and an array is a list. Everything else is `{"type": …, "value": …}`.
@@ -154,7 +154,7 @@ def described(value: Any) -> Any:
     if writer is None:
         writer = next((known for kind, known in _WRITERS.items() if isinstance(value, kind)), None)
     if writer is None and isinstance(value, duck.Value) and CAST_FROM_TEXT.fullmatch(str(value.type)):
-        return {"type": str(value.type), "text": described(value.object)}
+        return {"type": str(value.type), "text": encode_tagged(value.object)}
     if writer is None:
         raise ProgrammingError(
             f'cannot send a value of Python type {type(value).__name__}', sqlstate="22023",
@@ -198,8 +198,11 @@ def _time(value: time) -> Any:
 def _dict(value: dict[Any, Any]) -> Any:
     """Encode a dict as a self-describing STRUCT if all its keys are strings, and otherwise as a MAP."""
     if all(isinstance(key, str) for key in value):
-        return {"type": "STRUCT", "value": {key: described(part) for key, part in value.items()}}
-    return {"type": "MAP", "value": [[described(key), described(part)] for key, part in value.items()]}
+        return {"type": "STRUCT", "value": {key: encode_tagged(part) for key, part in value.items()}}
+    return {
+        "type": "MAP",
+        "value": [[encode_tagged(key), encode_tagged(part)] for key, part in value.items()],
+    }
 
 
 _WRITERS: dict[type, Callable[[Any], Any]] = {
@@ -210,11 +213,11 @@ _WRITERS: dict[type, Callable[[Any], Any]] = {
     bytearray: _typed("BLOB", blob),
     memoryview: _typed("BLOB", blob),
     datetime: _timestamp,  # This must precede date, its base class.
-    date: _typed("DATE", moment),
+    date: _typed("DATE", temporal),
     time: _time,
     timedelta: _typed("INTERVAL", interval),
     UUID: _typed("UUID", str),
-    list: lambda value: [described(one) for one in value],
-    tuple: lambda value: {"type": "TUPLE", "value": [described(one) for one in value]},
+    list: lambda value: [encode_tagged(one) for one in value],
+    tuple: lambda value: {"type": "TUPLE", "value": [encode_tagged(one) for one in value]},
     dict: _dict,
 }

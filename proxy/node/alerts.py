@@ -31,26 +31,26 @@ log = logging.getLogger("duckraft.node")
 class SharedAlerts:
     """This class connects one node's alert watch to the other nodes."""
 
-    def __init__(self, links: Links, watch: AlertWatch, duties: BackgroundTasks, cluster: Cluster) -> None:
+    def __init__(self, links: Links, watch: AlertWatch, tasks: BackgroundTasks, cluster: Cluster) -> None:
         self._links = links
         self._watch = watch
-        self._duties = duties
+        self._tasks = tasks
         links.on_message(CHANNEL, self._receive)
         watch.share = self._send
-        watch.webhook_url = lambda: webhook_url(with_defaults(duties.state.texts)["alert_webhook"])
+        watch.webhook_url = lambda: webhook_url(with_defaults(tasks.state.texts)["alert_webhook"])
         watch.notifications.origin = self._origin
-        watch.is_on_duty = lambda: is_alert_evaluator(cluster)
+        watch.is_evaluator = lambda: is_alert_evaluator(cluster)
 
     def _origin(self) -> Origin:
         """Return the sender of alert notifications: the cluster's name or else its ID, and this node's name."""
         me = self._links.me
-        name = with_defaults(self._duties.state.texts)["cluster_name"]
+        name = with_defaults(self._tasks.state.texts)["cluster_name"]
         return Origin(me.cluster if name == UNNAMED else name, me.name)
 
     def _send(self) -> None:
         """Broadcast the alert state to the other members."""
         message = encode(self._watch.board.snapshot())
-        for member in self._duties.state.members:
+        for member in self._tasks.state.members:
             if member.number != self._links.me.number:
                 self._links.send(member.number, CHANNEL, message)
 

@@ -29,7 +29,7 @@ from duckraft.engine.settings import CLUSTER_SETTINGS
 
 from .clock_propagation import CLOCK
 from .groups.archive_service import ArchiveRequest, archiver_of, request_archive, turn_off
-from .groups.group_client import Guest
+from .groups.group_client import GroupClient
 from .groups.groups import NodeGroups
 from .periodic_task import PeriodicTask
 
@@ -38,13 +38,13 @@ if TYPE_CHECKING:
     from duckraft.engine.storage.archive.timeline import Timeline
 
 _POLL_S = 1.0
-_NUDGE_S = 0.5
+_IDLE_FLUSH_S = 0.5
 """An idle group waits this long for the store when it advances its archive."""
-_PATIENCE_S = 10.0
+_GRACE_S = 10.0
 """A group may be unavailable this long, as during a failover or its creation, before that is an archive error."""
 _FLUSH_S = 60.0
 _EXPIRY_S = 3600.0
-_AGAIN_S = 0.1
+_RETRY_S = 0.1
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,45 +65,45 @@ class ArchiveCoordinator:
         self._gateway = gateway
         self._groups = groups
         self._settings = settings
-        self._heard: dict[str, _LastStatus] = {}
+        self._last_statuses: dict[str, _LastStatus] = {}
         """The keys are group IDs."""
         self._turned_off: set[str] = set()
         self._positions: dict[str, int] = {}
         self._wanted_us = 0
         """The archives of all groups should reach this time."""
-        self._noting = threading.Lock()
+        self._outline_lock = threading.Lock()
         self._recorded: tuple[str, Outline] | None = None
         self._unsent: list[tuple[int, Outline]] = []
         self._failure = ""
         self._expires_at_s = 0.0
         gateway.shared(Companions).append(self)
-        self._repeating = PeriodicTask("cluster's archive", self.look, _POLL_S)
+        self._task = PeriodicTask("cluster's archive", self.tick, _POLL_S)
 
     def close(self) -> None:
         """Stop the background task. This is idempotent."""
-        self._repeating.close()
+        self._task.close()
 
-    def look(self) -> None:
+    def tick(self) -> None:
         """On the primary, advance the groups' WAL archives, and archive the cluster's settings and group list.
 
         If no archive is configured, turn archiving off in the groups instead.
         """
         if not cluster_of(self._gateway).is_primary:
-            self._heard, self._turned_off, self._recorded = {}, set(), None
+            self._last_statuses, self._turned_off, self._recorded = {}, set(), None
         elif not self._gateway.catalog.archive.location:
-            self._heard = {}
+            self._last_statuses = {}
             self._turn_off()
         else:
             self._turned_off = set()
             if self._expire not in (chores := archiver_of(self._gateway).chores):
                 chores.append(self._expire)
-            self._keep_up()
+            self._advance_archives()
             with suppress(Error):
-                self._note_outline()
+                self._archive_outline()
 
     def back_up(self, *, is_whole: bool) -> None:
         """Archive the cluster's settings and group list, back up every group, and wait for their WAL."""
-        self._note_outline()
+        self._archive_outline()
         if self._groups.known():
             settings = self._gateway.catalog.archive
             self._request_all(
@@ -127,45 +127,45 @@ class ArchiveCoordinator:
         fine = replace(own, lag_s=0.0, waiting_bytes=0, gaps=0, error="")
         found = {"the cluster's settings": replace(fine, error=self._failure)}
         for group in self._groups.known():
-            heard = self._heard.setdefault(group.id, _LastStatus(now_s))
-            status, silent_s = heard.status or fine, now_s - heard.at_s
-            if silent_s > _PATIENCE_S or (heard.failure is not None and not _is_transient(heard.failure)):
-                why = "no response" if heard.failure is None else heard.failure.message
+            last = self._last_statuses.setdefault(group.id, _LastStatus(now_s))
+            status, silent_s = last.status or fine, now_s - last.at_s
+            if silent_s > _GRACE_S or (last.failure is not None and not _is_transient(last.failure)):
+                why = "no response" if last.failure is None else last.failure.message
                 status = replace(status, lag_s=status.lag_s + silent_s, error=why)
             found[f'the group "{group.name}"'] = status
         return found
 
     def reached_us(self) -> float:
         """Return the time up to which all groups can be restored. See `Companion.reached_us`."""
-        heard = (self._heard.get(group.id) for group in self._groups.known())
+        last = (self._last_statuses.get(group.id) for group in self._groups.known())
         # A status from an earlier timeline does not count.
         inside = f"/{self._gateway.catalog.archive.timeline}/"
         return min(
             (
                 _reached_us(one.status) if one and one.status and inside in one.status.location else 0
-                for one in heard
+                for one in last
             ),
             default=math.inf,
         )
 
-    def _keep_up(self) -> None:
+    def _advance_archives(self) -> None:
         """Poll all groups, and advance the archives that trailed another group's commits in the last round."""
-        guests, archiver = self._groups.guests(), archiver_of(self._gateway)
+        clients, archiver = self._groups.guests(), archiver_of(self._gateway)
         statuses = {"": archiver.own_status()}
         if (
-            not guests or not statuses[""].until_us
+            not clients or not statuses[""].until_us
         ):  # The groups need the timeline to exist before they start.
             return
         if statuses[""].until_us < self._wanted_us:
             with suppress(Error):
-                archiver.flush(_NUDGE_S)
+                archiver.flush(_IDLE_FLUSH_S)
         reached_us = int(min(_reached_us(statuses[""]), self.reached_us()))
         request = ArchiveRequest(
-            self._gateway.catalog.archive, self._wanted_us, _NUDGE_S, reached_us=reached_us
+            self._gateway.catalog.archive, self._wanted_us, _IDLE_FLUSH_S, reached_us=reached_us
         )
-        for guest in guests:
+        for client in clients:
             with suppress(Error):
-                statuses[guest.group.id] = self._request(guest, request)
+                statuses[client.group.id] = self._request(client, request)
         for id_, status in statuses.items():
             if self._positions.get(id_) != status.position:
                 self._positions[id_] = status.position
@@ -176,38 +176,40 @@ class ArchiveCoordinator:
 
         Raises errors.Error, which names the failing group.
         """
-        for guest in self._groups.guests():
+        for client in self._groups.guests():
             try:
-                status = retried(partial(self._request, guest, request), _is_transient, _PATIENCE_S, _AGAIN_S)
+                status = retried(partial(self._request, client, request), _is_transient, _GRACE_S, _RETRY_S)
             except QueryCanceledError:
                 raise
             except Error as error:
-                raise _group_error(guest, error.message, error.sqlstate) from None
+                raise _group_error(client, error.message, error.sqlstate) from None
             if not is_done(status):
                 raise _group_error(
-                    guest, status.error or "timed out waiting for the archive storage", "58030"
+                    client, status.error or "timed out waiting for the archive storage", "58030"
                 )
 
-    def _request(self, guest: Guest, request: ArchiveRequest) -> Status:
+    def _request(self, client: GroupClient, request: ArchiveRequest) -> Status:
         """Send an archive request to a group and return its status, remembering that or the error raised."""
-        id_ = guest.group.id
+        id_ = client.group.id
         try:
-            status = request_archive(guest, request)
+            status = request_archive(client, request)
         except Error as error:
-            self._heard[id_] = replace(self._heard.get(id_) or _LastStatus(time.monotonic()), failure=error)
+            self._last_statuses[id_] = replace(
+                self._last_statuses.get(id_) or _LastStatus(time.monotonic()), failure=error
+            )
             raise
-        self._heard[id_] = _LastStatus(time.monotonic(), status)
+        self._last_statuses[id_] = _LastStatus(time.monotonic(), status)
         return status
 
     def _turn_off(self) -> None:
         """Tell each group that has not yet confirmed it to stop archiving, ignoring errors."""
-        for guest in self._groups.guests():
-            if guest.group.id not in self._turned_off:
+        for client in self._groups.guests():
+            if client.group.id not in self._turned_off:
                 with suppress(Error):
-                    turn_off(guest)
-                    self._turned_off.add(guest.group.id)
+                    turn_off(client)
+                    self._turned_off.add(client.group.id)
 
-    def _note_outline(self) -> None:
+    def _archive_outline(self) -> None:
         """Archive the cluster's settings and group list if they have changed.
 
         Raises errors.Error. A change keeps its timestamp until it is stored.
@@ -215,7 +217,7 @@ class ArchiveCoordinator:
         # Imported lazily: few clusters have an archive.
         from duckraft.engine.backup.outlines import add_outline
 
-        with self._noting:
+        with self._outline_lock:
             timeline, outline = archiver_of(self._gateway).timeline(), self._outline()
             if self._recorded != (timeline.name, outline):
                 is_same = self._recorded is not None and self._recorded[0] == timeline.name
@@ -261,10 +263,10 @@ def _is_transient(error: Error) -> bool:
     return error.sqlstate.startswith(("08", "57P"))
 
 
-def _group_error(guest: Guest, why: str, sqlstate: str) -> OperationalError:
+def _group_error(client: GroupClient, why: str, sqlstate: str) -> OperationalError:
     """Return the error that a replication group could not be archived, with the reason."""
     return OperationalError(
-        f'could not archive the group "{guest.group.name}": {why}',
+        f'could not archive the group "{client.group.name}": {why}',
         sqlstate=sqlstate,
         hint="Check the group with SHOW GROUPS. Each of its nodes needs access to the archive storage and the key "
         "file.",

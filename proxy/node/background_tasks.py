@@ -70,7 +70,7 @@ class BackgroundTasks:
         with replica.gateway.internal_connection() as connection:
             self._threads = int(duck.rows(connection, "SELECT system.main.current_setting('threads')")[0][0])
         self._started_at = time.time()
-        self._store_trouble = ""
+        self._store_error = ""
         self._trimmed_s = time.monotonic()
         self.events = Events(replica.gateway.monitor.cluster_events, links.shown)
         self.state = ClusterState(coordination, configuration, self.events)
@@ -82,7 +82,7 @@ class BackgroundTasks:
         replica.gateway.shared(NodeFormats).reported = self._catalog_formats
         self._replicas_keep_up = True
         self._looking: PeriodicTask | None = None
-        self._repeating: list[PeriodicTask] = []
+        self._periodic_tasks: list[PeriodicTask] = []
         self.watchers: list[Callable[[], None]] = []
         """`wake_tasks` calls these callbacks."""
 
@@ -92,18 +92,20 @@ class BackgroundTasks:
         They begin with the last known members and settings, since the store may be unavailable.
         """
         self._apply_settings()
-        self._replica.journal.ack_policy.is_there = lambda number: (
-            self.detector.is_there(number) and not self.detector.is_full(number)
+        self._replica.journal.ack_policy.is_present = lambda number: (
+            self.detector.is_present(number) and not self.detector.is_full(number)
         )
         self._replica.journal.may_load = lambda: self._replicas_keep_up
-        self._replica.gateway.transactions.prepared.may_log_once = lambda: self.reports.all_replay(
-            self._replica.journal.driver.status().membership.members, VERSION_WITH_DIRECTIVES
+        self._replica.gateway.transactions.prepared.may_log_by_reference = lambda: (
+            self.reports.all_can_replay(
+                self._replica.journal.driver.status().membership.members, VERSION_WITH_DIRECTIVES
+            )
         )
-        self.state.start(self._take_settings)
+        self.state.start(self._on_settings_changed)
         self._looking = PeriodicTask("reports", self._tick, INTERVAL_S)
-        self._repeating = [self._looking, PeriodicTask("health", self._health.look, _HEALTH_S)]
+        self._periodic_tasks = [self._looking, PeriodicTask("health", self._health.tick, _HEALTH_S)]
         if self._coordination.server() is None:
-            self._repeating.append(PeriodicTask("coordination", self._maintain_store, _STORE_S))
+            self._periodic_tasks.append(PeriodicTask("coordination", self._maintain_store, _STORE_S))
         self._links.on_loss = self.wake_tasks
 
     def wake_tasks(self) -> None:
@@ -119,7 +121,7 @@ class BackgroundTasks:
     def close(self) -> None:
         """Stop all tasks. This is idempotent."""
         self.state.close()
-        for one in self._repeating:
+        for one in self._periodic_tasks:
             one.close()
         self.leadership.close()
         self._health.close()
@@ -140,28 +142,28 @@ class BackgroundTasks:
 
         This also abandons the requests to silent nodes, and tells Raft when the link to its leader is lost.
         """
-        self.detector.look(INTERVAL_S if self._looking is None else self._looking.interval_s)
+        self.detector.tick(INTERVAL_S if self._looking is None else self._looking.interval_s)
         members = self.state.members
         own = self.reports.exchange({member.number for member in members} - {self._links.me.number})
-        heard = self.reports.heard()
-        for number, one in heard.items():
+        received = self.reports.heard()
+        for number, one in received.items():
             self._high_water.hear(number, one.report.marks)
-        self.primary_monitor.look()
-        self._note_events(members, heard)
-        self.freshness.look(own.applied)
-        others = {number for number in heard if self.detector.is_there(number)} - {self._links.me.number}
-        self._replicas_keep_up = not any(map(self.reports.falls_behind, others))
+        self.primary_monitor.tick()
+        self._record_events(members, received)
+        self.freshness.tick(own.applied)
+        others = {number for number in received if self.detector.is_present(number)} - {self._links.me.number}
+        self._replicas_keep_up = not any(map(self.reports.is_lagging, others))
         status = self._replica.journal.driver.status()
         self.detector.expect(status.membership.voters)
         if status.leader is not None and not status.leads and self._links.is_lost(status.leader):
-            self._replica.journal.driver.lose_contact(status.leader)
+            self._replica.journal.driver.report_unreachable(status.leader)
         for member in members:
             if status.leader not in (None, member.number) and self.detector.is_silent(member.number):
                 self._give_up(member.number)
-        self.leadership.look(own)
-        self._advise_logs()
+        self.leadership.tick(own)
+        self._tune_raft_groups()
 
-    def _advise_logs(self) -> None:
+    def _tune_raft_groups(self) -> None:
         """Tell the Raft groups whether they may stop heartbeats when idle, and how much to extend timeouts.
 
         While the database's group is idle, also report less often, and return free memory to the system.
@@ -170,7 +172,7 @@ class BackgroundTasks:
         slack_s = self.detector.slack_s()
         for log in (data,) if store is None else (data, store):
             log.advise(
-                may_quiesce=self.detector.vouches_for(log.status().membership.members), slack_s=slack_s
+                may_quiesce=self.detector.allows_quiescence(log.status().membership.members), slack_s=slack_s
             )
         is_idle, now_s = data.status().is_quiescent, time.monotonic()
         if self._looking is not None:
@@ -179,11 +181,11 @@ class BackgroundTasks:
             self._trimmed_s = now_s
             trim_malloc()
 
-    def _note_events(self, members: Sequence[Member], heard: Mapping[int, ReceivedReport]) -> None:
+    def _record_events(self, members: Sequence[Member], received: Mapping[int, ReceivedReport]) -> None:
         """Record cluster events for changes in the nodes' liveness and reports, and for a missing primary."""
         self.events.compare(
-            {member.name for member in members if self.detector.is_there(member.number)},
-            heard,
+            {member.name for member in members if self.detector.is_present(member.number)},
+            received,
             awaited={member.name for member in members if member.state is not MemberState.DRAINING},
             vacant_s=self.primary_monitor.no_primary_s(),
         )
@@ -223,14 +225,14 @@ class BackgroundTasks:
         """Maintain the external coordination store, and record an event when it fails or recovers."""
         replicas = self._replica.journal.driver.status().membership.members
         trouble = self._coordination.maintain(replicas if self._replica.is_primary else None)
-        if bool(trouble) != bool(self._store_trouble):
+        if bool(trouble) != bool(self._store_error):
             message = "the coordination store is available again"
             if trouble:
                 message = f"cluster membership and settings cannot be changed: {trouble}"
             self.events.note("coordination", self._links.me.name, message)
-        self._store_trouble = trouble
+        self._store_error = trouble
 
-    def _take_settings(self) -> None:
+    def _on_settings_changed(self) -> None:
         """Apply updated cluster settings, and then the recovery strategy if this node returns from a failure."""
         self._apply_settings()
         self._recover()
@@ -239,7 +241,7 @@ class BackgroundTasks:
         """Pass the cluster's replication mode, heartbeat interval and failure timeout to the Raft log."""
         settings, journal = self.state.settings, self._replica.journal
         journal.ack_policy.mode = settings.replication_mode
-        journal.driver.set_times(settings.heartbeat_interval_s, settings.failure_timeout_s)
+        journal.driver.set_timeouts(settings.heartbeat_interval_s, settings.failure_timeout_s)
 
     def _recover(self) -> None:
         """Apply the recovery strategy once after a failure: allow leadership now, after a delay, or manually."""

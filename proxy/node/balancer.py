@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING
 from duckraft.engine.admin.cluster_lookup import cluster_of
 from duckraft.engine.catalog.resharding import Stage
 from duckraft.engine.consensus.coordination.groups import GroupRecords
-from duckraft.engine.consensus.coordination.moves import begin_move, begun_move, end_move
+from duckraft.engine.consensus.coordination.moves import begin_move, end_move, move_in_progress
 from duckraft.engine.errors import Error, ProgrammingError, QueryCanceledError
 from duckraft.engine.parser.durations import milliseconds
 from duckraft.engine.sharding.rebalancing.advice import Move
@@ -38,11 +38,11 @@ if TYPE_CHECKING:
     from duckraft.engine.sharding.rebalancing.state import State
 
 _POLL_S = 1.0
-_CALM_S = 2.0
+_DEBOUNCE_S = 2.0
 """The balancer waits this long after a change, because nodes often join or are drained several at a time."""
-_LIVELY_S, _LIVELY_EVERY_S = 60.0, 2.0
+_FAST_POLL_WINDOW_S, _FAST_POLL_S = 60.0, 2.0
 """After a change, groups start and primaries move, so measurements are this frequent for this long."""
-_FOR_TRENDS = 10
+_TREND_INTERVALS = 10
 """In `'advise'` mode, this many intervals pass between measurements."""
 
 log = logging.getLogger("duckraft.node")
@@ -61,38 +61,38 @@ class Balancer:
         self._cluster = cluster_of(database.gateway)
         self._note = note
         self._clock = clock
-        self._patience = AdviceScheduler()
+        self._scheduler = AdviceScheduler()
         self._seen: object = None
         """These are the nodes, groups and settings of the last round, or None if this node was not balancing."""
         self._changed_s = self._measured_s = self._acted_s = -math.inf
         self._is_closed = False
-        self._looking = PeriodicTask("balancer", self.look, _POLL_S)
+        self._looking = PeriodicTask("balancer", self.tick, _POLL_S)
 
     def close(self) -> None:
         """Stop the balancer and cancel its running statement. This is idempotent."""
         self._is_closed = True
         self._looking.close()
 
-    def look(self) -> None:
+    def tick(self) -> None:
         """On the primary, measure or rebalance as `balancing` says, and wait for any statement that starts."""
         settings, now_s = self._cluster.configuration(), self._clock()
         if not self._database.gateway.accepts_writes or settings["balancing"] == "off":
-            self._seen, self._patience = None, AdviceScheduler()
+            self._seen, self._scheduler = None, AdviceScheduler()
             return
         interval_s = milliseconds(settings["balancing_interval"], "balancing_interval") / 1000
         try:
             if settings["balancing"] == "on":
                 self._balance(now_s, interval_s)
             else:
-                self._watch(now_s, interval_s)
+                self._measure_trends(now_s, interval_s)
         except Error as error:  # The store or a group may lack a leader. The next round retries.
             log.debug("balancer is waiting: %s", error.message)
 
-    def _watch(self, now_s: float, interval_s: float) -> None:
+    def _measure_trends(self, now_s: float, interval_s: float) -> None:
         """Measure the cluster every tenth interval without acting, so that `'advise'` mode can see trends."""
         if self._seen != "advise":
             self._seen, self._measured_s = "advise", now_s
-        if now_s - self._measured_s >= _FOR_TRENDS * interval_s:
+        if now_s - self._measured_s >= _TREND_INTERVALS * interval_s:
             self._measure(now_s)
 
     def _balance(self, now_s: float, interval_s: float) -> None:
@@ -102,16 +102,16 @@ class Balancer:
         seen = nodes, None if groups is None else groups.names(), self._cluster.configuration()
         if seen != self._seen:
             self._seen, self._changed_s = seen, now_s
-        is_lively = now_s - max(self._changed_s, self._acted_s) < _LIVELY_S
-        every_s = min(interval_s, _LIVELY_EVERY_S) if is_lively else interval_s
-        if now_s - self._changed_s < _CALM_S or now_s - self._measured_s < every_s:
+        has_recent_change = now_s - max(self._changed_s, self._acted_s) < _FAST_POLL_WINDOW_S
+        every_s = min(interval_s, _FAST_POLL_S) if has_recent_change else interval_s
+        if now_s - self._changed_s < _DEBOUNCE_S or now_s - self._measured_s < every_s:
             return
         state = self._measure(now_s)
-        if (begun := begun_move(self._cluster.store)) is not None:
+        if (begun := move_in_progress(self._cluster.store)) is not None:
             self._finish(begun)
-        elif any(map(_is_at_work, self._tasks())):
+        elif any(map(_is_moving_rows, self._tasks())):
             self._acted_s = now_s
-        elif (advice := self._patience.choose(advise(state), now_s, interval_s)) is not None:
+        elif (advice := self._scheduler.choose(advise(state), now_s, interval_s)) is not None:
             self._note(f"{advice.about}: {advice.why}; runs {advice.statement}")
             try:
                 if advice.move is None:
@@ -122,7 +122,7 @@ class Balancer:
                 self._measured_s = -math.inf  # There may be more to do.
             finally:
                 self._acted_s = self._clock()
-                self._patience.followed(advice, self._acted_s)
+                self._scheduler.followed(advice, self._acted_s)
 
     def _measure(self, now_s: float) -> State:
         """Survey the cluster and return its state for rebalancing advice, noting the time of the measurement."""
@@ -182,8 +182,10 @@ class Balancer:
             try:
                 session.execute(statement).close()
             except Error as error:
-                is_left = isinstance(error, QueryCanceledError)
-                self._note(f"{statement} {'is not waited for' if is_left else 'has failed'}: {error.message}")
+                is_canceled = isinstance(error, QueryCanceledError)
+                self._note(
+                    f"{statement} {'is not waited for' if is_canceled else 'has failed'}: {error.message}"
+                )
                 raise
             finally:
                 guarding.close()
@@ -191,6 +193,6 @@ class Balancer:
         self._note(f"{statement} finished in {self._clock() - began_s:.1f} s{notices}")
 
 
-def _is_at_work(task: Task) -> bool:
+def _is_moving_rows(task: Task) -> bool:
     """Return whether a resharding task is moving rows, as opposed to waiting for an operator."""
     return not task.is_paused and (task.stage is not Stage.REVERSIBLE or task.is_reversing)

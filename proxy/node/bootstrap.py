@@ -47,7 +47,7 @@ def check(directory: Path, source: Path | None) -> None:
             )
 
 
-def forget_groups(directory: Path) -> None:
+def remove_copied_groups(directory: Path) -> None:
     """Delete the group directories that a failed bootstrap attempt copied."""
     for mark in list(directory.glob(f"{GROUPS_NAME}/*/{_PREPARED}")):
         shutil.rmtree(mark.parent, ignore_errors=True)

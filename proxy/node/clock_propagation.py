@@ -56,14 +56,14 @@ class ClockWire(Wire):
 
     def __init__(self, target: Target, connected: socket.socket, clock: LogClock = CLOCK) -> None:
         super().__init__(target, connected)
-        self._carrier = ClockPropagator(clock)
+        self._propagator = ClockPropagator(clock)
 
     def send(self, data: bytes, *more: Piece) -> None:
         """Send data to another node, preceded by this node's commit clock if that has advanced."""
-        super().send(self._carrier.before(data), *more)
+        super().send(self._propagator.before(data), *more)
 
     def receive(self) -> bytes | Frame:
         """Return the next line or frame from another node, first applying any clock updates that precede it."""
-        while isinstance(found := super().receive(), bytes) and self._carrier.takes(found):
+        while isinstance(found := super().receive(), bytes) and self._propagator.takes(found):
             pass
         return found

@@ -15,7 +15,7 @@ from dataclasses import replace
 
 from duckraft.engine import interruption
 from duckraft.engine.admin.measurements.checksums import decode, encode
-from duckraft.engine.consensus.coordination.cluster_settings import checked
+from duckraft.engine.consensus.coordination.cluster_settings import validate_setting
 from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration
 from duckraft.engine.consensus.coordination.membership import Member, Membership, MemberState
 from duckraft.engine.consensus.coordination.store import Store
@@ -45,13 +45,13 @@ from .replica_reads import NodeReads
 from .reports import primary_among
 
 _STEP_S = 0.05
-_ASK_S = 10.0
+_REQUEST_TIMEOUT_S = 10.0
 _NOTIFY_S = 1.0
-_NOT_REACHED = "08001"
+_UNREACHABLE = "08001"
 _HAND_OVER, _REPAIR, _MARK, _CHECKSUMS = "hand-over", "repair", "mark", "checksums"
 _RESTART = "restart"
 
-Groups = Callable[[Change, float], None]
+ChangeGroups = Callable[[Change, float], None]
 """This callback applies a membership change to all Raft groups of the cluster, within a timeout."""
 
 
@@ -67,8 +67,8 @@ class NodeCluster:
         replica: Replica,
         members: Membership,
         configuration: ClusterConfiguration,
-        duties: BackgroundTasks,
-        change_groups: Groups,
+        tasks: BackgroundTasks,
+        change_groups: ChangeGroups,
         open_session: Callable[[int, Client, float], PrimarySession],
         restart: Callable[[], None],
     ) -> None:
@@ -78,15 +78,15 @@ class NodeCluster:
         self._replica = replica
         self._members = members
         self._configuration = configuration
-        self._reports = duties.reports
-        self._duties = duties
-        self._state = duties.state
-        self._detector = duties.detector
+        self._reports = tasks.reports
+        self._tasks = tasks
+        self._state = tasks.state
+        self._detector = tasks.detector
         self._change_groups = change_groups
         self._open_session = open_session
-        self.reads = NodeReads(links, replica, duties)
-        self._overview = Overview(replica, duties)
-        self._peer_queries = PeerQueries(links, replica.gateway, duties)
+        self.reads = NodeReads(links, replica, tasks)
+        self._overview = Overview(replica, tasks)
+        self._peer_queries = PeerQueries(links, replica.gateway, tasks)
         links.serve(_HAND_OVER, self._answer_hand_over)
         links.serve(_REPAIR, self._answer_repair)
         links.serve(_RESTART, self._answer_restart)
@@ -105,7 +105,7 @@ class NodeCluster:
         """Return whether this node currently accepts writes."""
         return self._replica.is_primary
 
-    def is_primary_still(self, timeout_s: float) -> bool:
+    def confirm_primary(self, timeout_s: float) -> bool:
         """Confirm that no other node had become primary at the time of the call. Return False on a timeout."""
         journal = self._replica.journal
         if not journal.has_leader_lease():
@@ -127,7 +127,7 @@ class NodeCluster:
     @property
     def without_primary_s(self) -> float | None:
         """Return how long there has been no primary, or None unless that exceeds a normal election."""
-        return self._duties.primary_monitor.overdue_s()
+        return self._tasks.primary_monitor.overdue_s()
 
     @property
     def position(self) -> int:
@@ -166,14 +166,14 @@ class NodeCluster:
         journal = self._replica.journal
         if consistency is Consistency.WEAK:
             return
-        if consistency is Consistency.STRONG or self._is_too_old(consistency, max_staleness_s):
+        if consistency is Consistency.STRONG or self._is_too_stale(consistency, max_staleness_s):
             if self.is_primary and journal.has_leader_lease():
                 return
             self._check_disks(of_this_node=True)
             position = max(position, journal.barriers.index(timeout_s))
         journal.pacing.hurry()
-        is_shown = journal.wait_catalog if only_definitions else journal.wait_applied
-        if position and not is_shown(position, timeout_s):
+        wait_for_position = journal.wait_catalog if only_definitions else journal.wait_applied
+        if position and not wait_for_position(position, timeout_s):
             raise OperationalError(
                 "this node is lagging and has not yet applied the commits that the read requires",
                 sqlstate="57P03",
@@ -181,24 +181,24 @@ class NodeCluster:
                 retryable=True,
             )
 
-    def _is_too_old(self, consistency: Consistency, max_staleness_s: float) -> bool:
+    def _is_too_stale(self, consistency: Consistency, max_staleness_s: float) -> bool:
         """Return whether this replica's staleness exceeds the cluster's lag limit or a bounded read's own."""
         limit_s = self._state.settings.replica_lag_limit_s
         if consistency is Consistency.BOUNDED:
             limit_s = max_staleness_s if limit_s is None else min(limit_s, max_staleness_s)
-        return limit_s is not None and self._duties.freshness.staleness_s() > limit_s
+        return limit_s is not None and self._tasks.freshness.staleness_s() > limit_s
 
     def _primary(self) -> int | None:
         """Return the number of the Raft leader as far as this node knows, or None."""
         status = self._replica.journal.driver.status()
         if not status.is_full:
             return status.leader
-        heard = self._reports.heard()  # With a full disk, the local Raft state is stale.
+        received = self._reports.heard()  # With a full disk, the local Raft state is stale.
         return primary_among(
-            {number: one for number, one in heard.items() if number != self._links.me.number}
+            {number: one for number, one in received.items() if number != self._links.me.number}
         )
 
-    def _full(self, members: Iterable[Member]) -> list[str]:
+    def _with_full_disk(self, members: Iterable[Member]) -> list[str]:
         """Return the names of the members whose disks are full."""
         return [one.name for one in members if self._detector.is_full(one.number)]
 
@@ -216,7 +216,7 @@ class NodeCluster:
             )
         if self._primary() is not None or self.has_quorum:
             return
-        if full := self._full(self._state.members):
+        if full := self._with_full_disk(self._state.members):
             raise OperationalError(
                 f"too few nodes can accept writes: the disk is full on {', '.join(full)}",
                 sqlstate="53100",
@@ -235,17 +235,17 @@ class NodeCluster:
 
     def events(self) -> Sequence[ClusterEvent]:
         """Return the recent cluster events, oldest first."""
-        return self._duties.events.latest()
+        return self._tasks.events.latest()
 
-    def rows_elsewhere(self, table: str, timeout_s: float) -> Mapping[str, Sequence[Row] | Error]:
+    def peer_system_rows(self, table: str, timeout_s: float) -> Mapping[str, Sequence[Row] | Error]:
         """Return a system table's rows from each other node, or the error if a node did not answer in time."""
         return self._peer_queries.ask(table, timeout_s)
 
-    def sessions_elsewhere(self, identity: str, timeout_s: float) -> int:
+    def count_peer_sessions(self, identity: str, timeout_s: float) -> int:
         """Count a role's sessions on the other nodes that answer in time."""
         return self._peer_queries.sessions_of(identity, timeout_s)
 
-    def measured_elsewhere(self, timeout_s: float) -> Mapping[str, bytes]:
+    def peer_measurements(self, timeout_s: float) -> Mapping[str, bytes]:
         """Return the encoded load measurements of each other node that answers in time, by node name."""
         return self._peer_queries.measured(timeout_s)
 
@@ -253,7 +253,9 @@ class NodeCluster:
         """Return all cluster settings with their values."""
         return self._state.values()
 
-    def changed_configuration(self, known: Mapping[str, str], timeout_s: float) -> dict[str, str] | None:
+    def wait_for_configuration_change(
+        self, known: Mapping[str, str], timeout_s: float
+    ) -> dict[str, str] | None:
         """Wait until the cluster settings differ from `known` and return them, or None on a timeout."""
         return self.configuration() if until(lambda: self.configuration() != known, timeout_s) else None
 
@@ -263,7 +265,7 @@ class NodeCluster:
         """Validate a cluster setting and save it in the coordination store. A `value` of None resets it."""
         while True:
             now = self._configuration.read()
-            text = checked(now.settings, name, value)
+            text = validate_setting(now.settings, name, value)
             try:
                 if value is None:
                     self._configuration.reset(name.lower(), based_on=now.version)
@@ -293,13 +295,13 @@ class NodeCluster:
     def _hand_over(self, primary: int, number: int | None, timeout_s: float) -> str:
         """Make the primary transfer leadership to node `number` (None for any), and return the new one's name."""
         if primary == self._links.me.number:
-            self._duties.leadership.hand_over(number, timeout_s)
+            self._tasks.leadership.hand_over(number, timeout_s)
         else:
             request = json.dumps([number, timeout_s]).encode()
             try:
-                b"".join(self._links.ask(primary, _HAND_OVER, request, timeout_s + _ASK_S))
+                b"".join(self._links.ask(primary, _HAND_OVER, request, timeout_s + _REQUEST_TIMEOUT_S))
             except OperationalError as error:
-                if error.sqlstate != _NOT_REACHED:
+                if error.sqlstate != _UNREACHABLE:
                     raise
                 raise _no_primary() from None  # The primary has just become unreachable.
         until(
@@ -313,8 +315,8 @@ class NodeCluster:
 
     def _is_new_primary_reported(self, primary: int | None, *, but: int) -> bool:
         """Return whether `primary` differs from `but` and has reported its role, so that status queries show it."""
-        heard = self._reports.heard().get(primary or 0)
-        return primary != but and heard is not None and heard.report.is_primary
+        received = self._reports.heard().get(primary or 0)
+        return primary != but and received is not None and received.report.is_primary
 
     def drain(self, node: str, timeout_s: float) -> None:
         """Drain a node: it hands over any leadership, and accepts none until it is resumed."""
@@ -331,7 +333,7 @@ class NodeCluster:
     def remove(self, node: str, timeout_s: float) -> None:
         """Remove a node from the cluster. A running node must be drained first."""
         member = self._member(node)
-        is_present = self._detector.is_there(member.number)
+        is_present = self._detector.is_present(member.number)
         if is_present and member.state is not MemberState.DRAINING:
             raise OperationalError(
                 f'node "{node}" is still running and may be in use',
@@ -360,7 +362,7 @@ class NodeCluster:
         if primary == self._links.me.number:
             self._replica.journal.append(Record(Kind.MARK, run))
         else:
-            b"".join(self._links.ask(primary, _MARK, run.encode(), _ASK_S))
+            b"".join(self._links.ask(primary, _MARK, run.encode(), _REQUEST_TIMEOUT_S))
         request = json.dumps([run, timeout_s]).encode()
         found = []
         for member in members:
@@ -398,7 +400,7 @@ class NodeCluster:
                 hint="Run the statement on another node.",
             )
         before = self._started_at(member)
-        b"".join(self._links.ask(member.number, _REPAIR, b"", _ASK_S))
+        b"".join(self._links.ask(member.number, _REPAIR, b"", _REQUEST_TIMEOUT_S))
 
         def follows() -> bool:
             """Return whether the node has restarted and caught up with the primary."""
@@ -418,7 +420,7 @@ class NodeCluster:
             self._restart()
             return
         before = self._started_at(member)
-        b"".join(self._links.ask(member.number, _RESTART, b"", _ASK_S))
+        b"".join(self._links.ask(member.number, _RESTART, b"", _REQUEST_TIMEOUT_S))
         if not until(lambda: self._started_at(member) != before, timeout_s):
             raise OperationalError(
                 f'node "{node}" has not come back after its restart',
@@ -428,8 +430,8 @@ class NodeCluster:
 
     def _started_at(self, member: Member) -> float | None:
         """Return the Unix time at which a node last started, or None if there is no report from it."""
-        heard = self._reports.heard().get(member.number)
-        return None if heard is None else heard.report.started_at
+        received = self._reports.heard().get(member.number)
+        return None if received is None else received.report.started_at
 
     def _member(self, name: str) -> Member:
         """Return the cluster member with this name. Raises ProgrammingError if there is none."""
@@ -445,7 +447,7 @@ class NodeCluster:
     def _answer_hand_over(self, _: Peer, request: bytes) -> Iterable[bytes]:
         """Transfer this node's leadership at another node's request, and send an empty reply."""
         target, timeout_s = json.loads(request)
-        self._duties.leadership.hand_over(target, timeout_s)
+        self._tasks.leadership.hand_over(target, timeout_s)
         return [b""]
 
     def _answer_repair(self, peer: Peer, _: bytes) -> Iterable[bytes]:
@@ -455,7 +457,9 @@ class NodeCluster:
 
     def _answer_restart(self, peer: Peer, _: bytes) -> Iterable[bytes]:
         """Record an event and restart this node, at another node's request."""
-        self._duties.events.note_node("restart", self.node, f"restarts at the request of {peer.node.name}")
+        self._tasks.events.record_node_event(
+            "restart", self.node, f"restarts at the request of {peer.node.name}"
+        )
         self._restart()
         return [b""]
 

@@ -42,11 +42,11 @@ class ClusterState:
         """
 
         def take(configuration: Configuration) -> None:
-            self._use(configuration)
+            self._update_settings(configuration)
             on_settings()
 
         self._following = [
-            MirrorThread("members", self._coordination.members.follow, self._note_members),
+            MirrorThread("members", self._coordination.members.follow, self._update_members),
             MirrorThread("settings", self._configuration.follow, take),
         ]
 
@@ -59,14 +59,14 @@ class ClusterState:
         """Return all cluster settings with their values, except the nodes' recovery strategies."""
         return with_defaults({name: text for name, text in self.texts.items() if name in CLUSTER_SETTINGS})
 
-    def _use(self, configuration: Configuration) -> None:
+    def _update_settings(self, configuration: Configuration) -> None:
         """Adopt the store's cluster settings. If their version went back, first check the store for data loss."""
         if configuration.version < self._version:
             self._coordination.check()  # The store may have lost changes that will be restored.
         self._version, self.texts = configuration.version, configuration.settings
         self.settings = ClusterSettings.of(self.texts)
 
-    def _note_members(self, presences: tuple[Presence, ...]) -> None:
+    def _update_members(self, presences: tuple[Presence, ...]) -> None:
         """Adopt the store's member list, and record an event for each node that has joined or left."""
         members = _members(presences)
         names, known = {one.name for one in members}, {one.name for one in self.members}
@@ -74,9 +74,9 @@ class ClusterState:
             self._coordination.check()  # The store may have lost members that will be restored.
         self.members = members
         for name in sorted(names - known) if known else ():
-            self._events.note_node("joined", name, "joined the cluster")
+            self._events.record_node_event("joined", name, "joined the cluster")
         for name in sorted(known - names):
-            self._events.note_node("removed", name, "left the cluster")
+            self._events.record_node_event("removed", name, "left the cluster")
 
 
 def _members(presences: Sequence[Presence]) -> Sequence[Member]:

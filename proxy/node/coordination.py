@@ -25,7 +25,7 @@ from .raft_channel import RaftChannel
 
 CHANNEL = 1
 _GROUP = "coordination store"
-_LEAVE_S = 1.0
+_HANDOVER_TIMEOUT_S = 1.0
 _POLL_S = 0.01
 
 
@@ -138,7 +138,7 @@ class RaftCoordination(Coordination):
         }
         if status.leads and others:
             self.node.transfer_leadership(max(others, key=lambda number: others[number]))
-            until(lambda: not self.node.status().leads, _LEAVE_S, _POLL_S)
+            until(lambda: not self.node.status().leads, _HANDOVER_TIMEOUT_S, _POLL_S)
 
     def close(self) -> None:
         """Close the store and stop its Raft server."""

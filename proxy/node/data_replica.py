@@ -36,16 +36,16 @@ from .raft_channel import RaftChannel
 CHANNEL = 2
 _GROUP = "database"
 _SERVICE = "backup"
-_PIECE_S = 30.0
+_CHUNK_TIMEOUT_S = 30.0
 _CHANGE_S = 10.0
 _PAUSE_S = 0.1
 _DISK_FULL_RETRY_S = 10.0
 """A copy that failed on a full disk is retried after this long."""
 _POLL_S = 0.05
-_COMING_S = 30.0
+_LEARNER_GRACE_S = 30.0
 """The log is retained for a node that has copied the files if that node was heard from within this time."""
 
-_DISK_PART = 32
+_DISK_DIVISOR = 32
 """The log retained for other nodes is limited to the disk size divided by this, to leave space for data."""
 
 log = logging.getLogger("duckraft.node")
@@ -53,11 +53,11 @@ log = logging.getLogger("duckraft.node")
 
 def settings_on(path: Path) -> Settings:
     """Return the Raft settings for a log in this directory, scaled to the size of its disk."""
-    part = shutil.disk_usage(path).total // _DISK_PART
+    part = shutil.disk_usage(path).total // _DISK_DIVISOR
     return replace(SETTINGS, trailing_bytes_max=min(SETTINGS.trailing_bytes_max, part))
 
 
-class Data:
+class DataReplica:
     """This replica runs from its creation until `close`, and is a context manager.
 
     The files at `path` must exist. `is_copy` means that they came from another node, and may lack entries that this
@@ -100,7 +100,7 @@ class Data:
             self.journal.close()
             raise
         high_water.follow(_GROUP, self.journal.driver.status)
-        self.replica.is_awaited = self._is_awaited
+        self.replica.must_retain_log = self._has_live_learner
         self.database = Database(self.replica.gateway)
         channel.deliver_to(self.journal.driver.receive)
         links.serve(_SERVICE, self._send)
@@ -117,7 +117,7 @@ class Data:
         self.replica.close()
         self.database.close()
 
-    def __enter__(self) -> Data:
+    def __enter__(self) -> DataReplica:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -131,11 +131,11 @@ class Data:
                 if self.journal.wait_applied(self.journal.barriers.index(_CHANGE_S), _CHANGE_S):
                     return
 
-    def _is_awaited(self) -> bool:
+    def _has_live_learner(self) -> bool:
         """Return whether a recently heard Raft learner is catching up, so that the log must be retained for it."""
         learners = self.journal.driver.status().membership.learners - {self._links.me.number}
         heard = [self._links.last_heard_s(number) for number in learners]
-        return any(at is not None and time.monotonic() - at < _COMING_S for at in heard)
+        return any(at is not None and time.monotonic() - at < _LEARNER_GRACE_S for at in heard)
 
     def _fail(self, why: Error) -> None:
         """Report a fatal error of the replica, first becoming a learner if it needs a new copy of the files.
@@ -145,20 +145,20 @@ class Data:
         if isinstance(why, BaseBackupNeededError):
             others = self.journal.driver.status().membership.members - {self._links.me.number}
             if others:
-                self._give_up_vote(sorted(others))
+                self._demote_to_learner(sorted(others))
             else:
                 hint = "The files were kept because no other node has a copy. Restart the node."
                 why = OperationalError(why.message, sqlstate="58030", hint=hint)
         if not self._closing.is_set():
             self._on_failure(why)
 
-    def _give_up_vote(self, others: Sequence[int]) -> None:
+    def _demote_to_learner(self, others: Sequence[int]) -> None:
         """Have the primary demote this node to a non-voting learner before it discards its Raft log.
 
         If most nodes discarded their logs first, no quorum would be left that could let them in again.
         """
         driver, logged = self.journal.driver, set[str]()
-        driver.hesitate(True)
+        driver.set_low_priority(True)
         for number in itertools.cycle(others):
             status = driver.status()
             if status.failure is not None or self._closing.is_set():
@@ -166,7 +166,7 @@ class Data:
             if status.leads:
                 driver.transfer_leadership(number)
             try:
-                with closing(self._links.ask(number, _SERVICE, b"", _PIECE_S)) as pieces:
+                with closing(self._links.ask(number, _SERVICE, b"", _CHUNK_TIMEOUT_S)) as pieces:
                     # This node is a learner once the first piece arrives. It requests the files again later.
                     next(pieces)
                 return
@@ -204,7 +204,7 @@ def copy_files(path: Path, links: Links, others: Sequence[int], check: Callable[
     for number in itertools.cycle(others):
         check()
         try:
-            with closing(links.ask(number, _SERVICE, b"", _PIECE_S)) as pieces:
+            with closing(links.ask(number, _SERVICE, b"", _CHUNK_TIMEOUT_S)) as pieces:
                 base_backup.fetch(path, me.cluster, me.number, pieces)
         except Error as error:
             is_full = error.sqlstate == _DISK_FULL

@@ -149,7 +149,7 @@ class NodeDirectory:
         self.close()
 
 
-def is_of_member(path: Path) -> bool:
+def is_member_directory(path: Path) -> bool:
     """Return whether a directory belongs to a cluster member. This also works while the node runs."""
     try:
         return bool(json.loads((path / FILE_NAME).read_text())["number"] != JOINING)

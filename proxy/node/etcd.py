@@ -35,9 +35,9 @@ from .secret import read_private_file
 
 _FILE_NAME = "etcd-copy.json"
 _LEASE_S = 5.0
-_ANSWER_S = 2.0
+_REQUEST_TIMEOUT_S = 2.0
 _PAUSE_S = 0.5
-_PUT_BACK = (
+_LOST_KEYS_HINT = (
     "The primary restores them automatically. If nodes joined while it could not reach etcd, run FAILOVER so "
     "that another node restores them."
 )
@@ -65,16 +65,16 @@ def open_etcd(options: EtcdOptions) -> EtcdStore:
     )
 
 
-def found(etcd: Store, founder: str) -> str:
+def claim_prefix(etcd: Store, founder: str) -> str:
     """Claim the etcd prefix for a new cluster and return its ID, waiting for etcd. Raises errors.Error."""
-    return _retry_until_available(lambda: claim(etcd, founder, timeout_s=_ANSWER_S))
+    return _retry_until_available(lambda: claim(etcd, founder, timeout_s=_REQUEST_TIMEOUT_S))
 
 
 def cluster_to_join(etcd: Store) -> str:
     """Wait until a cluster owns the etcd prefix, and return its ID. Raises errors.Error."""
 
     def ask() -> str:
-        cluster = owner(etcd, timeout_s=_ANSWER_S)
+        cluster = owner(etcd, timeout_s=_REQUEST_TIMEOUT_S)
         if cluster is None:
             raise StoreUnavailableError(
                 "no cluster exists under this etcd prefix yet: start its first node with the same "
@@ -92,8 +92,8 @@ def _retry_until_available(ask: Callable[[], _Answer]) -> _Answer:
         try:
             return ask()
         except StoreUnavailableError as error:
-            if _described(error) != logged:
-                logged = _described(error)
+            if _error_text(error) != logged:
+                logged = _error_text(error)
                 log.warning("waiting for etcd: %s", logged)
             time.sleep(_PAUSE_S)
 
@@ -114,12 +114,12 @@ class EtcdCoordination(Coordination):
     def _check_owner(self) -> None:
         """Raise if the keys belong to another cluster. An unreachable etcd is tolerated, as it may come back."""
         try:
-            found = owner(self._etcd, timeout_s=_ANSWER_S)
+            found = owner(self._etcd, timeout_s=_REQUEST_TIMEOUT_S)
         except StoreUnavailableError as error:
-            log.warning("starting without etcd, using the last known state: %s", _described(error))
+            log.warning("starting without etcd, using the last known state: %s", _error_text(error))
             return
         if found not in (None, self._cluster):
-            raise _another_cluster()
+            raise _wrong_cluster_error()
 
     def leader(self) -> int | None:
         """Return None, since no node leads etcd."""
@@ -127,25 +127,25 @@ class EtcdCoordination(Coordination):
 
     def check(self) -> None:
         """Raise StoreUnavailableError if etcd is unreachable or has lost keys of this cluster."""
-        if not self._copied.is_whole(timeout_s=_ANSWER_S):
-            raise StoreUnavailableError("etcd has lost keys of this cluster", hint=_PUT_BACK)
+        if not self._copied.is_whole(timeout_s=_REQUEST_TIMEOUT_S):
+            raise StoreUnavailableError("etcd has lost keys of this cluster", hint=_LOST_KEYS_HINT)
 
     def maintain(self, replicas: Collection[int] | None) -> str:
         """Return why etcd is unusable, or "" if it is usable. The primary first restores any lost keys."""
         try:
-            if self._copied.is_whole(timeout_s=_ANSWER_S):
+            if self._copied.is_whole(timeout_s=_REQUEST_TIMEOUT_S):
                 return ""
-            if owner(self._etcd, timeout_s=_ANSWER_S) not in (None, self._cluster):
-                return _another_cluster().message
-            if replicas is None or not self._knows(replicas):
-                return f"etcd has lost keys of this cluster. {_PUT_BACK}"
+            if owner(self._etcd, timeout_s=_REQUEST_TIMEOUT_S) not in (None, self._cluster):
+                return _wrong_cluster_error().message
+            if replicas is None or not self._cache_has_members(replicas):
+                return f"etcd has lost keys of this cluster. {_LOST_KEYS_HINT}"
             if self._copied.restore_keys():
                 log.warning("restored the keys of this cluster that etcd had lost")
         except Error as error:
-            return _described(error)
+            return _error_text(error)
         return ""
 
-    def _knows(self, replicas: Collection[int]) -> bool:
+    def _cache_has_members(self, replicas: Collection[int]) -> bool:
         """Return whether this node's cached copy of the etcd keys lists all these nodes as members.
 
         If it lacks a node that joined while this one was cut off from etcd, restoring it would remove that node and
@@ -171,7 +171,7 @@ class EtcdCoordination(Coordination):
         self.store.close()
 
 
-def _another_cluster() -> ProgrammingError:
+def _wrong_cluster_error() -> ProgrammingError:
     """Return the error for an etcd prefix that belongs to a different cluster."""
     return ProgrammingError(
         "the keys in etcd belong to a different cluster",
@@ -180,6 +180,6 @@ def _another_cluster() -> ProgrammingError:
     )
 
 
-def _described(error: Error) -> str:
+def _error_text(error: Error) -> str:
     """Return an error's message, followed by its detail in parentheses if it has one."""
     return error.message + (f" ({error.detail})" if error.detail else "")

@@ -16,7 +16,7 @@ from duckraft.engine.gateway.services.cluster import ClusterEvent
 from .reports import MIN_HEALTH, ReceivedReport, primary_among
 
 _EVENTS = 1000
-_VACANT_S = 1.0
+_NO_PRIMARY_S = 1.0
 """A shorter gap between two primaries is not reported as the loss of the primary."""
 
 log = logging.getLogger("duckraft.node")
@@ -29,14 +29,14 @@ class Events:
     """
 
     def __init__(self, counts: Counter[str], shown: Callable[[str], str] = str) -> None:
-        self._shown = shown
+        self._display_name = shown
         self._counts = counts
         self._events: deque[ClusterEvent] = deque(maxlen=_EVENTS)
         self._reachable: set[str] = set()
-        self._unwell: set[str] = set()
+        self._unhealthy: set[str] = set()
         self._primary = ""
         self._term = 0
-        self._is_vacant = False
+        self._has_no_primary = False
 
     def latest(self) -> Sequence[ClusterEvent]:
         """Return the retained events, oldest first."""
@@ -48,52 +48,52 @@ class Events:
         self._counts[kind] += 1
         log.info("%s", message, extra={"kind": kind, "about": node})
 
-    def note_node(self, kind: str, node: str, predicate: str) -> None:
+    def record_node_event(self, kind: str, node: str, predicate: str) -> None:
         """Record an event whose message is "node NAME" followed by `predicate`."""
-        self.note(kind, self._shown(node), f"node {self._shown(node)} {predicate}")
+        self.note(kind, self._display_name(node), f"node {self._display_name(node)} {predicate}")
 
     def compare(
         self,
         reachable: set[str],
-        heard: Mapping[int, ReceivedReport],
+        received: Mapping[int, ReceivedReport],
         *,
         awaited: Collection[str] | None = None,
         vacant_s: float = 0.0,
     ) -> None:
         """Record an event for each change in the nodes' reachability or health, or of the primary.
 
-        `reachable` names the reachable nodes, and `heard` has the latest reports. `awaited` names the nodes that should
-        be reachable, which excludes drained and removed ones; None means all. `vacant_s` is how long there has been no
-        primary. Only one thread may call this.
+        `reachable` names the reachable nodes, and `received` has the latest reports. `awaited` names the nodes that
+        should be reachable, which excludes drained and removed ones; None means all. `vacant_s` is how long there has
+        been no primary. Only one thread may call this.
         """
         for name in sorted(reachable - self._reachable):
-            self.note_node("present", name, "is reachable")
+            self.record_node_event("present", name, "is reachable")
         for name in sorted(self._reachable - reachable):
             if awaited is None or name in awaited:
-                self.note_node("lost", name, "is unreachable")
+                self.record_node_event("lost", name, "is unreachable")
         self._reachable = reachable
-        reports = [one.report for one in heard.values() if one.report.name in reachable]
-        unwell = {one.name: ", ".join(one.ailments) for one in reports if one.health < MIN_HEALTH}
-        for name in sorted(unwell.keys() - self._unwell):
-            self.note_node("unwell", name, f"is unhealthy: {unwell[name]}")
-        for name in sorted((self._unwell - unwell.keys()) & reachable):
-            self.note_node("well", name, "is healthy again")
-        self._unwell = set(unwell)
-        self._compare_primary(heard, vacant_s)
+        reports = [one.report for one in received.values() if one.report.name in reachable]
+        unhealthy = {one.name: ", ".join(one.ailments) for one in reports if one.health < MIN_HEALTH}
+        for name in sorted(unhealthy.keys() - self._unhealthy):
+            self.record_node_event("unwell", name, f"is unhealthy: {unhealthy[name]}")
+        for name in sorted((self._unhealthy - unhealthy.keys()) & reachable):
+            self.record_node_event("well", name, "is healthy again")
+        self._unhealthy = set(unhealthy)
+        self._compare_primary(received, vacant_s)
 
-    def _compare_primary(self, heard: Mapping[int, ReceivedReport], vacant_s: float) -> None:
+    def _compare_primary(self, received: Mapping[int, ReceivedReport], no_primary_s: float) -> None:
         """Record an event if the cluster has lost its primary, regained one, or has a different one."""
-        if vacant_s > _VACANT_S and self._primary and not self._is_vacant:
-            self._is_vacant = True
-            self.note_node(
+        if no_primary_s > _NO_PRIMARY_S and self._primary and not self._has_no_primary:
+            self._has_no_primary = True
+            self.record_node_event(
                 "no_primary", self._primary, "is no longer the primary; the cluster has no primary"
             )
-        is_found = self._is_vacant and vacant_s == 0
-        primary = primary_among(heard)
-        if primary is None or not (is_found or heard[primary].report.term > self._term):
+        is_found = self._has_no_primary and no_primary_s == 0
+        primary = primary_among(received)
+        if primary is None or not (is_found or received[primary].report.term > self._term):
             return  # Between two terms, the last node to claim leadership may have died long ago.
-        before, newest = self._primary, heard[primary].report
+        before, newest = self._primary, received[primary].report
         self._primary, self._term = newest.name, newest.term
         if newest.name != before or is_found:
-            self._is_vacant = False
-            self.note_node("primary", newest.name, f"is the primary, in term {newest.term}")
+            self._has_no_primary = False
+            self.record_node_event("primary", newest.name, f"is the primary, in term {newest.term}")

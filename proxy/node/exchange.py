@@ -22,7 +22,7 @@ from duckraft.engine.errors import OperationalError
 from duckraft.engine.gateway.services.groups import Offer
 
 from .links.links import Links
-from .links.requests import Answer, ask
+from .links.requests import ResponseStream, ask
 from .links.services import Peer
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from duckraft.engine.gateway.results.shuffle_output import ShuffleOutput
 
 _SERVICE = "offered-rows"
-_PIECE_S = 5.0
+_CHUNK_TIMEOUT_S = 5.0
 """A source node has this long to send each piece of its already computed rows."""
 
 
@@ -44,7 +44,7 @@ class Exchange:
         self._outside: Links | None = None
         self._idle: dict[str, socket.socket] = {}
         self._lock = threading.Lock()
-        links.serve(_SERVICE, self._answer, joining=True)
+        links.serve(_SERVICE, self._serve_partition, joining=True)
 
     def close(self) -> None:
         """Close the connections used for fetching. This is idempotent."""
@@ -81,30 +81,30 @@ class Exchange:
             yield from own.pieces(part)
             return
         request = json.dumps([offer.name, part]).encode()
-        first, answer = self._ask(offer.place, request)
-        answer.reuse = partial(self._keep, offer.place)
+        first, answer = self._request_partition(offer.place, request)
+        answer.reuse = partial(self._return_to_pool, offer.place)
         with closing(answer):
             yield first
             yield from answer
 
-    def _ask(self, place: str, request: bytes) -> tuple[bytes, Answer]:
+    def _request_partition(self, address: str, request: bytes) -> tuple[bytes, ResponseStream]:
         """Request a shuffle partition from a node, and return the first chunk and an iterator over the rest.
 
         An idle connection is reused if possible, because a handshake costs more than sending a few rows.
         """
         with self._lock:
-            idle = self._idle.pop(place, None)
+            idle = self._idle.pop(address, None)
         if idle is not None:
             with suppress(OperationalError):  # The other node has closed it. Earlier versions do so at once.
-                answer = ask(idle, request, _PIECE_S)
+                answer = ask(idle, request, _CHUNK_TIMEOUT_S)
                 return next(answer), answer
-        answer = self._dialer().ask(place, _SERVICE, request, _PIECE_S)
+        answer = self._dialer().ask(address, _SERVICE, request, _CHUNK_TIMEOUT_S)
         return next(answer), answer
 
-    def _keep(self, place: str, connection: socket.socket) -> None:
+    def _return_to_pool(self, address: str, connection: socket.socket) -> None:
         """Keep a connection to a node for reuse, or close it if one to that address is already idle."""
         with self._lock:
-            if self._idle.setdefault(place, connection) is not connection:
+            if self._idle.setdefault(address, connection) is not connection:
                 connection.close()
 
     def _dialer(self) -> Links:
@@ -114,7 +114,7 @@ class Exchange:
                 self._outside = self._links.outside()
             return self._outside
 
-    def _answer(self, _: Peer, request: bytes) -> Iterable[bytes]:
+    def _serve_partition(self, _: Peer, request: bytes) -> Iterable[bytes]:
         """Stream one partition of a published shuffle output to another node. Raises if it does not exist."""
         from duckraft.engine.gateway.results.shuffle_output import rows_unavailable_error
 

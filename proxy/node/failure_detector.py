@@ -28,7 +28,7 @@ _DELAY_HALF_LIFE_S = 30.0
 
 
 class FailureDetector:
-    """Any thread may query a node's `FailureDetector`. One thread calls `look` a few times a second."""
+    """Any thread may query a node's `FailureDetector`. One thread calls `tick` a few times a second."""
 
     def __init__(self, links: Links, reports: Reports, state: ClusterState) -> None:
         self._me = links.me.number
@@ -42,9 +42,9 @@ class FailureDetector:
         """This maps each voter to the time since which it has been expected to report."""
 
         self.delay_s = 0.0
-        """This is the longest recent delay of `look`, and decays exponentially."""
+        """This is the longest recent delay of `tick`, and decays exponentially."""
 
-    def look(self, interval_s: float = math.inf) -> None:
+    def tick(self, interval_s: float = math.inf) -> None:
         """Record how late this periodic call is, and whether the process was stalled since the previous one.
 
         The call was due `interval_s` after that one.
@@ -66,19 +66,22 @@ class FailureDetector:
         for number in numbers:
             self._expected_from_s.setdefault(number, from_s)
 
-    def is_awaited(self, number: int) -> bool:
+    def must_retain_log(self, number: int) -> bool:
         """Return whether a node has never reported but is still in its grace period, because it is just joining."""
         if number in self._reports.heard():
             return False
         from_s = self._expected_from_s.get(number)
         return from_s is None or self._silence_s(from_s) < self._state.settings.absence_timeout_s
 
-    def is_there(self, number: int) -> bool:
+    def is_present(self, number: int) -> bool:
         """Return whether a node has reported within the cluster's `absence_timeout`."""
         if number == self._me:
             return True
-        heard = self._reports.heard().get(number)
-        return heard is not None and self._silence_s(heard.heard_s) < self._state.settings.absence_timeout_s
+        received = self._reports.heard().get(number)
+        return (
+            received is not None
+            and self._silence_s(received.heard_s) < self._state.settings.absence_timeout_s
+        )
 
     def is_silent(self, number: int, for_s: float = _SILENT_S) -> bool:
         """Return whether another node that was heard from before has been silent for more than `for_s`."""
@@ -87,27 +90,27 @@ class FailureDetector:
 
     def answers(self, number: int) -> bool:
         """Return whether a node was heard from recently enough for statements to rely on it."""
-        return self.is_there(number) and not self.is_silent(number, _GONE_S)
+        return self.is_present(number) and not self.is_silent(number, _GONE_S)
 
     def slack_s(self) -> float:
         """Return how much longer than `failure_timeout` a node may be silent while its connections are open."""
         delay_s = max((one.report.delay_s for one in self._reports.heard().values()), default=0.0)
         return min(_SLACK_PER_DELAY * max(0.0, delay_s - _USUAL_DELAY_S), _SLACK_MAX_S)
 
-    def vouches_for(self, numbers: Iterable[int]) -> bool:
+    def allows_quiescence(self, numbers: Iterable[int]) -> bool:
         """Return whether Raft may stop idle heartbeats to these nodes: all are live, writable and support that."""
-        heard = self._reports.heard()
+        received = self._reports.heard()
         return all(
-            number in heard
-            and heard[number].report.protocol_version >= PROTOCOL_VERSION
-            and not (heard[number].report.is_full or self._links.is_lost(number) or self.is_silent(number))
+            number in received
+            and received[number].report.protocol_version >= PROTOCOL_VERSION
+            and not (received[number].report.is_full or self._links.is_lost(number) or self.is_silent(number))
             for number in numbers
         )
 
     def is_full(self, number: int) -> bool:
         """Return whether a node rejects writes because its disk is full."""
-        heard = self._reports.heard().get(number)  # Just after startup, even this node has no report.
-        return heard is not None and heard.report.is_full and self.answers(number)
+        received = self._reports.heard().get(number)  # Just after startup, even this node has no report.
+        return received is not None and received.report.is_full and self.answers(number)
 
     def is_awake(self) -> bool:
         """Return whether this node's process has run without a recent stall.

@@ -17,7 +17,7 @@ from .reports import INTERVAL_S
 
 
 class Freshness:
-    """Any thread may query a node's `Freshness`. One thread calls `look` a few times a second."""
+    """Any thread may query a node's `Freshness`. One thread calls `tick` a few times a second."""
 
     def __init__(
         self, links: Links, replica: Replica, state: ClusterState, detector: FailureDetector
@@ -34,7 +34,7 @@ class Freshness:
         is_newest = self._replica.is_primary and self._detector.is_awake()
         return 0.0 if is_newest else time.monotonic() - self._fresh_s
 
-    def look(self, applied: int) -> None:
+    def tick(self, applied: int) -> None:
         """Record that this replica was up to date at its last contact with the leader, which bounds staleness.
 
         Nothing changes unless `applied`, a recently applied log position, covers all commits known to this node.

@@ -25,21 +25,21 @@ class Health:
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
-        self._asked_s: float | None = None
+        self._probe_started_s: float | None = None
         """This is when the running probe started, or None if none is running."""
         self._probe_thread: threading.Thread | None = None
-        self._answer: Error | None = None
+        self._probe_error: Error | None = None
         """This is the error of the last probe, if it failed."""
-        self._outside: list[HealthProblem] = []
+        self._host_problems: list[HealthProblem] = []
 
-    def look(self) -> None:
+    def tick(self) -> None:
         """Start a background health check of the machine and the database, unless one is still running."""
-        if self._asked_s is None:
-            self._asked_s = time.monotonic()
+        if self._probe_started_s is None:
+            self._probe_started_s = time.monotonic()
             try:
                 self._probe_thread = start_thread(self._probe, name="duckraft-health-question", daemon=True)
             except Error as error:
-                self._answer, self._asked_s = error, None
+                self._probe_error, self._probe_started_s = error, None
 
     def close(self) -> None:
         """Wait a limited time for the running probe, which must not use the database after that is closed."""
@@ -52,30 +52,30 @@ class Health:
         `is_full` means that the replica is waiting for disk space. `slack_s` comes from `FailureDetector.slack_s`.
         """
         # Read these once, since the probe may finish at any time.
-        ailments, asked_s = list(self._outside), self._asked_s
-        if asked_s is not None and time.monotonic() - asked_s > SLOW_S + slack_s:
-            ailments.append((80, "the database or its disk is not responding"))
-        elif (error := self._answer) is not None:
-            ailments.append((80, f"the database returns errors: {error.message}"))
+        problems, started_s = list(self._host_problems), self._probe_started_s
+        if started_s is not None and time.monotonic() - started_s > SLOW_S + slack_s:
+            problems.append((80, "the database or its disk is not responding"))
+        elif (error := self._probe_error) is not None:
+            problems.append((80, f"the database returns errors: {error.message}"))
         if status.failure is not None:
-            ailments.append((100, f"the Raft log has stopped: {status.failure}"))
+            problems.append((100, f"the Raft log has stopped: {status.failure}"))
         if is_full:
-            ailments.append((100, "there is no room for changes"))
-        ailments += [
+            problems.append((100, "there is no room for changes"))
+        problems += [
             (100, f"shard {number} cannot accept writes: {store.failure.message}")
             for number, store in list(self._gateway.transactions.stores.items())
             if store.failure is not None
         ]
-        return max(0, 100 - sum(cost for cost, _ in ailments)), tuple(what for _, what in ailments)
+        return max(0, 100 - sum(cost for cost, _ in problems)), tuple(what for _, what in problems)
 
     def _probe(self) -> None:
         """Check the machine and run a trivial query, and store any problems for the health score."""
         try:
-            self._outside = host_health_problems(self._gateway)
+            self._host_problems = host_health_problems(self._gateway)
             with self._gateway.internal_connection(about_rows=False) as connection:
                 duck.rows(connection, "SELECT 42")
-            self._answer = None
+            self._probe_error = None
         except Error as error:
-            self._answer = error
+            self._probe_error = error
         finally:
-            self._asked_s = None
+            self._probe_started_s = None

@@ -31,7 +31,7 @@ Marks = Mapping[str, Mark]
 """This maps Raft group names to one node's marks."""
 
 _SERVICE = "marks"
-_ANSWER_S = 1.0
+_REQUEST_TIMEOUT_S = 1.0
 
 log = logging.getLogger("duckraft.node")
 
@@ -42,8 +42,8 @@ class HighWaterMarks:
     def __init__(self, links: Links) -> None:
         self._links = links
         self._lock = threading.Lock()
-        """This lock guards `_heard`."""
-        self._heard: dict[int, dict[str, Mark]] = {}
+        """This lock guards `_marks`."""
+        self._marks: dict[int, dict[str, Mark]] = {}
         self._groups: dict[str, Callable[[], Status]] = {}
         links.serve(_SERVICE, self._answer)
 
@@ -51,12 +51,12 @@ class HighWaterMarks:
         """Ask the members in parallel for the highest Raft (term, index) that they remember for each node."""
         if addresses:
             with ThreadPoolExecutor(len(addresses), "duckraft-marks") as pool:
-                list(pool.map(self._ask, addresses))
+                list(pool.map(self._fetch_from, addresses))
 
-    def _ask(self, address: str) -> None:
+    def _fetch_from(self, address: str) -> None:
         """Fetch and merge the nodes' highest Raft positions that one member remembers. A failure is only logged."""
         try:
-            payload = json.loads(b"".join(self._links.ask(address, _SERVICE, b"", _ANSWER_S)))
+            payload = json.loads(b"".join(self._links.ask(address, _SERVICE, b"", _REQUEST_TIMEOUT_S)))
             for number, marks in payload.items():
                 self.hear(int(number), marks_of(marks))
         except (Error, ValueError, TypeError, AttributeError) as error:
@@ -65,7 +65,7 @@ class HighWaterMarks:
     def hear(self, number: int, marks: Marks) -> None:
         """Update the highest (term, log index) remembered for a node in each Raft group from reported values."""
         with self._lock:
-            known = self._heard.setdefault(number, {})
+            known = self._marks.setdefault(number, {})
             for group, mark in marks.items():
                 known[group] = max(known.get(group, (0, 0)), mark)
 
@@ -75,7 +75,7 @@ class HighWaterMarks:
         Call this before the log takes part in Raft.
         """
         with self._lock:
-            before = self._heard.get(self._links.me.number, {}).get(group, (0, 0))
+            before = self._marks.get(self._links.me.number, {}).get(group, (0, 0))
         if (status.term, status.last_index) < before:
             raise OperationalError(
                 f"the data directory of this node is an outdated copy: its {group} log ends at entry "
@@ -110,7 +110,7 @@ class HighWaterMarks:
         with self._lock:
             payload = {
                 number: dict(marks)
-                for number, marks in self._heard.items()
+                for number, marks in self._marks.items()
                 if number != self._links.me.number
             }
         marks = payload.setdefault(asker, {})

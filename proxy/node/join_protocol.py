@@ -23,10 +23,10 @@ from .links.links import Links
 from .links.services import Peer
 
 _SERVICE = "join"
-_ANSWER_S = 15.0
+_REQUEST_TIMEOUT_S = 15.0
 _CHANGE_S = 10.0
 _PAUSE_S = 0.1
-_FINAL = frozenset({"0A000", "22023", "28000", "28P01", "42710", "55006"})
+_PERMANENT_SQLSTATES = frozenset({"0A000", "22023", "28000", "28P01", "42710", "55006"})
 """Errors with these SQLSTATEs are not retried, such as a wrong version or secret, or a name that is taken."""
 
 log = logging.getLogger("duckraft.node")
@@ -41,8 +41,8 @@ class Group(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Joined:
-    """A `Joined` is the response to a join request. `addresses` maps member numbers to addresses."""
+class JoinResponse:
+    """A `JoinResponse` is the response to a join request. `addresses` maps member numbers to addresses."""
 
     cluster: str
     number: int
@@ -79,14 +79,14 @@ class Admission:
         yield json.dumps({"cluster": cluster, "number": member.number, "addresses": addresses}).encode()
 
 
-def _check_same_store(its: str, ours: str) -> None:
+def _check_same_store(theirs: str, ours: str) -> None:
     """Raise ProgrammingError (22023) unless the joining node uses the same coordination store as this node.
 
-    `its` and `ours` are the IDs of the clusters whose etcd keys the two nodes use, or "" without etcd.
+    `theirs` and `ours` are the IDs of the clusters whose etcd keys the two nodes use, or "" without etcd.
     """
-    if its == ours:
+    if theirs == ours:
         return
-    if not its:
+    if not theirs:
         problem = "the cluster uses etcd as its coordination store, but this node has no --etcd"
         hint = "Start it with the --etcd and --etcd-prefix of the other nodes."
     elif not ours:
@@ -98,7 +98,7 @@ def _check_same_store(its: str, ours: str) -> None:
     raise ProgrammingError(problem, sqlstate="22023", hint=hint)
 
 
-def join(links: Links, asked: Sequence[str], address: str, zone: str, etcd: str = "") -> Joined:
+def join(links: Links, asked: Sequence[str], address: str, zone: str, etcd: str = "") -> JoinResponse:
     """Ask members in turn until one admits this node; return the cluster ID, node number and addresses.
 
     `asked` has their addresses, and `address` is this node's advertised one. `etcd` is the ID of the cluster whose etcd
@@ -106,18 +106,18 @@ def join(links: Links, asked: Sequence[str], address: str, zone: str, etcd: str 
     """
     request = json.dumps({"address": address, "zone": zone, "etcd": etcd}).encode()
     logged: dict[str, str] = {}
-    for target in _endlessly(asked):
+    for target in _cycle_with_pause(asked):
         try:
-            answer = json.loads(b"".join(links.ask(target, _SERVICE, request, _ANSWER_S)))
+            answer = json.loads(b"".join(links.ask(target, _SERVICE, request, _REQUEST_TIMEOUT_S)))
         except Error as error:
-            if error.sqlstate in _FINAL:
+            if error.sqlstate in _PERMANENT_SQLSTATES:
                 raise
             if error.message != logged.get(target):
                 logged[target] = error.message
                 log.info("cannot join through %s yet: %s", target, error.message)
             continue
         addresses = {int(number): str(one) for number, one in answer["addresses"].items()}
-        return Joined(answer["cluster"], answer["number"], addresses)
+        return JoinResponse(answer["cluster"], answer["number"], addresses)
     raise ProgrammingError("no node to join was specified", sqlstate="22023")
 
 
@@ -133,7 +133,7 @@ def promote(groups: Sequence[Group], number: int, check: Callable[[], None]) -> 
                 log.warning("this node is not a voting member yet: %s", error.message)
 
 
-def _endlessly(targets: Sequence[str]) -> Iterator[str]:
+def _cycle_with_pause(targets: Sequence[str]) -> Iterator[str]:
     """Cycle through the targets forever, pausing after each round."""
     while targets:
         yield from targets

@@ -22,7 +22,7 @@ from collections.abc import Iterable, Mapping
 from duckraft.engine.consensus.coordination.membership import MemberState
 from duckraft.engine.consensus.raft.driver import Status
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
-from duckraft.engine.replication.replica import BEHIND_ENTRIES, Replica
+from duckraft.engine.replication.replica import LAGGING_ENTRIES, Replica
 from duckraft.engine.retry import until
 from duckraft.engine.threads import start_thread
 from duckraft.engine.transactions.transaction import State, Transaction
@@ -50,7 +50,7 @@ log = logging.getLogger("duckraft.node")
 
 
 class Leadership:
-    """This class manages one node's leadership. Any thread may call `hand_over`, and one calls `look` periodically."""
+    """This class manages one node's leadership. Any thread may call `hand_over`, and one calls `tick` periodically."""
 
     def __init__(
         self, links: Links, replica: Replica, state: ClusterState, reports: Reports, detector: FailureDetector
@@ -85,18 +85,18 @@ class Leadership:
         with self._handing_over:
             if not self._replica.journal.driver.status().leads:
                 return
-            target, patient_until_s = self._target(to, timeout_s), began_s + timeout_s / 2
+            target, drain_deadline_s = self._target(to, timeout_s), began_s + timeout_s / 2
 
             def is_over() -> bool:
                 if not self._replica.is_primary:
                     return True
-                is_late = time.monotonic() > patient_until_s
+                is_late = time.monotonic() > drain_deadline_s
                 if (
                     self._closing.is_set()
-                    or not self._is_able(target)
+                    or not self._is_reachable(target)
                     or (is_late and not self._is_serving(target))
                 ):
-                    raise _not_taken_over()
+                    raise _transfer_timeout_error()
                 return is_late
 
             def is_drained() -> bool:
@@ -126,7 +126,7 @@ class Leadership:
             )
         return target
 
-    def _is_able(self, number: int) -> bool:
+    def _is_reachable(self, number: int) -> bool:
         """Return whether a node is connected and responding, so that it could take over leadership.
 
         Commits are rejected during a transfer, even one that fails.
@@ -135,8 +135,8 @@ class Leadership:
 
     def _is_serving(self, number: int) -> bool:
         """Return whether a node is neither warming up nor stopping. One without a report counts as serving."""
-        heard = self._reports.heard().get(number)
-        return heard is None or heard.report.is_serving
+        received = self._reports.heard().get(number)
+        return received is None or received.report.is_serving
 
     def _transfer(self, target: int, ends_at: float) -> None:
         """Transfer Raft leadership, and wait until this node has stepped down. Raises OperationalError (55000)."""
@@ -144,9 +144,9 @@ class Leadership:
         while driver.status().leads:
             driver.transfer_leadership(target)
             has_left = until(lambda: not driver.status().leads, _TRY_S, _STEP_S)
-            is_in_vain = self._closing.is_set() or not self._is_able(target)
-            if not has_left and (is_in_vain or time.monotonic() > ends_at):
-                raise _not_taken_over()
+            cannot_succeed = self._closing.is_set() or not self._is_reachable(target)
+            if not has_left and (cannot_succeed or time.monotonic() > ends_at):
+                raise _transfer_timeout_error()
         until(lambda: not self._replica.is_primary, _TRY_S, _STEP_S)
 
     def _has_caught_up(self, target: int, within_s: float) -> bool:
@@ -169,7 +169,7 @@ class Leadership:
         """Avoid leadership for `delay_s` after returning from a failure, provided that another node can lead."""
         self._may_serve_from_s = time.monotonic() + delay_s
 
-    def look(self, own: Report) -> None:
+    def tick(self, own: Report) -> None:
         """Hand leadership over if this node is drained, unhealthy, recovering, or newly elected but lagging.
 
         `own` is this node's current report.
@@ -178,8 +178,13 @@ class Leadership:
         status = self._replica.journal.driver.status()
         if status.leads and not own.is_primary:
             self._yield_if_lagging(own, status)
-        is_giving_way = self._step_down_thread is not None and self._step_down_thread.is_alive()
-        if self._replica.is_unfit and own.is_primary and not is_giving_way and self._successor() is not None:
+        is_stepping_down = self._step_down_thread is not None and self._step_down_thread.is_alive()
+        if (
+            self._replica.is_unfit
+            and own.is_primary
+            and not is_stepping_down
+            and self._successor() is not None
+        ):
             # Use a separate thread, so that this node keeps sending reports meanwhile.
             self._step_down_thread = start_thread(self._step_down, name="duckraft-hand-over", daemon=True)
 
@@ -194,7 +199,7 @@ class Leadership:
         """Pass leadership on if this newly elected node has much more log to replay than another node."""
         applied = {number: report.applied for number, report in self._eligible_successors(status).items()}
         first = max(applied, key=applied.__getitem__, default=None)
-        if first is not None and applied[first] > own.applied + BEHIND_ENTRIES:
+        if first is not None and applied[first] > own.applied + LAGGING_ENTRIES:
             self._replica.journal.driver.transfer_leadership(first)
 
     def _successor(self) -> int | None:
@@ -215,16 +220,16 @@ class Leadership:
 
     def _eligible_successors(self, status: Status) -> Mapping[int, Report]:
         """Return the reports of the other voters that follow this node's log and are eligible to lead."""
-        heard = self._reports.heard()
+        received = self._reports.heard()
         return {
-            member.number: heard[member.number].report
+            member.number: received[member.number].report
             for member in self._state.members
             if member.number in status.matches
             and member.number in status.membership.voters
-            and member.number in heard
+            and member.number in received
             and member.state is MemberState.ACTIVE
-            and self._is_able(member.number)
-            and heard[member.number].report.health >= MIN_HEALTH
+            and self._is_reachable(member.number)
+            and received[member.number].report.health >= MIN_HEALTH
         }
 
     def _is_unfit(self, own: Report) -> bool:
@@ -249,7 +254,7 @@ class Leadership:
         return list(filter(is_disturbed, list(transactions.active.values())))
 
 
-def _not_taken_over() -> OperationalError:
+def _transfer_timeout_error() -> OperationalError:
     """Return the error for a leadership transfer that the successor did not complete in time (55000)."""
     return OperationalError(
         "the other node did not take over in time",

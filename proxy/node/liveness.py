@@ -31,7 +31,7 @@ from .links.services import Peer
 _AFTER_ERROR_S = 5.0
 _SERVICE, REMOVAL = "address", "removal"
 _REMOVED = "42710"
-_MEET_S = 1.0
+_EXCHANGE_TIMEOUT_S = 1.0
 _POLL_S = 2.0
 _PAUSE_S, _PAUSE_MAX_S = 0.2, 2.0
 
@@ -64,10 +64,10 @@ class LivenessAnnouncer:
         self._me = Member(me.name, me.id, address, zone, number=me.number)
         self._others = others
         self._removed = removed
-        self._is_alone = directory.addresses.get(me.number) != address
+        self._needs_address_exchange = directory.addresses.get(me.number) != address
         """This is true while this node and the other members may not know each other's addresses."""
-        for number, place in directory.addresses.items():
-            links.learn(number, place)
+        for number, peer_address in directory.addresses.items():
+            links.learn(number, peer_address)
         links.serve(_SERVICE, self._answer)
         links.serve(REMOVAL, self._answer_removal)
         self._following: Mirror[tuple[Presence, ...]] | None = None
@@ -92,29 +92,29 @@ class LivenessAnnouncer:
         pause_s = _PAUSE_S
         while not self._closing.is_set():
             try:
-                if self._is_alone:
-                    self._introduce()
-                self._attend()
+                if self._needs_address_exchange:
+                    self._exchange_addresses()
+                self._maintain_registration()
             except (StoreUnavailableError, LeaseExpiredError):
-                pause_s = _PAUSE_S if not self._is_alone else min(2 * pause_s, _PAUSE_MAX_S)
-                self._is_alone = True
+                pause_s = _PAUSE_S if not self._needs_address_exchange else min(2 * pause_s, _PAUSE_MAX_S)
+                self._needs_address_exchange = True
                 self._closing.wait(pause_s)
             except InterfaceError:  # The store is closed.
                 return
             except Error as error:
                 if error.sqlstate == _REMOVED:
-                    self._leave(error)
+                    self._handle_removal(error)
                     return
                 log.warning("could not report this node's liveness: %s", error.message)
                 self._closing.wait(_AFTER_ERROR_S)
 
-    def _leave(self, why: Error) -> None:
+    def _handle_removal(self, why: Error) -> None:
         """Handle this node's removal from the cluster: log it, mark the directory and call `removed`."""
         log.error("this node is no longer a member of the cluster: %s", why.message)
         self._directory.leave()
         self._removed(why)
 
-    def _attend(self) -> None:
+    def _maintain_registration(self) -> None:
         """Stay registered and follow the members until contact with the store is lost. Raises errors.Error."""
         self._coordination.check()
         try:
@@ -124,15 +124,15 @@ class LivenessAnnouncer:
             self._coordination.check()
             raise
         with self._coordination.presence(member) as is_in_contact:
-            self._is_alone = False
+            self._needs_address_exchange = False
             with self._members.follow() as following:
                 self._following = following
-                self._learn(following.value)
+                self._update_addresses(following.value)
                 while is_in_contact() and not self._closing.is_set():
                     if following.poll(_POLL_S):
-                        self._learn(following.value)
+                        self._update_addresses(following.value)
 
-    def _learn(self, members: Iterable[Presence]) -> None:
+    def _update_addresses(self, members: Iterable[Presence]) -> None:
         """Update and save the peers' addresses from the coordination store's member list.
 
         Raises errors.Error if this node must register again.
@@ -157,7 +157,7 @@ class LivenessAnnouncer:
         except OperationalError as error:  # After a restart, the node asks the members that it saved earlier.
             log.warning("could not save the member addresses: %s", error.message)
 
-    def _introduce(self) -> None:
+    def _exchange_addresses(self) -> None:
         """Exchange addresses directly with the other members, so that nodes that have moved can form a quorum.
 
         Raises OperationalError (42710) if one of them knows that this node was removed.
@@ -168,7 +168,9 @@ class LivenessAnnouncer:
             if self._closing.is_set():
                 return
             try:
-                answer = b"".join(self._links.ask(target, _SERVICE, self._me.address.encode(), _MEET_S))
+                answer = b"".join(
+                    self._links.ask(target, _SERVICE, self._me.address.encode(), _EXCHANGE_TIMEOUT_S)
+                )
                 self._links.learn(*json.loads(answer))
             except Error as error:
                 if error.sqlstate == _REMOVED:
@@ -180,18 +182,18 @@ class LivenessAnnouncer:
         if number not in self._directory.addresses:
             self._coordination.check()
             if number not in {one.member.number for one in self._members.members()}:
-                raise _removal(str(peer.node))
+                raise _removed_error(str(peer.node))
         self._links.learn(number, request.decode())
         return [json.dumps([self._me.number, self._me.address]).encode()]
 
     def _answer_removal(self, _: Peer, __: bytes) -> Iterable[bytes]:
         """Handle the notice that this node was removed, which it would no longer receive through replication."""
         self._closing.set()
-        self._leave(_removal(str(self._links.me)))
+        self._handle_removal(_removed_error(str(self._links.me)))
         return [b""]
 
 
-def _removal(whose: str) -> OperationalError:
+def _removed_error(whose: str) -> OperationalError:
     """Return the error that tells a node that it was removed from the cluster (42710)."""
     return OperationalError(
         f"{whose} was removed from the cluster",

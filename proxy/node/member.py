@@ -28,9 +28,9 @@ from duckraft.engine.replication import base_backup
 from ..address import Address
 from . import bootstrap
 from .coordination import Coordination, RaftCoordination
-from .data_replica import Data, copy_files
+from .data_replica import DataReplica, copy_files
 from .directory import COORDINATION_NAME, DATABASE_NAME, NodeDirectory
-from .etcd import EtcdCoordination, cluster_to_join, found, open_etcd
+from .etcd import EtcdCoordination, claim_prefix, cluster_to_join, open_etcd
 from .high_water import HighWaterMarks
 from .join_protocol import Admission, join, promote
 from .links.handshake import SELF_CONNECTION
@@ -74,15 +74,15 @@ class ClusterMember:
         self._others = others if len(others) < len(options.join) else options.join
         self.directory = running.enter_context(NodeDirectory.open(options.data, options.name))
         self._files = self.directory.path / DATABASE_NAME
-        self.has_come_back = self.directory.is_member
+        self.is_rejoining = self.directory.is_member
         self._check_same_store()
         self._etcd = None if options.etcd is None else running.enter_context(open_etcd(options.etcd))
         me = self.directory.identity
-        founds = not self.directory.is_member and not self._others
-        secret = read_secret(options.data, options.secret_file, makes=founds)
-        if founds:
+        bootstraps = not self.directory.is_member and not self._others
+        secret = read_secret(options.data, options.secret_file, makes=bootstraps)
+        if bootstraps:
             new = options.cluster or secrets.token_hex(16)
-            cluster = new if self._etcd is None else found(self._etcd, me.id)
+            cluster = new if self._etcd is None else claim_prefix(self._etcd, me.id)
             me = replace(me, cluster=cluster, number=1)
         shown = str if options.cluster is None else node_of_member
         self.credentials = Credentials(secret, options.tls)
@@ -90,7 +90,7 @@ class ClusterMember:
         self.high_water = HighWaterMarks(self.links)
         prepare(self.links)
         admission = Admission(self.links)
-        if founds:
+        if bootstraps:
             self._bootstrap()
         elif self.directory.is_member:
             self._rejoin()
@@ -118,9 +118,9 @@ class ClusterMember:
         """Bootstrap a cluster with only this node. This can start over until the node is recorded as a member."""
         me, options = self.links.me, self._options
         bootstrap.check(self.directory.path, options.source)
-        self._forget_attempts(keeps_files=bootstrap.has_files(self.directory.path))
+        self._remove_leftovers(keeps_files=bootstrap.has_files(self.directory.path))
         outline = bootstrap.make_files(self.directory.path, me, options)
-        self._coordinate(founds=True)
+        self._open_coordination(founds=True)
         self._start_replica()
         self.address = self._listen()
         while True:
@@ -138,7 +138,7 @@ class ClusterMember:
 
     def _join(self) -> None:
         """Join an existing cluster as a new node: register, copy the database, and become a voter."""
-        self._forget_attempts()
+        self._remove_leftovers()
         self.address = self._listen()
         etcd = "" if self._etcd is None else cluster_to_join(self._etcd)
         joined = join(self.links, self._others, self.address, self._options.zone, etcd)
@@ -149,26 +149,28 @@ class ClusterMember:
 
     def _rejoin(self) -> None:
         """Resume replication after a restart, checking that this node is neither a duplicate nor outdated."""
-        self._check_is_no_copy()
+        self._check_not_already_running()
         # The marks are needed before this node votes or acknowledges anything.
-        places = self.directory.addresses
-        others = {places[number] for number in places.keys() - {self.links.me.number}}
+        addresses_by_number = self.directory.addresses
+        others = {
+            addresses_by_number[number] for number in addresses_by_number.keys() - {self.links.me.number}
+        }
         self.high_water.ask(others.union(self._others))
         self.address = self._listen()
         self._follow()
 
-    def _check_is_no_copy(self) -> None:
+    def _check_not_already_running(self) -> None:
         """Raise OperationalError if this node already runs at its last address. Voting twice could lose commits.
 
         Call this before listening, or the process would find itself.
         """
-        place = self.directory.addresses[self.links.me.number]
+        last_address = self.directory.addresses[self.links.me.number]
         try:
-            b"".join(self.links.ask(place, "", b"", _PROBE_TIMEOUT_S))
+            b"".join(self.links.ask(last_address, "", b"", _PROBE_TIMEOUT_S))
         except Error as error:
             if error.sqlstate == SELF_CONNECTION:
                 raise OperationalError(
-                    f'node "{self.links.me.name}" is already running at {place} with another copy of '
+                    f'node "{self.links.me.name}" is already running at {last_address} with another copy of '
                     f'"{self.directory.path}"',
                     sqlstate="55006",
                     hint="A new node needs its own name and an empty directory. To move a node, stop it first.",
@@ -179,7 +181,7 @@ class ClusterMember:
 
         If the node has no database files, they are first copied from the primary.
         """
-        self._coordinate()
+        self._open_coordination()
         self._announce_liveness()  # This must precede any request, since the peers may not know this node's address.
         if not self._files.exists():
             self.directory.begin_copy()
@@ -192,7 +194,7 @@ class ClusterMember:
             self.directory.end_copy()
         promote([self.coordination, self.data.journal.driver], self.links.me.number, self._check)
 
-    def _coordinate(self, *, founds: bool = False) -> None:
+    def _open_coordination(self, *, founds: bool = False) -> None:
         """Open the coordination store, built in or in etcd. `founds` starts a new Raft group for it."""
         directory = self.directory.path / COORDINATION_NAME
         self.coordination: Coordination = self._running.enter_context(
@@ -219,7 +221,7 @@ class ClusterMember:
         """Open the local database files, and start replicating them in the database's Raft group."""
         options = self._options
         self.data = self._running.enter_context(
-            Data(
+            DataReplica(
                 self._files,
                 self.links,
                 self.high_water,
@@ -248,11 +250,11 @@ class ClusterMember:
         address = self.links.listen(Address.parse(self._options.listen))
         return self._options.advertise or str(address)
 
-    def _forget_attempts(self, *, keeps_files: bool = False) -> None:
+    def _remove_leftovers(self, *, keeps_files: bool = False) -> None:
         """Delete the files left by failed attempts to become a member."""
         for name in (COORDINATION_NAME,) if keeps_files else (COORDINATION_NAME, DATABASE_NAME):
             shutil.rmtree(self.directory.path / name, ignore_errors=True)
-        bootstrap.forget_groups(self.directory.path)
+        bootstrap.remove_copied_groups(self.directory.path)
 
 
 def set_files_aside(data: Path) -> None:

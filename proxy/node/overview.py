@@ -18,18 +18,18 @@ from .reports import primary_among
 class Overview:
     """An `Overview` summarizes the reports that one node has received. It is thread-safe."""
 
-    def __init__(self, replica: Replica, duties: BackgroundTasks) -> None:
+    def __init__(self, replica: Replica, tasks: BackgroundTasks) -> None:
         self._replica = replica
-        self._duties = duties
+        self._tasks = tasks
 
     def nodes(self) -> Sequence[NodeState]:
         """Return each member's address, liveness, role, version and health for SHOW NODES, sorted by name."""
-        heard, state = self._duties.reports.heard(), self._duties.state
-        coordinator, primary = self._duties.coordinator(), self._duties.primary_monitor.primary()
+        received, state = self._tasks.reports.heard(), self._tasks.state
+        coordinator, primary = self._tasks.coordinator(), self._tasks.primary_monitor.primary()
 
         def of(member: Member) -> NodeState:
-            last = heard.get(member.number)
-            present = last if self._duties.detector.is_there(member.number) else None
+            last = received.get(member.number)
+            present = last if self._tasks.detector.is_present(member.number) else None
             return NodeState(
                 name=member.name,
                 address=member.address,
@@ -43,7 +43,7 @@ class Overview:
                 recovery=state.texts.get(RECOVERY + member.name, IMMEDIATE),
                 ailments=() if present is None else present.report.ailments,
                 clock_ahead_s=None if present is None else present.clock_ahead_s,
-                is_joining=self._duties.detector.is_awaited(member.number),
+                is_joining=self._tasks.detector.must_retain_log(member.number),
                 duckdb="" if last is None else last.report.duckdb,
             )
 
@@ -51,16 +51,16 @@ class Overview:
 
     def replicas(self) -> Sequence[ReplicaState]:
         """Return each replica's role, log position and lag for SHOW REPLICAS, sorted by node name."""
-        reports, detector = self._duties.reports, self._duties.detector
-        heard, membership = reports.heard(), self._replica.journal.driver.status().membership
-        primary, latest = self._duties.primary_monitor.primary(), primary_among(heard)
-        newest = None if latest is None else heard[latest].report
+        reports, detector = self._tasks.reports, self._tasks.detector
+        received, membership = reports.heard(), self._replica.journal.driver.status().membership
+        primary, latest = self._tasks.primary_monitor.primary(), primary_among(received)
+        newest = None if latest is None else received[latest].report
         behind_bytes = (None if newest is None else newest.behind_bytes) or {}
 
         def of(member: Member) -> ReplicaState:
             number = member.number
-            report = heard[number].report if number in heard else None
-            is_present = report is not None and detector.is_there(number)
+            report = received[number].report if number in received else None
+            is_present = report is not None and detector.is_present(number)
             role = "unknown"
             if number == primary and is_present:
                 role = "primary"
@@ -68,17 +68,19 @@ class Overview:
                 role = "replica" if number in membership.voters else "learner"
             is_primary = role == "primary"
             lag_s = None if report is None else reports.lag_s(report.applied)
-            lacks = None if report is None or newest is None else max(0, newest.position - report.applied)
+            lag_entries = (
+                None if report is None or newest is None else max(0, newest.position - report.applied)
+            )
             return ReplicaState(
                 node=member.name,
                 role=role,
                 is_present=is_present,
                 position=0 if report is None else report.position,
                 applied=None if report is None else report.applied,
-                lag_entries=lacks,
+                lag_entries=lag_entries,
                 lag_bytes=0 if is_primary else behind_bytes.get(str(number)),
                 lag_s=0.0 if is_primary else lag_s,
                 in_sync=is_present and role in ("primary", "replica") and not detector.is_full(number),
             )
 
-        return sorted(map(of, self._duties.state.members), key=lambda replica: replica.node)
+        return sorted(map(of, self._tasks.state.members), key=lambda replica: replica.node)

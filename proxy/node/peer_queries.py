@@ -31,10 +31,10 @@ _ROWS, _SESSIONS, _MEASURED = "rows", "sessions of role", "measured"
 class PeerQueries:
     """This class sends and answers one node's status queries. It is thread-safe."""
 
-    def __init__(self, links: Links, gateway: Gateway, duties: BackgroundTasks) -> None:
+    def __init__(self, links: Links, gateway: Gateway, tasks: BackgroundTasks) -> None:
         self._links = links
         self._gateway = gateway
-        self._duties = duties
+        self._tasks = tasks
         links.serve(_ROWS, self._answer)
         links.serve(_SESSIONS, self._answer_sessions)
         links.serve(_MEASURED, self._answer_measured)
@@ -58,7 +58,7 @@ class PeerQueries:
 
     def _ask_all(self, service: str, request: str, timeout_s: float) -> dict[str, bytes | Error]:
         """Send a request to all other nodes in parallel, and return each response or error by node name."""
-        others = [member for member in self._duties.state.members if member.number != self._links.me.number]
+        others = [member for member in self._tasks.state.members if member.number != self._links.me.number]
         if not others:
             return {}
         with ThreadPoolExecutor(len(others), "duckraft-telling") as pool:
@@ -67,7 +67,7 @@ class PeerQueries:
 
     def _ask(self, other: Member, service: str, request: str, timeout_s: float) -> bytes | Error:
         """Send a request to one node, and return its response, or the error instead of raising it."""
-        if not self._duties.detector.answers(other.number):
+        if not self._tasks.detector.answers(other.number):
             return OperationalError(f'node "{other.name}" is unreachable', sqlstate="08001")
         try:
             return b"".join(self._links.ask(other.number, service, request.encode(), timeout_s))

@@ -17,18 +17,18 @@ could not restart.
 """
 
 
-def resolved(host: str) -> tuple[socket.AddressFamily, str]:
+def resolve_host(host: str) -> tuple[socket.AddressFamily, str]:
     """Resolve a host to the family and address to listen on, preferring IPv4. Raises OSError."""
     found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
-    family, *_, place = min(found, key=lambda one: one[0] != socket.AF_INET)
+    family, *_, socket_address = min(found, key=lambda one: one[0] != socket.AF_INET)
     # An IPv6 literal is returned as given, to keep its zone.
-    return family, host if ":" in host else str(place[0])
+    return family, host if ":" in host else str(socket_address[0])
 
 
 def free_ports(count: int, host: str = "127.0.0.1", *, but: Container[int] = ()) -> list[int]:
     """Return `count` distinct free ports that are not in `but`. Raises OperationalError or OSError."""
     found: list[int] = []
-    family, address = resolved(host)
+    family, address = resolve_host(host)
     with ExitStack() as held:
         # The order is random, so that concurrent callers rarely pick the same port.
         for port in random.sample(range(LOWEST, HIGHEST), HIGHEST - LOWEST):
@@ -48,7 +48,7 @@ def free_ports(count: int, host: str = "127.0.0.1", *, but: Container[int] = ())
 
 def is_free(port: int, host: str) -> bool:
     """Return whether a server could listen on a port. Raises OSError if the host cannot be resolved."""
-    family, address = resolved(host)
+    family, address = resolve_host(host)
     with socket.socket(family) as one:
         one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:

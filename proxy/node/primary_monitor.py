@@ -24,7 +24,7 @@ _SETTLING_S = 5.0
 
 
 class PrimaryMonitor:
-    """Any thread may query this monitor. One thread calls `look` a few times a second."""
+    """Any thread may query this monitor. One thread calls `tick` a few times a second."""
 
     def __init__(
         self, replica: Replica, state: ClusterState, reports: Reports, detector: FailureDetector
@@ -37,15 +37,19 @@ class PrimaryMonitor:
 
     def primary(self) -> int | None:
         """Return the number of the current primary, or None."""
-        heard, answers = self._reports.heard(), self._detector.answers
-        number = primary_among(heard)
-        if number is None or not answers(number):
+        received, is_responsive = self._reports.heard(), self._detector.answers
+        number = primary_among(received)
+        if number is None or not is_responsive(number):
             return None
         voters = self._replica.journal.driver.status().membership.voters
-        following = [one for one in voters if one in heard and heard[one].report.has_leader and answers(one)]
+        following = [
+            one
+            for one in voters
+            if one in received and received[one].report.has_leader and is_responsive(one)
+        ]
         return number if not voters or 2 * len(following) > len(voters) else None
 
-    def look(self) -> None:
+    def tick(self) -> None:
         """Start timing the absence of a primary if there is none, or clear that timer if there is one."""
         if self.primary() is not None:
             self._since_s = None

@@ -120,42 +120,42 @@ def run_node(options: NodeOptions, announce: Announce) -> bool:
 
 def _run(options: NodeOptions, announce: Announce) -> bool:
     """Assemble the node and run it until it stops. Return whether a restart was requested."""
-    ending = ShutdownControl()
+    shutdown = ShutdownControl()
     with ExitStack() as running:
         sessions: list[NodeSessions] = []
-        told: list[StatusService] = []
-        archiving: list[ArchiveService] = []
+        status_services: list[StatusService] = []
+        archive_services: list[ArchiveService] = []
 
         def prepare(links: Links) -> None:
             sessions.append(NodeSessions(links))
-            told.append(StatusService(links))
-            archiving.append(ArchiveService(links))
+            status_services.append(StatusService(links))
+            archive_services.append(ArchiveService(links))
 
-        member = ClusterMember(options.member, running, prepare=prepare, failed=ending.fail)
+        member = ClusterMember(options.member, running, prepare=prepare, failed=shutdown.fail)
         running.callback(sessions[0].exchange.close)
         if (tls := options.member.tls) is not None:
             files = {"node": tls.certificate, "node authority": tls.authority}
             member.data.replica.gateway.certificates["nodes"] = certificates_in(files)
-        duties = _attach_cluster(member, sessions[0], ending)
-        running.callback(duties.close)
-        duties.leadership.is_serving = not member.has_come_back
-        member.data.on_role = duties.wake_tasks
-        told[0].know(member.data.replica, duties)
+        background = _attach_cluster(member, sessions[0], shutdown)
+        running.callback(background.close)
+        background.leadership.is_serving = not member.is_rejoining
+        member.data.on_role = background.wake_tasks
+        status_services[0].know(member.data.replica, background)
         processes = options.processes
         if options.group_program:
-            spreading = RestorePlacement(member.data.database, member.coordination.store)
-            groups = _groups(member, options, duties, spreading)
+            placement = RestorePlacement(member.data.database, member.coordination.store)
+            groups = _groups(member, options, background, placement)
             running.callback(groups.close)
             processes = groups.processes
             member.data.replica.gateway.groups = groups
-            settling = GroupRecovery(member.data.database, groups.condition)
-            running.callback(settling.close)
-            groups.on_loss = settling.hurry
-            duties.watchers.append(settling.hurry)
+            recovery = GroupRecovery(member.data.database, groups.condition)
+            running.callback(recovery.close)
+            groups.on_loss = recovery.hurry
+            background.watchers.append(recovery.hurry)
             running.callback(
-                ArchiveCoordinator(member.data.replica.gateway, groups, lambda: duties.state.texts).close
+                ArchiveCoordinator(member.data.replica.gateway, groups, lambda: background.state.texts).close
             )
-            running.callback(PeriodicTask("restored groups", spreading.look, _SPREAD_S).close)
+            running.callback(PeriodicTask("restored groups", placement.tick, _SPREAD_S).close)
         if processes is not None:
             share = MemoryShare(member.data.replica.gateway, processes)
             running.callback(PeriodicTask("memory share", share.adjust, _MEMORY_S).close)
@@ -163,54 +163,54 @@ def _run(options: NodeOptions, announce: Announce) -> bool:
             running.callback(lambda: member.data.database.close_tasks())
             tasks = PeriodicTask("tasks", member.data.database.resume_tasks, _TASKS_S)
             running.callback(tasks.close)
-            duties.watchers.append(tasks.wake)  # Statements may be waiting at a task's fence.
-            note = partial(duties.events.note, "balancing", options.member.name)
+            background.watchers.append(tasks.wake)  # Statements may be waiting at a task's fence.
+            note = partial(background.events.note, "balancing", options.member.name)
             running.callback(Balancer(member.data.database, note).close)
         else:
-            archiving[0].know(member.data.replica.gateway)
+            archive_services[0].know(member.data.replica.gateway)
             serve_condition(member.links, member.data.replica.gateway)
             member.data.replica.gateway.alerts.close()  # The metadata group's rules cover the other groups.
             warm_up(member.data.database, allows_files=options.clients.allow_files)
 
         def begin(server: Server) -> None:
-            ending.begin(server)
+            shutdown.begin(server)
             sessions[0].serve(server)
-            duties.leadership.is_serving = True
-            duties.wake_tasks()
+            background.leadership.is_serving = True
+            background.wake_tasks()
 
         def end() -> None:
             """Hand over leadership of the database and the coordination store before a graceful stop."""
-            if ending.reason is None:
-                duties.leadership.is_serving = False
-                duties.wake_tasks()
+            if shutdown.reason is None:
+                background.leadership.is_serving = False
+                background.wake_tasks()
                 with suppress(OperationalError):
                     if member.data.replica.is_primary:
-                        duties.leadership.hand_over(None, _HAND_OVER_S)
+                        background.leadership.hand_over(None, _HAND_OVER_S)
                 member.coordination.hand_over()
 
-        member.data.wait_until_ready(lambda: ending.reason is not None)
-        if ending.reason is None:
+        member.data.wait_until_ready(lambda: shutdown.reason is not None)
+        if shutdown.reason is None:
             warms_up = _is_restarted(member)
             serve_clients(member.data.database, options.clients, announce, begin, end, warms_up=warms_up)
-    if ending.reason is not None:
-        raise ending.reason
-    return ending.restarts
+    if shutdown.reason is not None:
+        raise shutdown.reason
+    return shutdown.restarts
 
 
 def _is_restarted(member: ClusterMember) -> bool:
     """Return whether this node is back from a clean shutdown, and soon finds another node leading Raft."""
     driver, me = member.data.journal.driver, member.links.me.number
-    was_stopped = member.has_come_back and not member.directory.has_failed
+    was_stopped = member.is_rejoining and not member.directory.has_failed
     return was_stopped and until(lambda: driver.status().leader not in (None, me), _LEADER_S)
 
 
 def _attach_cluster(
-    member: ClusterMember, sessions: NodeSessions, ending: ShutdownControl
+    member: ClusterMember, sessions: NodeSessions, shutdown: ShutdownControl
 ) -> BackgroundTasks:
     """Connect the database to its cluster, and start and return the node's background tasks."""
     coordination, replica = member.coordination, member.data.replica
     configuration = ClusterConfiguration(coordination.store)
-    duties = BackgroundTasks(
+    background = BackgroundTasks(
         member.links,
         replica,
         coordination,
@@ -224,18 +224,18 @@ def _attach_cluster(
         replica,
         coordination.members,
         configuration,
-        duties,
+        background,
         member.change_groups,
         sessions.open,
-        ending.restart,
+        shutdown.restart,
     )
-    SharedAlerts(member.links, replica.gateway.alerts, duties, cluster)
-    duties.start()
-    return duties
+    SharedAlerts(member.links, replica.gateway.alerts, background, cluster)
+    background.start()
+    return background
 
 
 def _groups(
-    member: ClusterMember, options: NodeOptions, duties: BackgroundTasks, spreading: RestorePlacement
+    member: ClusterMember, options: NodeOptions, background: BackgroundTasks, placement: RestorePlacement
 ) -> NodeGroups:
     """Return a new manager that runs this node's replication group processes and opens sessions in groups."""
     replica = member.data.replica
@@ -246,7 +246,10 @@ def _groups(
         GroupRecords(member.coordination.store),
         replica.gateway.access.is_unrestricted,
         MetadataGroupView(
-            lambda: replica.is_primary, duties.state.values, lambda: duties.state.members, spreading.is_due
+            lambda: replica.is_primary,
+            background.state.values,
+            lambda: background.state.members,
+            placement.is_due,
         ),
     )
 
@@ -266,19 +269,19 @@ class ShutdownControl:
 
     def restart(self) -> None:
         """Stop as for SIGTERM, and then run the program again. Raises OperationalError (57P03)."""
-        if self._server is None or self._server.stop_asked.done():
+        if self._server is None or self._server.stop_requested.done():
             raise OperationalError("the node is starting or stopping", sqlstate="57P03", retryable=True)
         self._is_restarting = True
-        self._server.loop.call_soon_threadsafe(self._server.ask_to_stop)
+        self._server.loop.call_soon_threadsafe(self._server.request_stop)
 
     def fail(self, reason: Error) -> None:
         """Stop the server, and leave the error for `run_node` to handle."""
         self.reason = reason
         if self._server is not None:
-            self._server.loop.call_soon_threadsafe(self._server.ask_to_stop)
+            self._server.loop.call_soon_threadsafe(self._server.request_stop)
 
     def begin(self, server: Server) -> None:
         """Remember the server to stop later, or stop it now if the node has failed. Runs in its event loop."""
         self._server = server
         if self.reason is not None:
-            server.ask_to_stop()
+            server.request_stop()

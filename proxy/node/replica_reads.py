@@ -23,7 +23,7 @@ from duckraft.engine.planner.load_balancer import Reader
 from duckraft.engine.replication.records import Kind, Record
 from duckraft.engine.replication.replica import Replica
 from duckraft.engine.settings import Balancer
-from duckraft.engine.storage.rows import packed, unpacked
+from duckraft.engine.storage.rows import deserialize_batches, serialize_batch
 
 from .background_tasks import BackgroundTasks
 from .links.links import Links
@@ -36,21 +36,21 @@ if TYPE_CHECKING:
 CHANNEL = 4
 """Messages on this channel name a mark whose snapshots can be released."""
 _PLACE_MARK, _HOLD, _READ = "place-mark", "hold-snapshots", "read-part"
-_ASK_S = 5.0
+_REQUEST_TIMEOUT_S = 5.0
 _KEEPALIVE_S = 5.0
 """A node that holds snapshots checks at this interval that the requester is still connected."""
 _SILENT_S = 1.0
-_BEHIND_S = 0.5
+_MAX_LAG_S = 0.5
 """A node that has been silent or is lagging for this long is not used, since it would delay the query."""
 
 
 class NodeReads:
     """This class sends and serves replica reads for a node with a running replica. It is thread-safe."""
 
-    def __init__(self, links: Links, replica: Replica, duties: BackgroundTasks) -> None:
+    def __init__(self, links: Links, replica: Replica, tasks: BackgroundTasks) -> None:
         self._links = links
         self._replica = replica
-        self._duties = duties
+        self._tasks = tasks
         links.serve(_PLACE_MARK, self._answer_place_mark)
         links.serve(_HOLD, self._answer_hold)
         links.serve(_READ, self._answer_read)
@@ -58,12 +58,12 @@ class NodeReads:
 
     def readers(self) -> tuple[Sequence[Reader], Balancer]:
         """Return the nodes that can serve reads, this one first, and the policy for assigning shards to them."""
-        settings, reports = self._duties.state.settings, self._duties.reports
-        heard, now_s = reports.heard(), time.monotonic()
+        settings, reports = self._tasks.state.settings, self._tasks.reports
+        received, now_s = reports.heard(), time.monotonic()
         may_help = self._primary() is not None  # Only a primary can place marks.
         found = []
-        for member in self._duties.state.members:
-            last = heard.get(member.number)
+        for member in self._tasks.state.members:
+            last = received.get(member.number)
             if last is None:
                 continue
             report, is_here = last.report, member.number == self._links.me.number
@@ -74,7 +74,7 @@ class NodeReads:
                 and member.state is MemberState.ACTIVE
                 and report.health >= MIN_HEALTH
                 and lag_s is not None
-                and lag_s < _BEHIND_S
+                and lag_s < _MAX_LAG_S
             )
             if is_here or is_fit:
                 running = max(0, report.running - is_here)  # Do not count the calling statement.
@@ -88,7 +88,7 @@ class NodeReads:
     def mark(self, request: bytes, look: Callable[[], None], timeout_s: float) -> str:
         """Append a marker record at which replicas take snapshots to the Raft log, and return its name.
 
-        This waits until this node has reached the record and run the callback `look` there.
+        This waits until this node has reached the record and run the callback `tick` there.
         """
         name = secrets.token_hex(8)
 
@@ -101,12 +101,14 @@ class NodeReads:
             else:
                 b"".join(self._links.ask(primary, _PLACE_MARK, name.encode() + b"\n" + request, timeout_s))
 
-        self._replica.marked.in_turn(name, look, put, timeout_s)
+        self._replica.marked.run_at_marker(name, look, put, timeout_s)
         return name
 
     def hold(self, node: int, mark: str, timeout_s: float) -> Callable[[], None]:
         """Make a node keep its snapshots taken at a Raft log marker, and return a function that releases them."""
-        answer = self._links.ask(node, _HOLD, json.dumps([mark, timeout_s]).encode(), timeout_s + _ASK_S)
+        answer = self._links.ask(
+            node, _HOLD, json.dumps([mark, timeout_s]).encode(), timeout_s + _REQUEST_TIMEOUT_S
+        )
         next(answer)
 
         def let_go() -> None:
@@ -118,10 +120,10 @@ class NodeReads:
     def read(self, node: int, mark: str, shard: int, query: bytes) -> Generator[pa.RecordBatch | None]:
         """Yield a query's batches from a node's snapshot of a shard, and None periodically while it has none."""
         request = json.dumps([mark, shard]).encode() + b"\n" + query
-        with closing(self._links.ask(node, _READ, request, _ASK_S)) as answer:
+        with closing(self._links.ask(node, _READ, request, _REQUEST_TIMEOUT_S)) as answer:
             for piece in answer:
                 if piece:
-                    yield from unpacked(piece)
+                    yield from deserialize_batches(piece)
                 else:
                     yield None
 
@@ -140,9 +142,9 @@ class NodeReads:
     def _answer_hold(self, _: Peer, request: bytes) -> Iterator[bytes]:
         """Keep the snapshots taken at a Raft log marker for another node, sending keepalives until released."""
         mark, timeout_s = json.loads(request)
-        with self._replica.marked.held(mark, timeout_s) as given_up:
+        with self._replica.marked.held(mark, timeout_s) as released:
             yield b""
-            while not given_up.wait(_KEEPALIVE_S):
+            while not released.wait(_KEEPALIVE_S):
                 yield b""
 
     def _answer_read(self, _: Peer, request: bytes) -> Iterator[bytes]:
@@ -151,4 +153,4 @@ class NodeReads:
         mark, shard = json.loads(head)
         with closing(self._replica.marked.read(mark, shard, query)) as rows:
             for batch in rows:
-                yield b"" if batch is None else packed(batch)
+                yield b"" if batch is None else serialize_batch(batch)

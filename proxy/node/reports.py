@@ -92,9 +92,9 @@ class ReceivedReport:
     clock_ahead_s: float = 0.0
 
 
-def primary_among(heard: Mapping[int, ReceivedReport]) -> int | None:
+def primary_among(received: Mapping[int, ReceivedReport]) -> int | None:
     """Return the node that claims to be primary in the highest term, or None. A deposed one may still claim it."""
-    terms = {number: one.report.term for number, one in heard.items() if one.report.is_primary}
+    terms = {number: one.report.term for number, one in received.items() if one.report.is_primary}
     return max(terms, key=terms.__getitem__, default=None)
 
 
@@ -104,7 +104,7 @@ class Reports:
     def __init__(self, links: Links, own: Callable[[], Report]) -> None:
         self._links = links
         self._own = own
-        self._heard: dict[int, ReceivedReport] = {}
+        self._received: dict[int, ReceivedReport] = {}
         self._history: deque[tuple[float, int]] = deque()
         """These (time, position) pairs record the primary's reported progress."""
         self._term = 0
@@ -116,23 +116,23 @@ class Reports:
     def exchange(self, others: set[int]) -> Report:
         """Build this node's status report, send it to `others`, forget all unlisted peers, and return it."""
         own = self._own()
-        self._note(self._links.me.number, own)
+        self._store(self._links.me.number, own)
         message = json.dumps({name: getattr(own, name) for name in _FIELDS} | {_CLOCK: time.time()}).encode()
         for number in others:
             self._links.send(number, CHANNEL, message)
-        for number in self._heard.keys() - others - {self._links.me.number}:
-            self._heard.pop(number, None)
+        for number in self._received.keys() - others - {self._links.me.number}:
+            self._received.pop(number, None)
         return own
 
     def heard(self) -> Mapping[int, ReceivedReport]:
         """Return the latest report of each node, including this one, by node number."""
-        return dict(self._heard)
+        return dict(self._received)
 
-    def all_replay(self, numbers: Iterable[int], version: int) -> bool:
+    def all_can_replay(self, numbers: Iterable[int], version: int) -> bool:
         """Return whether each of these nodes has reported that it can replay this version of WAL operations."""
-        heard = self.heard()
+        received = self.heard()
         return all(
-            number in heard and heard[number].report.operations_version >= version for number in numbers
+            number in received and received[number].report.operations_version >= version for number in numbers
         )
 
     def catalog_formats(self, numbers: set[int]) -> dict[int, int | None]:
@@ -142,11 +142,11 @@ class Reports:
         """
         with self._arrival:
             self._arrival.wait_for(
-                lambda: all(one in self._heard for one in numbers - self._awaited), _FIRST_REPORT_S
+                lambda: all(one in self._received for one in numbers - self._awaited), _FIRST_REPORT_S
             )
             self._awaited |= numbers
-        heard = self.heard()
-        return {one: heard[one].report.catalog_format if one in heard else None for one in numbers}
+        received = self.heard()
+        return {one: received[one].report.catalog_format if one in received else None for one in numbers}
 
     def lag_s(self, applied: int) -> float | None:
         """Return the lag in seconds of a replica that has applied the log up to `applied`, or None if unknown."""
@@ -156,10 +156,10 @@ class Reports:
         lacked_s = next((at_s for at_s, position in history if position > applied), None)
         return 0.0 if lacked_s is None else time.monotonic() - lacked_s
 
-    def falls_behind(self, number: int) -> bool:
+    def is_lagging(self, number: int) -> bool:
         """Return whether a replica lags enough for bulk loads to wait for it, but not enough to count as hung."""
-        heard = self._heard.get(number)
-        return heard is not None and _BEHIND_S < (self.lag_s(heard.report.applied) or 0.0) < _HANGS_S
+        received = self._received.get(number)
+        return received is not None and _BEHIND_S < (self.lag_s(received.report.applied) or 0.0) < _HANGS_S
 
     def _receive(self, sender: int, message: bytes) -> None:
         """Parse and store another node's status report and clock offset, or log a warning if it is invalid."""
@@ -172,13 +172,13 @@ class Reports:
         except (ValueError, TypeError, KeyError, AttributeError) as error:
             log.warning("invalid status report from %s: %s", self._links.describe(sender), error)
             return
-        self._note(sender, report, ahead_s)
+        self._store(sender, report, ahead_s)
 
-    def _note(self, number: int, report: Report, ahead_s: float = 0.0) -> None:
+    def _store(self, number: int, report: Report, ahead_s: float = 0.0) -> None:
         """Store a node's latest report. For the primary's, also record its log position for computing lag."""
         now_s = time.monotonic()
         with self._arrival:
-            self._heard[number] = ReceivedReport(report, now_s, ahead_s)
+            self._received[number] = ReceivedReport(report, now_s, ahead_s)
             self._arrival.notify_all()
         if not report.is_primary or report.term < self._term:
             return  # A deposed primary claims the role until it learns of its successor.

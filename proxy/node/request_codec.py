@@ -19,8 +19,8 @@ from duckraft.engine.node_requests import Execute, Hint, Request, Snapshot
 from duckraft.engine.types import Row
 
 from ..lines import requests
-from ..lines.rows import read_described
-from ..lines.values import described, described_parameters
+from ..lines.rows import decode_tagged
+from ..lines.values import encode_parameters, encode_tagged
 
 START = b'{"requests": '
 _PLAIN = frozenset({type(None), bool, int, str})
@@ -35,8 +35,11 @@ def encode(batch: Sequence[Request]) -> dict[str, Any]:
 def _encode(request: Request) -> list[Any]:
     """Encode one request between nodes as a JSON array of its class name and its fields."""
     if type(request) is Execute:
-        return ["Execute", request.sql, described_parameters(request.parameters), int(request.hints)]
-    return [type(request).__name__, *(described(getattr(request, name)) for name in request.__match_args__)]
+        return ["Execute", request.sql, encode_parameters(request.parameters), int(request.hints)]
+    return [
+        type(request).__name__,
+        *(encode_tagged(getattr(request, name)) for name in request.__match_args__),
+    ]
 
 
 def decode(line: bytes) -> requests.Request | None:
@@ -81,5 +84,5 @@ def _decode(name: str, *values: Any) -> Request:
         return Execute(values[0], requests.read_parameters(values[1]), Hint(values[2]))
     if name == "Snapshot":
         return Snapshot(values[0], Hint(values[1]))
-    request: Request = _KINDS[name](*map(read_described, values))
+    request: Request = _KINDS[name](*map(decode_tagged, values))
     return request

@@ -32,7 +32,7 @@ from duckraft.engine.executor.remote.failover_wait import no_primary_error
 from duckraft.engine.executor.remote.session import primary_changed
 from duckraft.engine.gateway.participants.markers import is_coordinator
 from duckraft.engine.gateway.results.lossless import lossless
-from duckraft.engine.gateway.results.query_start import Always, WantsArrow, exactly
+from duckraft.engine.gateway.results.query_start import AlwaysArrow, WantsArrow, exact_arrow
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.gateway.services.groups import Offer
 from duckraft.engine.gateway.services.sessions import Client
@@ -40,19 +40,20 @@ from duckraft.engine.node_requests import Execute, Request
 from duckraft.engine.parser.lexer import first_word
 from duckraft.engine.parser.statement import Statement
 from duckraft.engine.session import Session
-from duckraft.engine.storage.rows import INPUT_ROWS, Piece, stream_pieces, unpacked
+from duckraft.engine.storage.rows import INPUT_ROWS, Piece, deserialize_batches, stream_pieces
 from duckraft.engine.tasks import BLOCKING, Task, complete
 from duckraft.engine.types import Column, Parameters, Row
 
 from ..client.session import RemoteSession
 from ..client.target import Target
 from ..client.wire import Wire
-from ..connection import ConnectionLost
 from ..lines import requests
-from ..lines.connection import Job, LinesConnection, Message, result_format_of
+from ..lines.connection import LinesConnection, Message
 from ..lines.framing import Frame, frame_header
+from ..lines.jobs import Job, result_format_of
 from ..lines.states import State
 from ..server import Server
+from ..wire_protocol import ConnectionLost
 from . import legacy_protocol, request_codec
 from .clock_propagation import ClockPropagator, ClockWire
 from .exchange import Exchange
@@ -64,7 +65,7 @@ if TYPE_CHECKING:
 
 _SERVICES = ("session-with-requests", *legacy_protocol.SERVICES)
 """These are the service names, newest first. There is no greeting: the accepted name shows what a node supports."""
-_NOTHING = Execute("SELECT 1")
+_NO_OP = Execute("SELECT 1")
 _SHORT_BYTES = 1 << 16
 _STARTED_S = 10.0
 """An incoming session waits this long for this node's server, which may still be starting."""
@@ -97,9 +98,9 @@ class NodeSessions:
 
         Raises OperationalError (57P03, retryable) if that node cannot be reached.
         """
-        return self.open_as_its_own(node, replace(client, node=self._links.me.name), timeout_s)
+        return self.open_as_local_client(node, replace(client, node=self._links.me.name), timeout_s)
 
-    def open_as_its_own(self, node: int, client: Client, timeout_s: float) -> NodeSession:
+    def open_as_local_client(self, node: int, client: Client, timeout_s: float) -> NodeSession:
         """Open a session on another node that counts as that node's own client, and need not know the primary.
 
         Raises OperationalError (57P03, retryable) if that node cannot be reached.
@@ -120,7 +121,7 @@ class NodeSessions:
         wire = ClockWire(Target(f"node-{node}", sslmode="disable"), connected)
         wire.established()
         wire.max_line_bytes = _LINE_BYTES_MAX
-        wire.takes_arrow, wire.takes_frames = (
+        wire.takes_arrow, wire.supports_frames = (
             service != legacy_protocol.WITHOUT_ROWS,
             service in _SERVICES[:2],
         )
@@ -172,7 +173,7 @@ class NodeSessions:
 class NodeSession(RemoteSession):
     """A `NodeSession` is the client end of a session. It closes as soon as the other node is known to be gone.
 
-    `takes_rows` means that the other end supports `hand_in`. If the other node belongs to another cluster, `whose`
+    `takes_rows` means that the other end supports `upload_rows`. If the other node belongs to another cluster, `whose`
     names that cluster in unavailability errors. `place` is the address from which the node's offers are fetched.
     """
 
@@ -243,17 +244,17 @@ class NodeSession(RemoteSession):
         columns, rows = [Column(*one) for one in end["columns"]], [*map(tuple, end["values"])]
         return Result(columns, end["tag"], rows=rows, rowcount=end["rows"], kept_rows=len(rows))
 
-    def hand_in(self, rows: pa.RecordBatch | None) -> None:
+    def upload_rows(self, rows: pa.RecordBatch | None) -> None:
         """Upload rows, which the next statement reads as the table INPUT_ROWS. None discards the uploaded rows."""
         if rows is None:
             self.set_aside()  # Else both ends might wait for the other one to read.
             self._unconfirmed_bytes = None
         elif self._unconfirmed_bytes is not None:
             if self._unconfirmed_bytes and self._unconfirmed_bytes + rows.nbytes > _LOAD_WINDOW_BYTES:
-                self._exchanging({"load": "confirm"})
+                self._run_exchange({"load": "confirm"})
                 self._unconfirmed_bytes = 0
             self._unconfirmed_bytes += rows.nbytes
-        frames = self._wire.takes_frames
+        frames = self._wire.supports_frames
         # LZ4 costs more than it saves in a frame, unless a single huge value would not fit otherwise.
         compresses = rows is not None and (not frames or rows.nbytes > _LINE_BYTES_MAX // 2)
         stream = [] if rows is None else stream_pieces([rows], compresses=compresses)
@@ -268,7 +269,7 @@ class NodeSession(RemoteSession):
         Raises errors.Error.
         """
         name = secrets.token_hex(16)
-        sizes = self._exchanging({"offer": name, "is_dealt": is_partitioned}, request)
+        sizes = self._run_exchange({"offer": name, "is_dealt": is_partitioned}, request)
         return Offer(self.place, name, *(sizes[0] if sizes else ()))
 
     def take(self, request: Execute, offers: Sequence[Offer], part: int) -> None:
@@ -277,17 +278,17 @@ class NodeSession(RemoteSession):
         Raises errors.Error.
         """
         named = [{"place": offer.place, "name": offer.name} for offer in offers]
-        self._exchanging({"take": named, "part": part}, request)
+        self._run_exchange({"take": named, "part": part}, request)
 
     def begin_load(self, request: Execute) -> None:
         """Start a remote statement that reads the rows uploaded so far and all that follow. Raises errors.Error."""
-        self._exchanging({"load": "begin"}, request)
+        self._run_exchange({"load": "begin"}, request)
         self._unconfirmed_bytes = 0
 
     def end_load(self) -> int:
         """End the upload, and return how many rows the statement wrote. Raises the statement's errors.Error."""
         self._unconfirmed_bytes = None
-        return int(self._exchanging({"load": "end"})[0][0])
+        return int(self._run_exchange({"load": "end"})[0][0])
 
     def release(self) -> str:
         """Detach the remote session from this connection, and return the secret with which another takes it over.
@@ -295,7 +296,7 @@ class NodeSession(RemoteSession):
         Raises errors.Error.
         """
         secret = secrets.token_hex(16)
-        self._exchanging({"release": secret})
+        self._run_exchange({"release": secret})
         return secret
 
     def adopt(self, secret: str) -> None:
@@ -303,9 +304,9 @@ class NodeSession(RemoteSession):
 
         Both must be on the same node. Raises errors.Error.
         """
-        self._exchanging({"adopt": secret})
+        self._run_exchange({"adopt": secret})
 
-    def _exchanging(self, exchange: dict[str, Any], request: Execute = _NOTHING) -> list[Row]:
+    def _run_exchange(self, exchange: dict[str, Any], request: Execute = _NO_OP) -> list[Row]:
         """Run a request on the other node with a shuffle, load or handover instruction, and return its rows."""
         self._exchange = exchange
         try:
@@ -320,7 +321,7 @@ class NodeSession(RemoteSession):
             return {"exchange": self._exchange}
         if arrow is lossless:
             return {"casts": True, "arrow": True}
-        if isinstance(arrow, Always) and arrow.is_exact:
+        if isinstance(arrow, AlwaysArrow) and arrow.is_exact:
             return {"arrow": True}  # Nodes of earlier versions understand this form too.
         # A node knows the format in advance, so rows are never held.
         return {} if arrow is None else super()._format_options(arrow)
@@ -358,15 +359,15 @@ class NodeConnection(LinesConnection):
         self._state = State.READY
         self.defers_admission = False
         self._reader = requests.Reader(_LINE_BYTES_MAX, self._read)
-        self._carrier = ClockPropagator()
+        self._propagator = ClockPropagator()
 
     def _read(self, line: bytes) -> requests.Request | None:
         """Parse a line from another node, in the current or legacy format. A clock update returns None."""
         if line.startswith(request_codec.START):
             return request_codec.decode(line)
-        return None if self._carrier.takes(line) else legacy_protocol.read_line(line)
+        return None if self._propagator.takes(line) else legacy_protocol.read_line(line)
 
-    def answer_at_once(self, data: bytes) -> Task[None] | None:
+    def try_fast_path(self, data: bytes) -> Task[None] | None:
         """Return a task that runs one short line of requests on the event loop, or None if a worker must.
 
         A worker is needed, for example, during an upload or shuffle, and for SUBSCRIBE.
@@ -380,7 +381,7 @@ class NodeConnection(LinesConnection):
         if (
             not line.startswith(request_codec.START)
             or b"\n" in first
-            or (first and not self._carrier.takes(first))
+            or (first and not self._propagator.takes(first))
         ):
             return None
         request = request_codec.decode(line)
@@ -400,7 +401,7 @@ class NodeConnection(LinesConnection):
                     self.send(reply)
                     return
                 result = Result(result.columns, result.tag, rows=rows, rowcount=result.rowcount)
-            self._answer(job, result, more=False)
+            self._send_result(job, result, more=False)
         except ConnectionLost:
             raise
         except Exception as error:
@@ -410,7 +411,7 @@ class NodeConnection(LinesConnection):
 
     def send(self, data: bytes, *more: Piece) -> None:
         """Send whole lines or frames, preceded by this node's commit clock if that has advanced."""
-        super().send(self._carrier.before(data), *more)
+        super().send(self._propagator.before(data), *more)
 
     def greet(self) -> None:
         """Skip the greeting and login, since the nodes have already authenticated each other."""
@@ -441,7 +442,7 @@ class NodeConnection(LinesConnection):
             self._running_load().check()
             return Result((), "LOAD")
         if self._load is not None:
-            self._forget_rows()
+            self._discard_upload()
         is_from_coordinator = is_coordinator(self.served.gateway, self._client)
         batch = request.batch or [
             legacy_protocol.request_of(sql, request.parameters, is_from_coordinator=is_from_coordinator)
@@ -449,7 +450,7 @@ class NodeConnection(LinesConnection):
         if request.exchange == {"load": "begin"}:
             return self._begin_load(batch)
         if request.exchange is not None:
-            return self._exchanging(batch, request.exchange)
+            return self._run_exchange(batch, request.exchange)
         if self._sent is None or INPUT_ROWS not in sql:
             return self._submit(batch, result_format_of(request))
         # If this raises, the rows are kept for the retry.
@@ -457,7 +458,7 @@ class NodeConnection(LinesConnection):
         try:
             return self._submit(batch, result_format_of(request), self._sent.reader())
         finally:
-            self._forget_rows()
+            self._discard_upload()
 
     def _submit(
         self, batch: Sequence[Request], arrow: WantsArrow | None, rows: pa.RecordBatchReader | None = None
@@ -486,27 +487,27 @@ class NodeConnection(LinesConnection):
         try:
             return Result([Column("rows", "BIGINT")], "LOAD", rows=[(load.finish(),)])
         finally:
-            self._forget_rows()
+            self._discard_upload()
 
     def _store_upload(self, data: bytes | Frame) -> None:
         """Feed uploaded rows to the running load, or else buffer them. Empty data discards the upload."""
         if self._load is None or not data:
             super()._store_upload(data)
             return
-        for batch in unpacked(data):
+        for batch in deserialize_batches(data):
             self._load.put(batch)
 
-    def _forget_rows(self) -> None:
+    def _discard_upload(self) -> None:
         """Abort any running load, and discard the uploaded rows."""
         load, self._load = self._load, None
         if load is not None:
             load.abort()
-        super()._forget_rows()
+        super()._discard_upload()
 
     def _after_statements(self) -> None:
         """Do nothing, so that uploaded rows survive the statements that precede the one that reads them."""
 
-    def _exchanging(self, batch: Sequence[Request], fields: Mapping[str, Any]) -> Result:
+    def _run_exchange(self, batch: Sequence[Request], fields: Mapping[str, Any]) -> Result:
         """Publish a query's rows for a shuffle, run a statement on shuffled rows, or hand the session over.
 
         Raises errors.Error.
@@ -522,7 +523,7 @@ class NodeConnection(LinesConnection):
         from duckraft.engine.cluster.distributed.queries.shuffle_source import offer
 
         self._withdraw()
-        result = self._submit(batch, exactly)
+        result = self._submit(batch, exact_arrow)
         offered = offer(result, self.server.database.gateway.scratch.path, is_partitioned=fields["is_dealt"])
         self._offer = fields["offer"]
         self._offers.offer(self._offer, offered)

@@ -34,13 +34,13 @@ from duckraft.engine.tasks import BLOCKING, Task
 from duckraft.engine.transactions.transaction import State
 from duckraft.engine.types import Column
 
-from ..connection import ConnectionLost
-from ..server import RUN_WHILE_PAUSED, Listening
+from ..server import RUN_WHILE_PAUSED, ListenerState
+from ..wire_protocol import ConnectionLost
 from . import cached_series, messages, writer
 from .link import Link
 from .portal import Portal
 from .prepared_statements import Prepared, decode_parameters, record_execution
-from .repeated_inserts import ANSWERS, TAG, insert_ahead
+from .repeated_inserts import ANSWERS, TAG, batch_pipelined_inserts
 from .row_stream import RowStream
 from .shapes import shape_of, shape_of_text
 from .state import ClientState
@@ -48,7 +48,7 @@ from .statements.copy_statements import CopyIn, CopyOut
 from .statements.cursors import Fetch
 from .statements.recognizer import find
 from .statements.session_commands import begins_or_ends, find_transaction
-from .statements.tags import tag, tag_of_no_rows
+from .statements.tags import exhausted_portal_tag, tag
 
 _BARE_WORDS = re.compile(r"[A-Za-z ,;]+")
 
@@ -59,7 +59,7 @@ class Backend:
     """A `Backend` handles the messages of one client, in one thread at a time."""
 
     def __init__(
-        self, link: Link, state: ClientState, counts: Listening, *, is_console: bool = False
+        self, link: Link, state: ClientState, counts: ListenerState, *, is_console: bool = False
     ) -> None:
         self._link = link
         self._preparer = Preparer(state, Prepared, partial(find, state), is_console=is_console)
@@ -79,11 +79,11 @@ class Backend:
         except ConnectionLost:
             raise
         except Error as error:
-            self._failed(message, error)
+            self._handle_error(message, error)
         except Exception as error:
             if not isinstance(error, RecursionError):
                 log.exception("unexpected error while handling %s", type(message).__name__)
-            self._failed(message, as_error(error))
+            self._handle_error(message, as_error(error))
 
     def try_cached(self, data: bytes) -> bytes | Task[None] | None:
         """Try to answer raw Bind/Execute/Sync messages, or a BEGIN or COMMIT, from a cached plan on the event loop.
@@ -109,7 +109,7 @@ class Backend:
             self._counts.statements += 1
             self._link.send(series.head)
             self._close_portal("")
-            self._failed(messages.Sync(), error if isinstance(error, Error) else as_error(error))
+            self._handle_error(messages.Sync(), error if isinstance(error, Error) else as_error(error))
             return
         if answer is None:
             self._link.put_first(cached_series.messages_of(data))
@@ -146,9 +146,9 @@ class Backend:
             prepared = self._preparer.prepare(sql, ())
             self._manage_implicit_transaction(prepared, alone=len(statements) == 1)
             self._run_simple(prepared)
-            self._settle()
+            self._finish_statement()
         self._commit_implicit()
-        self._ready()
+        self._send_ready()
 
     def _run_simple(self, prepared: Prepared) -> None:
         """Run one statement of a simple Query, and send its row description, rows and command tag."""
@@ -162,7 +162,7 @@ class Backend:
             shape = shape_of(self._state, prepared, result.columns, formats)
             self._link.send(shape.description)
             count = self._send_rows(RowStream(result, shape.encoder))
-        self._complete(tag(result, count))
+        self._send_complete(tag(result, count))
 
     def _send_rows(self, rows: RowStream, limit: int = 0) -> int:
         """Stream up to `limit` rows (0 means all), and return how many were sent."""
@@ -236,8 +236,8 @@ class Backend:
                 portal.result = self._start(prepared, portal.values)
                 columns = portal.result.columns
             if columns:
-                keeps = portal.result is None
-                portal.shape = shape_of(self._state, prepared, columns, portal.formats, keeps=keeps)
+                cacheable = portal.result is None
+                portal.shape = shape_of(self._state, prepared, columns, portal.formats, keeps=cacheable)
         self._link.send(portal.shape.description if portal.shape is not None else writer.no_data())
 
     def _describe_statement(self, prepared: Prepared) -> None:
@@ -265,7 +265,7 @@ class Backend:
             self._manage_implicit_transaction(prepared, alone=self._is_alone())
             portal.over = True
             self._copy(prepared, prepared.own)
-            self._settle()
+            self._finish_statement()
             return
         if portal.result is None:
             self._manage_implicit_transaction(prepared, alone=self._is_alone())
@@ -291,20 +291,22 @@ class Backend:
             return
         portal.over, portal.result, portal.rows = True, None, None
         if result.columns:
-            portal.rest = tag_of_no_rows(result)
+            portal.rest = exhausted_portal_tag(result)
         record_execution(self._state, self._preparer, prepared, portal.formats)
-        self._complete(tag(result, count))
-        self._settle()
+        self._send_complete(tag(result, count))
+        self._finish_statement()
 
     def _try_batch_insert(self, portal: Portal) -> bool:
         """Try to batch an INSERT with its pipelined repetitions and answer them all. Return whether it did."""
         link, values = self._link, portal.values or ()
-        count = insert_ahead(self._state, portal.prepared, values, link.peek, self._preparer.in_duckdb)
+        count = batch_pipelined_inserts(
+            self._state, portal.prepared, values, link.peek, self._preparer.in_duckdb
+        )
         if count:
             portal.over = True
             kinds = [type(link.receive()) for _ in range(count)]
             self._counts.statements += 1 + kinds.count(messages.Execute)
-            self._complete(TAG)
+            self._send_complete(TAG)
             link.send(b"".join(ANSWERS[kind] for kind in kinds))
         return count > 0
 
@@ -328,7 +330,7 @@ class Backend:
         self._commit_implicit()
         if self._portals and self.status == b"I":
             self._close_portals()
-        self._ready()
+        self._send_ready()
 
     def _function_call(self, _: messages.FunctionCall) -> None:
         """Reject the legacy FunctionCall message with NotSupportedError."""
@@ -359,7 +361,7 @@ class Backend:
         """Execute a prepared statement with its parameter values, and return the result with its rows unread."""
         self._begin_statement(prepared)
         if prepared.kind is StatementKind.TRANSACTION:
-            return self._transact(prepared.sql)
+            return self._run_transaction_control(prepared.sql)
         if prepared.kind not in DDL_KINDS:
             return self._preparer.run(prepared, values)
         with self._state.defining(prepared.sql):
@@ -371,7 +373,7 @@ class Backend:
         if prepared.kind not in RUN_WHILE_PAUSED and not self._state.in_transaction:
             self._link.wait_while_paused()
 
-    def _transact(self, sql: str) -> Result:
+    def _run_transaction_control(self, sql: str) -> Result:
         """Run BEGIN, COMMIT, SAVEPOINT or the like, whose effect depends on the current transaction state."""
         before = self._state.transaction
         own = find_transaction(self._state, sql, is_implicit=self._implicit)
@@ -393,7 +395,7 @@ class Backend:
             for data in copy:
                 self._link.send(data)
             self._link.send(writer.copy_done())
-            self._complete(f"COPY {copy.count}")
+            self._send_complete(f"COPY {copy.count}")
             return
         self._state.uses_tables = True
         try:
@@ -406,15 +408,15 @@ class Backend:
         self._link.send(writer.copy_in_response(copy.format, len(copy.columns)))
         self._link.copy_in()
         try:
-            count = self._take_rows(copy)
+            count = self._receive_copy_data(copy)
         except BaseException:
             copy.abort()
             raise
         finally:
             self._link.copied()
-        self._complete(f"COPY {count}")
+        self._send_complete(f"COPY {count}")
 
-    def _take_rows(self, copy: CopyIn) -> int:
+    def _receive_copy_data(self, copy: CopyIn) -> int:
         """Feed the client's CopyData into a COPY until CopyDone, and return the number of rows loaded."""
         while True:
             match self._link.receive():
@@ -471,7 +473,7 @@ class Backend:
             if self._state.in_transaction:
                 self._state.session.execute("COMMIT")
 
-    def _failed(self, message: messages.Message, error: Error) -> None:
+    def _handle_error(self, message: messages.Message, error: Error) -> None:
         """Send a message's error, and roll back an implicit transaction or mark an explicit one as failed."""
         self._counts.errors += 1
         self.is_cacheable = False
@@ -480,10 +482,10 @@ class Backend:
             self._roll_back()
         self._link.send(writer.error_response(error))
         self._link.failed()
-        meant = message.of if isinstance(message, messages.Malformed) else type(message)
+        message_type = message.of if isinstance(message, messages.Malformed) else type(message)
         self._state.fail(error)
-        if meant in (messages.Query, messages.FunctionCall, messages.Sync):
-            self._ready()
+        if message_type in (messages.Query, messages.FunctionCall, messages.Sync):
+            self._send_ready()
 
     def _roll_back(self) -> None:
         """Roll back the open transaction, if any. An error is logged instead of raised."""
@@ -493,23 +495,23 @@ class Backend:
         except Error:
             log.exception("unexpected error while rolling back")
 
-    def _complete(self, command_tag: str) -> None:
+    def _send_complete(self, command_tag: str) -> None:
         """Send pending notices, and then CommandComplete with the given tag."""
         for notice in self._state.take_notices():
             self.is_cacheable = False
             self._link.send(writer.notice(notice))
         self._link.send(writer.command_complete(command_tag))
 
-    def _settle(self) -> None:
+    def _finish_statement(self) -> None:
         """Clean up after a statement or transaction, and report changed settings to the client."""
         for name, value in self._state.settle():
             self.is_cacheable = False
             self._link.send(writer.parameter_status(name, value))
 
-    def _ready(self) -> None:
+    def _send_ready(self) -> None:
         """End a query cycle: report changed settings, send ReadyForQuery and flush."""
         self._preparer.has_caught_up = False
-        self._settle()
+        self._finish_statement()
         self._link.send(writer.ready_for_query(self.status))
         self._link.flush()
 

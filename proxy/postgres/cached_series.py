@@ -19,10 +19,10 @@ from duckraft.engine.tasks import Task
 from . import messages, writer
 from .portal import Portal
 from .prepared_statements import Prepared, decode_parameters
-from .reader import lone_execution
+from .reader import match_single_execution
 from .shapes import Shape
 from .state import ClientState
-from .statements.tags import tag, tag_of_no_rows
+from .statements.tags import exhausted_portal_tag, tag
 
 if TYPE_CHECKING:
     from duckraft.engine.dispatch.cached_plans import CachedPlan
@@ -65,7 +65,7 @@ class CachedSeries:
         try:
             result = yield from self.state.session.run_cached(self.plan, self.values)
         except Error as error:
-            raise (error if self.prepared is None else self.prepared.located(error)) from None
+            raise (error if self.prepared is None else self.prepared.client_error(error)) from None
         return None if result is None else self._answer(result)
 
     def _answer(self, result: Result) -> bytes | None:
@@ -94,7 +94,7 @@ class CachedSeries:
                 answer += writer.parameter_status(*setting)
         elif in_transaction:
             state.uses_tables = True
-            rest = tag_of_no_rows(result) if shape else ""
+            rest = exhausted_portal_tag(result) if shape else ""
             self.portals[""] = Portal(prepared, self.values, self.formats, shape=shape, over=True, rest=rest)
         return answer + (_IN_TRANSACTION if in_transaction else _IDLE)
 
@@ -105,7 +105,7 @@ def find(data: bytes, state: ClientState, portals: dict[str, Portal]) -> CachedS
     The bytes must be exactly Bind, an optional Describe, Execute and Sync, or a BEGIN or COMMIT Query. Call this only
     between two query cycles.
     """
-    if (series := lone_execution(data)) is None:
+    if (series := match_single_execution(data)) is None:
         sql = _QUERIES.get(data[:16])
         plan = state.session.cached_plans.get(sql) if sql and state.has_session else None
         return CachedSeries(state, portals, plan) if plan and _ends_cheaply(state, portals) else None
@@ -135,7 +135,7 @@ def find(data: bytes, state: ClientState, portals: dict[str, Portal]) -> CachedS
 
 def messages_of(data: bytes) -> Sequence[messages.Message]:
     """Decode bytes that matched a cached plan into their messages: one Query, or Bind through Sync."""
-    if (series := lone_execution(data)) is None:
+    if (series := match_single_execution(data)) is None:
         return [messages.Query(_QUERIES[data])]
     bind, is_described = series
     return [bind, *[messages.Describe("P", "")] * is_described, messages.Execute("", 0), messages.Sync()]
@@ -145,6 +145,6 @@ def _ends_cheaply(state: ClientState, portals: dict[str, Portal]) -> bool:
     """Return whether the end of a transaction would neither close a result nor restore a setting."""
     return (
         state.cursors.is_empty
-        and state.settings.is_settled
+        and state.settings.is_unchanged_in_transaction
         and not any(one.result for one in portals.values())
     )

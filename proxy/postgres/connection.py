@@ -18,13 +18,14 @@ from duckraft.engine.admin import console
 from duckraft.engine.errors import Error, NotSupportedError, OperationalError, ProgrammingError
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.postgres.pg_catalog.activity import process
+from duckraft.engine.postgres.pg_catalog.activity import backend_pid
 from duckraft.engine.tasks import Task
 
-from ..connection import Connection, ConnectionLost
+from ..connection import Connection
 from ..databases import NAMES_OF_MAIN
 from ..logins import is_rate_limited
 from ..tls import ALPN
+from ..wire_protocol import ConnectionLost
 from . import messages, writer
 from .backend import Backend
 from .reader import merge_copy_data, sasl_initial_response
@@ -73,11 +74,11 @@ class PostgresConnection(Connection[messages.Message]):
 
     def __init__(self, server: Server) -> None:
         super().__init__(server)
-        self._conversation = ProtocolStateMachine(server.limits.message_bytes)
+        self._state_machine = ProtocolStateMachine(server.limits.message_bytes)
         self._registry: Registry = server.shared.setdefault(self.protocol, Registry())
-        self._number = 0
+        self._process_id = 0
         self._key = b""
-        self._steps: Generator[None, messages.Message, None] | None = None
+        self._startup_steps: Generator[None, messages.Message, None] | None = None
         """This generator runs the remaining authentication steps, one per client message."""
         self._user = ""
         self._identity = ""
@@ -93,10 +94,10 @@ class PostgresConnection(Connection[messages.Message]):
         if self._backend is None and data[:1] == _HANDSHAKE and self._may_begin_encrypted():
             self._upgrade = asyncio.ensure_future(self._encrypt_directly(data))
             return ()
-        begins = self._conversation.is_between_messages and self.is_idle
-        found = self._conversation.receive(data)
+        begins = self._state_machine.is_between_messages and self.is_idle
+        found = self._state_machine.receive(data)
         self._series = None
-        if begins and self._conversation.is_between_messages and self._backend is not None:
+        if begins and self._state_machine.is_between_messages and self._backend is not None:
             self._begin_series(data, found)
         return merge_copy_data(found) if found and isinstance(found[0], messages.CopyData) else found
 
@@ -106,8 +107,8 @@ class PostgresConnection(Connection[messages.Message]):
         if (
             not self.can_encrypt
             or transport is None
-            or self._conversation.state is not State.START
-            or not self._conversation.is_between_messages
+            or self._state_machine.state is not State.START
+            or not self._state_machine.is_between_messages
         ):
             return False
         transport.pause_reading()
@@ -124,13 +125,13 @@ class PostgresConnection(Connection[messages.Message]):
             return False
         return True
 
-    def answer_at_once(self, data: bytes) -> bytes | Task[None] | None:
+    def try_fast_path(self, data: bytes) -> bytes | Task[None] | None:
         """Try to answer raw client bytes on the event loop, from a cached plan or a cached constant response.
 
         Return the response, a task that sends it, or None if a worker thread must handle the bytes.
         """
-        backend, conversation = self._backend, self._conversation
-        if backend is None or conversation.state is not State.READY or not conversation.is_between_messages:
+        backend, state_machine = self._backend, self._state_machine
+        if backend is None or state_machine.state is not State.READY or not state_machine.is_between_messages:
             return None
         if not self.server.may_run.is_set():
             return None
@@ -165,7 +166,7 @@ class PostgresConnection(Connection[messages.Message]):
             series.sent.append(b"".join((data, *more)))
         super().send(data, *more)
 
-    def urgent(self, message: messages.Message) -> bool:
+    def handle_urgent(self, message: messages.Message) -> bool:
         """Handle encryption and cancel requests on the event loop. Return whether the message was one."""
         match message:
             case messages.SslRequest() if self.can_encrypt:
@@ -197,11 +198,11 @@ class PostgresConnection(Connection[messages.Message]):
             if self._known and not backend.is_cacheable:
                 self._known.clear()
         elif isinstance(message, messages.StartupMessage):
-            self._steps = self._start(message)
-            next(self._steps, None)
-        elif self._steps is not None:
+            self._startup_steps = self._start(message)
+            next(self._startup_steps, None)
+        elif self._startup_steps is not None:
             with suppress(StopIteration):
-                self._steps.send(message)
+                self._startup_steps.send(message)
 
     def refuse(self, error: Error) -> None:
         """Send an error with severity FATAL."""
@@ -213,7 +214,7 @@ class PostgresConnection(Connection[messages.Message]):
 
     def ended(self) -> None:
         """Unregister the closed connection and close its backend."""
-        self._registry.connections.pop(self._number, None)
+        self._registry.connections.pop(self._process_id, None)
         if self._backend is not None:
             with suppress(Error):
                 self._backend.close()
@@ -234,22 +235,22 @@ class PostgresConnection(Connection[messages.Message]):
 
     def failed(self) -> None:
         """Record that the current message has failed, so that an extended query's messages are skipped until Sync."""
-        self._conversation.failed()
+        self._state_machine.failed()
 
     def copy_in(self) -> None:
         """Switch the protocol state to COPY FROM STDIN, in which the client sends CopyData."""
-        self._conversation.copy_in()
+        self._state_machine.copy_in()
 
     def copied(self) -> None:
         """Return the protocol to its normal state after a COPY FROM STDIN."""
-        self._conversation.copied()
+        self._state_machine.copied()
 
     def _should_handle(self, message: messages.Message) -> bool:
         """Return whether to handle a message or skip it. Raises ConnectionLost if it ends the connection."""
         try:
-            taken = self._conversation.take(message)
+            taken = self._state_machine.take(message)
         except Error as error:
-            self._leave(error)
+            self._end_from_worker(error)
         if isinstance(message, messages.Terminate):
             raise ConnectionLost
         return taken
@@ -267,7 +268,7 @@ class PostgresConnection(Connection[messages.Message]):
         database = parameters.pop("database", "") or self._user
         self._application = parameters.get("application_name", "")
         try:
-            negotiated = self._conversation.negotiate(message)
+            negotiated = self._state_machine.negotiate(message)
             if negotiated:
                 self.send(negotiated)
             self._check_encryption()
@@ -276,19 +277,19 @@ class PostgresConnection(Connection[messages.Message]):
             settings = {name: value for name, value in parameters.items() if not name.startswith("_pq_.")}
             start = {**self.server.settings_of(self._user), **settings, **_options(options)}
             state = ClientState(self.served, lambda: self.session, start, self._role_settings())
-            self._number = process(state.session.name)
+            self._process_id = backend_pid(state.session.name)
             reported = self.served.gateway.transactions.memory.run_small(state.settings.reported)
         except Error as error:
-            self._leave(error)
+            self._end_from_worker(error)
         self._backend = Backend(self, state, self.listening, is_console=database == console.DATABASE)
         self.logged_in()
-        self._conversation.started()
-        self._key = os.urandom(self._conversation.cancel_key_bytes)
-        self._registry.connections[self._number] = self
+        self._state_machine.started()
+        self._key = os.urandom(self._state_machine.cancel_key_bytes)
+        self._registry.connections[self._process_id] = self
         self.send(writer.authentication_ok())
         for name, value in reported:
             self.send(writer.parameter_status(name, value))
-        self.send(writer.backend_key_data(self._number, self._key))
+        self.send(writer.backend_key_data(self._process_id, self._key))
         self.send(writer.ready_for_query(b"I"))
         self.flush()
 
@@ -304,29 +305,29 @@ class PostgresConnection(Connection[messages.Message]):
     def _log_in(self, database: str) -> Generator[None, messages.Message, None]:
         """Authenticate the client and admit it to `database`. Raises errors.Error."""
         access = self.server.database.gateway.access
-        must_prove = access.has_users
+        needs_password = access.has_users
         if not self._user:
             raise ProgrammingError("no user name specified in startup packet", sqlstate="28000")
         try:
-            if must_prove:
-                self.server.log_ins.check_rate(self._user, self.address)
+            if needs_password:
+                self.server.logins.check_rate(self._user, self.address)
                 self._identity = access.identity_of(self._user)
-                yield from self._prove()
+                yield from self._run_scram()
             refused = self.server.admit(self, is_superuser=access.rules.is_superuser(self._user))
             if refused is not None:
                 raise refused
             # If no database is named, libpq sends the user name.
             self.server.databases.enter(self, database, (*NAMES_OF_MAIN, self._user))
-            if must_prove:
+            if needs_password:
                 access.admit(self._user, lambda: self.session)
         except Error as error:
             self.listening.refused += 1
-            self.server.log_ins.failed(self._user, self.address, error)
+            self.server.logins.failed(self._user, self.address, error)
             if not is_rate_limited(error):
                 access.record(self.client(), "refused", outcome=error.sqlstate)
             raise
-        if must_prove:
-            self.server.log_ins.succeeded(self._user, self.address)
+        if needs_password:
+            self.server.logins.succeeded(self._user, self.address)
             access.record(self.client(), "log-in")
         else:
             self._user = ""
@@ -338,15 +339,15 @@ class PostgresConnection(Connection[messages.Message]):
             return {}
         return {"session_authorization": role.name, "is_superuser": "on" if role.superuser else "off"}
 
-    def _prove(self) -> Generator[None, messages.Message, None]:
+    def _run_scram(self) -> Generator[None, messages.Message, None]:
         """Run the SCRAM exchange that proves the client's password. Raises errors.Error."""
-        exchange = self.server.log_ins.authentication.exchange(self._user, is_encrypted=self.is_encrypted)
+        exchange = self.server.logins.authentication.exchange(self._user, is_encrypted=self.is_encrypted)
         self.send(writer.authentication_sasl(exchange.mechanisms))
         answer = exchange.first(*sasl_initial_response(_password((yield))))
         self.send(writer.authentication_sasl_continue(answer))
         proof = _password((yield))
         # Other attempts may have failed meanwhile, and parallel connections must not speed up guessing.
-        self.server.log_ins.check_rate(self._user, self.address)
+        self.server.logins.check_rate(self._user, self.address)
         self.send(writer.authentication_sasl_final(exchange.final(proof)))
 
 

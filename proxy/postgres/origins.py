@@ -27,22 +27,22 @@ from duckraft.engine.types import Column
 if TYPE_CHECKING:
     from .origin_resolver import Columns, Origin
 
-_MOST_SHAPES = 2048
+_MAX_CACHED_SHAPES = 2048
 
 
-def _origins(_gateway: Gateway) -> BoundedCache[tuple[int, str], tuple[Origin, ...]]:
+def _new_cache(_gateway: Gateway) -> BoundedCache[tuple[int, str], tuple[Origin, ...]]:
     """Create a database's cache of result column origins, keyed by catalog version and statement shape."""
-    return BoundedCache(_MOST_SHAPES)
+    return BoundedCache(_MAX_CACHED_SHAPES)
 
 
 def origins(context: Context, sql: str) -> tuple[Origin, ...]:
     """Return the source table and column of each result column of DuckDB SQL, or () if they are unknown."""
     gateway = context.gateway
-    known = gateway.shared(_origins)
+    known = gateway.shared(_new_cache)
     key = gateway.catalog.version, (fingerprint(sql) or (sql,))[0]
     found = None if context.temporaries else known.get(key)
     if found is None:
-        found = _resolved(context, sql)
+        found = _resolve_uncached(context, sql)
         if not context.temporaries:
             known[key] = found
     return found
@@ -58,7 +58,7 @@ def client_columns(columns: Sequence[Column], found: Sequence[Origin], query: st
     return [Column(name, one.type, kind) for name, one, kind in zip(names, columns, declared, strict=True)]
 
 
-def _resolved(context: Context, sql: str) -> tuple[Origin, ...]:
+def _resolve_uncached(context: Context, sql: str) -> tuple[Origin, ...]:
     """Parse a statement and trace its result columns to their tables, uncached. Return () on failure."""
     from .origin_resolver import Resolver, UnresolvedError  # Imported lazily: it needs sqlglot.
 
@@ -101,8 +101,8 @@ def _relation(context: Context, parts: tuple[str, ...]) -> Columns | None:
         if table is not None:
             columns = [(column.name, column.declared) for column in table.columns]
         else:
-            asked = "SELECT name, '' FROM system.main.pragma_table_info(?)"
-            columns = duck.rows(connection, asked, [f'memory."{schema}"."{name}"'])
+            query = "SELECT name, '' FROM system.main.pragma_table_info(?)"
+            columns = duck.rows(connection, query, [f'memory."{schema}"."{name}"'])
     return [
         (column, Origin(rows[0][0], number, declared))
         for number, (column, declared) in enumerate(columns, start=1)

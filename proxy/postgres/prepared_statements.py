@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from duckraft.engine.dispatch.cached_plans import CachedPlan
 
 
-_SEEN_OFTEN = 2
+_MIN_RUNS_TO_CACHE = 2
 """After this many executions, it pays to prepare a statement for `cached_series.py`."""
 
 
@@ -53,7 +53,12 @@ def record_execution(
     session = state.session
     plan = session.cached_plans.get(prepared.text)
     prepared.runs += 1
-    if plan is None or plan is prepared.cached or prepared.runs < _SEEN_OFTEN or not prepared.has_one_text:
+    if (
+        plan is None
+        or plan is prepared.cached
+        or prepared.runs < _MIN_RUNS_TO_CACHE
+        or not prepared.is_value_independent
+    ):
         return
     prepared.cached = None
     if plan.columns and not plan.is_query:

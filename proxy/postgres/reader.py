@@ -74,7 +74,7 @@ class Reader:
 
     def __init__(self, max_message_bytes: int = 256 << 20) -> None:
         self._max_message_bytes = max_message_bytes
-        self._longest = MAX_LOGIN_BYTES
+        self._limit_bytes = MAX_LOGIN_BYTES
         self._pending = bytearray()
         self._needed = 0
         self._started = False
@@ -88,7 +88,7 @@ class Reader:
 
     def authenticated(self) -> None:
         """Raise the message size limit to its full value, now that the client has logged in."""
-        self._longest = self._max_message_bytes
+        self._limit_bytes = self._max_message_bytes
 
     def feed(self, data: bytes) -> list[Message]:
         """Buffer received bytes, and return the client messages that are now complete.
@@ -129,7 +129,7 @@ class Reader:
                 continue
             parse = _PARSERS.get(kind)
             if parse is None or not 4 <= length <= (
-                self._longest if kind in _LONG_KINDS else MAX_SHORT_BYTES
+                self._limit_bytes if kind in _LONG_KINDS else MAX_SHORT_BYTES
             ):
                 raise _bad_frame(kind, length)
             following = at + 1 + length
@@ -171,7 +171,7 @@ class Reader:
         return length
 
 
-def lone_execution(data: bytes) -> tuple[Bind, bool] | None:
+def match_single_execution(data: bytes) -> tuple[Bind, bool] | None:
     """Match exactly Bind, an optional Describe, Execute and Sync of the unnamed portal.
 
     Return the Bind and whether Describe was present, or None for any other input.

@@ -12,9 +12,9 @@ from typing import Any
 
 from duckraft.engine.errors import DataError, Error, IntegrityError
 from duckraft.engine.executor.dml.events import TableTriggers
-from duckraft.engine.executor.dml.insert_batches import as_lists
-from duckraft.engine.executor.dml.round_robin import MOST_ROWS
-from duckraft.engine.parser.value_rows import rows_in
+from duckraft.engine.executor.dml.insert_batches import multirow_inserts
+from duckraft.engine.executor.dml.round_robin import MAX_ROWS
+from duckraft.engine.parser.value_rows import parse_value_rows
 from duckraft.engine.postgres.insert_types import Destination, destination_of
 
 from . import messages, writer
@@ -34,7 +34,7 @@ ANSWERS: dict[type, bytes] = {
 _SAVEPOINT = "duckraft_repeated"
 
 
-def insert_ahead(
+def batch_pipelined_inserts(
     state: ClientState, prepared: Prepared, values: Sequence[Any], peek: Peek, in_duckdb: Callable[[str], str]
 ) -> int:
     """Run a single-row INSERT and its pipelined repetitions as multi-row INSERTs, under a savepoint.
@@ -42,15 +42,15 @@ def insert_ahead(
     Return how many queued protocol messages this covers, or 0 if nothing was inserted and the rows must run one by one.
     `peek` returns the queued message at an offset. `in_duckdb` is passed to `destination_of`. Raises errors.Error.
     """
-    if not prepared.may_repeat or peek(3 * MOST_ROWS) is None or not state.in_transaction:
+    if not prepared.may_repeat or peek(3 * MAX_ROWS) is None or not state.in_transaction:
         return 0
     into = _destination(state, prepared, in_duckdb)
     if into is None:
         prepared.may_repeat = False
         return 0
-    runs = list(_queued_executions(state, prepared, into, peek)) if _fit(into, values) else []
+    runs = list(_queued_executions(state, prepared, into, peek)) if _row_fits(into, values) else []
     # Use only full lists, which all have the same shape. The remainder waits for more rows.
-    del runs[max(len(runs) - (len(runs) + 1) % MOST_ROWS, 0) :]
+    del runs[max(len(runs) - (len(runs) + 1) % MAX_ROWS, 0) :]
     if not runs:
         return 0
     rows = [values, *(row for row, _ in runs)]
@@ -63,7 +63,7 @@ def insert_ahead(
     session = state.session
     session.execute(f"SAVEPOINT {_SAVEPOINT}")
     try:
-        for sql, parameters in as_lists(into.head, rows, MOST_ROWS):
+        for sql, parameters in multirow_inserts(into.head, rows, MAX_ROWS):
             session.execute(sql, parameters, written=prepared.sql)
     except (DataError, IntegrityError):
         session.execute(f"ROLLBACK TO {_SAVEPOINT}")
@@ -80,7 +80,7 @@ def _destination(
     All values must be bare parameters. The table must have no trigger or self-referencing foreign key, through which a
     row could observe earlier rows.
     """
-    rows = rows_in(prepared.sql)
+    rows = parse_value_rows(prepared.sql)
     if rows is None or not rows.are_parameters or len(rows.values) != len(prepared.types):
         return None
     into = destination_of(state.session, rows, in_duckdb)
@@ -109,13 +109,13 @@ def _queued_executions(
             values = decode_parameters(bind.values, other.types, bind.formats)
         except Error:
             return  # The error is reported when that Bind is handled.
-        if not _fit(into, values):
+        if not _row_fits(into, values):
             return
         ahead += 1
         yield values, ahead
 
 
-def _fit(into: Destination, values: Sequence[Any]) -> bool:
+def _row_fits(into: Destination, values: Sequence[Any]) -> bool:
     """Return whether a row has one value per target column, each NULL or of a Python type that it accepts."""
     return len(values) == len(into.takes) and all(
         value is None or type(value) in takes.kinds for takes, value in zip(into.takes, values, strict=True)

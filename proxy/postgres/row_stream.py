@@ -29,7 +29,7 @@ class RowStream:
         self._uses_arrow = result.comes_as_arrow or (result.again is not None and encoder.wants_arrow)
         result.arrow_types = encoder.arrow_types
         self._batches: Iterator[pa.RecordBatch] | None = None
-        self._left: pa.RecordBatch | None = None
+        self._remainder: pa.RecordBatch | None = None
 
     def pieces(self, limit: int = 0) -> Iterator[tuple[bytes, int]]:
         """Yield encoded DataRow chunks with their row counts, up to `limit` rows (0: all). Raises errors.Error."""
@@ -55,11 +55,11 @@ class RowStream:
         """Encode the next Arrow batch, cut to `limit` rows unless that is 0. Return its messages and row count."""
         if self._batches is None:
             self._batches = self._result.batches(_ARROW_ROWS)
-        batch = self._left if self._left is not None else next(self._batches, None)
-        self._left = None
+        batch = self._remainder if self._remainder is not None else next(self._batches, None)
+        self._remainder = None
         if batch is None:
             return b"", 0
         if 0 < limit < batch.num_rows:
-            self._left = batch.slice(limit)
+            self._remainder = batch.slice(limit)
             batch = batch.slice(0, limit)
         return self._encoder.batch(batch), batch.num_rows

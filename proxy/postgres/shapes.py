@@ -83,5 +83,5 @@ def shape_of_text(
         found = ()
     return Shape(
         writer.row_description(fields(described, formats, found)),
-        RowEncoder(state.styled(described), formats),
+        RowEncoder(state.with_interval_style(described), formats),
     )

@@ -17,10 +17,10 @@ from duckraft.engine.parser.isolation import Isolation
 from duckraft.engine.parser.lexer import first_word
 from duckraft.engine.parser.statement import Statement
 from duckraft.engine.parser.transaction import Release, RollbackTo, Savepoint, parse_transaction
-from duckraft.engine.postgres.dialect.additions import is_about_catalog, translated
-from duckraft.engine.postgres.pg_catalog.types import as_in_catalog
+from duckraft.engine.postgres.dialect.additions import translated, uses_pg_catalog
+from duckraft.engine.postgres.pg_catalog.types import with_catalog_types
 from duckraft.engine.postgres.settings.parameters import ROUND_NUMERIC
-from duckraft.engine.postgres.settings.session_values import Saved, SessionSettings
+from duckraft.engine.postgres.settings.session_values import SessionSettings, SettingsSnapshot
 from duckraft.engine.transactions.transaction import State
 from duckraft.engine.types import Column, Parameters
 
@@ -61,7 +61,7 @@ class ClientState:
         self.cursors = Cursors(self)
         self.statements: dict[str, Any] = {}
         """These are the protocol-level prepared statements by name. The backend decides their type."""
-        self._savepoints: list[tuple[str, Saved]] = []
+        self._savepoints: list[tuple[str, SettingsSnapshot]] = []
         self.uses_tables = False
         """This is True once the open transaction has run anything but DDL and PostgreSQL catalog queries."""
 
@@ -89,7 +89,7 @@ class ClientState:
         """Return whether the client wants intervals in ISO 8601 format."""
         return self.settings.plain("intervalstyle") == "iso_8601"
 
-    def styled(self, columns: Sequence[Column]) -> Sequence[Column]:
+    def with_interval_style(self, columns: Sequence[Column]) -> Sequence[Column]:
         """Return the result columns annotated with the client's interval style, for the encoders."""
         if not self.has_iso_intervals:
             return columns
@@ -97,7 +97,7 @@ class ClientState:
             replace(one, declared=ISO_INTERVAL) if one.type.startswith("INTERVAL") else one for one in columns
         ]
 
-    def tell(self, notice: Notice) -> None:
+    def add_notice(self, notice: Notice) -> None:
         """Queue a notice for the client."""
         self.session.context.notices.append(notice)
 
@@ -111,8 +111,8 @@ class ClientState:
         taken = [] if self._session is None else self._session.take_notices()
         if not taken:
             return taken
-        least = self.settings.get("client_min_messages") or ""
-        return [notice for notice in taken if notice.severity not in _HIDDEN.get(least, ())]
+        min_level = self.settings.get("client_min_messages") or ""
+        return [notice for notice in taken if notice.severity not in _HIDDEN.get(min_level, ())]
 
     @property
     def transaction(self) -> Transaction | None:
@@ -158,8 +158,8 @@ class ClientState:
         text = translated(self.session.context, sql)
         self.uses_tables = True
         result = self.session.execute(text, parameters, arrow=arrow)
-        if text is not sql and is_about_catalog(text):
-            result.columns = as_in_catalog(result.columns)
+        if text is not sql and uses_pg_catalog(text):
+            result.columns = with_catalog_types(result.columns)
         return result
 
     @contextmanager
@@ -199,7 +199,7 @@ class ClientState:
         if (
             transaction is None
             or not self._is_untouched(transaction)
-            or not self._is_refused(transaction, sql)
+            or not self._is_forbidden_ddl(transaction, sql)
         ):
             yield
             return
@@ -212,9 +212,9 @@ class ClientState:
             self._transaction = self.transaction
             self.uses_tables = False
         warning = "this DDL statement and the preceding ones were committed: ROLLBACK will not undo them"
-        self.tell(Notice(warning, sqlstate="01000", severity="WARNING"))
+        self.add_notice(Notice(warning, sqlstate="01000", severity="WARNING"))
 
-    def _is_refused(self, transaction: Transaction, sql: str) -> bool:
+    def _is_forbidden_ddl(self, transaction: Transaction, sql: str) -> bool:
         """Return whether `sql` is DDL on distributed tables and the transaction REPEATABLE READ, which forbids it."""
         if (
             transaction.isolation is not Isolation.REPEATABLE_READ

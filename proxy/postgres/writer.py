@@ -132,7 +132,7 @@ def error_response(error: Error, severity: Severity = "ERROR") -> bytes:
         error.detail,
         error.hint,
         error.position,
-        () if error.violated is None else _violated(error.violated),
+        () if error.violated is None else _constraint_fields(error.violated),
     )
 
 
@@ -214,7 +214,7 @@ def _copy_response(kind: bytes, format: int, columns: int) -> bytes:  # noqa: A0
     return _message(kind, struct.pack(f"!bH{columns}H", format, columns, *[format] * columns))
 
 
-def _violated(violated: Violated) -> Iterable[tuple[bytes, str | None]]:
+def _constraint_fields(violated: Violated) -> Iterable[tuple[bytes, str | None]]:
     """Return the error fields that identify a violated constraint."""
     schema = "public" if violated.schema.lower() == "main" else violated.schema
     return (

@@ -35,7 +35,7 @@ def __getattr__(name: str) -> Any:
         from duckraft.engine import dbapi
 
         return getattr(dbapi, name)
-    if name in _RESTORING:
+    if name in _RESTORE_NAMES:
         from duckraft.engine import restore
 
         return getattr(restore, name)
@@ -54,7 +54,7 @@ def __getattr__(name: str) -> Any:
 def __dir__() -> list[str]:
     from duckraft.engine.dbapi.members import MEMBERS
 
-    return sorted({*__all__, *_DBAPI_NAMES, *_RESTORING, *_STRATEGIES, *MEMBERS})
+    return sorted({*__all__, *_DBAPI_NAMES, *_RESTORE_NAMES, *_STRATEGIES, *MEMBERS})
 
 
 def _connect(
@@ -94,5 +94,5 @@ _DBAPI_NAMES = frozenset(
     }
 )  # fmt: skip
 _PACKAGES = frozenset({"engine", "proxy", "shell"})
-_RESTORING = frozenset({"restore", "list_backups"})
+_RESTORE_NAMES = frozenset({"restore", "list_backups"})
 _STRATEGIES = frozenset({"Hash", "ConsistentHash", "Range", "Directory", "Evenly", "Reference"})

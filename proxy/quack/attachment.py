@@ -20,14 +20,15 @@ from duckraft.engine.gateway.services.databases import MAIN
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.lazy import dataclass
 
-from ..connection import Connection, ConnectionLost
+from ..connection import Connection
 from ..logins import is_rate_limited
 from ..server import SWEEP_S
+from ..wire_protocol import ConnectionLost
 from .failures import interrupted
 from .tokens import Token
 
 if TYPE_CHECKING:
-    from ..server import Listening, Server
+    from ..server import ListenerState, Server
 
 T = TypeVar("T")
 
@@ -45,7 +46,7 @@ _READING_S = 2.0
 """On shutdown, the server waits for a client that has requested rows this recently."""
 _CANCEL_AGAIN_S = 0.02
 """A cancel has no effect while a statement is between two steps, so it is repeated at this interval."""
-_NOT_FOR_QUACK = ("client_encoding", "dialect")
+_EXCLUDED_SETTINGS = ("client_encoding", "dialect")
 """A Quack session does not inherit these user or server settings, because DuckDB generates its own SQL."""
 
 
@@ -76,7 +77,7 @@ class Attachment(Connection[Job]):
     is_heard = True
 
     def __init__(
-        self, server: Server, listening: Listening, address: str, application: str, lease_s: int | None
+        self, server: Server, listening: ListenerState, address: str, application: str, lease_s: int | None
     ) -> None:
         super().__init__(server)
         self.listening = listening
@@ -90,7 +91,7 @@ class Attachment(Connection[Job]):
         self._access = server.database.gateway.access
         self._user = ""
         self._identity = ""
-        self._why: Error = invalid_id()
+        self._end_reason: Error = invalid_id()
         self._silent_s = 0.0
         self._requests = 0
         self._jobs: set[Job] = set()
@@ -113,9 +114,9 @@ class Attachment(Connection[Job]):
 
     def _log_in(self, token: Token) -> None:
         """Authenticate and admit the client. This runs in the worker."""
-        must_prove, log_ins = self._access.has_users, self.server.log_ins
+        needs_password, log_ins = self._access.has_users, self.server.logins
         try:
-            if must_prove:
+            if needs_password:
                 self._user = token.user
                 self._check_password(token)
             self.server.databases.enter(self, token.database or MAIN, (MAIN,))
@@ -126,19 +127,19 @@ class Attachment(Connection[Job]):
         except Error as error:
             self.listening.refused += 1
             log_ins.failed(self._user, self.address, error)
-            if must_prove and not is_rate_limited(error):
+            if needs_password and not is_rate_limited(error):
                 self._access.record(self.client(), "refused", outcome=error.sqlstate)
             raise
-        if must_prove:
+        if needs_password:
             log_ins.succeeded(self._user, self.address)
             self._access.record(self.client(), "log-in")
 
     def _check_password(self, token: Token) -> None:
         """Apply the login rate limit, and verify the token's user and password. Raises errors.Error."""
-        self.server.log_ins.check_rate(token.user, self.address)
+        self.server.logins.check_rate(token.user, self.address)
         self._identity = self._access.identity_of(token.user)
         try:
-            self.server.log_ins.authentication.check(token.user, token.password)
+            self.server.logins.authentication.check(token.user, token.password)
         except Error as error:
             hint = "The token is USER:PASSWORD, or USER/DATABASE:PASSWORD."
             raise OperationalError("Authentication failed", sqlstate=error.sqlstate, hint=hint) from None
@@ -154,7 +155,7 @@ class Attachment(Connection[Job]):
         """
         own = {"idle_in_transaction_session_timeout": _IDLE_IN_TRANSACTION} if self._lease_s is None else {}
         settings = {**own, **self.server.settings_of(self._user)}
-        return {name: value for name, value in settings.items() if name not in _NOT_FOR_QUACK}
+        return {name: value for name, value in settings.items() if name not in _EXCLUDED_SETTINGS}
 
     def renew_lease(self) -> None:
         """Restart the session's heartbeat timeout, because a message has arrived from the client."""
@@ -167,18 +168,18 @@ class Attachment(Connection[Job]):
         """
         self._requests += change
         self.last_used_at, self.is_heard = time.monotonic(), True
-        if self._retiring and not self.lost:
-            self.retire()
+        if self._is_draining and not self.lost:
+            self.close_when_idle()
 
     @property
     def is_busy(self) -> bool:
         """Return whether the session has a request in flight or a job to run."""
         return self._requests > 0 or super().is_busy
 
-    def is_under_way(self) -> bool:
+    def has_work_in_progress(self) -> bool:
         """Return whether work is in progress, including fetching or sending rows. This is thread-safe."""
         is_reading = self.has_rows_open() and time.monotonic() - self.last_used_at < _READING_S
-        return self._requests > 0 or is_reading or super().is_under_way()
+        return self._requests > 0 or is_reading or super().has_work_in_progress()
 
     def watch(self) -> None:
         """End the session if its heartbeat lease has expired or, without a lease, it has been idle for too long.
@@ -187,8 +188,8 @@ class Attachment(Connection[Job]):
         """
         if self.lost:
             return
-        if self._retiring:
-            self.retire()
+        if self._is_draining:
+            self.close_when_idle()
         idle_s = time.monotonic() - self.last_used_at
         if self._lease_s is None:
             # The server may evict a connection whose `is_heard` is False.
@@ -204,7 +205,7 @@ class Attachment(Connection[Job]):
 
     def refuse(self, error: Error) -> None:
         """Record why the session ends, for the client's next request. This is thread-safe."""
-        self._why = OperationalError(
+        self._end_reason = OperationalError(
             error.message, sqlstate=error.sqlstate, hint=error.hint or _REATTACH_HINT
         )
 
@@ -227,9 +228,9 @@ class Attachment(Connection[Job]):
     def _notify_end(self) -> None:
         """Resolve the session's end-of-life future with the reason why it ended, and fail all pending jobs with it."""
         if not self.over.done():
-            self.over.set_result(self._why)
+            self.over.set_result(self._end_reason)
         for job in list(self._jobs):
-            self._settle(job, None, self._why)
+            self._resolve_job(job, None, self._end_reason)
 
     # Jobs.
 
@@ -238,7 +239,7 @@ class Attachment(Connection[Job]):
         job = Job(work, purpose or CancelScope(), self.server.loop.create_future())
         self._jobs.add(job)
         if self.over.done():
-            self._settle(job, None, self._why)
+            self._resolve_job(job, None, self._end_reason)
         elif not self.lost:
             self._put([job])
         return job.outcome
@@ -258,7 +259,7 @@ class Attachment(Connection[Job]):
         finally:
             with self._running_lock:
                 self._running = None
-        self.server.loop.call_soon_threadsafe(self._settle, message, found, failure)
+        self.server.loop.call_soon_threadsafe(self._resolve_job, message, found, failure)
 
     def check_cancelled(self) -> None:
         """Raise QueryCanceledError if the running job was canceled. This runs in the worker."""
@@ -274,7 +275,7 @@ class Attachment(Connection[Job]):
             self.cancel(interrupted())
         self.server.loop.call_later(_CANCEL_AGAIN_S, self.interrupt, purpose)
 
-    def _settle(self, job: Job, found: object, failure: Exception | None) -> None:
+    def _resolve_job(self, job: Job, found: object, failure: Exception | None) -> None:
         """Forget a job, and resolve its future with its result or exception unless that is already done."""
         self._jobs.discard(job)
         if job.outcome.done():

@@ -14,7 +14,7 @@ from duckraft.engine.errors import OperationalError
 
 from .wire import Chunk
 
-_AHEAD = 2
+_PREFETCH_BATCHES = 2
 """This many batches are prefetched while earlier ones are in transit."""
 UNACKNOWLEDGED_BYTES_MAX = 256 << 20
 """This limits unacknowledged bytes, as in DuckDB's server. Each fetch acknowledges the batches consumed."""
@@ -28,24 +28,26 @@ class Batches:
         """This counts the batches produced so far."""
         self._buffered: dict[int, list[Chunk]] = {}
         self._buffered_bytes = 0
-        self._asked = 0
+        self._highest_requested = 0
         self._delivered: set[int] = set()
         """These buffered batches have been delivered to the client."""
-        self._is_whole = False
+        self._is_complete = False
         self._failure: Exception | None = None
         self._changed = asyncio.Event()
 
     @property
     def is_done(self) -> bool:
         """Return whether all batches have been delivered or the statement has failed."""
-        return self._failure is not None or (self._is_whole and len(self._delivered) == len(self._buffered))
+        return self._failure is not None or (
+            self._is_complete and len(self._delivered) == len(self._buffered)
+        )
 
     async def fill(self, make: Callable[[], Awaitable[tuple[list[Chunk], bool]]]) -> None:
         """Fill the buffer with result batches, staying a few ahead of the client, until the result ends or fails.
 
         `make` returns the next batch and whether it is the last, or raises.
         """
-        while not self._is_whole:
+        while not self._is_complete:
             while self._failure is None and not self._may_produce():
                 await self._changed.wait()
             if self._failure is not None:
@@ -60,7 +62,7 @@ class Batches:
             self.count += 1
             self._buffered[self.count] = chunks
             self._buffered_bytes += _size(chunks)
-        self._is_whole = is_last
+        self._is_complete = is_last
         self._notify()
 
     def fail(self, error: Exception) -> None:
@@ -71,9 +73,9 @@ class Batches:
 
     async def numbered(self, index: int) -> list[Chunk]:
         """Wait for batch `index` and return it, or no chunks if it is past the end. Raises the statement's error."""
-        self._asked = max(self._asked, index)
+        self._highest_requested = max(self._highest_requested, index)
         self._notify()
-        while index > self.count and not self._is_whole and self._failure is None:
+        while index > self.count and not self._is_complete and self._failure is None:
             await self._changed.wait()
         if self._failure is not None:
             raise self._failure
@@ -91,7 +93,7 @@ class Batches:
 
         At the end of the result there are no chunks.
         """
-        index = self._asked + 1
+        index = self._highest_requested + 1
         chunks = await self.numbered(index)
         self._free([index] if chunks else [])
         return index, chunks
@@ -109,7 +111,10 @@ class Batches:
 
     def _may_produce(self) -> bool:
         """Return whether the prefetch window and the limit on unacknowledged bytes allow another batch."""
-        return self.count < self._asked + _AHEAD and self._buffered_bytes < UNACKNOWLEDGED_BYTES_MAX
+        return (
+            self.count < self._highest_requested + _PREFETCH_BATCHES
+            and self._buffered_bytes < UNACKNOWLEDGED_BYTES_MAX
+        )
 
     def _notify(self) -> None:
         """Wake the producer and all waiting fetches, so that they check the buffer again."""

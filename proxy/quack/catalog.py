@@ -23,8 +23,8 @@ from duckraft.engine.types import quote_string
 from .tables import IN_SCHEMAS, SCHEMAS, AdvertisedTable, Key, read_tables
 
 # Client builds differ in whitespace, and in the conditions that follow these prefixes.
-_ASKS_SCHEMAS = re.compile(r"\s*WITH\s+RECURSIVE\s+schema_tree\s.*\bduckdb_schemas\(\)", re.DOTALL)
-_ASKS_TABLES = re.compile(
+_SCHEMAS_QUERY = re.compile(r"\s*WITH\s+RECURSIVE\s+schema_tree\s.*\bduckdb_schemas\(\)", re.DOTALL)
+_TABLES_QUERY = re.compile(
     r"\s*SELECT\s+schema_(?:oid|name),\s*sql,\s*'table'\s+FROM\s+duckdb_tables\(\).*\bduckdb_views\(\)",
     re.DOTALL,
 )
@@ -38,7 +38,7 @@ class ClientCatalog:
     def __init__(self, session: Session, version: int) -> None:
         self._session = session
         self._version = version
-        self.was_asked = False
+        self.was_fetched = False
         """This is True once the client has fetched the catalog, as DuckDB does at ATTACH."""
         self._advertised: dict[Key, AdvertisedTable] = {}
         self._current: dict[Key, tuple[int, AdvertisedTable | None]] = {}
@@ -46,9 +46,9 @@ class ClientCatalog:
 
     def answer(self, sql: str) -> Result | None:
         """Run the schema or table listing that a DuckDB client sends at ATTACH. Return None for other SQL."""
-        if _ASKS_TABLES.match(sql):
+        if _TABLES_QUERY.match(sql):
             return self._list_tables(sql)
-        return self._execute_over(sql, self._schemas()) if _ASKS_SCHEMAS.match(sql) else None
+        return self._execute_over(sql, self._schemas()) if _SCHEMAS_QUERY.match(sql) else None
 
     def find(self, name: Sequence[str]) -> AdvertisedTable | None:
         """Return the table that the client has cached under `name`, or None. Version 1 omits the schema."""
@@ -66,15 +66,15 @@ class ClientCatalog:
 
     def check_readable(self, table: AdvertisedTable) -> None:
         """Raise an error if the table's columns differ from those that the client has cached."""
-        now = self._now(table.key)
-        if now is None or now.shape != table.shape:
-            raise changed(table)
+        current = self._now(table.key)
+        if current is None or current.shape != table.shape:
+            raise table_changed_error(table)
 
     def check_writable(self, table: AdvertisedTable) -> None:
         """Raise an error if the table's columns or defaults differ from those that the client has cached."""
-        now = self._now(table.key)
-        if now is None or now.columns != table.columns:
-            raise changed(table)
+        current = self._now(table.key)
+        if current is None or current.columns != table.columns:
+            raise table_changed_error(table)
 
     def exists(self, key: Key) -> bool:
         """Return whether the table currently exists."""
@@ -86,40 +86,40 @@ class ClientCatalog:
         `was_there` means that IF NOT EXISTS created nothing. The client then keeps its cached definition or, lacking
         one, assumes a definition that may be wrong.
         """
-        now = self._now(key)
-        if now is None:
+        current = self._now(key)
+        if current is None:
             self._advertised.pop(key, None)
         elif was_there:
-            self._advertised.setdefault(key, replace(now, columns=()))
+            self._advertised.setdefault(key, replace(current, columns=()))
         else:
-            self._advertised[key] = now
+            self._advertised[key] = current
 
     def _now(self, key: Key) -> AdvertisedTable | None:
         """Return a table's current definition, cached by catalog version, or None if it does not exist."""
         self._session.catch_up()
-        mark = self._session.database.catalog.version
-        if key not in self._current or self._current[key][0] != mark:
-            self._current[key] = mark, read_tables(self._session, self._version, key).get(key)
+        catalog_version = self._session.database.catalog.version
+        if key not in self._current or self._current[key][0] != catalog_version:
+            self._current[key] = catalog_version, read_tables(self._session, self._version, key).get(key)
         return self._current[key][1]
 
     def _schemas(self) -> dict[str, str]:
         """Return the subquery that replaces `duckdb_schemas()`, with stable OIDs, under the key "schemas"."""
-        names = self._ask(f"SELECT schema_name {SCHEMAS}")
+        names = self._fetch_all(f"SELECT schema_name {SCHEMAS}")
         columns = "oid, current_database() AS database_name, schema_name, NULL::BIGINT AS parent_schema_oid"
         return {"schemas": _relation(columns, "oid, schema_name", names)}
 
     def _list_tables(self, sql: str) -> Result:
         """Answer the client's catalog query of tables and views, and remember the definitions that it is sent."""
         self._session.catch_up()
-        mark = self._session.database.catalog.version
+        catalog_version = self._session.database.catalog.version
         tables = read_tables(self._session, self._version)
-        views = self._ask(f"SELECT schema_name, view_name FROM duckdb_views() {IN_SCHEMAS}")
+        views = self._fetch_all(f"SELECT schema_name, view_name FROM duckdb_views() {IN_SCHEMAS}")
         if self._version == 1:
             # A version 1 client omits the schema when it reads a table, but not when it reads a view.
             counts = Counter(name for _, name in tables)
             namesakes = [key for key in tables if counts[key[1]] > 1 and key[0] != "main"]
             views += [(table.schema, table.name) for table in map(tables.pop, namesakes)]
-        self._current = {key: (mark, table) for key, table in tables.items()}
+        self._current = {key: (catalog_version, table) for key, table in tables.items()}
         texts = [(table.schema, table.name, table.sql) for table in tables.values()]
         columns = "current_database() AS database_name, *"
         relations = {
@@ -128,7 +128,7 @@ class ClientCatalog:
         }
         result = self._execute_over(sql, relations)
         rows = result.fetchall()
-        self.was_asked = True
+        self.was_fetched = True
         answered = {row[1] for row in rows}  # The client may have asked for only some tables.
         kept = {key: table for key, table in self._advertised.items() if key in tables}
         self._advertised = kept | {key: table for key, table in tables.items() if table.sql in answered}
@@ -139,12 +139,12 @@ class ClientCatalog:
         text = _FUNCTION.sub(lambda call: relations.get(call[1], call[0]), sql)
         return self._session.execute(text, written=sql)
 
-    def _ask(self, sql: str) -> list[tuple[str, ...]]:
+    def _fetch_all(self, sql: str) -> list[tuple[str, ...]]:
         """Run a query in the client's session and return all its rows."""
         return self._session.execute(sql, written=sql).fetchall()
 
 
-def changed(table: AdvertisedTable) -> OperationalError:
+def table_changed_error(table: AdvertisedTable) -> OperationalError:
     """Return the error (55000) saying that a table has changed and the client must clear its catalog cache."""
     return OperationalError(
         f"table {table.full_name} has changed since the client cached its columns",

@@ -22,8 +22,8 @@ from duckraft.engine.access.login import is_loopback
 from duckraft.engine.errors import OperationalError
 
 from ..pending_connections import PendingConnections
-from ..server import Address, Listening
-from ..sockets import encrypted, keep_alive
+from ..server import Address, ListenerState
+from ..sockets import keep_alive, start_tls
 from . import wire
 from .attachment import PROTOCOL
 from .failures import error_response
@@ -41,7 +41,7 @@ _HANDSHAKE = 0x16
 
 _MESSAGE = ("Content-Type", "application/vnd.duckdb")
 _TEXT = ("Content-Type", "text/plain")
-_FOR_BROWSERS = [
+_CORS_HEADERS = [
     ("Access-Control-Allow-Origin", "*"),
     ("Access-Control-Allow-Methods", "GET, POST, OPTIONS"),
     ("Access-Control-Allow-Headers", "*"),
@@ -76,7 +76,7 @@ class QuackConnection(asyncio.Protocol):
     is_whole_session: ClassVar[bool] = False
 
     def __init__(self, server: Server) -> None:
-        self.listening = Listening(self.protocol, Address())
+        self.listening = ListenerState(self.protocol, Address())
         self._server = server
         if PROTOCOL not in server.shared:
             server.shared[PROTOCOL] = _Shared(server)
@@ -85,14 +85,14 @@ class QuackConnection(asyncio.Protocol):
         self._address = ""
         self._is_encrypted = False
         self._is_answering = False
-        self._is_leaving = False
+        self._is_closing = False
         self._read_timeout_s = server.limits.login_timeout_s
         self._unread: list[bytes] = []
         self._unread_bytes = 0
         self._data_arrived = asyncio.Event()
         self._writable = asyncio.Event()
         self._writable.set()
-        self._gone: asyncio.Future[None] = server.loop.create_future()
+        self._closed: asyncio.Future[None] = server.loop.create_future()
         self._transport: asyncio.Transport
         self._task: asyncio.Task[None] | None = None
 
@@ -105,12 +105,12 @@ class QuackConnection(asyncio.Protocol):
         if isinstance(peer, tuple):
             self._address = str(Address(peer[0], peer[1]))
             keep_alive(transport.get_extra_info("socket"))
-        crowd = self._shared.pending
-        if len(crowd) >= self._server.limits.quack_sockets:
+        pending = self._shared.pending
+        if len(pending) >= self._server.limits.quack_sockets:
             self.listening.refused += 1
-            (crowd.next_to_evict(lambda one: one._is_evictable) or self).abort()
+            (pending.next_to_evict(lambda one: one._is_evictable) or self).abort()
         if not transport.is_closing():
-            crowd.join(self, self._address)
+            pending.join(self, self._address)
             self._shared.sockets.add(self)
             self._task = asyncio.create_task(self._serve())
 
@@ -137,15 +137,15 @@ class QuackConnection(asyncio.Protocol):
         self._shared.sockets.discard(self)
         if self._task is not None:
             self._task.cancel()
-        if not self._gone.done():
-            self._gone.set_result(None)
+        if not self._closed.done():
+            self._closed.set_result(None)
 
     def leave(self) -> asyncio.Future[None]:
         """Close the socket after the current response, and return a future that resolves once it is closed."""
-        self._is_leaving = True
+        self._is_closing = True
         if not self._is_answering:
             self._transport.close()
-        return self._gone
+        return self._closed
 
     def abort(self) -> None:
         """Close the socket immediately."""
@@ -172,7 +172,7 @@ class QuackConnection(asyncio.Protocol):
             if self._may_be_handshake and not await self._encrypt():
                 self.abort()
                 return
-            while await self._serve_one() and not self._is_leaving:
+            while await self._serve_one() and not self._is_closing:
                 self._read_timeout_s = _KEEP_ALIVE_S
                 self._http.start_next_cycle()
         except h11.RemoteProtocolError as error:
@@ -187,9 +187,9 @@ class QuackConnection(asyncio.Protocol):
     async def _encrypt(self) -> bool:
         """Upgrade the socket to TLS. Return False if the server has no certificate or the handshake fails."""
         context = self._server.tls
-        begun, self._unread, self._unread_bytes = b"".join(self._unread), [], 0
+        prefix, self._unread, self._unread_bytes = b"".join(self._unread), [], 0
         self._is_encrypted = True
-        found = None if context is None else await encrypted(self._transport, self, context, begun)
+        found = None if context is None else await start_tls(self._transport, self, context, prefix)
         self._transport = found or self._transport
         return found is not None
 
@@ -213,13 +213,14 @@ class QuackConnection(asyncio.Protocol):
                 self._transport.resume_reading()  # Keep reading during the response, to notice a disconnect.
         return cast("h11.Event", event)
 
-    async def _read(self, body: bytearray, most: int) -> bool:
-        """Read the request body until it ends or exceeds `most` bytes. Return whether it stayed within the limit."""
-        while len(body) <= most and self._http.their_state is h11.SEND_BODY:
+    async def _read(self, body: bytearray, max_bytes: int) -> bool:
+        """Read the request body until it ends or exceeds `max_bytes` bytes. Return whether it stayed within the
+        limit."""
+        while len(body) <= max_bytes and self._http.their_state is h11.SEND_BODY:
             event = await self._next_event()
             if isinstance(event, h11.Data):
                 body += event.data
-        return len(body) <= most
+        return len(body) <= max_bytes
 
     async def _serve_one(self) -> bool:
         """Answer one request, and return whether the socket can be reused."""
@@ -232,7 +233,7 @@ class QuackConnection(asyncio.Protocol):
         await self._read(body, _SMALL_BYTES)
         self._is_answering = True
         has_users = self._server.database.gateway.access.has_users
-        more = _FOR_BROWSERS if has_users else []
+        more = _CORS_HEADERS if has_users else []
         match request.method, request.target.partition(b"?")[0]:
             case _ if not has_users and any(name == b"origin" for name, _ in request.headers):
                 self._respond(HTTPStatus.FORBIDDEN, [_TEXT], b"Browsers come in once there are users.\n")
@@ -278,37 +279,37 @@ class QuackConnection(asyncio.Protocol):
         """
         sessions, version = self._shared.sessions, 1
         try:
-            self._check_private()
-            begun = bytes(body)
-            header = wire.read_header(begun)
+            self._check_encryption()
+            prefix = bytes(body)
+            header = wire.read_header(prefix)
             if header.kind is wire.Kind.CONNECTION_REQUEST:
                 await self._read_whole(body, _SMALL_BYTES)
-                request = cast("wire.ConnectionRequest", wire.decode_request(begun, version))
+                request = cast("wire.ConnectionRequest", wire.decode_request(prefix, version))
                 version = common_version(request)
                 return [await sessions.open(request, self.listening, self._address)]
-            conversation = sessions.find(header.connection_id)
-            if conversation is None:
-                version, error = sessions.why_missing(header.connection_id)
+            handler = sessions.find(header.connection_id)
+            if handler is None:
+                version, error = sessions.pop_end_reason(header.connection_id)
                 raise error
-            version = conversation.version
+            version = handler.version
             turn: AbstractAsyncContextManager[object] = nullcontext()
-            async with conversation.uploads if len(body) > _SMALL_BYTES else turn:
+            async with handler.uploads if len(body) > _SMALL_BYTES else turn:
                 await self._read_whole(body, self._server.limits.message_bytes)
                 whole = bytes(body)
                 body.clear()
-                return wire.pieces_of(await conversation.answer(header.kind, whole), version)
+                return wire.pieces_of(await handler.answer(header.kind, whole), version)
         except (h11.RemoteProtocolError, TimeoutError):
             raise
         except Exception as error:
             self.listening.errors += 1
             return wire.pieces_of(error_response(error), version)
 
-    async def _read_whole(self, body: bytearray, most: int) -> None:
-        """Read the rest of the request into `body`. Raises OperationalError (54000) beyond `most` bytes."""
-        if not await self._read(body, most):
-            raise OperationalError(f"message exceeds the limit of {most} bytes", sqlstate="54000")
+    async def _read_whole(self, body: bytearray, max_bytes: int) -> None:
+        """Read the rest of the request into `body`. Raises OperationalError (54000) beyond `max_bytes` bytes."""
+        if not await self._read(body, max_bytes):
+            raise OperationalError(f"message exceeds the limit of {max_bytes} bytes", sqlstate="54000")
 
-    def _check_private(self) -> None:
+    def _check_encryption(self) -> None:
         """Raise OperationalError (28000) for an unencrypted TCP socket if encryption is needed.
 
         It is needed if the server requires TLS, or if the database has users and the client is not on loopback.

@@ -1,8 +1,8 @@
 """This module handles the requests of one Quack session on the event loop, where many can wait concurrently.
 
 In version 3, a statement's rows stay available until they are fetched or canceled, whatever runs after it. At most
-`MOST_OPEN` statements stay open. A client that stops reading rows keeps its transaction. `attachment.py` manages the
-session and its worker, and `runner.py` executes statements.
+`MAX_OPEN_QUERIES` statements stay open. A client that stops reading rows keeps its transaction. `attachment.py` manages
+the session and its worker, and `runner.py` executes statements.
 """
 
 from __future__ import annotations
@@ -34,8 +34,8 @@ log = logging.getLogger("duckraft.quack")
 
 _INLINE_ROWS = 24_576
 """A PREPARE response includes this many rows by default, as in DuckDB's server."""
-MOST_OPEN = 16
-_UPLOADS = 4
+MAX_OPEN_QUERIES = 16
+_MAX_CONCURRENT_UPLOADS = 4
 _UUID_BITS = 126
 _SMALL_BYTES = 16 << 10
 """A request of up to this size is decoded in the event loop, unless it has rows."""
@@ -60,7 +60,7 @@ class RequestHandler:
     def __init__(self, attachment: Attachment, version: int) -> None:
         self.attachment = attachment
         self.version = version
-        self.uploads = asyncio.Semaphore(_UPLOADS)
+        self.uploads = asyncio.Semaphore(_MAX_CONCURRENT_UPLOADS)
         """This limits how many large requests are read at once. The rest wait in the network buffers."""
         self._queries: dict[int, Query] = {}
         self._tasks: set[asyncio.Task[None]] = set()
@@ -88,18 +88,18 @@ class RequestHandler:
         Canceling the call cancels its statement.
         """
         if kind is Kind.HEARTBEAT_REQUEST:  # A heartbeat must not reset the session's idle timeout.
-            return await self._answer(wire.decode_request(body, self.version))
+            return await self._send_result(wire.decode_request(body, self.version))
         self.attachment.count_request(1)
         try:
             if len(body) <= _SMALL_BYTES and kind is not Kind.SEND_DATA_REQUEST:
                 request = wire.decode_request(body, self.version)
             else:
                 request = await self._run_in_thread(lambda: wire.decode_request(body, self.version))
-            return await self._answer(request)
+            return await self._send_result(request)
         finally:
             self.attachment.count_request(-1)
 
-    async def _answer(self, request: wire.Request) -> wire.Response:
+    async def _send_result(self, request: wire.Request) -> wire.Response:
         """Execute a decoded request according to its type, and return the response."""
         match request:
             case wire.PrepareRequest():
@@ -107,7 +107,7 @@ class RequestHandler:
             case wire.FetchRequest():
                 return await self._fetch(request)
             case wire.SendDataRequest():
-                await self._take_rows(request)
+                await self._receive_upload(request)
                 return wire.SendDataResponse()
             case wire.AppendRequest():
                 await self.attachment.call(lambda: self._runner.append(request))
@@ -164,7 +164,7 @@ class RequestHandler:
             elif self.version == 1 and query.rows is not None:
                 # A version 1 client does not say when it stops reading.
                 self._close(query, result_closed())
-        if len(self._queries) >= MOST_OPEN:
+        if len(self._queries) >= MAX_OPEN_QUERIES:
             done = (old for old, query in self._queries.items() if query.batches.is_done)
             oldest = next(done, next(iter(self._queries)))
             self._close(self._queries.pop(oldest), result_closed())
@@ -276,7 +276,7 @@ class RequestHandler:
         query.batches.add(chunks, rows.is_over)
         await query.batches.fill(lambda: self._next_batch(query, rows))
 
-    async def _take_rows(self, request: wire.SendDataRequest) -> None:
+    async def _receive_upload(self, request: wire.SendDataRequest) -> None:
         """Handle SEND_DATA: store a batch in its stream, and let the statement run once all streams have ended."""
         query = next(
             (one for one in reversed(self._queries.values()) if request.stream_id in one.streams), None

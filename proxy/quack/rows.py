@@ -18,7 +18,7 @@ from .wire import Chunk, LogicalType
 
 BATCH_BYTES = 4 << 20
 """Each batch costs a request and usually a socket. At 1 MiB, that overhead is a fifth of a scan's time."""
-_MOST_BYTES_AT_ONCE = 256 << 20
+_MAX_RESPONSE_BYTES = 256 << 20
 """This limits a result that the client requests in a single response."""
 _READ_ROWS = 16_384
 
@@ -48,13 +48,13 @@ class Rows:
         self.close = close
         self._read = read
         self._may_wait = may_wait
-        self._ahead: deque[Chunk] = deque()
+        self._buffered: deque[Chunk] = deque()
         self._has_ended = False
 
     @property
     def is_over(self) -> bool:
         """Return whether all rows are known to have been returned."""
-        return self._has_ended and not self._ahead
+        return self._has_ended and not self._buffered
 
     def first(self, rows: int | None) -> list[Chunk]:
         """Consume and return the result's first encoded chunks: about `rows` rows, or all if None.
@@ -62,10 +62,10 @@ class Rows:
         `is_over` is then exact unless `rows` is 0. Raises OperationalError (54000) if all rows exceed one response.
         """
         if rows is None:
-            found = self._take(_MOST_BYTES_AT_ONCE)
+            found = self._take(_MAX_RESPONSE_BYTES)
             if self._has_more():
                 raise OperationalError(
-                    f"result exceeds the limit of {_MOST_BYTES_AT_ONCE >> 20} MB for a single response",
+                    f"result exceeds the limit of {_MAX_RESPONSE_BYTES >> 20} MB for a single response",
                     sqlstate="54000",
                     hint="Set a query_uuid in the request and fetch the rows in batches.",
                 )
@@ -76,29 +76,29 @@ class Rows:
         return found
 
     def batch(self) -> list[Chunk]:
-        """Consume the result's next batch of about 4 MiB, and return its encoded chunks, or an empty list at the end.
-        """
+        """Consume the result's next batch of about 4 MiB, and return its encoded chunks, or an empty list at the
+        end."""
         found = self._take(BATCH_BYTES)
         if not self._may_wait():
             self._has_more()
         return found
 
-    def _take(self, most_bytes: int, most_rows: float = float("inf")) -> list[Chunk]:
-        """Consume and return chunks until they reach `most_bytes` or `most_rows`, or the result ends."""
+    def _take(self, max_bytes: int, max_rows: float = float("inf")) -> list[Chunk]:
+        """Consume and return chunks until they reach `max_bytes` or `max_rows`, or the result ends."""
         found: list[Chunk] = []
         size = rows = 0
-        while size < most_bytes and rows < most_rows and self._has_more():
-            found.append(self._ahead.popleft())
+        while size < max_bytes and rows < max_rows and self._has_more():
+            found.append(self._buffered.popleft())
             size += len(found[-1].data)
             rows += found[-1].rows
         return found
 
     def _has_more(self) -> bool:
         """Return whether chunks remain, reading ahead from the result if none is buffered."""
-        if not self._ahead and not self._has_ended:
-            self._ahead.extend(self._read(_READ_ROWS))
-            self._has_ended = not self._ahead
-        return bool(self._ahead)
+        if not self._buffered and not self._has_ended:
+            self._buffered.extend(self._read(_READ_ROWS))
+            self._has_ended = not self._buffered
+        return bool(self._buffered)
 
 
 def rows_of(result: Result, version: int, *, is_counted: bool = False) -> Rows:
@@ -128,9 +128,9 @@ def nulls(count: int) -> Rows:
     """Return `count` rows of one NULL BOOLEAN, which is how a client counts a table's rows."""
     kind = wire.logical_type("BOOLEAN")
 
-    def read(most: int) -> list[Chunk]:
+    def read(limit: int) -> list[Chunk]:
         nonlocal count
-        taken = min(count, most)
+        taken = min(count, limit)
         count -= taken
         return list(wire.null_chunks(kind, taken))
 

@@ -25,10 +25,10 @@ from duckraft.engine.types import quote_identifier
 
 from ..server import RUN_WHILE_PAUSED
 from . import wire
-from .catalog import ClientCatalog, changed
-from .few_rows import values_of
+from .catalog import ClientCatalog, table_changed_error
 from .rows import COUNT, Rows, nulls, rows_of, success
-from .statements import Scan, parse_scan, to_duckraft_syntax, whole_name
+from .small_uploads import values_of
+from .statements import Scan, parse_qualified_name, parse_scan, to_duckraft_syntax
 from .streams import Call, Stream, nulls_in
 from .tables import AdvertisedColumn, AdvertisedTable
 from .wire import AppendRequest, LogicalType
@@ -39,17 +39,17 @@ if TYPE_CHECKING:
 _BEGIN = "BEGIN TRANSACTION"
 _ENDS = ("COMMIT", "ROLLBACK")
 """Clients generate these statements in exactly this spelling."""
-_FILLS_TABLE = re.compile(r"INSERT INTO (.+) SELECT \* FROM ", re.DOTALL)
+_INSERT_FROM_UPLOAD = re.compile(r"INSERT INTO (.+) SELECT \* FROM ", re.DOTALL)
 # These match DDL as DuckDB prints it. Version 1 prefixes a schema with the name of the attached database.
-_DEFINES = re.compile(
+_TABLE_OR_VIEW_DDL = re.compile(
     r"(?:CREATE (?:OR REPLACE )?|DROP )(?P<kind>TABLE|VIEW)(?P<if_new> +IF NOT EXISTS)? .*;", re.DOTALL
 )
-_MAKES_SCHEMA = re.compile(
+_CREATE_SCHEMA = re.compile(
     r'(CREATE (?:OR REPLACE )?SCHEMA(?: +IF NOT EXISTS)? )(?:\w+|"(?:[^"]|"")+")\.(.*;)'
 )
 _RETRYABLE_STATES = frozenset({"57P03", "55000", "40001"})
 """A statement fails with these SQLSTATEs when its primary is lost or its table moves."""
-_ARRIVED = quote_identifier(INPUT_ROWS)
+_UPLOADED_ROWS = quote_identifier(INPUT_ROWS)
 
 
 class Runner:
@@ -74,30 +74,30 @@ class Runner:
         if is_clients_own and self._defers_transaction(sql):
             return success(self._version)
         *earlier, last = [one.text for one in several_statements(sql)] or [sql]
-        with ExitStack() as undone:
+        with ExitStack() as on_failure:
             first = None
             for text in earlier:
                 result = self._execute(to_duckraft_syntax(text))
                 if first is None and result.columns:
-                    undone.callback((first := result).close)
+                    on_failure.callback((first := result).close)
                 else:
                     _drain(result)
             if first is None:
                 return self._run_one(last, is_clients_own=is_clients_own and not earlier)
             _drain(self._execute(to_duckraft_syntax(last)))
-            undone.pop_all()
+            on_failure.pop_all()
         return rows_of(first, self._version)
 
     def append(self, request: AppendRequest) -> None:
         """Handle APPEND of Quack version 1: insert the request's chunk of rows into the table that it names."""
-        self._enter(StatementKind.INSERT)
+        self._begin_statement(StatementKind.INSERT)
         chunk = request.chunk
         name = (request.schema, request.table) if request.schema else (request.table,)
         table = self._catalog.find(name) if request.schema else None
         if table is None:
             sql = f"INSERT INTO {'.'.join(map(quote_identifier, name))} {_select_uploaded(chunk.types)}"
         else:
-            given = self._given(table, chunk.types, chunk.rows, nulls_in(chunk))
+            given = self._columns_to_insert(table, chunk.types, chunk.rows, nulls_in(chunk))
             has_advertised_types = list(chunk.types) == [column.type for column in table.columns]
             if has_advertised_types and (values := values_of(chunk)) is not None:
                 self._insert_values(table, given, values)
@@ -110,19 +110,19 @@ class Runner:
     ) -> None:
         """Insert the `given` columns of a few uploaded rows with one parameterized INSERT … VALUES."""
         kept = [found for column, found in zip(table.columns, values, strict=True) if column in given]
-        places = ", ".join([f"({', '.join('?' * len(given))})"] * len(kept[0]))
-        sql = f"INSERT INTO {table.full_name} ({_names(given)}) VALUES {places}"
+        placeholders = ", ".join([f"({', '.join('?' * len(given))})"] * len(kept[0]))
+        sql = f"INSERT INTO {table.full_name} ({_names(given)}) VALUES {placeholders}"
         parameters = [value for row in zip(*kept, strict=True) for value in row]
         self._session.execute(sql, parameters, written=sql).close()
 
     def describe(self, sql: str, calls: Sequence[Call]) -> tuple[list[LogicalType], list[str]]:
         """Return the result types and names of a statement that reads uploaded rows, without running it."""
-        if (table := self._table_filled(sql, calls)) is not None:
+        if (table := self._insert_target(sql, calls)) is not None:
             self._catalog.check_writable(table)
             columns = None
         else:
             text = to_duckraft_syntax(
-                _with_relations(sql, calls, [_without_rows(call.row) for call in calls])
+                _with_relations(sql, calls, [_empty_subquery(call.row) for call in calls])
             )
             resolved = self._session.resolution(text)
             columns = self._session.describe(text if resolved is None else resolved.text).columns
@@ -134,22 +134,24 @@ class Runner:
 
         A plain INSERT reads the rows directly. Any other statement reads them from temporary tables.
         """
-        self._enter(StatementKind.INSERT)
+        self._begin_statement(StatementKind.INSERT)
         stream = streams[calls[0].stream_id]
-        if (table := self._table_filled(sql, calls)) is not None:
+        if (table := self._insert_target(sql, calls)) is not None:
             text = _insert_sql(
-                table, self._given(table, stream.types, stream.count, stream.nulls), stream.types
+                table, self._columns_to_insert(table, stream.types, stream.count, stream.nulls), stream.types
             )
             return rows_of(self._load(text, stream.reader), self._version)
         # Rows passed to `execute` can be read only once, and only while the statement starts.
-        with ExitStack() as made:
-            names = {key: self._materialize(one, at, made) for at, (key, one) in enumerate(streams.items())}
+        with ExitStack() as cleanup:
+            names = {
+                key: self._materialize(one, at, cleanup) for at, (key, one) in enumerate(streams.items())
+            }
             text = _with_relations(sql, calls, [f"(FROM {names[call.stream_id]})" for call in calls])
             result = self._send(to_duckraft_syntax(text))
         return rows_of(result, self._version, is_counted=True)
 
-    def _materialize(self, stream: Stream, number: int, made: ExitStack) -> str:
-        """Copy a stream into a temporary table that `made` will drop, and return the table's name."""
+    def _materialize(self, stream: Stream, number: int, cleanup: ExitStack) -> str:
+        """Copy a stream into a temporary table that `cleanup` will drop, and return the table's name."""
         name = quote_identifier(f"rows of the client {number}")
         rows = _select_uploaded(stream.types, stream.names)
         self._send(f"CREATE OR REPLACE TEMP TABLE {name} AS {rows}", stream.reader()).close()
@@ -158,7 +160,7 @@ class Runner:
             with suppress(Error):  # A failed transaction drops the table on rollback.
                 self._send(f"DROP TABLE temp.{name}").close()
 
-        made.callback(drop)
+        cleanup.callback(drop)
         return name
 
     def _defers_transaction(self, sql: str) -> bool:
@@ -171,11 +173,11 @@ class Runner:
         if self._has_deferred_begin:
             self._has_deferred_begin = sql not in _ENDS
             return not self._has_deferred_begin
-        is_weak = self._session.context.default_isolation is Isolation.READ_COMMITTED
-        self._has_deferred_begin = sql == _BEGIN and is_weak and not self._session.in_transaction
+        is_read_committed = self._session.context.default_isolation is Isolation.READ_COMMITTED
+        self._has_deferred_begin = sql == _BEGIN and is_read_committed and not self._session.in_transaction
         return self._has_deferred_begin
 
-    def _enter(self, kind: StatementKind) -> None:
+    def _begin_statement(self, kind: StatementKind) -> None:
         """Call the pre-statement hook, and then issue the client's deferred BEGIN unless the statement is a query."""
         self._before(kind not in RUN_WHILE_PAUSED)
         if self._has_deferred_begin and kind is not StatementKind.QUERY:
@@ -190,15 +192,15 @@ class Runner:
             return self._scan(table, scan)
         # In version 1, client-generated DDL differs from the user's only in arriving inside a transaction.
         may_be_printed = self._version > 1 or self._has_deferred_begin or self._session.in_transaction
-        if is_clients_own and may_be_printed and self._catalog.was_asked:
-            return rows_of(self._execute_printed(sql), self._version)
+        if is_clients_own and may_be_printed and self._catalog.was_fetched:
+            return rows_of(self._execute_generated(sql), self._version)
         return rows_of(self._execute(to_duckraft_syntax(sql)), self._version)
 
-    def _execute_printed(self, sql: str) -> Result:
+    def _execute_generated(self, sql: str) -> Result:
         """Run SQL that may be client-generated DDL, and track its effect on the client's cached catalog."""
-        if self._version == 1 and (found := _MAKES_SCHEMA.fullmatch(sql)):
+        if self._version == 1 and (found := _CREATE_SCHEMA.fullmatch(sql)):
             return self._execute(found[1] + found[2])
-        if not (found := _DEFINES.fullmatch(sql)):
+        if not (found := _TABLE_OR_VIEW_DDL.fullmatch(sql)):
             return self._execute(to_duckraft_syntax(sql))
         name = object_name(sql, found["kind"])
         if len(name) == 1 and self._session.context.search_path is not None:
@@ -210,15 +212,15 @@ class Runner:
         key = ("main", *name)[-2].lower(), name[-1].lower()
         if found["kind"] != "TABLE" or not (sql.startswith("DROP") or sql.endswith(");")):
             return self._execute(to_duckraft_syntax(sql))
-        was_there = bool(found["if_new"]) and self._catalog.exists(key)
+        existed = bool(found["if_new"]) and self._catalog.exists(key)
         result = self._execute(to_duckraft_syntax(sql))
-        self._catalog.learn(key, was_there=was_there)
+        self._catalog.learn(key, was_there=existed)
         return result
 
     def _execute(self, sql: str) -> Result:
         """Run one client statement or catalog query. Raises OperationalError (25P02) if a COMMIT rolls back."""
         kind = StatementKind.INSERT if begins_as_write(sql) else classify(sql).kind
-        self._enter(kind)
+        self._begin_statement(kind)
         result = self._catalog.answer(sql) or self._session.execute(sql, arrow=wire.wants_arrow)
         self._session.take_notices()  # Quack cannot carry notices.
         if result.tag == "ROLLBACK" and significant(sql)[0].upper in ("COMMIT", "END"):
@@ -229,31 +231,31 @@ class Runner:
 
     def _scan(self, table: AdvertisedTable, scan: Scan) -> Rows:
         """Run a client's scan of columns by position, or its row count. Fail if its cached columns are stale."""
-        self._enter(StatementKind.QUERY)
+        self._begin_statement(StatementKind.QUERY)
         if not scan.positions:
             ((count,),) = self._session.execute(f"SELECT count(*) FROM {table.full_name}").fetchall()
             return nulls(count)
         self._catalog.check_readable(table)
         if not all(1 <= position <= len(table.columns) for position in scan.positions):
-            raise changed(table)
+            raise table_changed_error(table)
         columns = [table.columns[position - 1] for position in scan.positions]
         selected = ", ".join(column.value for column in columns)
         rows = rows_of(self._send(f"SELECT {selected} FROM {table.full_name}"), self._version)
         if list(rows.types) != [column.type for column in columns]:
             rows.close()
-            raise changed(table)
+            raise table_changed_error(table)
         return rows
 
-    def _table_filled(self, sql: str, calls: Sequence[Call]) -> AdvertisedTable | None:
+    def _insert_target(self, sql: str, calls: Sequence[Call]) -> AdvertisedTable | None:
         """Return table `t` if `sql` is exactly `INSERT INTO t SELECT * FROM` an upload, or else None.
 
         The table must be in the client's cached catalog.
         """
-        found = _FILLS_TABLE.fullmatch(sql[: calls[0].start])
-        name = None if found is None or sql[calls[0].end :].strip("; \n") else whole_name(found[1])
+        found = _INSERT_FROM_UPLOAD.fullmatch(sql[: calls[0].start])
+        name = None if found is None or sql[calls[0].end :].strip("; \n") else parse_qualified_name(found[1])
         return None if name is None else self._catalog.find(name)
 
-    def _given(
+    def _columns_to_insert(
         self, table: AdvertisedTable, types: Sequence[LogicalType], rows: int, null_counts: Sequence[int]
     ) -> list[AdvertisedColumn]:
         """Return the columns to insert from uploaded rows, omitting all-NULL ones that the server must fill in.
@@ -262,7 +264,7 @@ class Runner:
         """
         self._catalog.check_writable(table)
         if len(types) != len(table.columns):
-            raise changed(table)
+            raise table_changed_error(table)
         given = table.given(rows, null_counts)
         if not given:
             raise NotSupportedError(
@@ -276,8 +278,8 @@ class Runner:
         try:
             return self._send(sql, rows())
         except OperationalError as error:
-            is_overtaken = error.retryable and error.is_undone and error.sqlstate in _RETRYABLE_STATES
-            if not is_overtaken or self._session.in_transaction:
+            is_safe_to_retry = error.retryable and error.is_undone and error.sqlstate in _RETRYABLE_STATES
+            if not is_safe_to_retry or self._session.in_transaction:
                 raise
         return self._send(sql, rows())
 
@@ -314,12 +316,10 @@ def _names(columns: Sequence[AdvertisedColumn]) -> str:
 
 def _select_uploaded(types: Sequence[LogicalType], names: Sequence[str] = ()) -> str:
     """Return the SQL that selects the client's uploaded Arrow rows, cast to their DuckDB types."""
-    return (
-        f"SELECT {wire.select_list(types, names or [f'c{at}' for at in range(len(types))])} FROM {_ARRIVED}"
-    )
+    return f"SELECT {wire.select_list(types, names or [f'c{at}' for at in range(len(types))])} FROM {_UPLOADED_ROWS}"
 
 
-def _without_rows(row: LogicalType) -> str:
+def _empty_subquery(row: LogicalType) -> str:
     """Return an empty subquery with a stream's column names and types, for describing its statement."""
     values = ", ".join(f"CAST(NULL AS {kind.sql}) AS {quote_identifier(name)}" for name, kind in row.members)
     return f"(SELECT {values} WHERE false)"

@@ -21,12 +21,12 @@ from .request_handler import RequestHandler
 from .tokens import parse_token
 
 if TYPE_CHECKING:
-    from ..server import Listening, Server
+    from ..server import ListenerState, Server
 
 _ID_BYTES = 16
 _LEASE_S = 60
-_LONGEST_LEASE_S = 3600
-_REMEMBERED_ENDS = 1000
+_MAX_LEASE_S = 3600
+_MAX_ENDED_SESSIONS = 1000
 _APPLICATION_CHARACTERS = 64
 
 _SYSTEM = "osx" if sys.platform == "darwin" else sys.platform
@@ -40,7 +40,7 @@ class Sessions:
     def __init__(self, server: Server) -> None:
         self._server = server
         self._open: dict[str, RequestHandler] = {}
-        self._ended: BoundedCache[str, tuple[int, Error]] = BoundedCache(_REMEMBERED_ENDS)
+        self._ended: BoundedCache[str, tuple[int, Error]] = BoundedCache(_MAX_ENDED_SESSIONS)
         """This remembers each ended session's protocol version and the reason it ended."""
 
     def find(self, connection_id: str) -> RequestHandler | None:
@@ -50,17 +50,17 @@ class Sessions:
             found.attachment.renew_lease()
         return found
 
-    def why_missing(self, connection_id: str) -> tuple[int, Error]:
+    def pop_end_reason(self, connection_id: str) -> tuple[int, Error]:
         """Return and forget an ended session's protocol version and the error that ended it.
 
         An unknown ID gives an "Invalid connection id" error and version 1, which all clients read.
         """
         return self._ended.pop(connection_id, None) or (1, invalid_id())
 
-    async def open(self, request: wire.ConnectionRequest, listening: Listening, address: str) -> bytes:
+    async def open(self, request: wire.ConnectionRequest, listening: ListenerState, address: str) -> bytes:
         """Authenticate a client, open its session and return the encoded response. Raises errors.Error."""
         version = common_version(request)
-        lease_s = min(request.lease_s or _LEASE_S, _LONGEST_LEASE_S) if version > 1 else None
+        lease_s = min(request.lease_s or _LEASE_S, _MAX_LEASE_S) if version > 1 else None
         application = request.duckdb_version[:_APPLICATION_CHARACTERS]
         attachment = Attachment(self._server, listening, address, application, lease_s)
         await attachment.log_in(parse_token(request.token))

@@ -25,7 +25,7 @@ _USAGE = "The options are shards = 4, colocate_with = 'table' and reference = tr
 _SCAN = re.compile(r"SELECT (NULL::BOOLEAN|#[0-9]{1,9}(?:, #[0-9]{1,9})*) FROM (.+)", re.DOTALL)
 _MAY_HAVE_PARENTHESES = re.compile(r"\AINSERT [^']*?\(VALUES |\(lambda ")
 _LAMBDA = re.compile(r'\(lambda (?:\w+|"[^"]+")(?:, (?:\w+|"[^"]+"))*: ')
-_MAY_DIFFER = re.compile(r"(?is)\s*(?:--|/\*|(?:call|from)\s+duckraft\b|create\b|alter\b)")
+_MAY_NEED_REWRITE = re.compile(r"(?is)\s*(?:--|/\*|(?:call|from)\s+duckraft\b|create\b|alter\b)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,12 +44,12 @@ def parse_scan(sql: str) -> Scan | None:
     found = _SCAN.fullmatch(sql)
     if found is None:
         return None
-    name = whole_name(found[2])
+    name = parse_qualified_name(found[2])
     positions = tuple(map(int, re.findall("[0-9]+", found[1])))
     return None if name is None else Scan(name, positions)
 
 
-def whole_name(text: str) -> tuple[str, ...] | None:
+def parse_qualified_name(text: str) -> tuple[str, ...] | None:
     """Return the parts of a qualified name, or None if `text` is anything but one name."""
     lexemes = significant(text)
     found = name_at(lexemes, 0)
@@ -64,7 +64,7 @@ def to_duckraft_syntax(sql: str) -> str:
     """
     if _MAY_HAVE_PARENTHESES.search(sql):
         sql = _without_parentheses(sql)
-    if not _MAY_DIFFER.match(sql):
+    if not _MAY_NEED_REWRITE.match(sql):
         return sql
     words = Words(sql, _USAGE)
     if words.take("CALL", "DUCKRAFT", "(") or words.take("FROM", "DUCKRAFT", "("):
@@ -84,18 +84,18 @@ def _without_parentheses(sql: str) -> str:
     With them, the engine would treat the rows as a query, and miss that a statement needs only one shard.
     """
     lexemes = significant(sql)
-    said = [lexeme.upper or lexeme.text for lexeme in lexemes] + [";"]
+    tokens = [lexeme.upper or lexeme.text for lexeme in lexemes] + [";"]
     opened: list[int] = []
-    is_head = said[0] == "INSERT"
+    is_head = tokens[0] == "INSERT"
     text = list(sql)
-    for at, word in enumerate(said):
+    for at, word in enumerate(tokens):
         if word == "(":
             opened.append(at)
         elif word == ")" and opened:
             first = opened.pop()
-            is_rows = is_head and not opened and said[first + 1] == "VALUES"
-            is_argument = said[first - 1] in ("(", ",") and said[at + 1] in (")", ",")
-            if (is_rows and said[at + 1] in (";", "ON", "RETURNING")) or (
+            is_rows = is_head and not opened and tokens[first + 1] == "VALUES"
+            is_argument = tokens[first - 1] in ("(", ",") and tokens[at + 1] in (")", ",")
+            if (is_rows and tokens[at + 1] in (";", "ON", "RETURNING")) or (
                 is_argument and _LAMBDA.match(sql, lexemes[first].start)
             ):
                 text[lexemes[first].start] = text[lexemes[at].start] = " "
@@ -120,7 +120,7 @@ def _translate_call(words: Words) -> str:
 def _translate_create(sql: str, words: Words) -> str:
     """Rewrite the PARTITIONED BY and WITH options of a CREATE TABLE as duckraft's sharding clauses."""
     words.take("IF", "NOT", "EXISTS")
-    if not _step_over_name(words):
+    if not _skip_name(words):
         return sql
     _parenthesis(sql, words)
     first = words.index
@@ -133,7 +133,7 @@ def _translate_create(sql: str, words: Words) -> str:
 def _translate_alter(sql: str, words: Words) -> str:
     """Rewrite ALTER TABLE's SET (options) or SET PARTITIONED BY as duckraft's sharding clauses."""
     words.take("IF", "EXISTS")
-    if not _step_over_name(words):
+    if not _skip_name(words):
         return sql
     first = words.index
     if _has_options(words, "SET"):
@@ -141,7 +141,7 @@ def _translate_alter(sql: str, words: Words) -> str:
     return _replaced(sql, words, first, _partitioning(sql, words) if words.take("SET") else [])
 
 
-def _step_over_name(words: Words) -> bool:
+def _skip_name(words: Words) -> bool:
     """Consume a possibly qualified name, and return whether there was one."""
     found = name_at(words.lexemes, words.index)
     if found is not None:
@@ -169,8 +169,8 @@ def _partitioning(sql: str, words: Words) -> list[str]:
 def _has_options(words: Words, word: str) -> bool:
     """Return whether `word` comes next, followed by a list that starts with a duckraft table option."""
     ahead = words.lexemes[words.index : words.index + 3]
-    said = [(lexeme.string or lexeme.identifier).lower() for lexeme in ahead]
-    return len(said) == 3 and said[:2] == [word.lower(), "("] and said[2] in _OPTIONS
+    tokens = [(lexeme.string or lexeme.identifier).lower() for lexeme in ahead]
+    return len(tokens) == 3 and tokens[:2] == [word.lower(), "("] and tokens[2] in _OPTIONS
 
 
 def _options(words: Words) -> list[str]:
@@ -192,7 +192,7 @@ def _option(words: Words) -> str:
     value = words.value()
     if name == "shards" and value.isascii() and value.isdigit():
         return f"SHARDS {value}"
-    if name == "colocate_with" and (other := whole_name(value)) is not None:
+    if name == "colocate_with" and (other := parse_qualified_name(value)) is not None:
         return f"COLOCATE WITH {'.'.join(map(quote_identifier, other))}"
     if name == "reference" and value.lower() in ("true", "false"):
         return "REFERENCE" if value.lower() == "true" else ""

@@ -28,7 +28,7 @@ from .wire import LogicalType, ReadChunk
 
 _FUNCTION = "SCAN_DATA_FROM_QUACK_CLIENT"
 _IN_MEMORY_BYTES = 8 << 20
-_MOST_CALLS = 8
+_MAX_STREAMS = 8
 _FAILED = "cannot store the uploaded rows"
 
 
@@ -66,8 +66,8 @@ def find_calls(sql: str) -> list[Call]:
             )
         row = wire.logical_type("STRUCT" + sql[lexemes[at + 7].start : lexemes[typed_to].end])
         calls.append(Call(stream_id, row, lexeme.start, lexemes[closing].end))
-        if len(calls) > _MOST_CALLS:
-            raise OperationalError(f"a statement can read at most {_MOST_CALLS} streams", sqlstate="54000")
+        if len(calls) > _MAX_STREAMS:
+            raise OperationalError(f"a statement can read at most {_MAX_STREAMS} streams", sqlstate="54000")
     return calls
 
 

@@ -115,10 +115,10 @@ class AdvertisedTable:
         return [
             column
             for column, count in zip(self.columns, nulls, strict=True)
-            if not (column.is_filled_here and self._is_left_out(column, rows, count))
+            if not (column.is_filled_here and self._is_omitted(column, rows, count))
         ]
 
-    def _is_left_out(self, column: AdvertisedColumn, rows: int, nulls: int) -> bool:
+    def _is_omitted(self, column: AdvertisedColumn, rows: int, nulls: int) -> bool:
         """Return whether the client omitted a server-filled column, which it shows by sending only NULLs.
 
         Raises errors.Error for values in a generated column, or if a NULL could mean either NULL or DEFAULT.
@@ -172,7 +172,7 @@ def _column(
     """Describe a stored column for a client, with a type that its version knows and only a literal default."""
     try:
         own = wire.logical_type(stored)
-        kind = wire.known_to(own, version, is_stored=True)
+        kind = wire.type_for_version(own, version, is_stored=True)
     except NotSupportedError:
         own, kind = None, wire.logical_type(_AS_TEXT)
     has_default = default not in (None, "NULL")

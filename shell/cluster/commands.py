@@ -21,19 +21,19 @@ import click
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 
 from .. import exit_codes
-from ..messages import describe, print_table, visible
+from ..messages import describe, escape_controls, print_table
 from .local import LocalNode, find_node, find_nodes, make_nodes, wait_until_ready
-from .probe import ask
+from .probe import query_node
 from .processes import ProcessState
 from .settings import ADDRESS
 
 _P = ParamSpec("_P")
 
 _FOLDER = Path("duckraft-cluster")
-_STARTED_S = 60.0
-_STOPPED_S = 60.0
-_KILLED_S = 10.0
-_ANSWER_S = 2.0
+_START_TIMEOUT_S = 60.0
+_STOP_TIMEOUT_S = 60.0
+_KILL_TIMEOUT_S = 10.0
+_QUERY_TIMEOUT_S = 2.0
 _POLL_S = 0.2
 _SETTINGS = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
 
@@ -123,23 +123,23 @@ def _up(
         if not node.was_removed:
             node.start()
     # Copying a source database has no timeout, since its duration depends on the size.
-    wait_until_ready(found, _STARTED_S if source is None else math.inf)
+    wait_until_ready(found, _START_TIMEOUT_S if source is None else math.inf)
     removed = [node for node in found if node.was_removed]
     found = [node for node in found if node not in removed]
     groups = []
     if replicas is not None:
         from .statements import form_groups  # Imported lazily: it is slow to load.
 
-        groups = form_groups(found, replicas, _STARTED_S)
+        groups = form_groups(found, replicas, _START_TIMEOUT_S)
     count = "1 node ready" if len(found) == 1 else f"{len(found)} nodes ready"
     print(f"{count} after {time.monotonic() - started_at:.1f} s. Connect to any of them:")
     print_table((node.name, _psql(node.settings), _duckraft(node.settings)) for node in found)
     if groups:
         print(f"Tables with SHARD BY are distributed across {', '.join(groups)}")
-    if found and (page := found[0].settings.get("http")):
-        print(f"Dashboard: http://{page}")
+    if found and (dashboard := found[0].settings.get("http")):
+        print(f"Dashboard: http://{dashboard}")
     for node in removed:
-        removal = _removal_of(node)
+        removal = _removed_error(node)
         print(f"{removal.message}. {removal.hint}")
 
 
@@ -157,13 +157,13 @@ def _status(folder: Path) -> None:
     rows = [("node", "state", "role", "pid", "postgres", "lines")]
     for node in nodes:
         state, settings = node.state, node.settings
-        is_there = state is not ProcessState.STOPPED and node.process is not None
+        is_alive = state is not ProcessState.STOPPED and node.process is not None
         rows.append(
             (
                 node.name,
                 _state_of(node),
                 roles.get(node.name, "") if state is ProcessState.RUNNING else "",
-                str(node.process.id) if is_there and node.process is not None else "",
+                str(node.process.id) if is_alive and node.process is not None else "",
                 ",".join(settings.get("postgres", ())),
                 ",".join(settings.get("lines", ())),
             )
@@ -189,8 +189,8 @@ def _restart(folder: Path) -> None:
     from .statements import restart_cluster  # Imported lazily: it is slow to load.
 
     nodes = [node for node in find_nodes(folder) if not node.was_removed]
-    order = restart_cluster(nodes, _STARTED_S)
-    wait_until_ready(nodes, _STARTED_S)
+    order = restart_cluster(nodes, _START_TIMEOUT_S)
+    wait_until_ready(nodes, _START_TIMEOUT_S)
     print(f"Restarted {', '.join(order)}")
 
 
@@ -206,9 +206,9 @@ def _start(name: str, folder: Path) -> None:
     node = find_node(folder, name)
     if not node.was_removed:
         node.start()
-        wait_until_ready([node], _STARTED_S)
+        wait_until_ready([node], _START_TIMEOUT_S)
     if node.was_removed:
-        raise _removal_of(node)
+        raise _removed_error(node)
     print(f"{name} is ready")
 
 
@@ -220,9 +220,9 @@ def _stop(name: str | None, folder: Path) -> None:
     """Shut down all nodes, or the named node, gracefully."""
     nodes = find_nodes(folder) if name is None else [find_node(folder, name)]
     for node in nodes:
-        _send(node, signal.SIGCONT)  # A paused node would not handle SIGTERM.
-        _send(node, signal.SIGTERM)
-    _wait_for_end(nodes, _STOPPED_S)
+        _signal_node(node, signal.SIGCONT)  # A paused node would not handle SIGTERM.
+        _signal_node(node, signal.SIGTERM)
+    _wait_for_exit(nodes, _STOP_TIMEOUT_S)
 
 
 @cluster_command.command("kill")
@@ -232,8 +232,8 @@ def _stop(name: str | None, folder: Path) -> None:
 def _kill(name: str, folder: Path) -> None:
     """Kill a node to simulate a crash (SIGKILL)."""
     node = find_node(folder, name)
-    _send_or_refuse(node, signal.SIGKILL)
-    _wait_for_end([node], _KILLED_S)
+    _signal_running_node(node, signal.SIGKILL)
+    _wait_for_exit([node], _KILL_TIMEOUT_S)
 
 
 @cluster_command.command("pause")
@@ -245,7 +245,7 @@ def _pause(name: str, folder: Path) -> None:
 
     Its processes are suspended (SIGSTOP) until the node is resumed.
     """
-    _send_or_refuse(find_node(folder, name), signal.SIGSTOP)
+    _signal_running_node(find_node(folder, name), signal.SIGSTOP)
 
 
 @cluster_command.command("resume")
@@ -254,7 +254,7 @@ def _pause(name: str, folder: Path) -> None:
 @_report_errors
 def _resume(name: str, folder: Path) -> None:
     """Resume a paused node."""
-    _send_or_refuse(find_node(folder, name), signal.SIGCONT)
+    _signal_running_node(find_node(folder, name), signal.SIGCONT)
 
 
 @cluster_command.command("logs")
@@ -278,12 +278,12 @@ def _logs(name: str, folder: Path, count: int, follow: bool) -> None:
 
 def _print_log(text: str) -> None:
     """Print log text, escaping control characters in a terminal, since a log may contain foreign output."""
-    print(visible(text) if sys.stdout.isatty() else text, end="", flush=True)
+    print(escape_controls(text) if sys.stdout.isatty() else text, end="", flush=True)
 
 
-def _removal_of(node: LocalNode) -> OperationalError:
+def _removed_error(node: LocalNode) -> OperationalError:
     """Wait for a removed node's process to exit, and return the error that explains the removal."""
-    _wait_for_end([node], _STOPPED_S)
+    _wait_for_exit([node], _STOP_TIMEOUT_S)
     return OperationalError(
         f"node {node.name} was removed from the cluster",
         sqlstate="55000",
@@ -292,7 +292,7 @@ def _removal_of(node: LocalNode) -> OperationalError:
     )
 
 
-def _send(node: LocalNode, number: signal.Signals) -> bool:
+def _signal_node(node: LocalNode, number: signal.Signals) -> bool:
     """Signal a node's main process and, except for SIGTERM, its group processes. Return False if it is stopped."""
     # On SIGTERM, the node shuts down its group processes itself.
     others = [] if number is signal.SIGTERM else node.group_processes
@@ -302,9 +302,9 @@ def _send(node: LocalNode, number: signal.Signals) -> bool:
     return was_running
 
 
-def _send_or_refuse(node: LocalNode, number: signal.Signals) -> None:
+def _signal_running_node(node: LocalNode, number: signal.Signals) -> None:
     """Send a signal to a node's processes. Raises OperationalError (55000) if the node is not running."""
-    if not _send(node, number):
+    if not _signal_node(node, number):
         raise OperationalError(
             f"node {node.name} is not running",
             sqlstate="55000",
@@ -312,7 +312,7 @@ def _send_or_refuse(node: LocalNode, number: signal.Signals) -> None:
         )
 
 
-def _wait_for_end(nodes: Sequence[LocalNode], timeout_s: float) -> None:
+def _wait_for_exit(nodes: Sequence[LocalNode], timeout_s: float) -> None:
     """Wait for the nodes' processes to exit. Raises OperationalError (57014) after `timeout_s` in total."""
     deadline = time.monotonic() + timeout_s
     for node in nodes:
@@ -330,7 +330,9 @@ def _roles(nodes: Iterable[LocalNode]) -> dict[str, str]:
         for address in node.settings.get("lines", ())[:1]:
             if node.state is ProcessState.RUNNING:
                 with suppress(OperationalError):
-                    return dict(ask(address, "SELECT node, role FROM duckraft.nodes", _ANSWER_S))
+                    return dict(
+                        query_node(address, "SELECT node, role FROM duckraft.nodes", _QUERY_TIMEOUT_S)
+                    )
     return {}
 
 

@@ -59,12 +59,12 @@ def _read_value(path: Path, key: str, value: Any) -> Any:
     if not isinstance(values, list) or any(type(one) not in kind.in_toml for one in values):
         raise _config_error(path, f'"{key}" must be {kind.expected}')
     try:
-        taken = [kind.converter.convert(one, None, None) for one in values]
+        converted = [kind.converter.convert(one, None, None) for one in values]
     except click.BadParameter as error:
         raise _config_error(path, f'"{key}" must be {kind.expected}: {error.message}') from None
     if kind.is_list:
-        return tuple(taken)
-    return path.parent / taken[0] if isinstance(taken[0], Path) else taken[0]
+        return tuple(converted)
+    return path.parent / converted[0] if isinstance(converted[0], Path) else converted[0]
 
 
 def node_options(given: Mapping[str, Any], file: Path | None) -> NodeOptions:

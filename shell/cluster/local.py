@@ -27,13 +27,13 @@ from duckraft.engine.errors import OperationalError, ProgrammingError
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.storage.directory import file_error
 from duckraft.proxy.address import Address
-from duckraft.proxy.node.directory import GROUPS_NAME, is_of_member, make_directory, was_removed
+from duckraft.proxy.node.directory import GROUPS_NAME, is_member_directory, make_directory, was_removed
 from duckraft.proxy.node.groups.fork_server import SERVER_NAME
 from duckraft.proxy.node.ports import free_ports
 from duckraft.proxy.node.secret import SECRET_NAME, make_secret
 
 from .configuration import read_file
-from .probe import LOG_IN_NEEDED, ask
+from .probe import LOG_IN_NEEDED, query_node
 from .processes import Process, ProcessState, check_system, start_process
 from .settings import SETTINGS
 
@@ -43,7 +43,7 @@ _DASHBOARD_PORTS = 100
 """This many ports, starting at the first node's dashboard port, are reserved for dashboards."""
 _PRIMARY = "SELECT node FROM duckraft.nodes WHERE role = 'primary'"
 _POLL_S = 0.05
-_ANSWER_S = 2.0
+_QUERY_TIMEOUT_S = 2.0
 _LOG_LINES = 5
 _LINE_BYTES = 1000
 """Most log lines are shorter than this."""
@@ -120,8 +120,8 @@ class LocalNode:
     def groups_down(self) -> int:
         """Return how many of the groups with files on this node lack a running process."""
         data = self.settings.get("data")
-        kept = 0 if data is None else len(list(Path(data, GROUPS_NAME).glob("*")))
-        return max(0, kept - sum(one.state is ProcessState.RUNNING for one in self.group_processes))
+        stored = 0 if data is None else len(list(Path(data, GROUPS_NAME).glob("*")))
+        return max(0, stored - sum(one.state is ProcessState.RUNNING for one in self.group_processes))
 
     @property
     def was_removed(self) -> bool:
@@ -152,10 +152,10 @@ class LocalNode:
         """Yield the addresses of the other nodes that have already joined the cluster."""
         for node in _nodes(self.folder):
             settings = node.settings if node != self else {}
-            if "listen" in settings and "data" in settings and is_of_member(settings["data"]):
+            if "listen" in settings and "data" in settings and is_member_directory(settings["data"]):
                 yield settings["listen"]
 
-    def serves(self, timeout_s: float) -> bool:
+    def is_serving(self, timeout_s: float) -> bool:
         """Return whether the node answers a query and knows a primary.
 
         A node that demands a login, or has no line protocol address to ask, also counts as serving.
@@ -164,7 +164,7 @@ class LocalNode:
         if not lines:
             return True
         try:
-            return bool(ask(lines[0], _PRIMARY, timeout_s))
+            return bool(query_node(lines[0], _PRIMARY, timeout_s))
         except OperationalError as error:
             return error.sqlstate == LOG_IN_NEEDED
 
@@ -264,7 +264,7 @@ def wait_until_ready(nodes: Sequence[LocalNode], timeout_s: float) -> None:
     """
     deadline = time.monotonic() + timeout_s
     for node in nodes:
-        while not node.was_removed and not node.serves(_ANSWER_S):
+        while not node.was_removed and not node.is_serving(_QUERY_TIMEOUT_S):
             if node.state is ProcessState.STOPPED:
                 raise _not_serving(node, "has stopped")
             if node.state is ProcessState.PAUSED:
@@ -300,9 +300,9 @@ def _make_node(
     # The ports of stopped nodes, and the dashboard ports of future nodes, only appear to be free.
     taken = {port for node in _nodes(folder) for port in node.ports}
     first = None if http is None else Address.parse(http)
-    pages = range(0) if first is None else range(first.port, first.port + _DASHBOARD_PORTS)
-    nodes, postgres, lines, page = free_ports(4, _HOST, but=taken.union(pages))
-    address = Address(_HOST, page)
+    dashboard_ports = range(0) if first is None else range(first.port, first.port + _DASHBOARD_PORTS)
+    nodes, postgres, lines, dashboard_port = free_ports(4, _HOST, but=taken.union(dashboard_ports))
+    address = Address(_HOST, dashboard_port)
     if first is not None:
         address = Address(first.host, first.port + int(name[1:]) - 1)
     # The first node bootstraps the cluster. A TOML list of strings differs from Python's only in its quotes.

@@ -47,7 +47,7 @@ class KeyValueFormatter(logging.Formatter):
         fields |= {key: str(value) for key, value in vars(record).items() if key not in _NO_EXTRA}
         if record.exc_info:
             fields["traceback"] = self.formatException(record.exc_info)
-        return " ".join(f"{key}={_written(value)}" for key, value in fields.items())
+        return " ".join(f"{key}={_quote_value(value)}" for key, value in fields.items())
 
 
 class PlainFormatter(logging.Formatter):
@@ -67,10 +67,10 @@ def log_to_standard_error(lines: logging.Formatter) -> None:
     handler.setFormatter(lines)
     logging.basicConfig(level=logging.INFO, handlers=[handler], force=True)
     logging.captureWarnings(True)
-    threading.excepthook = _log_end_of_thread
+    threading.excepthook = _log_thread_exception
 
 
-def _log_end_of_thread(about: threading.ExceptHookArgs) -> None:
+def _log_thread_exception(about: threading.ExceptHookArgs) -> None:
     """Log a thread's uncaught exception with its traceback, unless it is SystemExit."""
     if about.exc_value is None or isinstance(about.exc_value, SystemExit):
         return
@@ -78,7 +78,7 @@ def _log_end_of_thread(about: threading.ExceptHookArgs) -> None:
     log.error("thread %s failed", name, exc_info=(about.exc_type, about.exc_value, about.exc_traceback))
 
 
-def _written(value: str) -> str:
+def _quote_value(value: str) -> str:
     """Return a log value as it is if it is one plain word, or else quoted as a JSON string."""
     is_printable = value.isprintable()
     if is_printable and _PLAIN.fullmatch(value):

@@ -15,7 +15,7 @@ from duckraft.engine.errors import OperationalError
 LOG_IN_NEEDED = "28000"
 
 
-def ask(address: str, sql: str, timeout_s: float) -> list[list[Any]]:
+def query_node(address: str, sql: str, timeout_s: float) -> list[list[Any]]:
     """Run one statement on the node at HOST:PORT, unencrypted, and return its rows.
 
     Raises OperationalError with the SQLSTATE of the node's error, or 08001 if there is no answer in time.

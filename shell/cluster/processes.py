@@ -44,7 +44,7 @@ class Process:
     @property
     def state(self) -> ProcessState:
         """Return whether the process is running, paused or stopped."""
-        fields = _fields(self.id)
+        fields = _stat_fields(self.id)
         # A zombie has exited, but its parent has not reaped it yet.
         if fields is None or int(fields[_STARTED]) != self.started or fields[_STATE] in ("Z", "X"):
             return ProcessState.STOPPED
@@ -58,7 +58,7 @@ class Process:
                 found += [
                     Process(id_, int(fields[_STARTED]))
                     for id_ in map(int, (task / "children").read_text().split())
-                    if (fields := _fields(id_)) and Path(f"/proc/{id_}/comm").read_text().strip() != but
+                    if (fields := _stat_fields(id_)) and Path(f"/proc/{id_}/comm").read_text().strip() != but
                 ]
         return [one for one in found if one.state is not ProcessState.STOPPED]
 
@@ -93,7 +93,7 @@ def start_process(command: list[str], output: Path, environment: Mapping[str, st
             command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment, start_new_session=True
         )
     child.returncode = 0  # The process outlives this object, which would otherwise warn that it still runs.
-    fields = _fields(child.pid)
+    fields = _stat_fields(child.pid)
     return Process(child.pid, 0 if fields is None else int(fields[_STARTED]))
 
 
@@ -116,7 +116,7 @@ def _system_call(number: int, *arguments: int) -> int:
     return result
 
 
-def _fields(id_: int) -> list[str] | None:
+def _stat_fields(id_: int) -> list[str] | None:
     """Return the fields of /proc/PID/stat after the program name, or None if there is no such process."""
     try:
         text = Path(f"/proc/{id_}/stat").read_text()

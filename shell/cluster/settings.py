@@ -140,7 +140,7 @@ class Setting:
     @property
     def shown_default(self) -> str:
         """Return the default as it is shown in the help."""
-        return "required" if self.is_needed else self.unless_given or _in_words(self.default)
+        return "required" if self.is_needed else self.unless_given or _format_default(self.default)
 
     @property
     def variable(self) -> str:
@@ -335,7 +335,7 @@ def _option(setting: Setting) -> click.Option:
     )
 
 
-def _in_words(value: Value | None) -> str:
+def _format_default(value: Value | None) -> str:
     """Format a default value for the help, with lowercase booleans and no trailing `.0`."""
     return (
         str(value).lower()

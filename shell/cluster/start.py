@@ -69,11 +69,11 @@ def _start(config: Path | None, **given: Any) -> int:
         return exit_codes.NO_DATABASE
     log.info("stopped")
     if restarts:
-        _run_again()
+        _reexec()
     return exit_codes.SUCCESS
 
 
-def _run_again() -> None:
+def _reexec() -> None:
     """Replace this process with the currently installed version, keeping its process ID for a supervisor."""
     sys.stdout.flush()
     # Prefer the script, whose shebang names another interpreter if a symlink to the installation has changed.

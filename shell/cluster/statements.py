@@ -15,14 +15,14 @@ from duckraft.engine.errors import OperationalError
 from duckraft.engine.retry import attempts, retried, until
 from duckraft.engine.types import Row
 from duckraft.proxy.node.directory import cluster_of
-from duckraft.proxy.node.groups.group_client import Guest
+from duckraft.proxy.node.groups.group_client import GroupClient
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
 from duckraft.proxy.node.secret import read_secret
 
 from .configuration import node_options
 from .local import LocalNode
 
-_POLL_S, _ANSWER_S = 0.1, 2.0
+_POLL_S, _QUERY_TIMEOUT_S = 0.1, 2.0
 _GROUPS = "SELECT group_name, nodes, primary_node, present_nodes FROM duckraft.groups"
 
 
@@ -31,51 +31,51 @@ def form_groups(nodes: Sequence[LocalNode], replicas: int, timeout_s: float) -> 
 
     Raises errors.Error.
     """
-    with closing(_cluster_client(nodes)) as guest:
-        return _form(guest, nodes, replicas, timeout_s)
+    with closing(_cluster_client(nodes)) as client:
+        return _form(client, nodes, replicas, timeout_s)
 
 
 def restart_cluster(nodes: Sequence[LocalNode], timeout_s: float) -> list[str]:
     """Run RESTART CLUSTER, and return the node order once the last has stopped serving. Raises errors.Error."""
-    with closing(_cluster_client(nodes)) as guest:
-        order = [str(name) for (name,) in guest.execute("RESTART CLUSTER")]
+    with closing(_cluster_client(nodes)) as client:
+        order = [str(name) for (name,) in client.execute("RESTART CLUSTER")]
     last = next(node for node in nodes if node.name == order[-1])
-    until(lambda: not last.serves(_ANSWER_S), timeout_s)
+    until(lambda: not last.is_serving(_QUERY_TIMEOUT_S), timeout_s)
     return order
 
 
-def _cluster_client(nodes: Sequence[LocalNode]) -> Guest:
+def _cluster_client(nodes: Sequence[LocalNode]) -> GroupClient:
     """Return a client of the local cluster's metadata group, which authenticates with the cluster secret."""
     members = [node_options({}, node.configuration_path).member for node in nodes]
     first = members[0]
     cluster = cluster_of(first.data, first.name)
     addresses = {member.name: member.advertise or member.listen for member in members}
-    return Guest(
+    return GroupClient(
         NodeIdentity(cluster, 0, "cluster up", "cluster up"),
         Credentials(read_secret(first.data, first.secret_file, makes=False), first.tls),
         Group("home", cluster, tuple(addresses), addresses=addresses),
     )
 
 
-def _ask(guest: Guest, sql: str, deadline: float) -> list[Row]:
+def _execute_with_retry(client: GroupClient, sql: str, deadline: float) -> list[Row]:
     """Run a statement and return its rows, retrying until there is a primary or `deadline` passes."""
     return retried(
-        lambda: guest.execute(sql), lambda error: error.retryable, deadline - time.monotonic(), _POLL_S
+        lambda: client.execute(sql), lambda error: error.retryable, deadline - time.monotonic(), _POLL_S
     )
 
 
-def _form(guest: Guest, nodes: Sequence[LocalNode], replicas: int, timeout_s: float) -> list[str]:
+def _form(client: GroupClient, nodes: Sequence[LocalNode], replicas: int, timeout_s: float) -> list[str]:
     """Set the replica count, wait until the groups are fully up, and return each as `name (nodes)`.
 
     Raises OperationalError (57P03) after `timeout_s`.
     """
     deadline = time.monotonic() + timeout_s
-    _ask(guest, f"SET CLUSTER replicas = {replicas}", deadline)
+    _execute_with_retry(client, f"SET CLUSTER replicas = {replicas}", deadline)
     for _ in attempts(deadline - time.monotonic(), _POLL_S):
-        groups = _ask(guest, _GROUPS, deadline)
-        kept = {node for _, members, *_ in groups for node in members}
-        alone = [node for node in nodes if node.name not in kept]
-        is_formed = len(alone) < replicas or len(nodes) <= replicas
+        groups = _execute_with_retry(client, _GROUPS, deadline)
+        grouped = {node for _, members, *_ in groups for node in members}
+        ungrouped = [node for node in nodes if node.name not in grouped]
+        is_formed = len(ungrouped) < replicas or len(nodes) <= replicas
         if is_formed and all(primary and members == present for _, members, primary, present in groups):
             return [f"{name} ({', '.join(members)})" for name, members, *_ in groups]
     raise OperationalError(

@@ -10,8 +10,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 
-from ..variables import USE, value_of
-from .command import Reading
+from ..variables import VARIABLE_REFERENCE, value_of
+from .command import ArgumentStyle
 
 _PIECE = re.compile(
     r"""(?P<blank>\s+)|'(?P<single>(?:[^']|'')*)'|"(?P<double>(?:[^"]|"")*)"|`(?P<program>[^`]*)`|(?P<plain>.)"""
@@ -24,7 +24,7 @@ class UnfinishedQuoteError(ValueError):
 
 def split_arguments(
     text: str,
-    reading: Reading,
+    reading: ArgumentStyle,
     several: bool,
     variables: Mapping[str, str],
     output_of: Callable[[str], str],
@@ -34,13 +34,13 @@ def split_arguments(
     `several` allows further commands on the line, and `output_of` runs a backquoted program. Raises
     UnfinishedQuoteError and the errors of `output_of`.
     """
-    if reading is Reading.LINE or (reading is Reading.TARGET and text.lstrip().startswith("|")):
+    if reading is ArgumentStyle.LINE or (reading is ArgumentStyle.TARGET and text.lstrip().startswith("|")):
         return ([text.strip()] if text.strip() else []), ""
     words: list[str] = []
     inside = False
     position = 0
     while position < len(text):
-        use = USE.match(text, position)
+        use = VARIABLE_REFERENCE.match(text, position)
         value = None if use is None else value_of(use, variables)
         piece = use if use is not None and value is not None else _PIECE.match(text, position)
         if piece is None or piece.lastgroup == "blank":
@@ -59,15 +59,15 @@ def split_arguments(
     return words, ""
 
 
-def _unquoted(piece: re.Match[str], reading: Reading, output_of: Callable[[str], str]) -> str:
+def _unquoted(piece: re.Match[str], reading: ArgumentStyle, output_of: Callable[[str], str]) -> str:
     """Return a piece of an argument without its quotes, or the output of its backquoted program.
 
-    `Reading.NAMES` keeps double quotes. Raises UnfinishedQuoteError.
+    `ArgumentStyle.NAMES` keeps double quotes. Raises UnfinishedQuoteError.
     """
     if piece["single"] is not None:
         return piece["single"].replace("''", "'")
     if piece["double"] is not None:
-        return piece[0] if reading is Reading.NAMES else piece["double"].replace('""', '"')
+        return piece[0] if reading is ArgumentStyle.NAMES else piece["double"].replace('""', '"')
     if piece["program"] is not None:
         return output_of(piece["program"])
     if piece[0] in "'\"`":

@@ -21,7 +21,7 @@ from duckraft.engine.types import Column, quote_identifier, quote_string
 from ..destination import STANDARD_OUTPUT, Destination
 from ..exceptions import CommandError
 from ..runtime import run_cancellable
-from .command import Command, Group, Names, Reading, always
+from .command import ArgumentStyle, Command, Group, Names, always
 
 if TYPE_CHECKING:
     from duckraft.engine.session import Session
@@ -32,8 +32,8 @@ if TYPE_CHECKING:
     from ..local_rows import LocalFile
 
 _USAGE = "usage: \\copy TABLE FROM FILE [(OPTIONS)], or \\copy TABLE TO FILE, or \\copy (QUERY) TO FILE"
-_ROWS_AT_ONCE = 5000
-_CHARACTERS_AT_ONCE = 1 << 20
+_BATCH_ROWS = 5000
+_BATCH_CHARACTERS = 1 << 20
 """A character takes at most twelve bytes on the wire, and a server accepts lines of 16 MB."""
 _INPUT = "/dev/stdin"
 _NO_TABLE = "42P01"
@@ -98,7 +98,7 @@ def _copy(shell: Interpreter, words: list[str]) -> None:
     copy = parse_copy(words[0])
     if copy.target == _INPUT and shell.source.name == "<stdin>":
         raise CommandError("\\copy: cannot read rows from standard input while the script is read from it")
-    with _opened(copy) as path:
+    with _local_path(copy) as path:
         if copy.into_table and copy.target.startswith(_STREAMS) and not Path(path).stat().st_size:
             shell.output.notice("COPY 0")  # DuckDB would treat empty input as a corrupt file.
             return
@@ -107,14 +107,14 @@ def _copy(shell: Interpreter, words: list[str]) -> None:
             shell.execute(f"COPY {copy.subject} {direction} {quote_string(path)} {copy.options}")
             return
         counts: list[int] = []
-        work = _send if copy.into_table else _fetch
+        work = _upload if copy.into_table else _download
         run_cancellable(lambda: counts.append(work(shell, copy, path)), shell.session.cancel)
     if not shell.settings.quiet:
         shell.output.notice(f"COPY {counts[0]}")
 
 
 @contextmanager
-def _opened(copy: Copy) -> Iterator[str]:
+def _local_path(copy: Copy) -> Iterator[str]:
     """Yield the path to read or write, running a program or buffering standard input as needed."""
     if copy.into_table and copy.target.startswith(_STREAMS):
         # DuckDB samples a file before reading it, but a pipe can be read only once.
@@ -143,7 +143,7 @@ def _opened(copy: Copy) -> Iterator[str]:
         yield str(Path(copy.target).expanduser())
 
 
-def _fetch(shell: Interpreter, copy: Copy, path: str) -> int:
+def _download(shell: Interpreter, copy: Copy, path: str) -> int:
     """Write a server's rows to a local file, and return their count."""
     from duckraft.engine.storage.local_files import write_file
 
@@ -155,7 +155,7 @@ def _fetch(shell: Interpreter, copy: Copy, path: str) -> int:
         result.close()
 
 
-def _send(shell: Interpreter, copy: Copy, path: str) -> int:
+def _upload(shell: Interpreter, copy: Copy, path: str) -> int:
     """Insert a local file's rows into a server's table atomically, and return their count."""
     from ..local_rows import LocalFile
 
@@ -192,7 +192,7 @@ def _insert_texts(
     insert = f"{head}SELECT {values} FROM (SELECT unnest(CAST(CAST(? AS JSON) AS VARCHAR[][])) AS texts)"
     return sum(
         session.execute(insert, [f"[{','.join(rows)}]"]).rowcount
-        for rows in file.texts(columns, _CHARACTERS_AT_ONCE)
+        for rows in file.texts(columns, _BATCH_CHARACTERS)
     )
 
 
@@ -203,7 +203,7 @@ def _insert_values(
     from duckraft.engine.dbapi.executemany import run_many
 
     insert = f"{head}VALUES ({', '.join('?' * len(columns))})"
-    return sum(run_many(session, insert, rows) for rows in file.rows(columns, _ROWS_AT_ONCE))
+    return sum(run_many(session, insert, rows) for rows in file.rows(columns, _BATCH_ROWS))
 
 
 def _import(shell: Interpreter, words: list[str]) -> None:
@@ -227,11 +227,13 @@ def _import(shell: Interpreter, words: list[str]) -> None:
         columns = LocalFile(str(path)).columns(None if sample is None else skip)
         defined = ", ".join(f"{quote_identifier(column.name)} {column.type}" for column in columns)
         shell.execute(f"CREATE TABLE {table} ({defined})")
-    listed, options = ("", "") if sample is None else _by_header(shell, sample, [one.name for one in columns])
+    listed, options = (
+        ("", "") if sample is None else _clauses_from_header(shell, sample, [one.name for one in columns])
+    )
     _copy(shell, [f"{table}{listed} FROM {quote_string(file)}{options}"])
 
 
-def _by_header(shell: Interpreter, sample: Sample, columns: Sequence[str]) -> tuple[str, str]:
+def _clauses_from_header(shell: Interpreter, sample: Sample, columns: Sequence[str]) -> tuple[str, str]:
     """Return the SQL column list and options that make COPY load a CSV file by the names in its header.
 
     Raises CommandError for an unknown or repeated column name.
@@ -265,7 +267,7 @@ COMMANDS = (
         details="\\copy TABLE [(COLUMNS)] FROM FILE [(OPTIONS)]\n\\copy TABLE|(QUERY) TO FILE [(OPTIONS)]\n"
         "FILE may be PROGRAM 'command', STDIN or STDOUT. The options are those of COPY.",
         example="\\copy flights TO flights.csv",
-        reading=Reading.LINE,
+        reading=ArgumentStyle.LINE,
         leaves_database=True,
         run=_copy,
         complete=always(Names.TABLES),

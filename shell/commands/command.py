@@ -23,8 +23,8 @@ class Group(StrEnum):
     DISPLAY = "Output formatting"
 
 
-class Reading(Enum):
-    """A `Reading` says how a command's arguments are parsed."""
+class ArgumentStyle(Enum):
+    """A `ArgumentStyle` says how a command's arguments are parsed."""
 
     WORDS = "words, their quotes taken off"
     NAMES = 'words; double quotes stay, as `"a.b"` is one name and `a.b` two'
@@ -47,7 +47,7 @@ Completions: TypeAlias = Iterable[str] | Names
 """Completions are either literal words or a kind of name to look up."""
 
 
-def nothing(_: Interpreter, __: Sequence[str]) -> Completions:
+def no_completions(_: Interpreter, __: Sequence[str]) -> Completions:
     """Offer no completions, for a command with no arguments or free-form ones."""
     return ()
 
@@ -81,10 +81,10 @@ class Command:
     help: str
     details: str = ""
     example: str
-    reading: Reading = Reading.WORDS
+    reading: ArgumentStyle = ArgumentStyle.WORDS
     leaves_database: bool = False
     run: Callable[[Interpreter, list[str]], None]
-    complete: Callable[[Interpreter, Sequence[str]], Completions] = nothing
+    complete: Callable[[Interpreter, Sequence[str]], Completions] = no_completions
 
     @property
     def names(self) -> tuple[str, ...]:

@@ -21,7 +21,7 @@ def _show_connection(shell: Interpreter, _: list[str]) -> None:
     r"""Run `\conninfo`: print the database's location, any transaction state and the session's restrictions."""
     state = shell.session.transaction_state
     facts = [
-        f"Connected to {_place(shell)}.",
+        f"Connected to {_describe_location(shell)}.",
         "" if state == "none" else f"The transaction is {state}.",
         "The session is read-only." if shell.settings.read_only else "",
         "File access and external programs are disabled." if shell.settings.safe else "",
@@ -29,7 +29,7 @@ def _show_connection(shell: Interpreter, _: list[str]) -> None:
     shell.output.text(" ".join(filter(None, facts)))
 
 
-def _place(shell: Interpreter) -> str:
+def _describe_location(shell: Interpreter) -> str:
     """Describe where the shell is connected: a server URL, a local directory or an in-memory database."""
     if isinstance(shell.place, str):
         return shell.place
@@ -42,11 +42,11 @@ def _connect(shell: Interpreter, words: list[str]) -> None:
     if shell.session.transaction_state != "none":
         raise CommandError("\\c would roll back the open transaction: COMMIT or ROLLBACK first")
     place = parse_location(words[0]) if words else shell.place
-    if not words or _is_open(shell, place):
+    if not words or _is_connected_to(shell, place):
         shell.connect(shell.database, shell.place)
     else:
         shell.connect(*open_database(place, None, shell.settings))
-    shell.output.notice(f"Connected to {_place(shell)}.")
+    shell.output.notice(f"Connected to {_describe_location(shell)}.")
 
 
 def _set_password(shell: Interpreter, words: list[str]) -> None:
@@ -74,7 +74,7 @@ def _set_password(shell: Interpreter, words: list[str]) -> None:
         shell.database.use_password(password)
 
 
-def _is_open(shell: Interpreter, place: Path | str | None) -> bool:
+def _is_connected_to(shell: Interpreter, place: Path | str | None) -> bool:
     """Return whether the shell is already connected to `place`. An in-memory database is always new."""
     if isinstance(place, Path) and isinstance(shell.place, Path):
         return place.resolve() == shell.place.resolve()

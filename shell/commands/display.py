@@ -21,7 +21,7 @@ _EXPANDED = (*SWITCH, "auto")
 _FORMATS = (*FORMATS, *BINARY_FORMATS)
 
 
-def switched(words: Sequence[str], before: bool) -> bool:
+def parse_toggle(words: Sequence[str], before: bool) -> bool:
     """Parse an on/off argument to a boolean, or toggle the previous value if there is none. Raises CommandError."""
     if not words:
         return not before
@@ -33,7 +33,7 @@ def switched(words: Sequence[str], before: bool) -> bool:
 
 def _set_timing(shell: Interpreter, words: list[str]) -> None:
     r"""Run `\timing`: set or toggle the display of each statement's duration, and print the new state."""
-    shell.settings.timing = switched(words, shell.settings.timing)
+    shell.settings.timing = parse_toggle(words, shell.settings.timing)
     shell.output.notice(f"Timing is {'on' if shell.settings.timing else 'off'}.")
 
 
@@ -42,13 +42,13 @@ def _set_expanded(shell: Interpreter, words: list[str]) -> None:
     if [word.lower() for word in words] == ["auto"]:
         shell.settings.expanded = None
     else:
-        shell.settings.expanded = switched(words, shell.settings.expanded or False)
-    shell.output.notice(f"Expanded display is {_shown('expanded', shell.settings.expanded)}.")
+        shell.settings.expanded = parse_toggle(words, shell.settings.expanded or False)
+    shell.output.notice(f"Expanded display is {_format_option('expanded', shell.settings.expanded)}.")
 
 
 def _set_header(shell: Interpreter, words: list[str]) -> None:
     """Set or toggle the printing of column names, and print the new state."""
-    shell.settings.header = switched(words, shell.settings.header)
+    shell.settings.header = parse_toggle(words, shell.settings.header)
     shell.output.notice(f"Headers are {'on' if shell.settings.header else 'off'}.")
 
 
@@ -86,9 +86,9 @@ def _set_separator(shell: Interpreter, words: list[str]) -> None:
 
 def _set_formulas(shell: Interpreter, words: list[str]) -> None:
     """Set or toggle whether CSV values that look like spreadsheet formulas are written unescaped."""
-    shell.settings.formulas = switched(words, shell.settings.formulas)
-    kept = "are left unchanged" if shell.settings.formulas else "are prefixed with '"
-    shell.output.notice(f"CSV values that look like spreadsheet formulas {kept}.")
+    shell.settings.formulas = parse_toggle(words, shell.settings.formulas)
+    effect = "are left unchanged" if shell.settings.formulas else "are prefixed with '"
+    shell.output.notice(f"CSV values that look like spreadsheet formulas {effect}.")
 
 
 def _set_pager(shell: Interpreter, words: list[str]) -> None:
@@ -138,7 +138,7 @@ _OPTIONS: dict[str, tuple[Callable[[Interpreter, list[str]], None], tuple[str, .
 _WITHOUT_VALUE = {"expanded": "auto", "null": "(the format's default)", "max_rows": "(as many as fit)"}
 
 
-def _shown(name: str, value: bool | str | int | None) -> str:
+def _format_option(name: str, value: bool | str | int | None) -> str:
     r"""Format an option's value as `\pset` accepts it, or describe the default if it is None."""
     if isinstance(value, bool):
         return "on" if value else "off"
@@ -149,15 +149,17 @@ def _set_option(shell: Interpreter, words: list[str]) -> None:
     r"""Run `\pset`: set one output option or, without arguments, list all options with their values."""
     if not words:
         width = max(map(len, _OPTIONS))
-        lines = (f"{name:{width}}  {_shown(name, getattr(shell.settings, name))}" for name in _OPTIONS)
+        lines = (
+            f"{name:{width}}  {_format_option(name, getattr(shell.settings, name))}" for name in _OPTIONS
+        )
         shell.output.text("\n".join(lines))
         return
     if words[0] not in _OPTIONS:
         raise CommandError(f"unknown option {words[0]}: available options are {', '.join(_OPTIONS)}")
     if len(words) > 2 and words[:2] != ["format", "insert"]:
         raise CommandError(f"{words[0]} takes one value")
-    set_it, _ = _OPTIONS[words[0]]
-    set_it(shell, words[1:])
+    setter, _ = _OPTIONS[words[0]]
+    setter(shell, words[1:])
 
 
 def _complete_option(_: Interpreter, words: Sequence[str]) -> Completions:

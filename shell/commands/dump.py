@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING
 from duckraft.engine.types import quote_identifier, quote_string
 
 from ..exceptions import CommandError
-from .command import Command, Group, Names, Reading, always
-from .patterns import matching
+from .command import ArgumentStyle, Command, Group, Names, always
+from .patterns import pattern_condition
 
 if TYPE_CHECKING:
     from ..interpreter import Interpreter
@@ -25,7 +25,7 @@ _POST_DATA_KINDS = ("unique key", "foreign key", "trigger", "options")
 """These kinds of statements in `duckraft.definitions` are printed after the rows."""
 
 
-_TEXTS = '"dumped texts"'
+_STAGING_TABLE = '"dumped texts"'
 """A dump script creates and drops this staging table."""
 _UNPOPULATED = ", populated = 'false');"
 _DISTRIBUTED = re.compile(r" ON GROUPS \([^()]*\);$")
@@ -34,8 +34,8 @@ _DISTRIBUTED = re.compile(r" ON GROUPS \([^()]*\);$")
 def _print_schema(shell: Interpreter, words: list[str]) -> None:
     """Run `.schema`: print the DDL of the objects that match a pattern, or of all objects."""
     with shell.output.as_one_result():
-        _, later = _print_definitions(shell, words)
-        for sql in later:
+        _, post_data = _print_definitions(shell, words)
+        for sql in post_data:
             shell.output.text(sql)
 
 
@@ -44,7 +44,7 @@ def _print_definitions(shell: Interpreter, words: list[str]) -> tuple[list[tuple
 
     Return the schema and name of each table to dump, and the statements that must follow the rows.
     """
-    condition = matching(words[0], "schema_name", "name") if words else "true"
+    condition = pattern_condition(words[0], "schema_name", "name") if words else "true"
     found = shell.query(
         f"SELECT kind, schema_name, name, sql FROM duckraft.definitions WHERE {condition} ORDER BY position"
     )
@@ -63,10 +63,10 @@ def _print_definitions(shell: Interpreter, words: list[str]) -> tuple[list[tuple
 def _dump(shell: Interpreter, words: list[str]) -> None:
     """Run `.dump`: print the DDL, the rows as INSERTs, and then keys and triggers, in one transaction."""
     with shell.output.as_one_result(), _in_snapshot(shell), _as_inserts(shell):
-        tables, later = _print_definitions(shell, words)
+        tables, post_data = _print_definitions(shell, words)
         for schema, name in tables:
             _dump_rows(shell, schema, name)
-        for sql in later:
+        for sql in post_data:
             shell.output.text(sql)
 
 
@@ -94,11 +94,11 @@ def _dump_rows(shell: Interpreter, schema: str, name: str) -> None:
     names = ", ".join(column.name for column in columns)
     values = ", ".join(column.arriving or column.name for column in columns)
     types = ", ".join(f"{column.name} {column.kind}" for column in columns)
-    shell.output.text(f"CREATE TEMP TABLE {_TEXTS} ({types});")
-    shell.settings.insert_into = _TEXTS
+    shell.output.text(f"CREATE TEMP TABLE {_STAGING_TABLE} ({types});")
+    shell.settings.insert_into = _STAGING_TABLE
     shell.execute(f"SELECT {selected} FROM {table}")
-    shell.output.text(f"INSERT INTO {table} ({names}) SELECT {values} FROM {_TEXTS};")
-    shell.output.text(f"DROP TABLE {_TEXTS};")
+    shell.output.text(f"INSERT INTO {table} ({names}) SELECT {values} FROM {_STAGING_TABLE};")
+    shell.output.text(f"DROP TABLE {_STAGING_TABLE};")
 
 
 @contextmanager
@@ -136,7 +136,7 @@ COMMANDS = (
         details="With a pattern, print only the matching tables, views, macros, types and sequences, and their "
         "indexes.",
         example=".schema flights",
-        reading=Reading.NAMES,
+        reading=ArgumentStyle.NAMES,
         run=_print_schema,
         complete=always(Names.TABLES),
     ),
@@ -148,7 +148,7 @@ COMMANDS = (
         details="duckraft old -c .dump > all.sql; duckraft new -f all.sql\nWith a pattern, print the same objects as "
         ".schema, and the rows of those tables.\nEXPORT DATABASE is faster for large tables.",
         example=".dump flights",
-        reading=Reading.NAMES,
+        reading=ArgumentStyle.NAMES,
         run=_dump,
         complete=always(Names.TABLES),
     ),

@@ -12,12 +12,12 @@ from typing import Any
 from duckraft.engine.errors import NotSupportedError
 from duckraft.engine.gateway.connections import unions
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.storage.file_types import has_type, with_texts
+from duckraft.engine.storage.file_types import has_type, replace_with_varchar
 from duckraft.engine.types import quote_identifier, quote_string
 
 from ..formats.insert import has_literal
 
-_IN_VARIANTS = {
+_VARIANT_TYPE_NAMES = {
     "BOOL_TRUE": "BOOLEAN",
     "BOOL_FALSE": "BOOLEAN",
     "INT8": "TINYINT",
@@ -71,16 +71,16 @@ def plan_column_dump(query: Query, table: str, column: str, kind: str) -> Dumped
     if kind == "VARIANT":
         return _variant(query, table, name)
     if has_type(kind, "VARIANT"):
-        raise _no_text(table, name)
+        raise _undumpable_error(table, name)
     if unions.has_union(kind):
-        leaving = unions.encode_sql(name, kind)
-        sent = with_texts(query(f"DESCRIBE SELECT {leaving} AS sent FROM {table}")[0][1], "JSON")
-        arriving = unions.decode_sql(f"CAST({name} AS {sent})", kind)
-        return DumpedColumn(name, "VARCHAR", f"CAST(CAST({leaving} AS {sent}) AS VARCHAR)", arriving)
+        dump_sql = unions.encode_sql(name, kind)
+        sent = replace_with_varchar(query(f"DESCRIBE SELECT {dump_sql} AS sent FROM {table}")[0][1], "JSON")
+        restore_sql = unions.decode_sql(f"CAST({name} AS {sent})", kind)
+        return DumpedColumn(name, "VARCHAR", f"CAST(CAST({dump_sql} AS {sent}) AS VARCHAR)", restore_sql)
     if kind != "JSON" and has_type(
         kind, "JSON"
     ):  # Nested JSON goes through VARCHAR, because a direct cast would reformat it.
-        texts = with_texts(kind, "JSON")
+        texts = replace_with_varchar(kind, "JSON")
         return DumpedColumn(
             name,
             "VARCHAR",
@@ -96,24 +96,24 @@ def _variant(query: Query, table: str, name: str) -> DumpedColumn:
     Raises NotSupportedError if a value is an object or an array.
     """
     found = query(f"SELECT DISTINCT variant_typeof({name}) FROM {table} WHERE {name} IS NOT NULL ORDER BY 1")
-    held = [str(one) for (one,) in found]
-    if any(one.startswith(("OBJECT", "ARRAY")) for one in held):
-        raise _no_text(table, name)
+    type_names = [str(one) for (one,) in found]
+    if any(one.startswith(("OBJECT", "ARRAY")) for one in type_names):
+        raise _undumpable_error(table, name)
     sent = f"CAST({name} AS STRUCT(kind VARCHAR, text VARCHAR))"
     cases = "".join(
-        f" WHEN {quote_string(one)} THEN CAST(CAST(({sent}).text AS {_IN_VARIANTS.get(one, one)}) AS VARIANT)"
-        for one in held
+        f" WHEN {quote_string(one)} THEN CAST(CAST(({sent}).text AS {_VARIANT_TYPE_NAMES.get(one, one)}) AS VARIANT)"
+        for one in type_names
     )
     packed = f"struct_pack(kind := variant_typeof({name}), text := CAST({name} AS VARCHAR))"
     return DumpedColumn(
         name,
         "VARCHAR",
         f"CASE WHEN {name} IS NOT NULL THEN CAST({packed} AS VARCHAR) END",
-        f"CASE ({sent}).kind{cases} END" if held else "",
+        f"CASE ({sent}).kind{cases} END" if type_names else "",
     )
 
 
-def _no_text(table: str, name: str) -> NotSupportedError:
+def _undumpable_error(table: str, name: str) -> NotSupportedError:
     """Return the error for a VARIANT column that cannot be dumped exactly as text."""
     return NotSupportedError(
         f"cannot dump column {name} of {table}: lists and structs inside a VARIANT have no exact text form",

@@ -13,7 +13,7 @@ from duckraft.engine.storage.text_files.small_files import read_script
 
 from ..exceptions import CommandError
 from .command import Command, Group, Names, always
-from .display import SWITCH, switched
+from .display import SWITCH, parse_toggle
 
 if TYPE_CHECKING:
     from ..interpreter import Interpreter
@@ -26,15 +26,15 @@ def _edit(shell: Interpreter, words: list[str]) -> None:
     if shell.settings.safe:
         raise CommandError("\\e is not allowed with --safe")
     if words:
-        shell.next_input = _edited(Path(words[0]).expanduser())
+        shell.next_input = _run_editor(Path(words[0]).expanduser())
         return
     with tempfile.TemporaryDirectory(prefix="duckraft-") as folder:
         path = Path(folder) / "statement.sql"
         path.write_text(f"{shell.take_query_buffer().strip()};\n", encoding="utf-8")
-        shell.next_input = _edited(path)
+        shell.next_input = _run_editor(path)
 
 
-def _edited(path: Path) -> str:
+def _run_editor(path: Path) -> str:
     """Open a file in the user's editor and return its new content. Raises CommandError, DataError, OSError."""
     editor = os.environ.get("VISUAL") or os.environ.get("EDITOR") or "vi"
     code = subprocess.run([*shlex.split(editor), str(path)], check=False).returncode
@@ -45,7 +45,7 @@ def _edited(path: Path) -> str:
 
 def _set_vi(shell: Interpreter, words: list[str]) -> None:
     r"""Run `\vi`: switch the prompt between vi and emacs key bindings, and print the new mode."""
-    shell.settings.vi = switched(words, bool(shell.settings.vi))
+    shell.settings.vi = parse_toggle(words, bool(shell.settings.vi))
     shell.output.notice(f"Editing mode is {('vi' if shell.settings.vi else 'emacs')}.")
 
 

@@ -7,18 +7,18 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from ..exceptions import CommandError, Quit
-from .command import Command, Group, Names, Reading, always
+from .command import ArgumentStyle, Command, Group, Names, always
 
 if TYPE_CHECKING:
     from ..interpreter import Interpreter
 
 
-def _read(shell: Interpreter, words: list[str]) -> None:
+def _include(shell: Interpreter, words: list[str]) -> None:
     r"""Run `\i`: execute a script whose path is relative to the working directory."""
     _run(shell, Path(words[0]).expanduser())
 
 
-def _read_relative(shell: Interpreter, words: list[str]) -> None:
+def _include_relative(shell: Interpreter, words: list[str]) -> None:
     r"""Run `\ir`: execute a script whose path is relative to the current script's directory."""
     _run(shell, (shell.source.folder or Path()) / Path(words[0]).expanduser())
 
@@ -39,12 +39,12 @@ def _change_directory(shell: Interpreter, words: list[str]) -> None:
     os.chdir(Path(words[0] if words else "~").expanduser())
 
 
-def _write(shell: Interpreter, words: list[str]) -> None:
+def _redirect(shell: Interpreter, words: list[str]) -> None:
     r"""Run `\o`: send all further results to a file or program, or back to standard output."""
     shell.output.redirect(None if not words or words[0] in ("-", "stdout") else words[0])
 
 
-def _write_next(shell: Interpreter, words: list[str]) -> None:
+def _redirect_once(shell: Interpreter, words: list[str]) -> None:
     """Run `.once`: send only the next result to a file or program."""
     shell.output.redirect_next(words[0])
 
@@ -59,7 +59,7 @@ def _run_query_buffer(shell: Interpreter, words: list[str]) -> None:
     try:
         shell.execute(sql)
     finally:
-        shell.output.end_next()
+        shell.output.close_one_shot()
 
 
 def _run_query_buffer_expanded(shell: Interpreter, words: list[str]) -> None:
@@ -86,7 +86,7 @@ COMMANDS = (
         help="Run a script.",
         example="\\i load.sql",
         leaves_database=True,
-        run=_read,
+        run=_include,
         complete=always(Names.FILES),
     ),
     Command(
@@ -97,7 +97,7 @@ COMMANDS = (
         help="Run a script, with its path relative to the current script.",
         example="\\ir tables.sql",
         leaves_database=True,
-        run=_read_relative,
+        run=_include_relative,
         complete=always(Names.FILES),
     ),
     Command(
@@ -107,7 +107,7 @@ COMMANDS = (
         help="Run the query buffer (or the last statement), optionally writing the rows to a file.",
         details=f"Without a file, this is the same as a semicolon.\n{_FILE}",
         example="FROM flights \\g flights.parquet",
-        reading=Reading.TARGET,
+        reading=ArgumentStyle.TARGET,
         run=_run_query_buffer,
         complete=always(Names.FILES),
     ),
@@ -117,7 +117,7 @@ COMMANDS = (
         group=Group.STATEMENTS,
         help="Like \\g, but with expanded output.",
         example="FROM flights LIMIT 1 \\gx",
-        reading=Reading.TARGET,
+        reading=ArgumentStyle.TARGET,
         run=_run_query_buffer_expanded,
         complete=always(Names.FILES),
     ),
@@ -140,9 +140,9 @@ COMMANDS = (
         help="Write results to a file; with no argument, to standard output.",
         details=_FILE,
         example="\\o result.csv",
-        reading=Reading.TARGET,
+        reading=ArgumentStyle.TARGET,
         leaves_database=True,
-        run=_write,
+        run=_redirect,
         complete=always(Names.FILES),
     ),
     Command(
@@ -152,9 +152,9 @@ COMMANDS = (
         help="Write the next result to a file.",
         details=_FILE,
         example=".once result.parquet",
-        reading=Reading.TARGET,
+        reading=ArgumentStyle.TARGET,
         leaves_database=True,
-        run=_write_next,
+        run=_redirect_once,
         complete=always(Names.FILES),
     ),
 )

@@ -34,7 +34,7 @@ def overview(commands: Sequence[Command], columns: int | None) -> str:
     )
 
 
-def about(command: Command) -> str:
+def command_help(command: Command) -> str:
     """Return the detailed help for one command."""
     lines = [command.usage, f"{_GAP}{command.help}"]
     lines += [f"{_GAP}{line}" for line in command.details.splitlines()]

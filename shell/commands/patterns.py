@@ -12,7 +12,7 @@ _PART = re.compile(r'"((?:[^"]|"")*)"|([^".]+)|(\.)')
 _WILDCARDS = re.compile(r"[*?\[]")
 
 
-def matching(pattern: str, schema: str, name: str) -> str:
+def pattern_condition(pattern: str, schema: str, name: str) -> str:
     """Return the SQL condition that matches `pattern` against the columns `schema` and `name`.
 
     Outside double quotes, `*` matches any characters and `?` matches one. Case is ignored. Raises CommandError.

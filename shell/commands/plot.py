@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 _ROWS_MAX = 100_000
 """No terminal can show more points. Larger results are rejected, because a truncated chart would mislead."""
-_READING = (StatementKind.QUERY, StatementKind.SHOW_CATALOG, StatementKind.ADMIN)
+_PLOTTABLE_KINDS = (StatementKind.QUERY, StatementKind.SHOW_CATALOG, StatementKind.ADMIN)
 
 
 def _plot(shell: Interpreter, _: list[str]) -> None:
@@ -22,7 +22,7 @@ def _plot(shell: Interpreter, _: list[str]) -> None:
     from ..chart import chart_of, draw
 
     sql = shell.take_query_buffer()
-    if classify(sql).kind not in _READING:
+    if classify(sql).kind not in _PLOTTABLE_KINDS:
         raise CommandError("\\plot requires a query: it does not repeat a write")
     columns, rows = shell.read(sql, rows_max=_ROWS_MAX + 1)
     if len(rows) > _ROWS_MAX:

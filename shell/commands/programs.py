@@ -7,7 +7,7 @@ import subprocess
 from typing import TYPE_CHECKING
 
 from ..exceptions import CommandError
-from .command import Command, Group, Reading
+from .command import ArgumentStyle, Command, Group
 
 if TYPE_CHECKING:
     from ..interpreter import Interpreter
@@ -45,7 +45,7 @@ COMMANDS = (
         group=Group.GENERAL,
         help="Run a shell command; with no argument, start an interactive shell.",
         example="\\! ls",
-        reading=Reading.LINE,
+        reading=ArgumentStyle.LINE,
         leaves_database=True,
         run=_run,
     ),

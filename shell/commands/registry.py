@@ -28,7 +28,7 @@ from . import (
     variables,
 )
 from .arguments import UnfinishedQuoteError, split_arguments
-from .command import Command, Completions, Group, Names, Reading, always
+from .command import ArgumentStyle, Command, Completions, Group, Names, always
 from .programs import output_of
 
 if TYPE_CHECKING:
@@ -37,7 +37,9 @@ if TYPE_CHECKING:
 
 def _help(shell: Interpreter, words: list[str]) -> None:
     r"""Run `\?`: list all commands, or explain one. It is defined here because it reads this registry."""
-    text = help.about(command_named(words[0])) if words else help.overview(COMMANDS, shell.output.columns)
+    text = (
+        help.command_help(command_named(words[0])) if words else help.overview(COMMANDS, shell.output.columns)
+    )
     shell.output.text(text)
 
 
@@ -49,7 +51,7 @@ COMMANDS: tuple[Command, ...] = (
         group=Group.GENERAL,
         help="List the shell commands, or show help for one.",
         example="\\? \\timing",
-        reading=Reading.LINE,  # A command name as the argument must not start a new command.
+        reading=ArgumentStyle.LINE,  # A command name as the argument must not start a new command.
         run=_help,
         complete=always(Names.COMMANDS),
     ),
@@ -154,7 +156,7 @@ def _run_first(shell: Interpreter, line: str) -> str:
 
 def _skip_command(name: str, rest: str, several: bool) -> str:
     """Return the rest of the line after a skipped command."""
-    reading = BY_NAME[name].reading if name in BY_NAME else Reading.WORDS
+    reading = BY_NAME[name].reading if name in BY_NAME else ArgumentStyle.WORDS
     try:
         return split_arguments(rest, reading, several, {}, str)[1]
     except UnfinishedQuoteError:

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import quote_string
 
-from .command import Command, Group, Names, Reading, always
-from .patterns import matching
+from .command import ArgumentStyle, Command, Group, Names, always
+from .patterns import pattern_condition
 
 if TYPE_CHECKING:
     from ..interpreter import Interpreter
@@ -32,7 +32,7 @@ class Listing:
 
         Raises CommandError for an invalid pattern.
         """
-        condition = matching(pattern, self.schema, self.name) if pattern else self.plain
+        condition = pattern_condition(pattern, self.schema, self.name) if pattern else self.plain
         return f"{self.query} WHERE {condition} ORDER BY ALL"
 
 
@@ -100,7 +100,7 @@ _USERS = Listing("FROM duckraft.users", "user_name", "NULL")
 _GRANTS = Listing("FROM duckraft.grants", "object_name", "NULL")
 
 
-def _listing(listing: Listing) -> Callable[[Interpreter, list[str]], None]:
+def _listing_handler(listing: Listing) -> Callable[[Interpreter, list[str]], None]:
     """Return a command handler that runs a catalog query, filtered by any name pattern, and prints its rows."""
 
     def run(shell: Interpreter, words: list[str]) -> None:
@@ -135,17 +135,18 @@ def _quoted(schema: str, name: str) -> str:
     return ".".join('"' + part.replace('"', '""') + '"' for part in (schema, name))
 
 
-def _print_table_details(shell: Interpreter, is_it: str, clause: str) -> None:
-    """Print a table's keys, indexes and placements. `is_it` is SQL that matches its schema and name."""
+def _print_table_details(shell: Interpreter, match_sql: str, clause: str) -> None:
+    """Print a table's keys, indexes and placements. `match_sql` is SQL that matches its schema and name."""
     notice = shell.output.notice
     notice(clause)
     ((primary_key, colocated_with),) = shell.query(
-        f"SELECT primary_key, colocated_with FROM duckraft.tables WHERE (table_schema, table_name) {is_it}"
+        f"SELECT primary_key, colocated_with FROM duckraft.tables WHERE (table_schema, table_name) {match_sql}"
     )
     if primary_key:
         notice(f"PRIMARY KEY ({', '.join(primary_key)})")
     for (index,) in shell.query(
-        f"SELECT sql FROM {_in_this_database('duckdb_indexes')} WHERE (schema_name, table_name) {is_it} ORDER BY ALL"
+        f"SELECT sql FROM {_in_this_database('duckdb_indexes')}"
+        f" WHERE (schema_name, table_name) {match_sql} ORDER BY ALL"
     ):
         notice(str(index).rstrip(";"))
     if colocated_with:
@@ -153,13 +154,13 @@ def _print_table_details(shell: Interpreter, is_it: str, clause: str) -> None:
     for node, shards, rows, size in shell.query(
         "SELECT node, system.main.list(shard ORDER BY shard), system.main.sum(rows)::BIGINT,"
         " system.main.format_bytes(system.main.sum(bytes)::BIGINT) "
-        f"FROM duckraft.shards WHERE (table_schema, table_name) {is_it} GROUP BY node ORDER BY node"
+        f"FROM duckraft.shards WHERE (table_schema, table_name) {match_sql} GROUP BY node ORDER BY node"
     ):
-        held = "no response" if rows is None else f"{rows:,} {'row' if rows == 1 else 'rows'}, {size}"
-        notice(f"On {node}: {_numbers(shards)} with {held}")
+        contents = "no response" if rows is None else f"{rows:,} {'row' if rows == 1 else 'rows'}, {size}"
+        notice(f"On {node}: {_format_shards(shards)} with {contents}")
 
 
-def _numbers(shards: Sequence[int]) -> str:
+def _format_shards(shards: Sequence[int]) -> str:
     """Format shard numbers as `shard 2`, `shards 0 to 3` or `shards 0, 2`."""
     if len(shards) == 1:
         return f"shard {shards[0]}"
@@ -168,7 +169,7 @@ def _numbers(shards: Sequence[int]) -> str:
     return f"shards {', '.join(map(str, shards))}"
 
 
-def _fixed(sql: str) -> Callable[[Interpreter, list[str]], None]:
+def _sql_handler(sql: str) -> Callable[[Interpreter, list[str]], None]:
     """Return the `run` function of a command that always executes `sql` and prints its result."""
 
     def run(shell: Interpreter, _: list[str]) -> None:
@@ -177,7 +178,7 @@ def _fixed(sql: str) -> Callable[[Interpreter, list[str]], None]:
     return run
 
 
-def _lists(
+def _listing_command(
     name: str, listing: Listing, help_text: str, *aliases: str, offers: Names | None = None
 ) -> Command:
     r"""Build a shell command such as `\dt`, which lists the database objects that match an optional pattern."""
@@ -188,8 +189,8 @@ def _lists(
         group=Group.CATALOG,
         help=help_text,
         example=f"{name} main.*" if listing.schema != "NULL" else f"{name} a*",
-        reading=Reading.NAMES,
-        run=_listing(listing),
+        reading=ArgumentStyle.NAMES,
+        run=_listing_handler(listing),
         complete=always(offers or ()),
     )
 
@@ -203,38 +204,38 @@ COMMANDS = (
         help="Describe tables: columns, keys and placement; with no argument, list tables, views and sequences.",
         details="In a pattern, * matches any characters and ? matches one character, except inside double quotes.",
         example="\\d flights",
-        reading=Reading.NAMES,
+        reading=ArgumentStyle.NAMES,
         run=_describe,
         complete=always(Names.TABLES),
     ),
-    _lists(
+    _listing_command(
         "\\dt",
         _TABLES,
         "List the tables with their sharding, row count and size.",
         ".tables",
         offers=Names.TABLES,
     ),
-    _lists("\\dv", _VIEWS, "List the views.", offers=Names.TABLES),
-    _lists("\\di", _INDEXES, "List the indexes.", ".indexes"),
-    _lists("\\dn", _SCHEMAS, "List the schemas.", offers=Names.SCHEMAS),
-    _lists(
+    _listing_command("\\dv", _VIEWS, "List the views.", offers=Names.TABLES),
+    _listing_command("\\di", _INDEXES, "List the indexes.", ".indexes"),
+    _listing_command("\\dn", _SCHEMAS, "List the schemas.", offers=Names.SCHEMAS),
+    _listing_command(
         "\\df",
         _FUNCTIONS,
         "List the macros; with a pattern, also DuckDB functions.",
         ".functions",
         offers=Names.FUNCTIONS,
     ),
-    _lists("\\ds", _SEQUENCES, "List the sequences."),
-    _lists("\\dT", _TYPES, "List the types; with a pattern, also DuckDB types."),
-    _lists("\\du", _USERS, "List the users and roles.", "\\dg"),
-    _lists("\\dp", _GRANTS, "List the table privileges."),
+    _listing_command("\\ds", _SEQUENCES, "List the sequences."),
+    _listing_command("\\dT", _TYPES, "List the types; with a pattern, also DuckDB types."),
+    _listing_command("\\du", _USERS, "List the users and roles.", "\\dg"),
+    _listing_command("\\dp", _GRANTS, "List the table privileges."),
     Command(
         name="\\l",
         aliases=("\\l+", ".databases"),
         group=Group.CATALOG,
         help="Show the database: its name, directory, shards and size.",
         example="\\l",
-        run=_fixed(
+        run=_sql_handler(
             "SELECT name, path, shards, tables, sessions, system.main.format_bytes(file_bytes) AS size "
             "FROM duckraft.databases"
         ),
@@ -245,7 +246,7 @@ COMMANDS = (
         group=Group.CATALOG,
         help="List the shards with their contents and location.",
         example="\\shards",
-        run=_fixed(
+        run=_sql_handler(
             "SELECT table_schema AS schema, table_name AS table, shard, holds, node, rows "
             "FROM duckraft.shards ORDER BY table_schema, table_name, shard"
         ),
@@ -256,6 +257,6 @@ COMMANDS = (
         group=Group.CATALOG,
         help="List the nodes.",
         example="\\nodes",
-        run=_fixed("SHOW NODES"),
+        run=_sql_handler("SHOW NODES"),
     ),
 )

@@ -13,15 +13,15 @@ from .command import Command, Group
 if TYPE_CHECKING:
     from ..interpreter import Interpreter
 
-_EVERY_S = 2.0
+_DEFAULT_INTERVAL_S = 2.0
 _ROWS_MAX = 100_000
 r"""`\gexec` rejects a result with more rows than this as a likely mistake."""
 
 
 def _watch(shell: Interpreter, words: list[str]) -> None:
     r"""Run `\watch`: execute the query buffer at an interval, until a count is reached, an error or Ctrl-C."""
-    seconds = number(words[0], "\\watch") if words else _EVERY_S
-    times = int(number(words[1], "\\watch")) if len(words) > 1 else None
+    seconds = parse_number(words[0], "\\watch") if words else _DEFAULT_INTERVAL_S
+    times = int(parse_number(words[1], "\\watch")) if len(words) > 1 else None
     sql = shell.take_query_buffer()
     done = 0
     try:
@@ -38,7 +38,7 @@ def _watch(shell: Interpreter, words: list[str]) -> None:
         shell.output.notice("")  # Start a new line after the terminal's ^C echo.
 
 
-def number(word: str, command: str) -> float:
+def parse_number(word: str, command: str) -> float:
     """Parse a nonnegative interval or count argument of `command`. Raises CommandError."""
     try:
         found = float(word)

@@ -8,18 +8,18 @@ from typing import TYPE_CHECKING
 
 from ..exceptions import CommandError
 from .command import Command, Group
-from .statements import number
+from .statements import parse_number
 
 if TYPE_CHECKING:
     from ..interpreter import Interpreter
 
-_EVERY_S = 1.0
-_LEAST_S = 0.1
+_DEFAULT_INTERVAL_S = 1.0
+_MIN_INTERVAL_S = 0.1
 
 
 def _top(shell: Interpreter, words: list[str]) -> None:
     r"""Run `\top`: show live database activity until the user quits. Raises CommandError without a terminal."""
-    every_s = max(number(words[0], "\\top"), _LEAST_S) if words else _EVERY_S
+    interval_s = max(parse_number(words[0], "\\top"), _MIN_INTERVAL_S) if words else _DEFAULT_INTERVAL_S
     if not (sys.stdin.isatty() and sys.stdout.isatty()):
         raise CommandError(
             "\\top requires a terminal; query duckraft.all_sessions and the related system tables instead"
@@ -27,7 +27,7 @@ def _top(shell: Interpreter, words: list[str]) -> None:
     from ..top.screen import show
 
     with suppress(KeyboardInterrupt):  # Ctrl-C is a normal way to quit.
-        show(shell.database.session, every_s)
+        show(shell.database.session, interval_s)
 
 
 COMMANDS = (

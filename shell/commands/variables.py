@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from ..exceptions import CommandError
 from ..formats.values import text_encoder
-from ..messages import visible
+from ..messages import escape_controls
 from ..variables import SWITCHES, set_variable
 from .command import Command, Completions, Group
 
@@ -77,10 +77,10 @@ def _warn(shell: Interpreter, words: list[str]) -> None:
     shell.output.notice(" ".join(words))
 
 
-def _ask(shell: Interpreter, words: list[str]) -> None:
+def _prompt(shell: Interpreter, words: list[str]) -> None:
     r"""Run `\prompt`: print a prompt, and store one line of standard input in a variable."""
     *text, name = words
-    sys.stderr.write(visible(" ".join(text)))
+    sys.stderr.write(escape_controls(" ".join(text)))
     sys.stderr.flush()
     line = sys.stdin.readline()
     _assign(shell, name, re.sub(r"\r?\n$", "", line))
@@ -141,6 +141,6 @@ COMMANDS = (
         group=Group.SCRIPTS,
         help="Prompt for a line of input and store it in a variable.",
         example="\\prompt 'Which year? ' year",
-        run=_ask,
+        run=_prompt,
     ),
 )

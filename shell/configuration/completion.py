@@ -30,7 +30,7 @@ def completion_command(shell: str) -> int:
     return 0
 
 
-def answer(whole: click.Command, instruction: str) -> int:
+def print_completions(whole: click.Command, instruction: str) -> int:
     """Print the completions at the cursor, and return the exit code. `instruction` is the value of `VARIABLE`."""
     from click.shell_completion import shell_complete
 

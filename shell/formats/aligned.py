@@ -22,8 +22,8 @@ SAMPLE_ROWS = 10_000
 
 
 @dataclass(frozen=True, slots=True)
-class Lines:
-    """`Lines` is a border style. Each rule is empty or four characters: left end, line, crossing, right end."""
+class BorderStyle:
+    """`BorderStyle` is a border style. Each rule is empty or four characters: left end, line, crossing, right end."""
 
     left: str
     between: str
@@ -40,11 +40,13 @@ class Lines:
         return f"{ends[0]}{crossing}{ends[3]}".strip() + "\n"
 
 
-PLAIN = Lines("", "|", "", under_header=" -+ ")
-DRAWN = Lines("│", "│", "│", "┌─┬┐", "├─┼┤", "└─┴┘")
+PLAIN = BorderStyle("", "|", "", under_header=" -+ ")
+BOX = BorderStyle("│", "│", "│", "┌─┬┐", "├─┼┤", "└─┴┘")
 
 
-def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style, lines: Lines) -> Iterator[str]:
+def render(
+    columns: Sequence[Column], batches: Iterable[Batch], style: Style, lines: BorderStyle
+) -> Iterator[str]:
     """Yield the text of an aligned table with the border style `lines`."""
     names = [show_controls(column.name) for column in columns]
     is_number = [parse_type(column.type).is_number for column in columns]

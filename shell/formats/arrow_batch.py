@@ -110,7 +110,7 @@ class ArrowBatch(Batch):
         """Return the rows from `start` up to but excluding `stop`, without copying them."""
         return ArrowBatch(self._rows.slice(start, stop - start), self._printer)
 
-    def followed_by(self, others: Sequence[ArrowBatch]) -> Batch:
+    def concat(self, others: Sequence[ArrowBatch]) -> Batch:
         """Return one batch of these rows followed by those of `others`."""
         return ArrowBatch(pa.concat_batches([self._rows, *(one._rows for one in others)]), self._printer)
 
@@ -127,7 +127,7 @@ class ArrowBatch(Batch):
         found = {
             at: [None if value is None else str(value) for value in rows.column(at).to_pylist()]
             for at, kind in enumerate(rows.schema.types)
-            if expressions[at] == _PRINTED and (pa.types.is_integer(kind) or pa.types.is_string(kind))
+            if expressions[at] == _TEXT_CAST and (pa.types.is_integer(kind) or pa.types.is_string(kind))
         }
         others = [at for at in range(rows.num_columns) if at not in found]
         for at, texts in zip(others, self._printer.printed(rows, others), strict=True):
@@ -157,16 +157,16 @@ def printer(columns: Sequence[Column], as_json: bool) -> Printer:
 
     JSON is supported only for non-nested types, and matches that of `values.py`.
     """
-    return Printer([_json(column.type) if as_json else _printed(column.type) for column in columns])
+    return Printer([_json(column.type) if as_json else _text_cast(column.type) for column in columns])
 
 
-_PRINTED = "CAST({} AS VARCHAR)"
+_TEXT_CAST = "CAST({} AS VARCHAR)"
 
 
-def _printed(type_name: str) -> str:
+def _text_cast(type_name: str) -> str:
     """Return the SQL template that casts a column of this type to DuckDB's text."""
     # A HUGEINT arrives as DECIMAL(38, 0), whose range excludes its smallest value.
-    return "CAST(CAST({} AS HUGEINT) AS VARCHAR)" if type_name == "HUGEINT" else _PRINTED
+    return "CAST(CAST({} AS HUGEINT) AS VARCHAR)" if type_name == "HUGEINT" else _TEXT_CAST
 
 
 def _json(type_name: str) -> str:
@@ -178,11 +178,11 @@ def _json(type_name: str) -> str:
             "WHEN {0} > 0 THEN '\"Infinity\"' WHEN {0} < 0 THEN '\"-Infinity\"' END"
         )
     if kind.is_number or kind.name == "BOOLEAN":
-        return _printed(type_name)
+        return _text_cast(type_name)
     if kind.name == "JSON":
         # In JSON a line break can only occur between tokens, where a space is equivalent.
         return "translate(CAST({} AS VARCHAR), chr(10) || chr(13), '  ')"
-    text = _PRINTED
+    text = _TEXT_CAST
     if kind.name.startswith("TIMESTAMP"):
         text = "regexp_replace(CAST({} AS VARCHAR), ' (\\d)', 'T\\1')"
         if "ZONE" in kind.name or "TZ" in kind.name:

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
 
-class _Counted(io.RawIOBase):
+class _CountingWriter(io.RawIOBase):
     """This wrapper counts written bytes to provide `tell`, which a pipe lacks."""
 
     def __init__(self, file: BinaryIO) -> None:
@@ -38,7 +38,7 @@ def write(schema: pa.Schema, batches: Iterator[pa.RecordBatch], path: str) -> No
     """Write the batches to `path` as an Arrow IPC file."""
     import pyarrow as pa
 
-    with Path(path).open("wb") as file, pa.ipc.new_file(_Counted(file), schema) as writer:
+    with Path(path).open("wb") as file, pa.ipc.new_file(_CountingWriter(file), schema) as writer:
         for batch in batches:
             writer.write_batch(batch)
 

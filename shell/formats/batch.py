@@ -56,7 +56,7 @@ class Batch(ABC):
         """Return the rows from `start` up to but excluding `stop`."""
 
     @abstractmethod
-    def followed_by(self, others: Sequence[Any]) -> Batch:
+    def concat(self, others: Sequence[Any]) -> Batch:
         """Return this batch concatenated with `others`, which are of the same class and result."""
 
     @abstractmethod

@@ -26,8 +26,8 @@ if TYPE_CHECKING:
 
 VALUE_ROWS = 2048
 
-_NOT_IN_PYTHON = re.compile(r"\b(?:INTERVAL|DATE|TIME|VARIANT|GEOMETRY)")
-_NOT_IN_ARROW = regex(r"\b(?:U?HUGEINT|BIGNUM|BIT|TIME WITH TIME ZONE|TUPLE|UNION|VARIANT|GEOMETRY)\b")
+_LOSSY_IN_PYTHON = re.compile(r"\b(?:INTERVAL|DATE|TIME|VARIANT|GEOMETRY)")
+_LOSSY_IN_ARROW = regex(r"\b(?:U?HUGEINT|BIGNUM|BIT|TIME WITH TIME ZONE|TUPLE|UNION|VARIANT|GEOMETRY)\b")
 """These types are fetched as text, except a plain HUGEINT (any sum of integers), which `arrow_batch.py` handles."""
 _OWN_JSON = regex(r"^(?:STRUCT|MAP|TUPLE|UNION|VARIANT|GEOMETRY)\b|\]$")
 """Only `values.py` can convert these types to JSON."""
@@ -57,22 +57,22 @@ def _takes_arrow(columns: Sequence[Column], takes_json: bool) -> bool:
 def _types_in_arrow(columns: Sequence[Column]) -> Sequence[str]:
     """Return each column's cast for an Arrow fetch: VARCHAR where Arrow would alter values, and otherwise ""."""
     return [
-        "VARCHAR" if column.type != "HUGEINT" and _NOT_IN_ARROW.search(column.type) else ""
+        "VARCHAR" if column.type != "HUGEINT" and _LOSSY_IN_ARROW.search(column.type) else ""
         for column in columns
     ]
 
 
 def _needs_arrow(columns: Sequence[Column]) -> bool:
     """Return whether a column's type, such as INTERVAL or DATE, has values that Python cannot hold exactly."""
-    return any(_NOT_IN_PYTHON.search(column.type) for column in columns)
+    return any(_LOSSY_IN_PYTHON.search(column.type) for column in columns)
 
 
 def batches(result: Result, takes_json: bool = False) -> Iterator[Batch]:
     """Yield a result's remaining rows as printable batches, of Arrow or Python values. Raises errors.Error."""
     columns = result.columns
     # A point query does not consult `wants_arrow`, but it is cheap to run again.
-    is_asked = result.again is not None and _needs_arrow(columns) and _takes_arrow(columns, takes_json)
-    if result.comes_as_arrow or is_asked:
+    reruns_as_arrow = result.again is not None and _needs_arrow(columns) and _takes_arrow(columns, takes_json)
+    if result.comes_as_arrow or reruns_as_arrow:
         from .arrow_batch import ArrowBatch, printer
 
         printing = printer(columns, takes_json)

@@ -13,7 +13,7 @@ from .format import Format, Style
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
     """Yield all rows as an aligned table with box-drawing borders."""
-    return aligned.render(columns, batches, style, aligned.DRAWN)
+    return aligned.render(columns, batches, style, aligned.BOX)
 
 
 FORMAT = Format(render, counts_rows=True)

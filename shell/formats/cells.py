@@ -29,7 +29,7 @@ def pad(text: str, width: int, right: bool = False) -> str:
     return blanks + text if right else text + blanks
 
 
-def cut(text: str, width: int) -> str:
+def truncate(text: str, width: int) -> str:
     """Truncate `text` to `width` columns (at least 1), ending it with `…` if it was cut."""
     if display_width(text) <= width:
         return text
@@ -46,10 +46,10 @@ def cut(text: str, width: int) -> str:
 
 def show_controls(text: str) -> str:
     """Return `text` with its control characters escaped."""
-    return text if text.isprintable() else CONTROLS.sub(_shown, text)
+    return text if text.isprintable() else CONTROLS.sub(_escape_sequence, text)
 
 
-def _shown(match: re.Match[str]) -> str:
+def _escape_sequence(match: re.Match[str]) -> str:
     """Return the visible escape sequence for a matched control character."""
     number = ord(match[0])
     return _NAMED.get(match[0], f"\\x{number:02x}" if number < 256 else f"\\u{number:04x}")

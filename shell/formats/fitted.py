@@ -17,9 +17,9 @@ from itertools import chain
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import Column
 
-from .aligned import DRAWN
+from .aligned import BOX
 from .batch import Batch
-from .cells import cut, display_width, show_controls
+from .cells import display_width, show_controls, truncate
 from .format import Screen, Style
 from .theme import Theme
 from .value_types import parse_type
@@ -32,8 +32,9 @@ _GAP = "⋮"
 
 
 @dataclass(frozen=True, slots=True)
-class _Shown:
-    """`_Shown` is a displayed column. A cell of None is NULL; `gap` marks the placeholder for omitted columns."""
+class _DisplayColumn:
+    """`_DisplayColumn` is a displayed column. A cell of None is NULL; `gap` marks the placeholder for omitted
+    columns."""
 
     name: str
     type: str
@@ -47,7 +48,7 @@ class _Shown:
         return max(display_width(self.name), min(len(self.type), _TYPE_WIDTH), *map(display_width, texts), 1)
 
 
-_LEFT_OUT = _Shown("…", "…", (), False, gap=True)
+_OMITTED_COLUMNS = _DisplayColumn("…", "…", (), False, gap=True)
 
 
 def render(
@@ -132,17 +133,17 @@ def _slice(batches: Sequence[Batch], start: int, stop: int | None) -> list[Batch
     return found
 
 
-def _columns(columns: Sequence[Column], batches: Sequence[Batch]) -> list[_Shown]:
+def _columns(columns: Sequence[Column], batches: Sequence[Batch]) -> list[_DisplayColumn]:
     """Return the columns for display, each with its name, type and formatted cells, control characters escaped."""
     cells: list[list[str | None]] = [[] for _ in columns]
     if batches:
         # Format all batches at once, because a few rows cost as much as many.
         cells = [
             [text if text is None else show_controls(text) for text in texts]
-            for texts in batches[0].followed_by(batches[1:]).cells()
+            for texts in batches[0].concat(batches[1:]).cells()
         ]
     return [
-        _Shown(
+        _DisplayColumn(
             show_controls(column.name),
             show_controls(column.type.strip('"').lower()),
             found,
@@ -152,21 +153,23 @@ def _columns(columns: Sequence[Column], batches: Sequence[Batch]) -> list[_Shown
     ]
 
 
-def fit(columns: Sequence[_Shown], null: str, available: int) -> tuple[list[_Shown], list[int]]:
+def fit(
+    columns: Sequence[_DisplayColumn], null: str, available: int
+) -> tuple[list[_DisplayColumn], list[int]]:
     """Return the columns that fit in `available` terminal columns, and their widths."""
     chosen = list(columns)
     natural = [column.natural_width(null) for column in columns]
-    least = [
+    min_widths = [
         width if column.is_number else min(width, NARROW)
         for column, width in zip(columns, natural, strict=True)
     ]
-    while len(chosen) > 1 and sum(least) + 3 * len(chosen) + 1 > available:
+    while len(chosen) > 1 and sum(min_widths) + 3 * len(chosen) + 1 > available:
         gap = max(len(chosen) - 2, 1)
         if chosen[gap].gap:
             left_out = gap - 1 if gap > 1 else -1
-            del chosen[left_out], natural[left_out], least[left_out]
+            del chosen[left_out], natural[left_out], min_widths[left_out]
         else:
-            chosen[gap], natural[gap], least[gap] = _LEFT_OUT, 1, 1
+            chosen[gap], natural[gap], min_widths[gap] = _OMITTED_COLUMNS, 1, 1
     room = available - 3 * len(chosen) - 1
     # All text columns are truncated to the same width: the largest at which the table fits.
     cap = max(natural)
@@ -184,28 +187,28 @@ def fit(columns: Sequence[_Shown], null: str, available: int) -> tuple[list[_Sho
 
 
 def _lines(
-    columns: Sequence[_Shown], widths: Sequence[int], gap_after: int | None, null: str, style: Style
+    columns: Sequence[_DisplayColumn], widths: Sequence[int], gap_after: int | None, null: str, style: Style
 ) -> Iterator[str]:
     """Yield the lines of the table. `gap_after` is the number of rows before the omitted ones."""
     theme = style.theme
-    border = theme.paint(theme.quiet, DRAWN.between)
+    border = theme.paint(theme.quiet, BOX.between)
 
     def line(cells: Iterable[tuple[str, str, bool]]) -> str:
         """Render a line from cells given as (text, color, right-aligned)."""
         parts = [
-            _painted(theme, colour, cut(text, width), width, right)
+            _styled_cell(theme, colour, truncate(text, width), width, right)
             for (text, colour, right), width in zip(cells, widths, strict=True)
         ]
         return f"{border} {f' {border} '.join(parts)} {border}\n"
 
     def rule(ends: str) -> str:
-        return theme.paint(theme.quiet, DRAWN.rule(ends, widths)[:-1]) + "\n"
+        return theme.paint(theme.quiet, BOX.rule(ends, widths)[:-1]) + "\n"
 
-    yield rule(DRAWN.top)
+    yield rule(BOX.top)
     if style.header:
         yield line((column.name, theme.header, column.is_number) for column in columns)
         yield line((column.type, theme.quiet, column.is_number) for column in columns)
-        yield rule(DRAWN.under_header)
+        yield rule(BOX.under_header)
     for row in range(max(len(column.cells) for column in columns)):
         if row == gap_after:
             yield line((_GAP, theme.quiet, column.is_number) for column in columns)
@@ -217,10 +220,10 @@ def _lines(
             else (cell, "", column.is_number)
             for column in columns
         )
-    yield rule(DRAWN.bottom)
+    yield rule(BOX.bottom)
 
 
-def _painted(theme: Theme, colour: str, text: str, width: int, right: bool) -> str:
+def _styled_cell(theme: Theme, colour: str, text: str, width: int, right: bool) -> str:
     """Pad a cell to `width` columns, coloring only its text."""
     blanks = " " * (width - display_width(text))
     painted = theme.paint(colour, text)

@@ -14,9 +14,9 @@ from .value_types import parse_type
 ROWS = 500
 """Each statement has this many rows. The overhead of a statement is about that of a dozen rows."""
 _QUOTE = re.compile("'")
-_FRAGILE = re.compile("[\r\n\\x00]")
+_NEEDS_ESCAPE = re.compile("[\r\n\\x00]")
 """Editors and other shells may alter or mishandle these characters."""
-_NO_NUMBER = re.compile("^(?:-?[in]|-0(?:\\.0)?$)")
+_SPECIAL_FLOAT = re.compile("^(?:-?[in]|-0(?:\\.0)?$)")
 """These floats have no numeric literal and must be quoted: `inf`, `-inf`, `nan` and negative zero."""
 
 
@@ -37,9 +37,11 @@ def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) ->
         while start < len(batch):
             part = batch.part(start, min(start + ROWS - count, len(batch)))
             literals = [
-                texts.changed(_NO_NUMBER, lambda text: f"'{text}'")
+                texts.changed(_SPECIAL_FLOAT, lambda text: f"'{text}'")
                 if bare
-                else texts.changed(_QUOTE, _doubled).enclosed("'", "'").changed(_FRAGILE, _escaped_literal)
+                else texts.changed(_QUOTE, _escape_quotes)
+                .enclosed("'", "'")
+                .changed(_NEEDS_ESCAPE, _escaped_literal)
                 for texts, bare in zip(part.texts(), is_bare, strict=True)
             ]
             rows = part.joined([one.filled("NULL") for one in literals], between)
@@ -53,7 +55,7 @@ def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) ->
         yield ";\n"
 
 
-def _doubled(text: str) -> str:
+def _escape_quotes(text: str) -> str:
     """Double each single quote, for use inside an SQL string literal."""
     return text.replace("'", "''")
 

@@ -39,8 +39,8 @@ def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) ->
     """Yield the result as a LaTeX `tabular`, with rules at the top, under the header and at the bottom."""
     null = _cell(style.null_or("NULL"))
     between = uniform_separators(" & ", len(columns), "", " \\\\\n")
-    places = "".join("r" if parse_type(column.type).is_number else "l" for column in columns)
-    yield f"\\begin{{tabular}}{{{places}}}\n\\hline\n"
+    alignments = "".join("r" if parse_type(column.type).is_number else "l" for column in columns)
+    yield f"\\begin{{tabular}}{{{alignments}}}\n\\hline\n"
     if style.header:
         yield f"{' & '.join(_cell(column.name) for column in columns)} \\\\\n\\hline\n"
     for batch in batches:

@@ -23,9 +23,9 @@ def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) ->
     from . import fitted
 
     if style.screen.expands:
-        coming = iter(batches)
-        first = list(islice(coming, 1))
-        batches = chain(first, coming)
+        remaining = iter(batches)
+        first = list(islice(remaining, 1))
+        batches = chain(first, remaining)
         if first and not fitted.fits_all_columns(columns, first[0], style, style.screen):
             from . import vertical
 

@@ -60,7 +60,7 @@ class ValueBatch(Batch):
         """Return the rows from `start` up to but excluding `stop`."""
         return ValueBatch(self._rows[start:stop], self._encoders)
 
-    def followed_by(self, others: Sequence[ValueBatch]) -> Batch:
+    def concat(self, others: Sequence[ValueBatch]) -> Batch:
         """Return one batch of these rows followed by those of `others`."""
         return ValueBatch([row for one in (self, *others) for row in one._rows], self._encoders)
 

@@ -100,9 +100,9 @@ def _any_text(value: Any) -> str:
         case Decimal():
             return format(value, "f")
         case datetime.datetime():
-            return _WHOLE_HOURS_OF_ZONE.sub(r"\1", _clock(value.isoformat(" ")))
+            return _WHOLE_HOURS_OF_ZONE.sub(r"\1", _trim_fraction(value.isoformat(" ")))
         case datetime.time():
-            return _WHOLE_HOURS_OF_ZONE.sub(r"\1", _clock(value.isoformat()))
+            return _WHOLE_HOURS_OF_ZONE.sub(r"\1", _trim_fraction(value.isoformat()))
         case datetime.timedelta():
             return _interval(value)
         case bytes() | bytearray() | memoryview():
@@ -125,7 +125,7 @@ def _any_json(value: Any) -> str:
         case Decimal():
             return format(value, "f")
         case datetime.datetime():
-            return f'"{_clock(value.isoformat("T"))}"'
+            return f'"{_trim_fraction(value.isoformat("T"))}"'
         case list() | tuple() | dict():
             return _nested_json(value, ValueType("UNKNOWN"))
         case _:
@@ -145,7 +145,7 @@ _ZEROS_OF_FRACTION = re.compile(r"(\.\d*?)0+(?=[+-]|$)")
 _WHOLE_HOURS_OF_ZONE = re.compile(r"([+-]\d\d):00$")
 
 
-def _clock(text: str) -> str:
+def _trim_fraction(text: str) -> str:
     """Strip trailing zeros from the fractional seconds of an ISO time."""
     return _ZEROS_OF_FRACTION.sub(r"\1", text) if "." in text else text
 

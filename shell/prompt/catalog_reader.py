@@ -19,7 +19,7 @@ from duckraft.engine.types import Row
 from .known_names import (
     Names,
     Relation,
-    read_language,
+    read_builtins,
     read_tables,
     read_version,
     read_views,
@@ -35,19 +35,19 @@ if TYPE_CHECKING:
 _BATCH_ROWS = 200
 """Converting rows to Python objects delays keystrokes. This many take about a millisecond."""
 _CANCEL_AGAIN_S = 0.05
-_LONGEST_WAIT_S = 2.0
+_CLOSE_TIMEOUT_S = 2.0
 """`close` waits at most this long for the thread, which may be blocked on an unresponsive server."""
 
 
 class CatalogReader:
-    """A `CatalogReader` caches the names in `database()`, which may be a different database after `start_over`."""
+    """A `CatalogReader` caches the names in `database()`, which may be a different database after `invalidate`."""
 
     def __init__(self, database: Callable[[], Database | RemoteDatabase]) -> None:
         self._database = database
         self._names = Names()
         self._lock = threading.Lock()
         self._session: Session | RemoteSession | None = None
-        self._wanted = threading.Event()
+        self._refresh_requested = threading.Event()
         self._done = threading.Event()
         self._is_stale = False
         """This is True if the thread's session belongs to a database that the user has left."""
@@ -61,9 +61,9 @@ class CatalogReader:
 
     def set_temporary(self, relations: tuple[Relation, ...]) -> None:
         """Record the user's temporary tables for tab completion, since the reader's own session cannot see them."""
-        self._change(temporary=relations)
+        self._update_names(temporary=relations)
 
-    def look(self) -> None:
+    def refresh(self) -> None:
         """Start or wake the thread that reloads the completion names if the catalog has changed. Do not block."""
         if self._thread is None:
             try:
@@ -71,9 +71,9 @@ class CatalogReader:
             except Error:  # The next call tries again.
                 return
         self._done.clear()
-        self._wanted.set()
+        self._refresh_requested.set()
 
-    def start_over(self) -> None:
+    def invalidate(self) -> None:
         """Clear the table names cached for completion, because the shell may have connected to another database.
 
         The next reload opens a new session.
@@ -89,9 +89,9 @@ class CatalogReader:
     def close(self) -> None:
         """Stop the thread and close its session."""
         self._closed = True
-        self._wanted.set()
+        self._refresh_requested.set()
         waited_s = 0.0
-        while self._thread is not None and self._thread.is_alive() and waited_s < _LONGEST_WAIT_S:
+        while self._thread is not None and self._thread.is_alive() and waited_s < _CLOSE_TIMEOUT_S:
             session = self._session
             if session is not None:
                 with suppress(Error):  # A server that is gone needs no cancel.
@@ -102,8 +102,8 @@ class CatalogReader:
     def _run(self) -> None:
         """Reload the completion names on each request, until the reader is closed. A failed read is ignored."""
         while True:
-            self._wanted.wait()
-            self._wanted.clear()
+            self._refresh_requested.wait()
+            self._refresh_requested.clear()
             if self._closed:
                 break
             try:
@@ -111,7 +111,7 @@ class CatalogReader:
             except Error:
                 # Completion is optional, and the user's next statement will report the problem.
                 self._close_session()
-            if not self._wanted.is_set():
+            if not self._refresh_requested.is_set():
                 self._done.set()
         self._close_session()
 
@@ -132,11 +132,11 @@ class CatalogReader:
         if version == self._names.version:
             return
         if not self._names.keywords:
-            self._change(**read_language(self._rows))
+            self._update_names(**read_builtins(self._rows))
         tables = read_tables(self._rows) if catalog is None else tables_of(catalog)
-        self._change(version=version, relations=(*tables, *read_views(self._rows), *system_tables()))
+        self._update_names(version=version, relations=(*tables, *read_views(self._rows), *system_tables()))
 
-    def _change(self, **changes: Any) -> None:
+    def _update_names(self, **changes: Any) -> None:
         """Replace these fields of the cached completion names, unless the shell has since switched databases."""
         with self._lock:
             if not self._is_stale:

@@ -18,16 +18,16 @@ from prompt_toolkit.document import Document
 from ..commands import Names, completions, spellings
 from ..commands.help import statements
 from .catalog_reader import CatalogReader
-from .cursor import Cursor, Place, cursor_in
+from .cursor import Cursor, Expected, cursor_in
 from .known_names import Relation
 from .matcher import ALIAS, CALL, CLAUSE, COLUMN, Candidate, best_matches
 from .scope import Source, sources_at
-from .vocabulary import CLAUSES, COLOURED, STATEMENTS, USUAL_TYPES
+from .vocabulary import CLAUSES, HIGHLIGHTED_KEYWORDS, STATEMENTS, USUAL_TYPES
 
 if TYPE_CHECKING:
     from ..interpreter import Interpreter
 
-LONGEST_TEXT = 20_000
+MAX_COMPLETED_CHARS = 20_000
 """Longer input gets no completions: it was pasted, and would take too long to analyze."""
 
 _COMMAND = re.compile(r"\s*(?:\\|\.(?=[a-z]))[^\n]*\Z")
@@ -42,7 +42,7 @@ class ShellCompleter(Completer):
 
     def get_completions(self, document: Document, complete_event: CompleteEvent) -> Iterator[Completion]:
         """Yield the completions at the cursor, the most likely first."""
-        if len(document.text) > LONGEST_TEXT:
+        if len(document.text) > MAX_COMPLETED_CHARS:
             return
         before = document.text_before_cursor
         if _COMMAND.match(before):
@@ -53,18 +53,18 @@ class ShellCompleter(Completer):
             if not complete_event.completion_requested and not self._opens_automatically(cursor):
                 return
             typed, length = cursor.typed, cursor.length
-            if cursor.place is Place.FILE:
+            if cursor.place is Expected.FILE:
                 typed = typed.rpartition("/")[2]
                 length = len(typed)
-            offers = self._offers(cursor)
+            offers = self._candidates(cursor)
         for offer in best_matches(typed, list(offers)):
             yield Completion(offer.text, -length, display_meta=offer.meaning)
 
     def _opens_automatically(self, cursor: Cursor) -> bool:
         """Return whether the menu opens automatically: after a dot, in a file name, or in a word that is no keyword."""
-        if cursor.place in (Place.MEMBER, Place.FILE):
+        if cursor.place in (Expected.MEMBER, Expected.FILE):
             return True
-        return bool(cursor.typed) and cursor.typed.upper() not in COLOURED
+        return bool(cursor.typed) and cursor.typed.upper() not in HIGHLIGHTED_KEYWORDS
 
     def _command_words(self, line: str) -> tuple[str, Iterable[Candidate]]:
         """Return the partial word at the end of a command line, and its candidates."""
@@ -92,26 +92,26 @@ class ShellCompleter(Completer):
             case Names.STATEMENTS:
                 yield from (Candidate(name, one.help) for name, one in statements().items())
 
-    def _offers(self, cursor: Cursor) -> Iterator[Candidate]:
+    def _candidates(self, cursor: Cursor) -> Iterator[Candidate]:
         """Yield all candidates for a position in a statement, without filtering by the typed prefix."""
         names = self._reader.names
         match cursor.place:
-            case Place.NOTHING:
+            case Expected.NOTHING:
                 return
-            case Place.FILE:
+            case Expected.FILE:
                 if not isinstance(self._shell.place, str):  # A server's files cannot be listed locally.
                     yield from _files(cursor.typed)
-            case Place.TYPE:
+            case Expected.TYPE:
                 yield from (Candidate(name, "type", weight=name not in USUAL_TYPES) for name in names.types)
-            case Place.SETTING:
+            case Expected.SETTING:
                 yield from _admin_words(cursor)
                 yield from (Candidate(name, meaning) for name, meaning in names.settings.items())
-            case Place.START:
+            case Expected.START:
                 yield from _admin_words(cursor)
                 yield from _phrases(STATEMENTS, cursor)
-            case Place.MEMBER:
+            case Expected.MEMBER:
                 yield from self._members(cursor)
-            case Place.RELATION:
+            case Expected.RELATION:
                 yield from _admin_words(cursor)
                 _, expressions = sources_at(cursor.statement, cursor.offset, names.columns)
                 yield from (Candidate(names.quoted(one.name), "WITH") for one in expressions.values())
@@ -122,7 +122,7 @@ class ShellCompleter(Completer):
                         for one in names.functions
                         if one.gives_table
                     )
-            case Place.EXPRESSION:
+            case Expected.EXPRESSION:
                 yield from _admin_words(cursor)
                 yield from self._expression(cursor)
 
@@ -132,10 +132,10 @@ class ShellCompleter(Completer):
         if not qualifier:
             return
         sources, _ = sources_at(cursor.statement, cursor.offset, names.columns)
-        meant = [one for one in sources if one.columns and [one.name.lower()] == qualifier]
-        for source in meant:
+        matched = [one for one in sources if one.columns and [one.name.lower()] == qualifier]
+        for source in matched:
             yield from (Candidate(names.quoted(column.name), column.type) for column in source.columns)
-        for one in names.relations if not meant else ():
+        for one in names.relations if not matched else ():
             if one.schema.lower() == qualifier[-1]:
                 yield Candidate(names.quoted(one.name), one.kind)
 
@@ -144,7 +144,7 @@ class ShellCompleter(Completer):
         names = self._reader.names
         sources, _ = sources_at(cursor.statement, cursor.offset, names.columns)
         if cursor.word(1) == "ON":
-            yield from (Candidate(text, "join", COLUMN) for text in _conditions(sources))
+            yield from (Candidate(text, "join", COLUMN) for text in _join_conditions(sources))
         for source in sources:
             for column in source.columns:
                 yield Candidate(names.quoted(column.name), f"{column.type} · {source.name}", COLUMN)
@@ -160,24 +160,24 @@ def _admin_words(cursor: Cursor) -> Iterator[Candidate]:
     """Yield the words that can continue an admin command, with its help if a word completes it."""
     from duckraft.engine.admin import registry  # Imported lazily: only completion needs it.
 
-    said = [lexeme.upper for lexeme in cursor.before]
+    preceding = [lexeme.upper for lexeme in cursor.before]
     for word in registry.continuations(cursor.before):
-        command = registry.BY_NAME.get((*said, word))
-        yield Candidate(_in_case(word, cursor), command.help if command is not None else "command")
+        command = registry.BY_NAME.get((*preceding, word))
+        yield Candidate(_match_case(word, cursor), command.help if command is not None else "command")
 
 
 def _phrases(phrases: Sequence[str], cursor: Cursor) -> Iterator[Candidate]:
     """Return keyword phrases as completion candidates, in the letter case that the user is typing."""
-    return (Candidate(_in_case(phrase, cursor), "", CLAUSE) for phrase in phrases)
+    return (Candidate(_match_case(phrase, cursor), "", CLAUSE) for phrase in phrases)
 
 
-def _in_case(word: str, cursor: Cursor) -> str:
+def _match_case(word: str, cursor: Cursor) -> str:
     """Return a keyword in the user's case, judged by the current word or else the statement's first."""
     example = cursor.typed or (cursor.before[0].text if cursor.before else "")
     return word.lower() if example.islower() else word
 
 
-def _conditions(sources: Sequence[Source]) -> Iterator[str]:
+def _join_conditions(sources: Sequence[Source]) -> Iterator[str]:
     """Yield `a.x = b.x` for each column that the last joined table shares with an earlier one."""
     if len(sources) < 2:
         return

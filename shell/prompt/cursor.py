@@ -12,8 +12,8 @@ from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.lexer import Kind, Lexeme, scan
 
 
-class Place(Enum):
-    """A `Place` is the kind of token that is expected at the cursor."""
+class Expected(Enum):
+    """A `Expected` is the kind of token that is expected at the cursor."""
 
     START = auto()
     """The cursor is at the first word of a statement."""
@@ -37,7 +37,7 @@ class Cursor:
     word up to the cursor, without its quote, and `length` is the number of characters that a completion replaces.
     """
 
-    place: Place
+    place: Expected
     statement: Sequence[Lexeme]
     before: Sequence[Lexeme]
     typed: str
@@ -84,42 +84,42 @@ def cursor_in(text: str, offset: int) -> Cursor:
     before = [lexeme for lexeme in statement if lexeme.start < offset]
     touched = next((one for one in lexemes if one.start < offset <= one.end), None)
     if touched is None:
-        return Cursor(_place(before), statement, before, "", 0, offset)
-    typed, is_behind = text[touched.start : offset], offset == touched.end
-    if touched.kind is Kind.SYMBOL or (touched.kind in (Kind.STRING, Kind.QUOTED) and is_behind):
-        return Cursor(_place(before), statement, before, "", 0, offset)
+        return Cursor(_expected_after(before), statement, before, "", 0, offset)
+    typed, is_at_end = text[touched.start : offset], offset == touched.end
+    if touched.kind is Kind.SYMBOL or (touched.kind in (Kind.STRING, Kind.QUOTED) and is_at_end):
+        return Cursor(_expected_after(before), statement, before, "", 0, offset)
     before = before[:-1] if touched.kind is not Kind.COMMENT else before
     if touched.kind is Kind.WORD:
-        return Cursor(_place(before), statement, before, typed, len(typed), offset)
+        return Cursor(_expected_after(before), statement, before, typed, len(typed), offset)
     if typed[0] in '"`':
-        return Cursor(_place(before), statement, before, typed[1:], len(typed), offset)
-    place = Place.FILE if typed[0] == "'" and _takes_a_file(before) else Place.NOTHING
+        return Cursor(_expected_after(before), statement, before, typed[1:], len(typed), offset)
+    place = Expected.FILE if typed[0] == "'" and _takes_a_file(before) else Expected.NOTHING
     return Cursor(place, statement, before, typed[1:], len(typed) - 1, offset)
 
 
-def _place(before: Sequence[Lexeme]) -> Place:
+def _expected_after(before: Sequence[Lexeme]) -> Expected:
     """Return the kind of token that is expected after these lexemes."""
     if not before:
-        return Place.START
+        return Expected.START
     first, last = before[0].upper, before[-1]
     if last.text == ".":
-        return Place.MEMBER
+        return Expected.MEMBER
     if last.text == "::" or (last.upper == "AS" and _enclosing_function(before) in ("CAST", "TRY_CAST")):
-        return Place.TYPE
+        return Expected.TYPE
     if last.upper == "AS":
-        return Place.EXPRESSION if first in ("CREATE", "WITH", "PREPARE") else Place.NOTHING
+        return Expected.EXPRESSION if first in ("CREATE", "WITH", "PREPARE") else Expected.NOTHING
     if last.upper in _TABLES_FOLLOW:
         if last.upper == "TABLE" and first == "CREATE":
-            return Place.NOTHING
+            return Expected.NOTHING
         is_clause = last.upper != "FROM" or _enclosing_function(before) not in _FROM_IS_NO_CLAUSE_IN
         is_comparison = len(before) > 1 and before[-2].upper == "DISTINCT"
-        return Place.RELATION if is_clause and not is_comparison else Place.EXPRESSION
-    if last.text == "," and _is_among_tables(before):
-        return Place.RELATION
+        return Expected.RELATION if is_clause and not is_comparison else Expected.EXPRESSION
+    if last.text == "," and _is_in_from_list(before):
+        return Expected.RELATION
     if first in ("SET", "RESET", "PRAGMA"):
         is_name = len(before) == 1 or (len(before) == 2 and last.upper in ("GLOBAL", "SESSION", "LOCAL"))
-        return Place.SETTING if is_name else Place.EXPRESSION
-    return Place.EXPRESSION
+        return Expected.SETTING if is_name else Expected.EXPRESSION
+    return Expected.EXPRESSION
 
 
 def _enclosing_function(before: Sequence[Lexeme]) -> str:
@@ -142,7 +142,7 @@ def _opening(before: Sequence[Lexeme]) -> int:
     return -1
 
 
-def _is_among_tables(before: Sequence[Lexeme]) -> bool:
+def _is_in_from_list(before: Sequence[Lexeme]) -> bool:
     """Return whether a trailing comma separates tables, because no other clause has begun since FROM."""
     depth = 0
     for lexeme in reversed(before):

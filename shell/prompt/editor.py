@@ -30,13 +30,13 @@ from ..messages import describe_os_error, wants_colour
 from .catalog_reader import CatalogReader
 from .completeness import is_finished, open_by_line
 from .completion import ShellCompleter
-from .highlighting import LONGEST_TEXT, STYLES, SqlLexer
+from .highlighting import MAX_HIGHLIGHTED_CHARS, STYLES, SqlLexer
 from .history import SharedHistory, history_path
 from .prompt_text import continuation_text
 
 _MENU_LINES = 8
-_LONGEST_SUGGESTION = 200
-_ROOM_COLUMNS = 20
+_MAX_SUGGESTION_CHARS = 200
+_MIN_INPUT_COLUMNS = 20
 """The prompt leaves at least this many columns for input."""
 
 
@@ -58,7 +58,7 @@ class Editor:
             complete_while_typing=fancy,
             enable_open_in_editor=not shell.settings.safe,
             tempfile_suffix=".sql",
-            auto_suggest=FromHistory() if fancy else None,
+            auto_suggest=HistorySuggester() if fancy else None,
             lexer=SqlLexer(lambda: reader.names) if fancy else None,
             include_default_pygments_style=False,
             history=self._history,
@@ -84,7 +84,7 @@ class Editor:
         self._session.style = Style.from_dict(STYLES[self._settings.theme])
         self._session.editing_mode = EditingMode.VI if is_vi else EditingMode.EMACS
         return self._session.prompt(
-            lambda: self._fitting(prompt),
+            lambda: self._fit_prompt(prompt),
             default=text,
             handle_sigint=False,  # `interrupts.py` handles SIGINT, so that none is lost.
             pre_run=lambda: _soon(is_shown),
@@ -94,19 +94,19 @@ class Editor:
         """Reserve space for the completion menu once the user starts typing."""
         self._session.reserve_space_for_menu = _MENU_LINES
 
-    def _fitting(self, prompt: str) -> str:
+    def _fit_prompt(self, prompt: str) -> str:
         """Return the prompt, shortened if a narrow window would leave too little space for input."""
         columns = self._session.output.get_size().columns
-        if len(prompt) + _ROOM_COLUMNS <= columns:
+        if len(prompt) + _MIN_INPUT_COLUMNS <= columns:
             return prompt
-        return "> " if columns > _ROOM_COLUMNS else ""
+        return "> " if columns > _MIN_INPUT_COLUMNS else ""
 
     def _continuation(self, width: int, line: int, wrap_count: int) -> str:
         """Return the prompt of a continuation line, or spaces for a wrapped line."""
         if wrap_count:
             return " " * width
         text = self._session.default_buffer.text
-        lines = open_by_line(text) if len(text) <= LONGEST_TEXT else ()
+        lines = open_by_line(text) if len(text) <= MAX_HIGHLIGHTED_CHARS else ()
         # A history search shows other text, which may have more lines.
         return continuation_text(width, lines[line] if line < len(lines) else "")
 
@@ -116,18 +116,18 @@ def _soon(work: Callable[[], None]) -> None:
     asyncio.get_running_loop().call_soon(work)
 
 
-class FromHistory(AutoSuggest):
-    """`FromHistory` suggests the rest of the line from the latest history entry that starts with the input."""
+class HistorySuggester(AutoSuggest):
+    """`HistorySuggester` suggests the rest of the line from the latest history entry that starts with the input."""
 
     def get_suggestion(self, buffer: Buffer, document: Document) -> Suggestion | None:
         """Suggest the rest of the line from the latest history entry that starts with the input, or return None."""
         typed = document.text
-        if not typed.strip() or len(typed) > LONGEST_TEXT:
+        if not typed.strip() or len(typed) > MAX_HIGHLIGHTED_CHARS:
             return None
         for entry in reversed(buffer.history.get_strings()):
             if len(entry) > len(typed) and entry.startswith(typed):
                 rest = entry[len(typed) :].partition("\n")[0]
-                return Suggestion(rest) if len(rest) <= _LONGEST_SUGGESTION else None
+                return Suggestion(rest) if len(rest) <= _MAX_SUGGESTION_CHARS else None
         return None
 
 

@@ -15,9 +15,9 @@ from prompt_toolkit.lexers import Lexer
 from duckraft.engine.parser.lexer import Kind, Lexeme, scan
 
 from .known_names import Names
-from .vocabulary import COLOURED
+from .vocabulary import HIGHLIGHTED_KEYWORDS
 
-LONGEST_TEXT = 50_000
+MAX_HIGHLIGHTED_CHARS = 50_000
 """Longer input, which was pasted, is not highlighted, because every keystroke lexes the whole text."""
 
 _LIGHT = {
@@ -54,7 +54,7 @@ class SqlLexer(Lexer):
     def lex_document(self, document: Document) -> Callable[[int], StyleAndTextTuples]:
         """Return a function that maps a line number to the line's styled fragments."""
         text = document.text
-        if len(text) > LONGEST_TEXT:
+        if len(text) > MAX_HIGHLIGHTED_CHARS:
             plain = document.lines
             return lambda number: [("", plain[number])] if number < len(plain) else []
         is_command = text.lstrip().startswith("\\")
@@ -80,4 +80,4 @@ class SqlLexer(Lexer):
             return _CLASSES.get(lexeme.kind, "")
         if following == "(" and lexeme.text.lower() in self._names().function_names:
             return "class:sql.function"
-        return "class:sql.keyword" if lexeme.upper in COLOURED else ""
+        return "class:sql.keyword" if lexeme.upper in HIGHLIGHTED_KEYWORDS else ""

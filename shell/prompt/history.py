@@ -22,9 +22,9 @@ READ_BYTES = 1_000_000
 """This much of the end of the file is read, which is some ten thousand statements."""
 _FILE_BYTES_MAX = 4 * READ_BYTES
 """A file larger than this is truncated to `READ_BYTES`."""
-_PASSWORD_OF_ADDRESS = re.compile(r"(://[^\s/:@'\"]*:)[^\s/'\"]+(?=@)")
+_URL_PASSWORD = re.compile(r"(://[^\s/:@'\"]*:)[^\s/'\"]+(?=@)")
 r"""This matches the password in a URL, as in `\c duckraft://ada:secret@host`."""
-_LONGEST_ENTRY = 20_000
+_MAX_ENTRY_CHARS = 20_000
 """Longer input is not stored, since it was pasted from somewhere else."""
 
 
@@ -45,7 +45,7 @@ class SharedHistory(History):
         path.touch(mode=0o600)
         self._read_to = 0
         if path.stat().st_size > _FILE_BYTES_MAX:
-            self._cut()
+            self._trim_file()
 
     def load_history_strings(self) -> Iterable[str]:
         """Read the input history from the end of its file, and return the entries, newest first."""
@@ -64,8 +64,8 @@ class SharedHistory(History):
         Input is skipped if it is blank, begins with a space, is very long, or repeats the previous entry.
         """
         self.catch_up()
-        entry = _PASSWORD_OF_ADDRESS.sub(r"\1***", masked(string))
-        is_kept = entry.strip() and not entry.startswith(" ") and len(entry) <= _LONGEST_ENTRY
+        entry = _URL_PASSWORD.sub(r"\1***", masked(string))
+        is_kept = entry.strip() and not entry.startswith(" ") and len(entry) <= _MAX_ENTRY_CHARS
         if is_kept and self._loaded_strings[:1] != [entry]:
             super().append_string(entry)
 
@@ -104,7 +104,7 @@ class SharedHistory(History):
                 yield "\n".join(lines)
                 lines = []
 
-    def _cut(self) -> None:
+    def _trim_file(self) -> None:
         """Drop the oldest entries from the file."""
         with self._path.open("r+b") as file:
             fcntl.flock(file, fcntl.LOCK_EX)

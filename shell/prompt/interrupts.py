@@ -39,11 +39,11 @@ class Interrupts:
 
     def __enter__(self) -> Interrupts:
         self._previous = signal.getsignal(signal.SIGINT)
-        self._handle(self._on_sigint)
+        self._install(self._on_sigint)
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._handle(self._previous)
+        self._install(self._previous)
 
     def _on_sigint(self, _: int, __: FrameType | None) -> None:
         """Raise KeyboardInterrupt for the first Ctrl-C inside `run`, and only record any other."""
@@ -52,7 +52,7 @@ class Interrupts:
             raise KeyboardInterrupt
         self._is_pending = True
 
-    def _handle(self, handler: Callable[[int, FrameType | None], object] | int | None) -> None:
+    def _install(self, handler: Callable[[int, FrameType | None], object] | int | None) -> None:
         """Install a SIGINT handler. Outside the main thread, do nothing."""
         if threading.current_thread() is threading.main_thread():
             signal.signal(signal.SIGINT, handler)

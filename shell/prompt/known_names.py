@@ -75,20 +75,20 @@ class Names:
     def tables(self) -> list[Candidate]:
         """Return the table and view names as tab completions, qualified and quoted as needed."""
         return [
-            Candidate(self._written(one), one.kind, weight=one.kind == "system table")
+            Candidate(self._sql_name(one), one.kind, weight=one.kind == "system table")
             for one in (*self.temporary, *self.relations)
         ]
 
     @cached_property
     def all_columns(self) -> list[Candidate]:
         """Return the columns of all user tables as tab completions, for a statement that names no table yet."""
-        homes: dict[str, list[str]] = {}
+        tables_by_column: dict[str, list[str]] = {}
         for one in (*self.temporary, *self.relations):
             for column in one.columns if one.kind != "system table" else ():
-                homes.setdefault(column.name, []).append(one.name)
+                tables_by_column.setdefault(column.name, []).append(one.name)
         return [
             Candidate(self.quoted(name), tables[0] if len(tables) == 1 else f"{len(tables)} tables", COLUMN)
-            for name, tables in homes.items()
+            for name, tables in tables_by_column.items()
         ]
 
     @cached_property
@@ -115,7 +115,7 @@ class Names:
         is_plain = _PLAIN_NAME.match(name) is not None and self.keywords.get(name.upper()) != "reserved"
         return name if is_plain else quote_identifier(name)
 
-    def _written(self, one: Relation) -> str:
+    def _sql_name(self, one: Relation) -> str:
         """Return a relation's name as it is typed in SQL: quoted as needed, with its schema unless that is `main`."""
         schema = "" if one.schema == "main" else f"{self.quoted(one.schema)}."
         return f"{schema}{self.quoted(one.name)}"
@@ -151,7 +151,7 @@ def read_views(query: Query) -> list[Relation]:
     """Query the views that are not temporary. Raises Error."""
     views = "SELECT view_name FROM duckdb_views() WHERE NOT internal AND NOT temporary"
     # Finding the columns of views scans all tables, so skip it if there are no views.
-    return _described(query, "view", f"table_name IN ({views})") if list(query(views)) else []
+    return _read_relations(query, "view", f"table_name IN ({views})") if list(query(views)) else []
 
 
 def system_tables() -> list[Relation]:
@@ -169,10 +169,10 @@ def system_tables() -> list[Relation]:
 
 def read_temporary(query: Query) -> tuple[Relation, ...]:
     """Query the temporary tables and views of the session that runs `query`. Raises Error."""
-    return tuple(_described(query, "temporary table", "table_catalog = 'temp'"))
+    return tuple(_read_relations(query, "temporary table", "table_catalog = 'temp'"))
 
 
-def read_language(query: Query) -> dict[str, Any]:
+def read_builtins(query: Query) -> dict[str, Any]:
     """Query DuckDB's functions, types, settings and keywords for completion, as a dict by kind. Raises Error."""
     functions = query(
         "SELECT function_name, system.main.arg_max(parameters, system.main.len(parameters)),"
@@ -185,9 +185,9 @@ def read_language(query: Query) -> dict[str, Any]:
     return {
         "functions": tuple(
             Function(
-                name, _signature(parameters, returned), (help_text or "").partition(". ")[0], gives_table
+                name, _signature(parameters, returned), (help_text or "").partition(". ")[0], returns_table
             )
-            for name, parameters, returned, help_text, gives_table in functions
+            for name, parameters, returned, help_text, returns_table in functions
         ),
         "types": tuple(
             name
@@ -205,7 +205,7 @@ def read_language(query: Query) -> dict[str, Any]:
     }
 
 
-def _described(query: Query, kind: str, condition: str) -> list[Relation]:
+def _read_relations(query: Query, kind: str, condition: str) -> list[Relation]:
     """Query information_schema for the relations that match an SQL condition, with their columns."""
     return _relations(
         kind,

@@ -25,7 +25,7 @@ from .prompt_text import DEFAULT_CONSISTENCY, database_name, prompt_text
 
 _PLAIN_WORDS = {"exit": "\\q", "quit": "\\q", "help": "\\?"}
 """New users tend to type these words before they know the commands."""
-_MAY_CHANGE_READS = re.compile(r"consistency|\breset\b|\\i|\.read", re.IGNORECASE)
+_MAY_CHANGE_CONSISTENCY = re.compile(r"consistency|\breset\b|\\i|\.read", re.IGNORECASE)
 _MAY_CHANGE_TEMPORARY = re.compile(r"\btemp|\bdrop\b|\balter\b|\\i|\.read", re.IGNORECASE)
 
 
@@ -68,7 +68,7 @@ class Prompt:
         self._shell = shell
         self._interrupts = interrupts
         self._session = shell.session
-        self._name = database_name(_place(shell))
+        self._name = database_name(_location(shell))
         self._consistency = DEFAULT_CONSISTENCY
         self._reader = CatalogReader(lambda: shell.database)
         self._editor = Editor(shell, self._reader, _is_plain_word)
@@ -79,15 +79,15 @@ class Prompt:
         if shell.session is not self._session:
             self._forget_session()
         prompt = prompt_text(self._name, shell.session.transaction_state, self._consistency)
-        begun, shell.next_input = shell.next_input, ""
-        text = self._editor.read(prompt, begun, self._on_shown)
+        prefill, shell.next_input = shell.next_input, ""
+        text = self._editor.read(prompt, prefill, self._on_shown)
         if not self._interrupts.run(lambda: self._run(text)):
             shell.output.notice("Canceled.")
 
     def _on_shown(self) -> None:
         """Discard earlier interrupts and refresh the completion names, now that the prompt is on screen."""
         self._interrupts.forget()
-        self._reader.look()
+        self._reader.refresh()
 
     def _run(self, text: str) -> None:
         """Run typed input, reconnecting first for SQL, and refresh the known consistency level and temporary tables.
@@ -97,7 +97,7 @@ class Prompt:
         shell = self._shell
         if _is_sql(text):
             shell.next_input = text  # Keep the input for the next prompt in case it cannot be run.
-            if not self._is_connected():
+            if not self._ensure_connected():
                 return
             shell.next_input = ""
         run_input(shell, text)
@@ -107,7 +107,7 @@ class Prompt:
         """Stop the background catalog reader."""
         self._reader.close()
 
-    def _is_connected(self) -> bool:
+    def _ensure_connected(self) -> bool:
         """Reconnect if needed. Return False if that fails or the statement's transaction was lost."""
         output = self._shell.output
         try:
@@ -122,9 +122,9 @@ class Prompt:
     def _forget_session(self) -> None:
         """Reset the prompt's database name, consistency level and completion names after a change of session."""
         self._session = self._shell.session
-        self._name = database_name(_place(self._shell))
+        self._name = database_name(_location(self._shell))
         self._consistency = DEFAULT_CONSISTENCY
-        self._reader.start_over()
+        self._reader.invalidate()
 
     def _refresh_session_state(self, text: str) -> None:
         """Query the session for its consistency level and temporary tables if `text` may have changed them."""
@@ -132,7 +132,7 @@ class Prompt:
         if shell.session.closed or shell.session.transaction_state == "failed":
             return
         try:
-            if _MAY_CHANGE_READS.search(text):
+            if _MAY_CHANGE_CONSISTENCY.search(text):
                 ((self._consistency,),) = shell.query("SELECT current_setting('consistency')")
             if _MAY_CHANGE_TEMPORARY.search(text):
                 self._reader.set_temporary(read_temporary(lambda sql: iter(shell.query(sql))))
@@ -140,7 +140,7 @@ class Prompt:
             return  # The next statement will report the problem.
 
 
-def _place(shell: Interpreter) -> Path | str | None:
+def _location(shell: Interpreter) -> Path | str | None:
     """Return the database's location. In a URL with several servers, the connected one comes first."""
     if not isinstance(shell.place, str):
         return shell.place

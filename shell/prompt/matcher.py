@@ -19,8 +19,8 @@ MAX_CANDIDATES = 100
 COLUMN, ALIAS, CLAUSE, CALL = range(4)
 """These weights order equally good matches in an expression, the most likely kind first."""
 
-_SCATTERED = 3
-_FEWEST_SCATTERED = 2
+_FUZZY_RANK = 3
+_MIN_FUZZY_CHARS = 2
 """Fuzzy matching needs this many letters, since nearly every name contains any single letter."""
 
 
@@ -38,26 +38,26 @@ class Candidate:
         object.__setattr__(self, "name", self.text.lower())
 
 
-def best_matches(typed: str, offers: Sequence[Candidate]) -> list[Candidate]:
+def best_matches(typed: str, candidates: Sequence[Candidate]) -> list[Candidate]:
     """Return the top completion candidates that fuzzily match the typed text, best first, without duplicates."""
     typed = typed.lower()
-    fitting = [offer for offer in offers if typed in offer.name]
-    if len(fitting) < MAX_CANDIDATES and len(typed) >= _FEWEST_SCATTERED:
-        fitting += _with_letters(typed, offers)
+    matches = [candidate for candidate in candidates if typed in candidate.name]
+    if len(matches) < MAX_CANDIDATES and len(typed) >= _MIN_FUZZY_CHARS:
+        matches += _fuzzy_matches(typed, candidates)
     found = heapq.nsmallest(
         MAX_CANDIDATES,
         (
-            (_distance(typed, offer.name), offer.weight, len(offer.name) if typed else 0, number)
-            for number, offer in enumerate(fitting)
+            (_distance(typed, candidate.name), candidate.weight, len(candidate.name) if typed else 0, number)
+            for number, candidate in enumerate(matches)
         ),
     )
     chosen: dict[str, Candidate] = {}
     for *_, number in found:
-        chosen.setdefault(fitting[number].name, fitting[number])
+        chosen.setdefault(matches[number].name, matches[number])
     return list(chosen.values())
 
 
-def _with_letters(typed: str, offers: Sequence[Candidate]) -> list[Candidate]:
+def _fuzzy_matches(typed: str, candidates: Sequence[Candidate]) -> list[Candidate]:
     """Return the candidates that begin with the first typed letter and have the rest in order, close together.
 
     Candidates that contain the typed text as a substring are excluded.
@@ -65,9 +65,11 @@ def _with_letters(typed: str, offers: Sequence[Candidate]) -> list[Candidate]:
     letters = [re.escape(letter) for letter in typed]
     # The pattern searches for each letter only once, so it cannot backtrack badly.
     has_letters = re.compile(letters[0] + "".join(f"[^{letter}]*{letter}" for letter in letters[1:])).match
-    found = [offer for offer in offers if has_letters(offer.name) and typed not in offer.name]
-    farthest = _SCATTERED + 2 * len(typed) + 2
-    return [offer for offer in found if _distance(typed, offer.name) <= farthest]
+    found = [
+        candidate for candidate in candidates if has_letters(candidate.name) and typed not in candidate.name
+    ]
+    farthest = _FUZZY_RANK + 2 * len(typed) + 2
+    return [candidate for candidate in found if _distance(typed, candidate.name) <= farthest]
 
 
 def _distance(typed: str, name: str) -> int:
@@ -78,4 +80,4 @@ def _distance(typed: str, name: str) -> int:
     end = 0
     for letter in typed:
         end = name.find(letter, end) + 1
-    return _SCATTERED + end - len(typed)
+    return _FUZZY_RANK + end - len(typed)

@@ -15,7 +15,7 @@ from urllib.parse import unquote, urlsplit
 IN_MEMORY = "duckraft"
 DEFAULT_CONSISTENCY = "strong"
 
-_LONGEST_NAME = 40
+_MAX_NAME_CHARS = 40
 _MARKS = {"none": "", "open": "*", "failed": "!"}
 
 
@@ -37,7 +37,7 @@ def database_name(place: Path | str | None) -> str:
         user = f"{unquote(parts.username)}@" if parts.username else ""
         name = f"{user}{host}{port}"
     printable = "".join(letter if letter.isprintable() else "?" for letter in name)
-    return printable if len(printable) <= _LONGEST_NAME else printable[: _LONGEST_NAME - 1] + "…"
+    return printable if len(printable) <= _MAX_NAME_CHARS else printable[: _MAX_NAME_CHARS - 1] + "…"
 
 
 def prompt_text(name: str, transaction_state: str, consistency: str = DEFAULT_CONSISTENCY) -> str:
@@ -49,6 +49,6 @@ def prompt_text(name: str, transaction_state: str, consistency: str = DEFAULT_CO
     return f"{name}{reads}{_MARKS[transaction_state]}> "
 
 
-def continuation_text(width: int, is_open: str) -> str:
-    """Return a continuation prompt of `width` columns that shows the unclosed bracket or quote, `is_open`."""
-    return f"{is_open or '-'}> ".rjust(width)[-width:]
+def continuation_text(width: int, delimiter: str) -> str:
+    """Return a continuation prompt of `width` columns that shows the unclosed bracket or quote, `delimiter`."""
+    return f"{delimiter or '-'}> ".rjust(width)[-width:]

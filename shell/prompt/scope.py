@@ -73,16 +73,16 @@ def sources_at(
     """
     group: _Group | None = _grouped(lexemes)
     found: list[list[Source]] = []
-    expressions: dict[str, Source] = {}
+    ctes: dict[str, Source] = {}
     while group is not None:
-        expressions |= _common_table_expressions(group, expressions, lookup)
-        part = _part_at(group, offset)
+        ctes |= _common_table_expressions(group, ctes, lookup)
+        part = _branch_at(group, offset)
         if group.start < 0 or _word(part, 0) in _FIRST_OF_A_QUERY:
-            found.append(_sources(part, expressions, lookup))
+            found.append(_sources(part, ctes, lookup))
         group = next(
             (one for one in group.items if isinstance(one, _Group) and one.start < offset <= one.end), None
         )
-    return [source for level in reversed(found) for source in level], expressions
+    return [source for level in reversed(found) for source in level], ctes
 
 
 def _grouped(lexemes: Sequence[Lexeme]) -> _Group:
@@ -122,7 +122,7 @@ def _name(items: Sequence[Lexeme | _Group], index: int) -> str:
     return item.identifier if is_name and isinstance(item, Lexeme) else ""
 
 
-def _part_at(group: _Group, offset: int) -> list[Lexeme | _Group]:
+def _branch_at(group: _Group, offset: int) -> list[Lexeme | _Group]:
     """Return the branch of a set operation, such as UNION, that contains `offset`."""
     part: list[Lexeme | _Group] = []
     for index, item in enumerate(group.items):
@@ -164,9 +164,7 @@ def _common_table_expressions(
     return found
 
 
-def _sources(
-    items: Sequence[Lexeme | _Group], expressions: Mapping[str, Source], lookup: Lookup
-) -> list[Source]:
+def _sources(items: Sequence[Lexeme | _Group], ctes: Mapping[str, Source], lookup: Lookup) -> list[Source]:
     """Return the name or alias, and the columns, of each table or subquery after FROM, JOIN, INTO and the like."""
     found: list[Source] = []
     index, among_tables = 0, False
@@ -176,7 +174,7 @@ def _sources(
         among_tables = (among_tables or follows) and word not in _END_OF_TABLES
         index += 1
         if follows:
-            source, index = _source(items, index, expressions, lookup)
+            source, index = _source(items, index, ctes, lookup)
             if source is not None and (source.name or source.columns):
                 found.append(source)
     return found
@@ -228,11 +226,11 @@ def _renamed(columns: Sequence[Column], names: _Group | None) -> tuple[Column, .
     return (*(Column(name, type_) for name, type_ in zip(new, types, strict=False)), *columns[len(new) :])
 
 
-def _columns_of(group: _Group, expressions: Mapping[str, Source], lookup: Lookup) -> tuple[Column, ...]:
+def _columns_of(group: _Group, ctes: Mapping[str, Source], lookup: Lookup) -> tuple[Column, ...]:
     """Return the named output columns of a subquery."""
-    expressions = _common_table_expressions(group, expressions, lookup)
-    items = _part_at(group, group.start)  # A UNION has the names of its first query.
-    sources = _sources(items, expressions, lookup)
+    ctes = _common_table_expressions(group, ctes, lookup)
+    items = _branch_at(group, group.start)  # A UNION has the names of its first query.
+    sources = _sources(items, ctes, lookup)
     everything = tuple(column for source in sources for column in source.columns)
     select = next((index for index in range(len(items)) if _word(items, index) == "SELECT"), None)
     if select is None:

@@ -136,5 +136,5 @@ USUAL_TYPES = frozenset(
 )
 """These are the most common of nearly a hundred type names."""
 
-COLOURED = frozenset(word for phrase in (*STATEMENTS, *CLAUSES) for word in phrase.split())
+HIGHLIGHTED_KEYWORDS = frozenset(word for phrase in (*STATEMENTS, *CLAUSES) for word in phrase.split())
 """These words are highlighted as keywords."""

@@ -93,10 +93,10 @@ def _nodes(now: Sample, speeds: dict[str, Rate], columns: int, count: int) -> Re
 def _shards(shards: dict[int, float], columns: int, lines: int) -> tuple[RenderableType, int]:
     """Return a grid of bars that show each shard's statements per second, and the grid's height in lines."""
     across = max(columns // _SHARD_COLUMNS, 1)
-    most = max(shards.values()) or 1
+    max_rate = max(shards.values()) or 1
     cells = []
     for shard, rate in list(shards.items())[: across * lines]:
-        bar = "█" * round(rate / most * _BAR_CHARS)
+        bar = "█" * round(rate / max_rate * _BAR_CHARS)
         cells.append(
             Text.assemble((f"{shard:>3} ", "dim"), (f"{bar:·<{_BAR_CHARS}}", "cyan"), f" {rate:,.0f}")
         )

@@ -99,7 +99,7 @@ class Rate:
     mean_ms: float | None
 
 
-def take(query: Callable[[str], list[Row]]) -> Sample:
+def take_sample(query: Callable[[str], list[Row]]) -> Sample:
     """Query the system tables for a timestamped snapshot of nodes, counters, active sessions and lock waits.
 
     Raises Error.

@@ -23,7 +23,7 @@ from duckraft.engine.threads import start_thread
 from duckraft.engine.types import Row
 
 from .layout import draw
-from .sample import Sample, take
+from .sample import Sample, take_sample
 
 if TYPE_CHECKING:
     from duckraft.engine.session import Session
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 _POLL_S = 0.1
 """New samples and window sizes are polled at this interval."""
 _QUIT_KEYS = {b"q", b"Q", b"\x1b", b""}
-_LONGEST_KEY_BYTES = 16
+_MAX_KEY_BYTES = 16
 
 
 class Sampler:
@@ -41,17 +41,17 @@ class Sampler:
     `samples` holds the last two, oldest first. `error` is the error that stopped the sampling, if any.
     """
 
-    def __init__(self, session: Session | RemoteSession, every_s: float) -> None:
+    def __init__(self, session: Session | RemoteSession, interval_s: float) -> None:
         self.samples: tuple[Sample, ...] = ()
         self.error: Error | None = None
         self._session = session
-        self._every_s = every_s
-        self._over = threading.Event()
+        self._interval_s = interval_s
+        self._stop = threading.Event()
         self._thread = start_thread(self._run, name="duckraft-top", daemon=True)
 
     def close(self) -> None:
         """Stop sampling and close the session."""
-        self._over.set()
+        self._stop.set()
         while self._thread.is_alive():
             with suppress(Error):
                 self._session.cancel()
@@ -61,9 +61,9 @@ class Sampler:
     def _run(self) -> None:
         """Take a sample at each interval and keep the last two, until `close` or an error, which is recorded."""
         try:
-            while not self._over.is_set():
-                self.samples = (*self.samples[-1:], take(self._query))
-                self._over.wait(self._every_s)
+            while not self._stop.is_set():
+                self.samples = (*self.samples[-1:], take_sample(self._query))
+                self._stop.wait(self._interval_s)
         except Error as error:
             self.error = error
 
@@ -73,15 +73,15 @@ class Sampler:
             return result.fetchall()
 
 
-def show(open_session: Callable[[], Session | RemoteSession], every_s: float) -> None:
+def show(open_session: Callable[[], Session | RemoteSession], interval_s: float) -> None:
     r"""Show the full-screen `\top` activity view until the user quits. Raises Error if a query fails."""
     console = Console(highlight=False, markup=False, emoji=False)
-    sampler = Sampler(open_session(), every_s)
+    sampler = Sampler(open_session(), interval_s)
     error: Error | None = None
     try:
-        with _single_keys(), Live(console=console, screen=True, auto_refresh=False) as live:
+        with _cbreak_mode(), Live(console=console, screen=True, auto_refresh=False) as live:
             shown: object = None
-            while error is None and not _is_ended():
+            while error is None and not _wants_quit():
                 error = sampler.error
                 samples, size = sampler.samples, console.size
                 last = samples[-1] if samples else None
@@ -95,19 +95,19 @@ def show(open_session: Callable[[], Session | RemoteSession], every_s: float) ->
         raise error
 
 
-def _is_ended() -> bool:
+def _wants_quit() -> bool:
     """Wait briefly for a key, and return whether it was a quit key or the end of input."""
     if not select.select([sys.stdin], [], [], _POLL_S)[0]:
         return False
     key = os.read(sys.stdin.fileno(), 1)
     if key == b"\x1b" and select.select([sys.stdin], [], [], 0)[0]:
-        os.read(sys.stdin.fileno(), _LONGEST_KEY_BYTES)  # Discard an escape sequence, such as an arrow key.
+        os.read(sys.stdin.fileno(), _MAX_KEY_BYTES)  # Discard an escape sequence, such as an arrow key.
         return False
     return key in _QUIT_KEYS
 
 
 @contextmanager
-def _single_keys() -> Iterator[None]:
+def _cbreak_mode() -> Iterator[None]:
     """Put the terminal in cbreak mode, in which keys arrive without Enter and are not echoed."""
     before = termios.tcgetattr(sys.stdin)
     try:

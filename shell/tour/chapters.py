@@ -9,8 +9,8 @@ from .flights import FlightFiles
 
 
 @dataclass(frozen=True, slots=True)
-class Stop:
-    """A `Stop` is one statement of the tour.
+class TourStep:
+    """A `TourStep` is one statement of the tour.
 
     - `why` explains it, and is empty if the previous explanation covers it.
     - `plan` shows its EXPLAIN before its rows.
@@ -43,7 +43,7 @@ class Chapter:
 
     title: str
     intro: str
-    stops: tuple[Stop | ClusterCommand, ...]
+    stops: tuple[TourStep | ClusterCommand, ...]
 
 
 STARTING, LOADING = 1, 2
@@ -103,7 +103,7 @@ def _nodes() -> Chapter:
         "any node. One node is the primary and executes all writes.",
         (
             START,
-            Stop(
+            TourStep(
                 "The nodes have formed a cluster and elected a primary. Each node also reports a health "
                 "score from 0 to 100.",
                 "SELECT node, role, status, address, health FROM duckraft.nodes ORDER BY node",
@@ -121,13 +121,13 @@ def _sharding(files: FlightFiles, shards: int) -> Chapter:
         (
             *_tables(shards),
             *_loading(files),
-            Stop(
+            TourStep(
                 "The system tables show where the data is stored. Hash sharding distributes rows evenly; "
                 "range and directory sharding follow any skew in the data.",
                 "SELECT table_name, strategy, shard_key, list(s.rows ORDER BY shard) AS rows_by_shard\n"
                 "FROM duckraft.tables JOIN duckraft.shards AS s USING (table_name) GROUP BY ALL ORDER BY table_name",
             ),
-            Stop(
+            TourStep(
                 "Find the shard that stores one plane and all of its flights.",
                 "SHOW SHARD OF planes FOR VALUES ('N14228')",
             ),
@@ -135,26 +135,26 @@ def _sharding(files: FlightFiles, shards: int) -> Chapter:
     )
 
 
-def _tables(shards: int) -> tuple[Stop, ...]:
+def _tables(shards: int) -> tuple[TourStep, ...]:
     """Return the tour's steps that create its hash, co-located, range, directory and reference tables."""
     return (
-        Stop(
+        TourStep(
             f"HASH: the hash of the plane's tail number assigns each flight to one of {shards} shards.",
             f"CREATE TABLE flights (\n{_FLIGHT_COLUMNS}\n) SHARD BY HASH (tailnum) SHARDS {shards}",
         ),
-        Stop(
+        TourStep(
             "COLOCATE WITH: planes uses the same shard key and placement as flights, so each plane is stored "
             "on the same shard as its flights.",
             f"CREATE TABLE planes (\n{_PLANE_COLUMNS}\n) SHARD BY HASH (tailnum) COLOCATE WITH flights",
         ),
-        Stop(
+        TourStep(
             "RANGE: each shard stores one quarter of the year, so a query that filters by date reads only "
             "the matching shards.",
             f"CREATE TABLE weather (\n{_WEATHER_COLUMNS}\n) SHARD BY RANGE (time_hour) (\n"
             "    VALUES LESS THAN ('2013-04-01'), VALUES LESS THAN ('2013-07-01'),\n"
             "    VALUES LESS THAN ('2013-10-01'), MAXVALUE)",
         ),
-        Stop(
+        TourStep(
             "DIRECTORY: an explicit list maps time zones to shards. All other time zones go to the default "
             "shard.",
             f"CREATE TABLE airports (\n{_AIRPORT_COLUMNS}\n) SHARD BY DIRECTORY (tzone) (\n"
@@ -162,7 +162,7 @@ def _tables(shards: int) -> tuple[Stop, ...]:
             "    SHARD 1 VALUES ('America/Chicago', 'America/Denver'),\n"
             "    DEFAULT SHARD 2)",
         ),
-        Stop(
+        TourStep(
             "REFERENCE: a small table is available in full to every shard, so joins with it need no data "
             "movement.",
             "CREATE TABLE airlines (carrier VARCHAR PRIMARY KEY, name VARCHAR) REFERENCE",
@@ -170,10 +170,10 @@ def _tables(shards: int) -> tuple[Stop, ...]:
     )
 
 
-def _loading(files: FlightFiles) -> tuple[Stop, ...]:
+def _loading(files: FlightFiles) -> tuple[TourStep, ...]:
     """Return the tour's steps that COPY each of the five CSV files into its table."""
     return tuple(
-        Stop(
+        TourStep(
             why,
             f"COPY {table} FROM {quote_string(str(files.paths[table]))}\n(FORMAT csv, HEADER, NULLSTR 'NA')",
         )
@@ -198,25 +198,25 @@ def _replication() -> Chapter:
         "Every node holds a replica. A commit is acknowledged once a majority of the nodes have written it "
         "to disk; the other nodes catch up afterwards.",
         (
-            Stop(
+            TourStep(
                 "Show the replication lag of each node, in log entries and in seconds.",
                 "SELECT node, role, position, lag_entries, round(lag_s, 3) AS lag_s\n"
                 "FROM duckraft.replicas ORDER BY node",
             ),
-            Stop(
+            TourStep(
                 "The replication mode can be set per table. With SYNC, a write is acknowledged only after "
                 "every replica has it.",
                 "ALTER TABLE planes SET REPLICATION SYNC",
             ),
-            Stop(
+            TourStep(
                 "Reads run on the node you are connected to. By default they see every acknowledged commit, "
                 "whichever node it came through. With eventual consistency, a read never waits for another "
                 "node but may return stale data.",
                 "SET consistency = 'eventual'",
             ),
-            Stop("", "SELECT count(*) AS flights FROM flights"),
-            Stop("", "RESET consistency"),
-            Stop(
+            TourStep("", "SELECT count(*) AS flights FROM flights"),
+            TourStep("", "RESET consistency"),
+            TourStep(
                 "Verify that the replicas are identical. This compares checksums of every row of every table "
                 "in a consistent snapshot.",
                 "CHECK REPLICAS",
@@ -232,31 +232,31 @@ def _transactions() -> Chapter:
         "A transaction can write to any number of shards and commits atomically. In this chapter two users, "
         "Ada and Alan, are connected to different nodes.",
         (
-            Stop("Ada starts a transaction and updates one plane.", "BEGIN", who="Ada"),
-            Stop("", "UPDATE planes SET seats = seats + 2 WHERE tailnum = 'N14228'", who="Ada"),
-            Stop("Alan starts a transaction and updates a different plane.", "BEGIN", who="Alan"),
-            Stop("", "UPDATE planes SET seats = seats - 2 WHERE tailnum = 'N24211'", who="Alan"),
-            Stop(
+            TourStep("Ada starts a transaction and updates one plane.", "BEGIN", who="Ada"),
+            TourStep("", "UPDATE planes SET seats = seats + 2 WHERE tailnum = 'N14228'", who="Ada"),
+            TourStep("Alan starts a transaction and updates a different plane.", "BEGIN", who="Alan"),
+            TourStep("", "UPDATE planes SET seats = seats - 2 WHERE tailnum = 'N24211'", who="Alan"),
+            TourStep(
                 "Ada now updates Alan's plane, which is on another shard. She has to wait for his row lock.",
                 "UPDATE planes SET seats = seats + 1 WHERE tailnum = 'N24211'",
                 who="Ada",
                 waits=True,
             ),
-            Stop(
+            TourStep(
                 "The lock table shows which transaction is blocked, and by whom.",
                 "SELECT node, owner, key, granted, blocked_by FROM duckraft.all_locks\n"
                 "WHERE table_name = 'planes' AND key <> '' ORDER BY since",
             ),
-            Stop(
+            TourStep(
                 "Alan now updates Ada's plane, which creates a deadlock. It is detected immediately, and the "
                 "younger transaction is aborted.",
                 "UPDATE planes SET seats = seats - 1 WHERE tailnum = 'N14228'",
                 who="Alan",
                 fails="40P01",
             ),
-            Stop("", "ROLLBACK", who="Alan"),
-            Stop("Ada's update can now finish, and she commits.", "COMMIT", who="Ada"),
-            Stop(
+            TourStep("", "ROLLBACK", who="Alan"),
+            TourStep("Ada's update can now finish, and she commits.", "COMMIT", who="Ada"),
+            TourStep(
                 "Ada's updates are visible on both shards. Alan's were rolled back.",
                 "SELECT tailnum, seats FROM planes WHERE tailnum IN ('N14228', 'N24211') ORDER BY tailnum",
             ),
@@ -270,32 +270,32 @@ def _queries() -> Chapter:
         "Queries and their plans",
         "Queries are ordinary DuckDB SQL. EXPLAIN shows which shards are read, what runs on each, and why.",
         (
-            Stop(
+            TourStep(
                 "A filter on the shard key routes the query, unchanged, to a single shard.",
                 "SELECT month, day, origin, dest, arr_delay FROM flights\n"
                 "WHERE tailnum = 'N14228' ORDER BY month, day",
                 plan=True,
             ),
-            Stop(
+            TourStep(
                 "July falls in the third range, so the other three shards are pruned.",
                 "SELECT origin, round(avg(temp), 1) AS mean_fahrenheit, max(round(wind_gust, 1)) AS gust FROM weather\n"
                 "WHERE time_hour >= TIMESTAMP '2013-07-01' AND time_hour < TIMESTAMP '2013-08-01'\n"
                 "GROUP BY origin ORDER BY origin",
                 plan=True,
             ),
-            Stop(
+            TourStep(
                 "Each shard computes small partial aggregates, and the gateway merges them. This gives the "
                 "exact average, which an average of per-shard averages would not.",
                 "SELECT carrier, count(*) AS flights, round(avg(arr_delay), 2) AS mean_delay FROM flights\n"
                 "GROUP BY carrier ORDER BY flights DESC",
                 plan=True,
             ),
-            Stop(
+            TourStep(
                 "A median can also be computed from partial aggregates.",
                 "SELECT origin, median(dep_delay) AS median, round(stddev(dep_delay), 2) AS deviation FROM flights\n"
                 "GROUP BY origin ORDER BY origin",
             ),
-            Stop(
+            TourStep(
                 "The flights and planes tables are co-located, so each shard joins its own rows without any "
                 "data movement.",
                 "SELECT p.manufacturer, count(*) AS flights, round(avg(p.seats)) AS seats\n"
@@ -303,14 +303,14 @@ def _queries() -> Chapter:
                 "GROUP BY p.manufacturer ORDER BY flights DESC LIMIT 5",
                 plan=True,
             ),
-            Stop(
+            TourStep(
                 "The flights table is sharded by plane and the weather table by date. They are not "
                 "co-located, so the required rows of both are brought together for the join.",
                 "SELECT w.visib < 1 AS fog, count(*) AS flights, round(avg(f.dep_delay), 1) AS mean_delay\n"
                 "FROM flights f JOIN weather w ON f.origin = w.origin AND f.time_hour = w.time_hour\n"
                 "GROUP BY fog ORDER BY fog",
             ),
-            Stop(
+            TourStep(
                 "A query that cannot be pushed down still runs across all shards: sharding never causes a "
                 "query to be rejected. This one uses a window function to find the worst day of each month.",
                 "SELECT month, day, round(avg(dep_delay), 1) AS mean_delay FROM flights GROUP BY month, day\n"
@@ -327,27 +327,27 @@ def _failure() -> Chapter:
         "Any node can fail at any time. Acknowledged commits are preserved, and the remaining nodes fail "
         "over automatically.",
         (
-            Stop(
+            TourStep(
                 "First, a planned switchover: n2 becomes the primary, and no statement fails.",
                 "FAILOVER TO n2",
             ),
             ClusterCommand("Now kill the primary to simulate a crash.", ("kill", "n2")),
-            Stop(
+            TourStep(
                 "The next write completes as soon as a new primary is elected. Its latency shows how long "
                 "the failover takes.",
                 "INSERT INTO airlines VALUES ('DU', 'Duck Air')",
             ),
-            Stop(
+            TourStep(
                 "The remaining nodes report n2 as down.",
                 "SELECT node, role, status FROM duckraft.nodes ORDER BY node",
                 until="down",
             ),
             ClusterCommand("Restart the node.", ("start", "n2")),
-            Stop(
+            TourStep(
                 "It catches up on the commits that it missed.",
                 "SELECT node, role, is_present, lag_entries FROM duckraft.replicas ORDER BY node",
             ),
-            Stop(
+            TourStep(
                 "The event log records what happened.",
                 "SELECT strftime(happened_at, '%H:%M:%S') AS at, node, event, message FROM duckraft.events\n"
                 "ORDER BY happened_at DESC LIMIT 5",
@@ -363,19 +363,19 @@ def _monitoring() -> Chapter:
         "Each node reports its activity in system tables, on a web dashboard, and at /metrics for "
         "Prometheus. `duckraft cluster up` prints the dashboard address.",
         (
-            Stop(
+            TourStep(
                 "Show the statements with the highest total time on this node. Statements that differ only "
                 "in their constants are counted together.",
                 "SELECT left(statement, 50) AS statement, calls, round(mean_ms, 1) AS mean_ms, rows\n"
                 "FROM duckraft.statements ORDER BY total_ms DESC LIMIT 5",
             ),
-            Stop(
+            TourStep(
                 "An alert is a SQL condition on the system tables. Many alerts are built in, and you can "
                 "define your own.",
                 "CREATE ALERT growing WHEN (SELECT sum(rows) FROM duckraft.shards) > 300000\n"
                 "LEVEL INFO MESSAGE 'it is time for more shards'",
             ),
-            Stop(
+            TourStep(
                 "The alert fires the next time the primary evaluates it. Alerts can also be sent to a "
                 "webhook, the log or a Python program.",
                 "SELECT name, level, state, value, message FROM duckraft.alerts WHERE name = 'growing'",
@@ -391,28 +391,28 @@ def _configuration() -> Chapter:
         "Settings",
         "Session settings work as in DuckDB. Cluster settings apply to all nodes.",
         (
-            Stop(
+            TourStep(
                 "Cluster settings are persistent and take effect immediately.",
                 "SELECT name, value, left(description, 60) || ' …' AS description\n"
                 "FROM duckraft.cluster_settings ORDER BY name LIMIT 5",
             ),
-            Stop(
+            TourStep(
                 "Make synchronous replication the default: a commit now waits for all replicas, unless the "
                 "table overrides the mode.",
                 "SET CLUSTER replication_mode = 'sync'",
             ),
-            Stop(
+            TourStep(
                 "",
                 "SELECT name, value, default_value FROM duckraft.cluster_settings WHERE name = 'replication_mode'",
             ),
-            Stop("", "RESET CLUSTER replication_mode"),
-            Stop(
+            TourStep("", "RESET CLUSTER replication_mode"),
+            TourStep(
                 "A session setting affects only the current session. This one limits how long a statement "
                 "can run.",
                 "SET statement_timeout = '10s'",
             ),
-            Stop("", "SELECT name, value, scope FROM duckraft.settings WHERE name = 'statement_timeout'"),
-            Stop("", "RESET statement_timeout"),
+            TourStep("", "SELECT name, value, scope FROM duckraft.settings WHERE name = 'statement_timeout'"),
+            TourStep("", "RESET statement_timeout"),
         ),
     )
 
@@ -424,27 +424,27 @@ def _groups() -> Chapter:
         "So far, every node stores all the data. Nodes can also form replication groups, each with its own "
         "shards, Raft log and primary. A table distributed across groups can be larger than any single node.",
         (
-            Stop(
+            TourStep(
                 "Here each group has one node. `duckraft cluster up --nodes 6 --replicas 3` creates groups "
                 "of three nodes, which tolerate one node failure, and distributes new tables across them.",
                 "CREATE REPLICATION GROUP east ON NODES (n1)",
             ),
-            Stop("", "CREATE REPLICATION GROUP west ON NODES (n2)"),
-            Stop(
+            TourStep("", "CREATE REPLICATION GROUP west ON NODES (n2)"),
+            TourStep(
                 "",
                 "CREATE TABLE delays (tailnum VARCHAR, minutes INTEGER)\n"
                 "SHARD BY HASH (tailnum) ON GROUPS (east, west)",
             ),
-            Stop(
+            TourStep(
                 "Each row is routed to a group by its shard key.",
                 "INSERT INTO delays SELECT tailnum, arr_delay FROM flights WHERE arr_delay > 0",
             ),
-            Stop(
+            TourStep(
                 "Each of the two nodes now stores part of the table.",
                 "SELECT node, sum(rows) AS rows FROM duckraft.shards WHERE table_name = 'delays'\n"
                 "GROUP BY node ORDER BY node",
             ),
-            Stop(
+            TourStep(
                 "Any node can run the query. Each group aggregates its own rows, and the results are merged.",
                 "FROM delays SELECT count(*) AS flights, max(minutes) AS longest, round(avg(minutes), 1) AS mean",
             ),

@@ -14,7 +14,7 @@ from duckraft.engine.retry import until
 from duckraft.engine.types import Column, Row
 
 from ..runtime import run_cancellable
-from .chapters import Chapter, ClusterCommand, Stop
+from .chapters import Chapter, ClusterCommand, TourStep
 from .page import Page
 
 if TYPE_CHECKING:
@@ -23,14 +23,14 @@ if TYPE_CHECKING:
     from .tour_cluster import TourCluster
 
 SHOWN_ROWS = 8
-_UNTIL_S = 30.0
+_WAIT_TIMEOUT_S = 30.0
 _POLL_S = 0.1
 _WAITING = "SELECT count(*) FROM duckraft.all_locks WHERE NOT granted"
 
 
 @dataclass(frozen=True, slots=True)
-class Answer:
-    """An `Answer` is a statement's result, with its command tag and duration."""
+class StepResult:
+    """An `StepResult` is a statement's result, with its command tag and duration."""
 
     columns: Sequence[Column]
     rows: Sequence[Row]
@@ -41,10 +41,10 @@ class Answer:
 class Guide:
     """A `Guide` runs chapters on the tour's cluster and prints them to `page`."""
 
-    def __init__(self, stage: TourCluster, page: Page) -> None:
-        self._stage = stage
+    def __init__(self, cluster: TourCluster, page: Page) -> None:
+        self._cluster = cluster
         self._page = page
-        self._waiting: dict[str, Future[Answer]] = {}
+        self._waiting: dict[str, Future[StepResult]] = {}
         """This maps each user to their statement that is waiting for a lock."""
 
     def show(self, number: int, chapter: Chapter) -> None:
@@ -56,45 +56,45 @@ class Guide:
                     if isinstance(stop, ClusterCommand):
                         self._page.why(stop.why)
                         line = f"duckraft cluster {' '.join(stop.words)}"
-                        self._page.command(line, self._stage.command(stop.words))
+                        self._page.command(line, self._cluster.command(stop.words))
                     else:
                         self._show_statement(stop, threads)
             finally:
-                self._stage.close_user_sessions()  # This fails any statement that still waits, so the threads end.
+                self._cluster.close_user_sessions()  # This fails any statement that still waits, so the threads end.
 
-    def _show_statement(self, stop: Stop, threads: ThreadPoolExecutor) -> None:
+    def _show_statement(self, stop: TourStep, threads: ThreadPoolExecutor) -> None:
         """Print a tour step's explanation and SQL, and run it, in the background if it should wait for a lock."""
         if stop.why:
             self._page.why(stop.why)
         if (waiting := self._waiting.pop(stop.who, None)) is not None:
             self._print_result(waiting.result(), f"{stop.who}: ")
         self._page.statement(stop.sql, stop.who)
-        session = self._stage.session(stop.who)
+        session = self._cluster.session(stop.who)
         if stop.waits:
             before = self._count_waiting()
-            self._waiting[stop.who] = threads.submit(self._answer, session, stop)
-            until(lambda: self._count_waiting() != before, _UNTIL_S, _POLL_S)
+            self._waiting[stop.who] = threads.submit(self._execute, session, stop)
+            until(lambda: self._count_waiting() != before, _WAIT_TIMEOUT_S, _POLL_S)
             self._page.outcome("waiting")
         else:
             run_cancellable(partial(self._run, session, stop), session.cancel)
 
     def _count_waiting(self) -> object:
         """Return the query result that counts the cluster's ungranted lock requests, to detect a new wait."""
-        return self._stage.session().execute(_WAITING).fetchall()
+        return self._cluster.session().execute(_WAITING).fetchall()
 
-    def _run(self, session: RemoteSession, stop: Stop) -> None:
+    def _run(self, session: RemoteSession, stop: TourStep) -> None:
         """Run a tour step's SQL, and print its plan if wanted, and its result or expected error."""
         if stop.plan:
             plan = session.execute(f"EXPLAIN {stop.sql}").fetchall()
             self._page.plan("\n".join(str(line) for (line,) in plan))
         try:
-            self._print_result(self._answer(session, stop))
+            self._print_result(self._execute(session, stop))
         except Error as error:
             if error.sqlstate != stop.fails:
                 raise
             self._page.outcome(f"ERROR {error.sqlstate}: {error.message}")
 
-    def _answer(self, session: RemoteSession, stop: Stop) -> Answer:
+    def _execute(self, session: RemoteSession, stop: TourStep) -> StepResult:
         """Run a tour step's SQL, and return its rows, command tag and duration.
 
         If the step expects some text (`stop.until`), repeat the SQL until a row contains it or the time runs out.
@@ -104,11 +104,11 @@ class Guide:
             result = session.execute(stop.sql)
             rows = result.fetchall() if result.columns else []
             duration_s = time.monotonic() - started_s
-            if any(stop.until in str(row) for row in rows) or not stop.until or duration_s > _UNTIL_S:
-                return Answer(result.columns, rows, result.tag, duration_s)
+            if any(stop.until in str(row) for row in rows) or not stop.until or duration_s > _WAIT_TIMEOUT_S:
+                return StepResult(result.columns, rows, result.tag, duration_s)
             time.sleep(_POLL_S)
 
-    def _print_result(self, answer: Answer, whose: str = "") -> None:
+    def _print_result(self, answer: StepResult, whose: str = "") -> None:
         """Print a result's first rows, and then its row count or command tag with its duration."""
         count, tag = len(answer.rows), answer.tag
         if answer.columns:

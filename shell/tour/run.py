@@ -43,8 +43,8 @@ def run_tour(shards: int, path: Path | None, pause: bool, chosen: Collection[int
         except FlightsMissingError as error:
             return _refuse(str(error))
         try:
-            with TourCluster(path or scratch / "cluster", keeps=path is not None) as stage:
-                _show(stage, files, shards, chosen, pause and _is_interactive())
+            with TourCluster(path or scratch / "cluster", keeps=path is not None) as cluster:
+                _show(cluster, files, shards, chosen, pause and _is_interactive())
         except Error as error:
             print(coloured(describe(error), sys.stderr), file=sys.stderr)
             return exit_codes.SQL_ERROR
@@ -52,11 +52,13 @@ def run_tour(shards: int, path: Path | None, pause: bool, chosen: Collection[int
     return exit_codes.SUCCESS
 
 
-def _show(stage: TourCluster, files: FlightFiles, shards: int, chosen: Collection[int], pause: bool) -> None:
+def _show(
+    cluster: TourCluster, files: FlightFiles, shards: int, chosen: Collection[int], pause: bool
+) -> None:
     """Show the chosen chapters, first doing any setup that skipped chapters would do. Raises errors.Error."""
     page = page_for_standard_output()
     page.title("A tour of duckraft, using a three-node cluster and the flights that left New York in 2013.")
-    guide = Guide(stage, page)
+    guide = Guide(cluster, page)
     done: set[int] = set()
     for number, chapter in enumerate(chapters(files, shards), 1):
         if chosen and number not in chosen:
@@ -65,11 +67,11 @@ def _show(stage: TourCluster, files: FlightFiles, shards: int, chosen: Collectio
             input("\nPress Enter for the next chapter, or Ctrl-C to quit ")
         if number > STARTING and not done:
             page.outcome("starting three nodes …")
-            stage.command(START.words)
+            cluster.command(START.words)
         if number > LOADING > max(done, default=0):
             page.outcome("loading the flights …")
             for statement in preparation(files, shards):
-                stage.session().execute(statement)
+                cluster.session().execute(statement)
         guide.show(number, chapter)
         done.add(number)
 

@@ -15,7 +15,7 @@ from duckraft.proxy.client.session import RemoteSession
 from ..cluster.commands import cluster_command
 from ..cluster.local import find_nodes
 
-_ENDED_S = 10.0
+_EXIT_TIMEOUT_S = 10.0
 
 
 class TourCluster:
@@ -72,7 +72,7 @@ class TourCluster:
         processes = [node.process for node in find_nodes(self.folder)]
         killed = [process for process in processes if process is not None and process.send(signal.SIGKILL)]
         for process in killed:
-            process.wait(_ENDED_S)
+            process.wait(_EXIT_TIMEOUT_S)
 
     def __enter__(self) -> TourCluster:
         return self

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from tests.cluster.trouble import OF_A_PROCESS, Fault
+from tests.cluster.nemesis import PROCESS_FAULTS, Fault
 
 from . import (
     analytics,
@@ -116,13 +116,13 @@ def snowflake(names: tuple[str, ...], scale: float, shards: int, threads: int, r
 
 
 @main.command("memory")
-@click.argument("works", nargs=-1, type=click.Choice(list(memory.WORKS)))
+@click.argument("works", nargs=-1, type=click.Choice(list(memory.WORKLOADS)))
 @click.option("--rows", default=3_000_000, show_default=True, type=click.IntRange(min=1))
 @options.shards
 @options.threads
 def memory_command(works: tuple[str, ...], rows: int, shards: int, threads: int) -> None:
     """The least memory_limit for a sort, a join, a grouping and a load."""
-    memory.run(rows, shards, threads, works or list(memory.WORKS))
+    memory.run(rows, shards, threads, works or list(memory.WORKLOADS))
 
 
 @main.command()
@@ -248,7 +248,7 @@ def start_command(runs: int) -> None:
 def output_command(cases: tuple[str, ...], runs: int) -> None:
     """Print 110,000 rows, beside DuckDB's shell."""
     times = output.run(runs, cases or list(output.CASES)).values()
-    raise SystemExit(0 if all(ours <= one * output.ALLOWED for one, ours in times) else 1)
+    raise SystemExit(0 if all(ours <= one * output.MAX_CPU_RATIO for one, ours in times) else 1)
 
 
 @main.command("shell")
@@ -418,7 +418,7 @@ def failover_command(
     """Let the primary of three nodes fail, again and again."""
     if count is None:
         context.exit(0 if failover.run(rounds, Fault(fault), clients, mode, over_etcd=etcd) else 1)
-    if etcd or fault not in OF_A_PROCESS:
+    if etcd or fault not in PROCESS_FAULTS:
         raise click.UsageError("the primary of a group is killed or paused, and has no etcd")
     context.exit(0 if group_failover.run(rounds, Fault(fault), clients, mode, count) else 1)
 

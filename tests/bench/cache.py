@@ -13,14 +13,14 @@ from duckraft.engine.database import Database
 from duckraft.engine.planner.estimates import Estimates
 from duckraft.engine.session import Session
 
-from .measure import take_turns
+from .measure import time_interleaved
 
-KEPT = {
+CACHED_QUERIES = {
     "a sum by group": "SELECT kind, sum(v) FROM t GROUP BY kind",
     "a row by its key": "SELECT v FROM t WHERE id = 7",
     "10,000 rows": "SELECT id, v FROM t WHERE id < 10000",
 }
-LEARNING = {
+FEEDBACK_QUERIES = {
     "few groups of an expression": ("auto", "SELECT v % 7, sum(id), avg(v) FROM t GROUP BY 1"),
     "a streamed join": (
         "streamed",
@@ -36,19 +36,19 @@ def run(shards: int, rows: int, runs: int) -> None:
         session.execute("CREATE TABLE t (id BIGINT, v BIGINT, kind INTEGER) SHARD BY HASH (id)")
         session.execute(f"INSERT INTO t SELECT i, i + 1, i % 10000 = 0 FROM range({rows}) r(i)")
         click.echo(f"{rows:,} rows in {shards} shards, medians of {runs} runs: ms (ms of processor time)\n")
-        for name, sql in KEPT.items():
-            _show(name, _with_and_without(database, sql), runs)
+        for name, sql in CACHED_QUERIES.items():
+            _print_timings(name, _cache_variants(database, sql), runs)
         session.execute("RESET result_cache_size")
-        for name, (binding, sql) in LEARNING.items():
+        for name, (binding, sql) in FEEDBACK_QUERIES.items():
             session.execute(f"SET duckraft_binding = '{binding}'")
-            _show(name, _first_and_second(session, sql), runs)
+            _print_timings(name, _plan_variants(session, sql), runs)
 
 
 def _rows(session: Session, sql: str) -> None:
     session.execute(sql).fetchall()
 
 
-def _with_and_without(database: Database, sql: str) -> dict[str, Callable[[], None]]:
+def _cache_variants(database: Database, sql: str) -> dict[str, Callable[[], None]]:
     """Return functions that run a query with the result cache off, as a cache miss, and as a hit."""
     on, off = database.session(), database.session()
     on.execute("SET result_cache_size = '256MB'")
@@ -65,24 +65,24 @@ def _with_and_without(database: Database, sql: str) -> dict[str, Callable[[], No
     return {"off": partial(_rows, off, sql), "miss": miss, "hit": partial(_rows, on, sql)}
 
 
-def _first_and_second(session: Session, sql: str) -> dict[str, Callable[[], None]]:
+def _plan_variants(session: Session, sql: str) -> dict[str, Callable[[], None]]:
     """Return functions that replan and run a query, one without and one with the estimates of earlier runs."""
     known, learned = session.database.gateway.statistics, Estimates()
 
     def planned_with(estimates: Callable[[], Estimates]) -> None:
         known.estimates = estimates()
         session.database.plans.clear()
-        with session.database.session() as anew:
-            anew.context.binding = session.context.binding
-            _rows(anew, sql)
+        with session.database.session() as new_session:
+            new_session.context.binding = session.context.binding
+            _rows(new_session, sql)
 
     return {"first plan": partial(planned_with, Estimates), "second": partial(planned_with, lambda: learned)}
 
 
-def _show(name: str, contenders: dict[str, Callable[[], None]], runs: int) -> None:
-    wall, processor = take_turns(contenders, runs), take_turns(contenders, runs, time.process_time)
+def _print_timings(name: str, contenders: dict[str, Callable[[], None]], runs: int) -> None:
+    wall, cpu = time_interleaved(contenders, runs), time_interleaved(contenders, runs, time.process_time)
     figures = (
-        f"{one} {statistics.median(wall[one]) * 1000:.2f} ({statistics.median(processor[one]) * 1000:.2f})"
+        f"{one} {statistics.median(wall[one]) * 1000:.2f} ({statistics.median(cpu[one]) * 1000:.2f})"
         for one in contenders
     )
     click.echo(f"{name:<28}  {'   '.join(figures)}")

@@ -22,9 +22,9 @@ from tests.cluster.processes import Cluster
 
 from .answers import Answer, difference, differs_only_in_ties, ordering, without_limit
 from .deployment import COORDINATOR, Deployment, Layout, open_embedded, open_groups, open_plain
-from .grouped import processes
-from .measure import peak_mb, reset_peak, take_turns
-from .traffic import over_loopback
+from .group_cluster import processes
+from .measure import peak_mb, reset_peak, time_interleaved
+from .traffic import loopback_bytes
 from .workload import Query, Workload
 
 
@@ -119,21 +119,21 @@ def _measure(
 ) -> Measurement:
     cluster = deployment.cluster
     if cluster is not None:
-        reset_peak(_coordinator(cluster))
+        reset_peak(_coordinator_pid(cluster))
     wrong = check(plain, query, sharded_answer(deployment, query))
-    before = 0 if cluster is None else over_loopback()
+    before = 0 if cluster is None else loopback_bytes()
     contenders = {
         "plain": partial(plain_answer, plain, query),
         "sharded": partial(sharded_answer, deployment, query),
     }
-    times = take_turns(contenders, runs)
+    times = time_interleaved(contenders, runs)
     usage = None
     if cluster is not None:
-        usage = Usage((over_loopback() - before) // runs, peak_mb(_coordinator(cluster)))
+        usage = Usage((loopback_bytes() - before) // runs, peak_mb(_coordinator_pid(cluster)))
     return Measurement(statistics.median(times["plain"]), statistics.median(times["sharded"]), usage, wrong)
 
 
-def _coordinator(cluster: Cluster) -> int:
+def _coordinator_pid(cluster: Cluster) -> int:
     return processes(cluster, COORDINATOR)[0]
 
 

@@ -16,7 +16,7 @@ from duckraft.engine.errors import Error
 from duckraft.engine.storage import duck
 
 from .measure import percentile
-from .sessions import Crowd, all_at_once
+from .sessions import RunStats, run_concurrently
 
 _DEFINITION = "CREATE TABLE counter (id BIGINT PRIMARY KEY, n BIGINT)"
 _UPDATE = "UPDATE counter SET n = n + 1 WHERE id = 0"
@@ -39,7 +39,7 @@ def run(shards: int, sessions: int, seconds: float) -> bool:
                     for number in range(sessions)
                 ]
                 before = database.session().execute("SELECT n FROM counter WHERE id = 0").fetchall()[0][0]
-                crowd = all_at_once(workers, None, seconds)
+                crowd = run_concurrently(workers, None, seconds)
                 after = database.session().execute("SELECT n FROM counter WHERE id = 0").fetchall()[0][0]
                 fine &= _print(f"duckraft, {name}", crowd, workers)
                 if after - before != len(crowd.took_s):
@@ -50,7 +50,9 @@ def run(shards: int, sessions: int, seconds: float) -> bool:
             _fill(plain.execute, _DEFINITION, sessions)
             workers = [_Worker(_plain(plain), number + 1, False) for number in range(sessions)]
             _print(
-                "DuckDB, one UPDATE, again after each conflict", all_at_once(workers, None, seconds), workers
+                "DuckDB, one UPDATE, again after each conflict",
+                run_concurrently(workers, None, seconds),
+                workers,
             )
         finally:
             plain.close()
@@ -99,7 +101,7 @@ def _plain(connection: duckdb.DuckDBPyConnection) -> Callable[..., object]:
     return lambda sql, parameters=None: duck.execute(cursor, sql, parameters)
 
 
-def _print(title: str, crowd: Crowd, workers: list[_Worker]) -> bool:
+def _print(title: str, crowd: RunStats, workers: list[_Worker]) -> bool:
     """Print a run's throughput and latency, and return whether every full second and session made progress."""
     by_second = Counter(int(ended) for ended in crowd.ended_s)
     per_second = [by_second[second] for second in range(int(crowd.seconds))]

@@ -16,7 +16,7 @@ from duckraft.shell.prompt.loop import run_prompt
 from duckraft.shell.settings import Settings
 
 
-def crowded(tables: int) -> Database:
+def database_with_tables(tables: int) -> Database:
     """Return an in-memory database whose catalog lists the tables `measurements_0`, `measurements_1`, …"""
     database = Database.open(shards=1)
     with database.session() as session:
@@ -36,7 +36,7 @@ def crowded(tables: int) -> Database:
 def main() -> None:
     """Run the interactive shell until the user exits."""
     settings = Settings(quiet=True)
-    with crowded(int(sys.argv[1])) as database:
+    with database_with_tables(int(sys.argv[1])) as database:
         shell = Interpreter(database, settings, Output(settings, interactive=True), None)
         run_prompt(shell)
         shell.close()

@@ -23,17 +23,17 @@ from duckraft.engine.database import Database
 from duckraft.engine.gateway.results.result import Result
 from duckraft.proxy.client import connect_remote
 from duckraft.proxy.node.ports import free_ports
-from tests.cluster.groups import places
-from tests.cluster.processes import PATIENCE_S, Cluster, Place, node
+from tests.cluster.groups import group_layout
+from tests.cluster.processes import WAIT_TIMEOUT_S, Cluster, NodeConfig, node
 
-from .grouped import FAILURE_TIMEOUT, wait_for_groups
+from .group_cluster import FAILURE_TIMEOUT, wait_for_groups
 from .server_process import served
 from .workload import Workload
 
 COORDINATOR = "n1"
 _LOADED = "loaded"
 """A file of this name marks a directory whose load completed."""
-_PORTS_OF_A_NODE = 3
+_PORTS_PER_NODE = 3
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,10 +97,10 @@ def open_groups(workload: Workload, layout: Layout, root: Path) -> Iterator[Depl
     timeout = None if (folder / _LOADED).exists() else FAILURE_TIMEOUT
     with (
         Cluster(folder, layout.nodes, program, failure_timeout=timeout, ports=ports) as cluster,
-        connect_remote(cluster[COORDINATOR].place.url_for(PATIENCE_S)) as database,
+        connect_remote(cluster[COORDINATOR].place.url_for(WAIT_TIMEOUT_S)) as database,
         database.session() as session,
     ):
-        groups = places(list(cluster.nodes), len(cluster.nodes) // layout.replicas, layout.replicas)
+        groups = group_layout(list(cluster.nodes), len(cluster.nodes) // layout.replicas, layout.replicas)
         if not (folder / _LOADED).exists():
             for name, members in groups.items():
                 session.execute(f"CREATE REPLICATION GROUP {name} ON NODES ({', '.join(members)})").close()
@@ -149,11 +149,11 @@ def _ports(folder: Path, nodes: int) -> list[int]:
     """Return the nodes' ports, which are saved for later runs because nodes store each other's addresses."""
     file = folder / "ports.json"
     if not file.exists():
-        file.write_text(json.dumps(list(free_ports(_PORTS_OF_A_NODE * nodes))))
+        file.write_text(json.dumps(list(free_ports(_PORTS_PER_NODE * nodes))))
     return list(json.loads(file.read_text()))
 
 
-def _program(layout: Layout, place: Place) -> Sequence[str]:
+def _program(layout: Layout, place: NodeConfig) -> Sequence[str]:
     return [*node(place), *_resources(layout)]
 
 

@@ -18,7 +18,7 @@ import psycopg
 
 from tests.cluster.processes import Cluster, alone, node
 
-from .grouped import FAILURE_TIMEOUT, wait_for_groups
+from .group_cluster import FAILURE_TIMEOUT, wait_for_groups
 
 LAYOUTS = {"server": (1, alone), "replicas": (3, node), "groups": (2, node)}
 ACCOUNTS, BALANCE, BATCH_ROWS = 100, 1000, 1000
@@ -30,7 +30,7 @@ HEAVY = (
 """None of these queries can spill to disk."""
 _PARTIAL = f"SELECT id // {BATCH_ROWS}, count(*) FROM event GROUP BY 1 HAVING count(*) <> {BATCH_ROWS}"
 _TOTAL = "SELECT sum(balance) FROM account"
-_OF_LOAD = ("53200", "57014", "40001", "40P01", "55P03", "57P03", "40003", "08007")
+_EXPECTED_SQLSTATES = ("53200", "57014", "40001", "40P01", "55P03", "57P03", "40003", "08007")
 """These errors are expected: out of memory, a conflict, or a timeout because the queries also use all CPU time."""
 
 
@@ -75,7 +75,7 @@ class Load:
                     self.outcomes[step.__name__, "ok"] += 1
                 except psycopg.Error as error:
                     self.outcomes[step.__name__, error.sqlstate] += 1
-                    if error.sqlstate not in _OF_LOAD:
+                    if error.sqlstate not in _EXPECTED_SQLSTATES:
                         self.wrong.append(f"{step.__name__}: {error.sqlstate} {error}")
                     self.is_over.wait(0.1)
 

@@ -19,9 +19,9 @@ import click
 
 from tests.cluster import inserts
 from tests.cluster.inserts import Inserts
-from tests.cluster.processes import PATIENCE_S, Cluster, node
-from tests.cluster.processes import over_etcd as node_over_etcd
-from tests.cluster.trouble import Fault, mend, strike
+from tests.cluster.nemesis import Fault, heal_fault, inject_fault
+from tests.cluster.processes import WAIT_TIMEOUT_S, Cluster, node
+from tests.cluster.processes import with_etcd as node_over_etcd
 from tests.cluster.workloads import audits
 from tests.engine.consensus.coordination.etcd_members import EtcdMember, etcd_cluster
 
@@ -30,14 +30,14 @@ from .measure import percentile
 MEDIAN_S_GOAL, P95_S_GOAL = 1.5, 3.0
 _PAUSE_S = 0.002
 """Each client pauses this long after an insert, to keep the nodes busy without saturating the machine."""
-_CALM_S = 0.5
+_MAX_DELAY_S = 0.5
 """A random delay of up to this long precedes each fault, so that it can come at any moment."""
 
 
 def run(rounds: int, fault: Fault, clients: int, mode: str, *, over_etcd: bool = False) -> bool:
     """Print each failover's write downtime, and return whether all checks passed. If not, the files are kept.
 
-    With `over_etcd`, the coordination store is an etcd, which is killed together with the primary.
+    With `with_etcd`, the coordination store is an etcd, which is killed together with the primary.
     """
     folder = Path(tempfile.mkdtemp(prefix="duckraft-failover-"))
     with ExitStack() as resources:
@@ -73,17 +73,17 @@ def run(rounds: int, fault: Fault, clients: int, mode: str, *, over_etcd: bool =
 
 def _round(cluster: Cluster, running: Inserts, fault: Fault, etcd: EtcdMember | None) -> tuple[str, float]:
     """Inject a fault into the primary and heal it, and return that node's name and the write downtime in seconds."""
-    time.sleep(random.uniform(0, _CALM_S))
+    time.sleep(random.uniform(0, _MAX_DELAY_S))
     primary = cluster.primary()
     others = cluster.nodes.keys() - {primary.name}
     if etcd is not None:
         etcd.kill()
     begun = time.monotonic()
-    strike(cluster, primary, fault)
+    inject_fault(cluster, primary, fault)
     try:
-        ended = running.first_acknowledged(running.mark(), others, PATIENCE_S)
+        ended = running.first_acknowledged(running.mark(), others, WAIT_TIMEOUT_S)
     finally:
-        mend(cluster, primary, fault)
+        heal_fault(cluster, primary, fault)
         if etcd is not None:
             etcd.start()
     cluster.wait_until_healthy()

@@ -24,7 +24,7 @@ import psycopg
 
 from duckraft.engine.errors import Error
 from duckraft.proxy.client import connect_remote
-from tests.cluster.processes import PATIENCE_S, Cluster, Node, Place, Program, node
+from tests.cluster.processes import WAIT_TIMEOUT_S, Cluster, Node, NodeConfig, Program, node
 from tests.proxy.certificates import make_certificate
 
 from .measure import percentile
@@ -32,12 +32,12 @@ from .measure import percentile
 P99_S_GOAL, MAX_S_GOAL, LAG_S_GOAL, RATIO_GOAL = 1.0, 3.0, 5.0, 2.0
 _PAUSE_S = 0.02
 """Each client pauses this long after a statement, since it models a user and should add little load."""
-_LOOK_S = 0.5
+_POLL_S = 0.5
 _TEXT_BYTES = 1000
 
 
 @dataclass(slots=True)
-class _Seen:
+class _Observations:
     """These are the clients' observations: latencies by statement kind, error counts and replica lags."""
 
     waits_s: dict[str, list[float]] = field(default_factory=lambda: {"insert": [], "read": []})
@@ -63,7 +63,7 @@ def run(megabytes: int, clients: int, *, tls: bool, failure_timeout: str | None 
         click.echo(f"alone: {alone_s:.1f} s")
         _wait_for_replicas(cluster)
         elections = _elections(cluster)
-        seen = _Seen()
+        seen = _Observations()
         with _clients(cluster, clients, seen):
             try:
                 load_s = _load(through, megabytes)
@@ -74,7 +74,7 @@ def run(megabytes: int, clients: int, *, tls: bool, failure_timeout: str | None 
         counts = {each.ask("SELECT count(*) FROM loaded")[0][0] for each in cluster.nodes.values()}
         bugs = cluster.bugs()
     goals = [
-        *(_told(kind, waits_s) for kind, waits_s in seen.waits_s.items()),
+        *(_latency_verdict(kind, waits_s) for kind, waits_s in seen.waits_s.items()),
         (f"errors: {dict(seen.errors) or 0}", not seen.errors),
         (f"elections: {elections}", not elections),
         (
@@ -100,7 +100,7 @@ def encrypted(folder: Path) -> Program:
     certificate, key = make_certificate(folder)
     options = {"certificate": certificate, "key": key, "ca": certificate}
 
-    def program(place: Place) -> Sequence[str]:
+    def program(place: NodeConfig) -> Sequence[str]:
         return [
             *node(place),
             *(part for name, file in options.items() for part in (f"--node-tls-{name}", str(file))),
@@ -135,34 +135,34 @@ def _elections(cluster: Cluster) -> int:
 
 def _wait_for_replicas(cluster: Cluster) -> None:
     """Wait until no replica lags the primary. Raises TimeoutError."""
-    ends_at = time.monotonic() + PATIENCE_S
+    ends_at = time.monotonic() + WAIT_TIMEOUT_S
     while cluster.primary().ask("SELECT max(lag_entries) FROM duckraft.replicas")[0][0]:
         if time.monotonic() > ends_at:
             raise TimeoutError("replicas do not catch up")
-        time.sleep(_LOOK_S)
+        time.sleep(_POLL_S)
 
 
 @contextmanager
-def _clients(cluster: Cluster, clients: int, seen: _Seen) -> Iterator[None]:
+def _clients(cluster: Cluster, clients: int, seen: _Observations) -> Iterator[None]:
     """Run writers, readers and a lag monitor during the block. Clients are assigned to nodes round robin."""
-    over = threading.Event()
+    stop = threading.Event()
     nodes = list(cluster.nodes.values())
-    works: list[Callable[[], None]] = [partial(_look_at_lags, nodes[0], seen, over)]
+    works: list[Callable[[], None]] = [partial(_sample_lag, nodes[0], seen, stop)]
     for client in range(clients):
         place = nodes[client % len(nodes)]
-        works += (partial(_use, kind, place, client, seen, over) for kind in ("insert", "read"))
+        works += (partial(_run_client, kind, place, client, seen, stop) for kind in ("insert", "read"))
     threads = [threading.Thread(target=work) for work in works]
     for thread in threads:
         thread.start()
     try:
         yield
     finally:
-        over.set()
+        stop.set()
         for thread in threads:
-            thread.join(PATIENCE_S)
+            thread.join(WAIT_TIMEOUT_S)
 
 
-def _use(kind: str, place: Node, client: int, seen: _Seen, over: threading.Event) -> None:
+def _run_client(kind: str, place: Node, client: int, seen: _Observations, stop: threading.Event) -> None:
     """Insert or read single rows until stopped, and record the latencies and errors."""
     sql = (
         "INSERT INTO ticks VALUES (?, ?)"
@@ -170,8 +170,8 @@ def _use(kind: str, place: Node, client: int, seen: _Seen, over: threading.Event
         else "SELECT n FROM ticks WHERE client = ? AND n = ?"
     )
     n = 0
-    with connect_remote(place.place.url_for(PATIENCE_S)) as database, database.session() as session:
-        while not over.wait(_PAUSE_S):
+    with connect_remote(place.place.url_for(WAIT_TIMEOUT_S)) as database, database.session() as session:
+        while not stop.wait(_PAUSE_S):
             n += 1
             begun = time.monotonic()
             try:
@@ -181,15 +181,15 @@ def _use(kind: str, place: Node, client: int, seen: _Seen, over: threading.Event
             seen.waits_s[kind].append(time.monotonic() - begun)
 
 
-def _look_at_lags(place: Node, seen: _Seen, over: threading.Event) -> None:
-    with connect_remote(place.place.url_for(PATIENCE_S)) as database, database.session() as session:
-        while not over.wait(_LOOK_S):
+def _sample_lag(place: Node, seen: _Observations, stop: threading.Event) -> None:
+    with connect_remote(place.place.url_for(WAIT_TIMEOUT_S)) as database, database.session() as session:
+        while not stop.wait(_POLL_S):
             (lag_s,) = session.execute("SELECT max(lag_s) FROM duckraft.replicas").fetchall()[0]
             seen.lags_s.append(lag_s or 0.0)
 
 
-def _told(kind: str, waits_s: Sequence[float]) -> tuple[str, bool]:
+def _latency_verdict(kind: str, waits_s: Sequence[float]) -> tuple[str, bool]:
     """Return a line with the p99 and maximum latency of some statements, and whether both meet their goals."""
-    p99_s, most_s = percentile(waits_s, 99), max(waits_s)
-    text = f"{kind}s: {len(waits_s)}, p99 {p99_s:.2f} s, max {most_s:.2f} s"
-    return text, p99_s <= P99_S_GOAL and most_s <= MAX_S_GOAL
+    p99_s, max_s = percentile(waits_s, 99), max(waits_s)
+    text = f"{kind}s: {len(waits_s)}, p99 {p99_s:.2f} s, max {max_s:.2f} s"
+    return text, p99_s <= P99_S_GOAL and max_s <= MAX_S_GOAL

@@ -13,12 +13,12 @@ import duckdb
 
 import duckraft
 
-from .measure import take_turns
+from .measure import time_interleaved
 from .server_process import served
 
-MOST_RATIO = 1.3
+MAX_RATIO = 1.3
 """The embedded database may take this many times as long as DuckDB to return a pandas frame."""
-MOST_SERVER_RATIO = 3.0
+MAX_SERVER_RATIO = 3.0
 """A server may take this many times as long as DuckDB to return an Arrow table."""
 _ROWS = "SELECT range AS id, range * 1.5::DOUBLE AS amount, 'name ' || range % 1000 AS name FROM range({})"
 
@@ -42,7 +42,7 @@ def run(rows: int, shards: int, runs: int) -> bool:
         pandas = _compare("to pandas", sides, lambda one: len(one.execute("FROM t").df()), rows, runs)
         arrow = _compare("to Arrow", sides, lambda one: len(one.sql("FROM t").to_arrow_table()), rows, runs)
         _compare("join a frame", sides, partial(_join, frame), rows, runs)
-    return pandas["embedded"] <= MOST_RATIO and arrow["server"] <= MOST_SERVER_RATIO
+    return pandas["embedded"] <= MAX_RATIO and arrow["server"] <= MAX_SERVER_RATIO
 
 
 def _join(frame: Any, connection: Any) -> int:
@@ -56,8 +56,8 @@ def _compare(
     for name, connection in sides.items():
         if count(connection) != rows:
             raise RuntimeError(f"{what}: {name} has not all rows")
-    times = take_turns({name: partial(count, connection) for name, connection in sides.items()}, runs)
+    times = time_interleaved({name: partial(count, connection) for name, connection in sides.items()}, runs)
     medians = {name: statistics.median(values) for name, values in times.items()}
-    told = (f"{name} {s * 1000:6.0f} ms ({s / medians['DuckDB']:.2f} ×)" for name, s in medians.items())
-    print(f"{what:<13} {'   '.join(told)}")
+    cells = (f"{name} {s * 1000:6.0f} ms ({s / medians['DuckDB']:.2f} ×)" for name, s in medians.items())
+    print(f"{what:<13} {'   '.join(cells)}")
     return {name: median / medians["DuckDB"] for name, median in medians.items()}

@@ -23,14 +23,14 @@ import click
 from tests.cluster import inserts
 from tests.cluster.groups import Groups
 from tests.cluster.inserts import Inserts
-from tests.cluster.processes import PATIENCE_S, Cluster
-from tests.cluster.trouble import Fault, mend, strike
+from tests.cluster.nemesis import Fault, heal_fault, inject_fault
+from tests.cluster.processes import WAIT_TIMEOUT_S, Cluster
 from tests.cluster.workloads import audits
 
 MEDIAN_S_GOAL = 1.0
 _PAUSE_S = 0.05
 """Each client pauses this long after an insert, so that the machine is not saturated."""
-_CALM_S = 1.0
+_MIN_DELAY_S = 1.0
 """A random delay of one to two times this long precedes each fault, so that it can come at any moment."""
 
 
@@ -68,11 +68,11 @@ def run(rounds: int, fault: Fault, clients: int, mode: str, count: int) -> bool:
             for each in writers.values():
                 running.enter_context(each)
             for each in writers.values():
-                each.first_acknowledged(each.mark(), urls, PATIENCE_S)
+                each.first_acknowledged(each.mark(), urls, WAIT_TIMEOUT_S)
             for group in itertools.islice(itertools.cycle(writers), rounds):
                 done.append(_round(cluster, groups, group, writers[group], fault))
                 click.echo(f"{len(done):4}  {fault} the primary of {group}  {done[-1].took_s:6.3f} s")
-        wrong = _tell(done, writers)
+        wrong = _print_summary(done, writers)
         for group, each in writers.items():
             found = audits(cluster, each)
             click.echo(f"inserts into {group}: {each}; lost {max(one.lost for one in found.values())}")
@@ -89,21 +89,21 @@ def run(rounds: int, fault: Fault, clients: int, mode: str, count: int) -> bool:
 
 def _round(cluster: Cluster, groups: Groups, group: str, writers: Inserts, fault: Fault) -> Round:
     """Inject a fault into a group's primary, heal it once writes resume, and return the round's times."""
-    calm_s = time.monotonic()
-    time.sleep(random.uniform(_CALM_S, 2 * _CALM_S))
+    started_s = time.monotonic()
+    time.sleep(random.uniform(_MIN_DELAY_S, 2 * _MIN_DELAY_S))
     node = groups.primaries()[group]
     process = groups.process(group, node)
-    struck_s = time.monotonic()
-    strike(cluster, node, fault, process)
+    fault_s = time.monotonic()
+    inject_fault(cluster, node, fault, process)
     try:
-        written_s = writers.first_acknowledged(writers.mark(), cluster.nodes, PATIENCE_S)
+        written_s = writers.first_acknowledged(writers.mark(), cluster.nodes, WAIT_TIMEOUT_S)
     finally:
-        mend(cluster, node, fault, process)
+        heal_fault(cluster, node, fault, process)
     groups.primaries()
-    return Round(group, calm_s, struck_s, written_s, time.monotonic())
+    return Round(group, started_s, fault_s, written_s, time.monotonic())
 
 
-def _tell(done: Sequence[Round], writers: Mapping[str, Inserts]) -> list[str]:
+def _print_summary(done: Sequence[Round], writers: Mapping[str, Inserts]) -> list[str]:
     """Print a summary of the downtimes, and return a problem report if writers to other groups had errors."""
     times = [one.took_s for one in done]
     others = [(one, each) for one in done for group, each in writers.items() if group != one.group]

@@ -20,8 +20,8 @@ from duckraft.proxy.client import connect_remote
 from tests.cluster.processes import Cluster
 
 from . import accounts
-from .grouped import cluster_in_groups, idle_share, worked_s
-from .sessions import Crowd, Work, all_at_once
+from .group_cluster import cluster_in_groups, idle_cpu_share, node_cpu_s
+from .sessions import RunStats, Work, run_concurrently
 
 SHARE_GOAL, RATE_GOAL = 0.45, 0.7
 _INSERT = "INSERT INTO {} VALUES (?, ?, ?)"
@@ -46,27 +46,27 @@ def run(rows: int, groups: int, replicas: int) -> bool:
             definition = accounts.DEFINITION.replace("account", table, 1)
             cluster["n1"].ask(f"{definition} SHARD BY HASH (id) ON GROUPS ({', '.join(some)})")
             works = _inserts(cluster, table, stack)
-            all_at_once(works, 20)
-            alone, worked = _measured(cluster, works, rows // len(works))
-            busiest_s[label] = max(worked.values())
-            _print(f"{len(some)} of {groups} groups", alone, worked)
+            run_concurrently(works, 20)
+            alone, cpu_s = _measured(cluster, works, rows // len(works))
+            busiest_s[label] = max(cpu_s.values())
+            _print(f"{len(some)} of {groups} groups", alone, cpu_s)
         with _readers(cluster, table) as errors:
-            beside = all_at_once(works, rows // len(works) // 4)
-        click.echo(f"with {_READERS} clients that read all groups: {beside.rate:.0f} a second")
+            with_readers = run_concurrently(works, rows // len(works) // 4)
+        click.echo(f"with {_READERS} clients that read all groups: {with_readers.rate:.0f} a second")
         for message, count in Counter(errors).items():
             click.echo(f"{count} × {message}")
-    share, rate = busiest_s["all"] / busiest_s["one"], beside.rate / alone.rate
+    share, rate = busiest_s["all"] / busiest_s["one"], with_readers.rate / alone.rate
     click.echo(f"\nthe busiest node works {share:.2f} × as much with {groups} groups (goal: ≤ {SHARE_GOAL})")
     click.echo(f"with readers {rate:.2f} × the rate without (goal: ≥ {RATE_GOAL})")
     return share <= SHARE_GOAL and rate >= RATE_GOAL
 
 
-def _measured(cluster: Cluster, works: Sequence[Work], times: int) -> tuple[Crowd, dict[str, float]]:
+def _measured(cluster: Cluster, works: Sequence[Work], times: int) -> tuple[RunStats, dict[str, float]]:
     """Run client operations concurrently, and return their timings and each node's CPU seconds above idle."""
-    idle, before = idle_share(cluster), worked_s(cluster)
-    crowd = all_at_once(works, times)
+    idle, before = idle_cpu_share(cluster), node_cpu_s(cluster)
+    crowd = run_concurrently(works, times)
     return crowd, {
-        name: after - before[name] - idle[name] * crowd.seconds for name, after in worked_s(cluster).items()
+        name: after - before[name] - idle[name] * crowd.seconds for name, after in node_cpu_s(cluster).items()
     }
 
 
@@ -89,12 +89,12 @@ def _inserts(cluster: Cluster, table: str, stack: ExitStack) -> list[Work]:
 @contextmanager
 def _readers(cluster: Cluster, table: str) -> Iterator[list[str]]:
     """Query all groups from clients on different nodes during the block, and yield the list of their errors."""
-    over = threading.Event()
+    stop = threading.Event()
     errors: list[str] = []
 
     def read(url: str) -> None:
         with connect_remote(url) as database, database.session() as session:
-            while not over.wait(_PAUSE_S):
+            while not stop.wait(_PAUSE_S):
                 try:
                     session.execute(_READ.format(table)).fetchall()
                 except Error as error:
@@ -107,11 +107,11 @@ def _readers(cluster: Cluster, table: str) -> Iterator[list[str]]:
     try:
         yield errors
     finally:
-        over.set()
+        stop.set()
         for thread in threads:
             thread.join()
 
 
-def _print(label: str, crowd: Crowd, worked: dict[str, float]) -> None:
-    told = ", ".join(f"{name} {seconds:.1f}" for name, seconds in worked.items())
-    click.echo(f"{label}: {crowd.rate:.0f} a second; processor seconds of {told}")
+def _print(label: str, crowd: RunStats, cpu_s: dict[str, float]) -> None:
+    per_node = ", ".join(f"{name} {seconds:.1f}" for name, seconds in cpu_s.items())
+    click.echo(f"{label}: {crowd.rate:.0f} a second; processor seconds of {per_node}")

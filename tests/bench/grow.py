@@ -15,12 +15,12 @@ import click
 from tests.cluster import ledger
 from tests.cluster.processes import Cluster
 
-from .reshard import WAIT_GOAL_S, alone, report, told
+from .reshard import WAIT_GOAL_S, measure_baseline, report, report_interval
 
 MOVE_GOAL_S, LOSS_GOAL = 300, 0.2
 _PAYLOAD_BYTES = 512
-_PATIENCE_S = 1800.0
-_ALONE_S = 15.0
+_TIMEOUT_S = 1800.0
+_BASELINE_S = 15.0
 _NEW = ("n4", "n5", "n6")
 
 
@@ -33,9 +33,9 @@ def run(megabytes: int, pause_s: float) -> bool:
     ):
         ledger.load(cluster["n1"], "SHARD BY HASH (id) SHARDS 4", rows, _PAYLOAD_BYTES)
         # Checkpoint the load now, or it would stall writes later, whether or not rows move.
-        cluster.primary().ask("CHECKPOINT", _PATIENCE_S)
+        cluster.primary().ask("CHECKPOINT", _TIMEOUT_S)
         with ledger.Ledger([node.place.url for node in cluster.nodes.values()], rows, pause_s) as sessions:
-            alone(sessions, _ALONE_S)
+            measure_baseline(sessions, _BASELINE_S)
             begun_s = time.monotonic()
             moved_s, loss = _grow(cluster, sessions)
             _shrink(cluster, sessions)
@@ -51,19 +51,19 @@ def run(megabytes: int, pause_s: float) -> bool:
 def _grow(cluster: Cluster, sessions: ledger.Ledger) -> tuple[float, float]:
     """Add three nodes and rebalance. Return the move's duration in seconds, and the fraction of throughput lost."""
     first, begun_s = cluster["n1"], time.monotonic()
-    cluster.grow(len(_NEW), _PATIENCE_S)
+    cluster.grow(len(_NEW), _TIMEOUT_S)
     first.ask("SET CLUSTER replicas = 3")
     _wait(cluster, "SELECT count(*) = 2 FROM duckraft.groups WHERE len(present_nodes) = 3")
-    told(sessions, "three nodes join, and two groups form", begun_s)
-    before, _ = alone(sessions, _ALONE_S)
+    report_interval(sessions, "three nodes join, and two groups form", begun_s)
+    before, _ = measure_baseline(sessions, _BASELINE_S)
     first.ask("SET CLUSTER balancing = 'on'")
     _wait(cluster, "SELECT count(*) > 0 FROM duckraft.tasks")
     begun_s = time.monotonic()
     _wait(cluster, "SELECT bool_and(state = 'done') FROM duckraft.tasks")
     moved_s = time.monotonic() - begun_s
-    rate, _ = told(sessions, "the table moves into the groups", begun_s)
-    _show(cluster)
-    alone(sessions, _ALONE_S)
+    rate, _ = report_interval(sessions, "the table moves into the groups", begun_s)
+    _print_shard_rows(cluster)
+    measure_baseline(sessions, _BASELINE_S)
     return moved_s, 1 - rate / before
 
 
@@ -74,22 +74,22 @@ def _shrink(cluster: Cluster, sessions: ledger.Ledger) -> None:
         first.ask(f"DRAIN NODE {name}")
     _wait(cluster, "SELECT count(*) = 1 FROM duckraft.groups")
     for name in _NEW:
-        first.ask(f"REMOVE NODE {name}", _PATIENCE_S)
+        first.ask(f"REMOVE NODE {name}", _TIMEOUT_S)
         cluster.nodes.pop(name).kill()
-    told(sessions, "three nodes give all away, and leave", begun_s)
-    _show(cluster)
-    alone(sessions, _ALONE_S)
+    report_interval(sessions, "three nodes give all away, and leave", begun_s)
+    _print_shard_rows(cluster)
+    measure_baseline(sessions, _BASELINE_S)
 
 
-def _show(cluster: Cluster) -> None:
-    for node, rows in cluster["n1"].ask("SELECT node, rows FROM duckraft.shards ORDER BY node", _PATIENCE_S):
+def _print_shard_rows(cluster: Cluster) -> None:
+    for node, rows in cluster["n1"].ask("SELECT node, rows FROM duckraft.shards ORDER BY node", _TIMEOUT_S):
         click.echo(f"  {node}: {rows} rows")
 
 
-def _wait(cluster: Cluster, holds: str) -> None:
+def _wait(cluster: Cluster, condition: str) -> None:
     """Wait until a query returns true. Raises TimeoutError."""
-    ends_s = time.monotonic() + _PATIENCE_S
-    while not cluster["n1"].ask(holds)[0][0]:
+    ends_s = time.monotonic() + _TIMEOUT_S
+    while not cluster["n1"].ask(condition)[0][0]:
         if time.monotonic() > ends_s:
-            raise TimeoutError(f"never {holds}: {cluster['n1'].ask('SHOW TASKS')}")
+            raise TimeoutError(f"never {condition}: {cluster['n1'].ask('SHOW TASKS')}")
         time.sleep(1)

@@ -19,20 +19,20 @@ import click
 
 from tests.cluster import key_range
 from tests.cluster.key_range import KeyRange
-from tests.cluster.processes import PATIENCE_S, Cluster
+from tests.cluster.processes import WAIT_TIMEOUT_S, Cluster
 
-from .grouped import process_s
+from .group_cluster import process_cpu_s
 
 WAIT_S_GOAL = 0.5
 _CLIENTS, _PAUSE_S = 6, 0.02
-_BEYOND_EVEN = 1.4
-_WARM = 200
+_LIMIT_FACTOR = 1.4
+_WARM_UP_STATEMENTS = 200
 """This many statements run before anything is measured."""
-_WHOLE = (
+_HEALTHY_GROUPS = (
     "SELECT count(*) FROM duckraft.groups WHERE primary_node IS NOT NULL AND len(present_nodes) = len(nodes)"
 )
 _LOAD = "SELECT node, array_to_string(primary_of, ', '), reads_per_s + writes_per_s FROM duckraft.node_load"
-_TO_DO = "SELECT count(statement) > 0 FROM duckraft.advice"
+_HAS_ADVICE = "SELECT count(statement) > 0 FROM duckraft.advice"
 _EVENTS = "SELECT message FROM duckraft.all_events WHERE event = 'balancing' ORDER BY happened_at"
 
 
@@ -99,24 +99,24 @@ def measure(cluster: Cluster, rows: int, replicas: int, seconds: float) -> Outco
     first, count = cluster["n1"], len(cluster.nodes) // replicas
     first.ask(f"SET CLUSTER replicas = {replicas}")
     first.ask("SET CLUSTER balancing_interval = '2s'")
-    wait_for(cluster, _WHOLE, [(count,)])
+    wait_for(cluster, _HEALTHY_GROUPS, [(count,)])
     width = 2 * (rows // count)
     bounds = ", ".join(f"({width * number})" for number in range(1, count))
     first.ask(f"CREATE TABLE {key_range.COLUMNS} SHARD BY RANGE (k) (VALUES LESS THAN {bounds}, MAXVALUE)")
     key_range.fill(first, rows)
-    urls = [node.place.url_for(PATIENCE_S) for node in cluster.nodes.values()]
+    urls = [node.place.url_for(WAIT_TIMEOUT_S) for node in cluster.nodes.values()]
     hot = range(width // 4 * 2, width // 4 * 2 + width // 10)
     with KeyRange((urls * _CLIENTS)[:_CLIENTS], hot, _PAUSE_S) as clients:
-        while clients.statements < _WARM and not clients.wrong:
+        while clients.statements < _WARM_UP_STATEMENTS and not clients.wrong:
             time.sleep(0.1)
         limit = _LoadLimit(cluster, clients, count, seconds)
         before = _loads(cluster, seconds)
         clients.longest_write_s, began_s = 0.0, time.monotonic()  # The first writes also opened sessions.
         limit.follow()
-        wait_for(cluster, _TO_DO, [(True,)], limit.follow)
+        wait_for(cluster, _HAS_ADVICE, [(True,)], limit.follow)
         first.ask("SET CLUSTER balancing = 'on'")
         wait_for(cluster, "SELECT count(*) > 0 FROM duckraft.tasks", [(True,)], limit.follow)
-        wait_for(cluster, _TO_DO, [(False,)], partial(limit.follow, may_fall=False))
+        wait_for(cluster, _HAS_ADVICE, [(False,)], partial(limit.follow, may_fall=False))
         wait_for(cluster, "SELECT state FROM duckraft.tasks WHERE state <> 'done'", [])
         took_s = time.monotonic() - began_s
         after = _loads(cluster, seconds)
@@ -146,7 +146,7 @@ class _LoadLimit:
         statements, now_s = self._clients.statements, time.monotonic()
         if now_s - self._counted_s >= self._period_s:
             rate = (statements - self._statements) / (now_s - self._counted_s)
-            self._limit = max(round(_BEYOND_EVEN * rate / self._groups), 1 if may_fall else self._limit)
+            self._limit = max(round(_LIMIT_FACTOR * rate / self._groups), 1 if may_fall else self._limit)
             self._statements, self._counted_s = statements, now_s
             self._cluster["n1"].ask(f"SET CLUSTER shard_load_limit = {self._limit}")
 
@@ -155,18 +155,18 @@ def wait_for(
     cluster: Cluster, sql: str, wanted: list[tuple[object, ...]], meanwhile: Callable[[], None] = lambda: None
 ) -> None:
     """Wait until a query on the first node returns the expected rows. Raises TimeoutError."""
-    ends_s = time.monotonic() + 3 * PATIENCE_S
+    ends_s = time.monotonic() + 3 * WAIT_TIMEOUT_S
     while (found := cluster["n1"].ask(sql)) != wanted:
         if time.monotonic() > ends_s:
-            told = [*cluster["n1"].ask(_EVENTS), *cluster["n1"].ask("SHOW ADVICE")]
-            raise TimeoutError("\n".join([f"{sql} gives {found}", *map(str, told)]))
+            diagnostics = [*cluster["n1"].ask(_EVENTS), *cluster["n1"].ask("SHOW ADVICE")]
+            raise TimeoutError("\n".join([f"{sql} gives {found}", *map(str, diagnostics)]))
         time.sleep(1)
         meanwhile()
 
 
 def _loads(cluster: Cluster, seconds: float) -> dict[str, Load]:
     def used_s() -> dict[str, float]:
-        return {name: sum(map(process_s, node.group_processes())) for name, node in cluster.nodes.items()}
+        return {name: sum(map(process_cpu_s, node.group_processes())) for name, node in cluster.nodes.items()}
 
     before = used_s()
     time.sleep(seconds)

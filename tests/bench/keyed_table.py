@@ -14,7 +14,7 @@ import psycopg
 
 from tests.cluster.processes import Cluster, alone, node
 
-from .grouped import FAILURE_TIMEOUT, wait_for_groups
+from .group_cluster import FAILURE_TIMEOUT, wait_for_groups
 
 LAYOUTS = ("server", "groups")
 COLUMNS = "tenant INTEGER, created TIMESTAMP, amount INTEGER"

@@ -15,7 +15,7 @@ import click
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 
-from .measure import Times, take_turns
+from .measure import Times, time_interleaved
 
 _TABLES = {
     "plain": "email VARCHAR, team INTEGER",
@@ -25,7 +25,7 @@ _TABLES = {
 _TEAMS = 1000
 _BATCH_ROWS = 10_000
 _LOOK_UPS = 20
-_IN_A_ROW = 100
+_STATEMENTS_PER_RUN = 100
 """One timed run has this many statements, so that one table's key probes do not flush another's buffered rows."""
 
 
@@ -52,10 +52,16 @@ def run(shards: int, rows: int, runs: int, iterations: int) -> None:
         _print("load of all rows", loads)
         ids = count(rows, _BATCH_ROWS)
         batches = _each(lambda name: session.execute(_load(name, next(ids), _BATCH_ROWS)))
-        _print(f"load of {_BATCH_ROWS:,} more", take_turns(batches, runs))
-        turns, ids = iterations // _IN_A_ROW, count(next(ids))
-        _print("single insert", take_turns(_each(lambda name: _insert(session, name, ids)), turns), _IN_A_ROW)
-        _print("look-up by email", take_turns(_each(lambda name: _look_up(session, name)), runs), _LOOK_UPS)
+        _print(f"load of {_BATCH_ROWS:,} more", time_interleaved(batches, runs))
+        turns, ids = iterations // _STATEMENTS_PER_RUN, count(next(ids))
+        _print(
+            "single insert",
+            time_interleaved(_each(lambda name: _insert(session, name, ids)), turns),
+            _STATEMENTS_PER_RUN,
+        )
+        _print(
+            "look-up by email", time_interleaved(_each(lambda name: _look_up(session, name)), runs), _LOOK_UPS
+        )
 
 
 def _each(work: Callable[[str], object]) -> dict[str, Callable[[], object]]:
@@ -68,7 +74,7 @@ def _load(table: str, first: int, rows: int) -> str:
 
 
 def _insert(session: Session, table: str, ids: count[int]) -> None:
-    for _ in range(_IN_A_ROW):
+    for _ in range(_STATEMENTS_PER_RUN):
         number = next(ids)
         session.execute(
             f"INSERT INTO {table} VALUES (?, ?, ?)", [number, f"{number}@example.org", number % _TEAMS]

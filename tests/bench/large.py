@@ -13,7 +13,7 @@ import click
 import psutil
 import psycopg
 
-from .grouped import wait_for_groups
+from .group_cluster import wait_for_groups
 from .keyed_table import COLUMNS, KEYS, LAYOUTS, START, connect, deployed, load, rows_of
 
 READ_GOAL_MS, KEY_COST_GOAL = 10, 1.5
@@ -30,7 +30,7 @@ def large():
 
 
 @contextmanager
-def _reported(progress):
+def _reporting_errors(progress):
     """Convert a database error in the block to a ClickException that says how far the benchmark got."""
     try:
         yield
@@ -70,7 +70,7 @@ def _disk_mb(cluster):
     return sum(path.stat().st_size for path in files) / 1e6
 
 
-def _statements(connection, key, rows):
+def _time_short_statements(connection, key, rows):
     """Time point reads, index reads, inserts and upserts on the event table, and return a summary line.
 
     This adds `_STATEMENTS` rows to the table.
@@ -116,7 +116,7 @@ def _kill_and_reopen(cluster, rows):
 def grow(layout, kind, sizes, memory_limit):
     """Grow a table with a key and one index. At each size, run short statements, SIGKILL and reopen."""
     key, rows = KEYS[kind], 0
-    with deployed(layout, memory_limit) as (cluster, on), _reported(lambda: f"after {rows:,} rows"):
+    with deployed(layout, memory_limit) as (cluster, on), _reporting_errors(lambda: f"after {rows:,} rows"):
         with connect(cluster) as connection:
             _create(connection, "event", key, on)
             connection.execute("CREATE INDEX event_created ON event (created)")
@@ -125,7 +125,7 @@ def grow(layout, kind, sizes, memory_limit):
                 began_s = time.perf_counter()
                 load(connection, "event", key, rows, size)
                 rows, load_s = size, time.perf_counter() - began_s
-                measured = _statements(connection, key, rows)
+                measured = _time_short_statements(connection, key, rows)
             rows += _STATEMENTS
             resident, reopen_s = _resident(cluster), _kill_and_reopen(cluster, rows)
             with connect(cluster) as connection:
@@ -147,7 +147,7 @@ def load_command(layout, kind, rows):
         with (
             deployed(layout, "4GB") as (cluster, on),
             connect(cluster) as connection,
-            _reported(lambda: "load"),
+            _reporting_errors(lambda: "load"),
         ):
             _create(connection, "event", KEYS[kind], on, is_keyed=is_keyed)
             began_s = time.perf_counter()
@@ -204,7 +204,7 @@ def tables(count, rounds, rows):
     with (
         deployed("server", TABLES_MEMORY_LIMIT) as (cluster, on),
         connect(cluster) as connection,
-        _reported(lambda: f"after {filled} tables"),
+        _reporting_errors(lambda: f"after {filled} tables"),
     ):
         while filled < count:
             _create(connection, f"event{filled}", KEYS["uuid"], on)

@@ -19,9 +19,9 @@ import duckdb
 from duckraft.engine.errors import Error
 from duckraft.engine.types import Row
 from duckraft.proxy.client import connect_remote
-from tests.cluster.processes import Cluster, Place, node
+from tests.cluster.processes import Cluster, NodeConfig, node
 
-from .grouped import cluster_in_groups, wait_for_groups
+from .group_cluster import cluster_in_groups, wait_for_groups
 
 _VALUES = 9
 """The table has this many incompressible 8-byte columns."""
@@ -29,13 +29,13 @@ _ROW_BYTES = 76
 """This is the approximate size of a row in a DuckDB file, including its id."""
 _BLOCK_ROWS = 100_000
 _TRIES = 20
-_LOOK_S = 0.5
+_POLL_S = 0.5
 _SUMS = f"SELECT count(*), sum(h0 % 1000), sum(h{_VALUES - 1} % 1000), min(id), max(id) FROM "
 _COLUMNS = ", ".join(f"h{number} UBIGINT" for number in range(_VALUES))
 _TABLE = f"CREATE TABLE t (id BIGINT, {_COLUMNS}) SHARD BY HASH (id)"
 _CHANGES = ("UPDATE t SET h0 = 7 WHERE id % 100 = 0", "DELETE FROM t WHERE id % 100 = 1")
 _DISK_FULL = "53100"
-_UNDER_WAY = ("40001", "40003")
+_IN_FLIGHT_SQLSTATES = ("40001", "40003")
 """A write that was in flight when the disk filled up fails with one of these SQLSTATEs."""
 
 
@@ -61,9 +61,9 @@ def run(megabytes: int, disk: int, nodes: int, groups: int, replicas: int) -> bo
         plain = _plain(Path(name, "one.duckdb"), megabytes * 1_000_000 // _ROW_BYTES)
         click.echo(f"{plain.rows} rows, {plain.megabytes:.0f} MB as one DuckDB file; disks of {disk} MB")
         size = str(disk * 1_000_000)
-        results = [("one node refuses it", _is_refused(alone, plain.rows, size))]
+        results = [("one node refuses it", _overflows_one_node(alone, plain.rows, size))]
         with cluster_in_groups(together, nodes, groups, replicas, _program, disk=size) as (cluster, names):
-            _use(cluster, names, replicas, plain, results)
+            _exercise_cluster(cluster, names, replicas, plain, results)
     for what, is_right in results:
         click.echo(f"{'ok ' if is_right else 'BAD'} {what}")
     return all(is_right for _, is_right in results)
@@ -78,7 +78,7 @@ def _plain(path: Path, rows: int) -> Plain:
         return Plain(rows, megabytes, loaded, connection.execute(f"{_SUMS} t").fetchall())
 
 
-def _is_refused(folder: Path, rows: int, disk: str) -> bool:
+def _overflows_one_node(folder: Path, rows: int, disk: str) -> bool:
     """Load the table into a one-node cluster, and return whether that fails with a disk-full error."""
     with Cluster(folder, 1, _program, small_disks=True, disk_size=disk) as cluster:
         cluster["n1"].ask(_TABLE)
@@ -89,13 +89,13 @@ def _is_refused(folder: Path, rows: int, disk: str) -> bool:
                 click.echo(
                     f"one node says after {start / rows:.0%} of the rows {error.sqlstate}: {error.message}"
                 )
-                if error.sqlstate not in _UNDER_WAY:
+                if error.sqlstate not in _IN_FLIGHT_SQLSTATES:
                     return error.sqlstate == _DISK_FULL
     click.echo("one node has room for all")
     return False
 
 
-def _use(
+def _exercise_cluster(
     cluster: Cluster, groups: Sequence[str], replicas: int, plain: Plain, results: list[tuple[str, bool]]
 ) -> None:
     """Load, read and update the table, replace a node and fill a group's disks, recording each verdict."""
@@ -106,7 +106,7 @@ def _use(
         first.ask(insert)
     took_s = time.monotonic() - began
     click.echo(
-        f"{len(cluster.nodes)} nodes have loaded it in {took_s:.0f} s; {_used(cluster, plain.megabytes)}"
+        f"{len(cluster.nodes)} nodes have loaded it in {took_s:.0f} s; {_describe_disk_usage(cluster, plain.megabytes)}"
     )
     results.append(("read", last.ask(f"{_SUMS} t") == plain.loaded))
     for change in _CHANGES:
@@ -114,8 +114,8 @@ def _use(
     results.append(("changed", first.ask(f"{_SUMS} t") == plain.changed))
     if replicas > 2:  # Otherwise a group would lose its quorum.
         _replace(cluster, plain.changed, results)
-        click.echo(_used(cluster, plain.megabytes))
-    results.append(("a full group stops alone", _fill(cluster, groups)))
+        click.echo(_describe_disk_usage(cluster, plain.megabytes))
+    results.append(("a full group stops alone", _full_group_fails_alone(cluster, groups)))
 
 
 def _replace(cluster: Cluster, expected: list[Row], results: list[tuple[str, bool]]) -> None:
@@ -124,7 +124,7 @@ def _replace(cluster: Cluster, expected: list[Row], results: list[tuple[str, boo
     last.kill()
     results.append(("read without a node", first.ask(f"{_SUMS} t") == expected))
     while first.ask(f"SELECT status FROM duckraft.nodes WHERE node = '{last.name}'") != [("down",)]:
-        time.sleep(_LOOK_S)
+        time.sleep(_POLL_S)
     first.ask(f"REMOVE NODE {last.name}")
     began = time.monotonic()
     cluster.replace(last.name)
@@ -134,7 +134,7 @@ def _replace(cluster: Cluster, expected: list[Row], results: list[tuple[str, boo
     results.append(("read at the new node", cluster[last.name].ask(f"{_SUMS} t") == expected))
 
 
-def _fill(cluster: Cluster, groups: Sequence[str]) -> bool:
+def _full_group_fails_alone(cluster: Cluster, groups: Sequence[str]) -> bool:
     """Fill one group's disks, and return whether it rejects writes as disk full. Another group must accept them."""
     full, other, last = groups[0], groups[-1], list(cluster.nodes.values())[-1]
     for group in (full, other):
@@ -152,13 +152,13 @@ def _fill(cluster: Cluster, groups: Sequence[str]) -> bool:
             except Error as error:
                 refusal = error.sqlstate
                 click.echo(f"with full disks, {full} says {refusal}: {error.message}")
-                if refusal not in _UNDER_WAY:
+                if refusal not in _IN_FLIGHT_SQLSTATES:
                     break
         session.execute(f"INSERT INTO of_{other} {rows}").close()
     return refusal == _DISK_FULL
 
 
-def _program(place: Place) -> Sequence[str]:
+def _program(place: NodeConfig) -> Sequence[str]:
     # Each shard file needs about 30 MB of extra space while DuckDB merges row groups.
     return [*node(place), "--shards", "1"]
 
@@ -175,7 +175,7 @@ def _inserts(rows: int) -> Iterator[tuple[int, str]]:
         yield start, f"INSERT INTO t {_rows(start, min(start + _BLOCK_ROWS, rows))}"
 
 
-def _used(cluster: Cluster, megabytes: float) -> str:
+def _describe_disk_usage(cluster: Cluster, megabytes: float) -> str:
     """Describe the disk usage of the fullest node, in megabytes and as a share of the table's size."""
     used = {
         name: shutil.disk_usage(each.disk.seen_from_here).used / 1e6

@@ -14,7 +14,7 @@ from pathlib import Path
 Times = dict[str, list[float]]
 
 
-def take_turns(
+def time_interleaved(
     contenders: Mapping[str, Callable[[], object]], runs: int, clock: Callable[[], float] = time.perf_counter
 ) -> Times:
     """Run the named functions alternately, `runs` times each, and return their durations in seconds by name.

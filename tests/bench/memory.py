@@ -24,7 +24,7 @@ import duckdb
 
 from .measure import peak_mb
 
-WORKS = {
+WORKLOADS = {
     "sort": "SELECT * FROM events ORDER BY note",
     "join": "SELECT a.note, b.note FROM events a JOIN events b ON a.id = b.parent",
     "grouping": "SELECT note, count(*) FROM events GROUP BY note",
@@ -42,7 +42,7 @@ _OUT_OF_MEMORY = 3
 
 
 @dataclass(frozen=True, slots=True)
-class Need:
+class MemoryRequirement:
     """This is the lowest sufficient `memory_limit`, and the peak resident memory under it."""
 
     limit_mb: int
@@ -52,9 +52,11 @@ class Need:
         return f"{self.limit_mb:5} MB {self.peak_mb:6.0f} MB"
 
 
-def run(rows: int, shards: int, threads: int, works: Sequence[str]) -> dict[str, tuple[Need, Need]]:
+def run(
+    rows: int, shards: int, threads: int, works: Sequence[str]
+) -> dict[str, tuple[MemoryRequirement, MemoryRequirement]]:
     """Print and return the memory that plain DuckDB and duckraft need for each workload."""
-    needs: dict[str, tuple[Need, Need]] = {}
+    needs: dict[str, tuple[MemoryRequirement, MemoryRequirement]] = {}
     with tempfile.TemporaryDirectory(prefix="duckraft-bench-") as place:
         folder = Path(place)
         _prepare(folder, rows, shards)
@@ -65,8 +67,8 @@ def run(rows: int, shards: int, threads: int, works: Sequence[str]) -> dict[str,
         click.echo(f"{'':8} {_PLAIN:>18} {_SHARDED:>18} {'ratio':>6}")
         for work in works:
             one, many = needs[work] = (
-                _least(_PLAIN, folder, work, threads, rows),
-                _least(_SHARDED, folder, work, threads, rows),
+                _find_min_limit(_PLAIN, folder, work, threads, rows),
+                _find_min_limit(_SHARDED, folder, work, threads, rows),
             )
             click.echo(f"{work:8} {one} {many} {many.limit_mb / one.limit_mb:6.2f}")
     return needs
@@ -85,7 +87,7 @@ def _prepare(folder: Path, rows: int, shards: int) -> None:
             execute(f"COPY events FROM '{file}'")
 
 
-def _least(side: str, folder: Path, work: str, threads: int, rows: int) -> Need:
+def _find_min_limit(side: str, folder: Path, work: str, threads: int, rows: int) -> MemoryRequirement:
     """Find a workload's lowest sufficient `memory_limit` by bisection, and return it with the peak memory.
 
     Raises RuntimeError if no limit suffices, or the row count is wrong.
@@ -104,7 +106,7 @@ def _least(side: str, folder: Path, work: str, threads: int, rows: int) -> Need:
         count, peak = json.loads(done.stdout)
         if count != rows:
             raise RuntimeError(f"{work}, {side}: {count} rows instead of {rows}")
-        high, need = middle, Need(_LIMITS_MB[middle], peak)
+        high, need = middle, MemoryRequirement(_LIMITS_MB[middle], peak)
     if need is None:
         raise RuntimeError(f"{work}, {side}: {_LIMITS_MB[-1]} MB are not enough")
     return need
@@ -126,7 +128,7 @@ def _opened(side: str, folder: Path, **limits: Any) -> Iterator[Callable[[str], 
 
 def _attempt(side: str, folder: Path, work: str, limit_mb: int, threads: int) -> int:
     """Run one workload under a memory limit, and return how many rows it returned or loaded."""
-    sql, limits = WORKS[work].format(folder=folder), {"memory_limit": f"{limit_mb}MB", "threads": threads}
+    sql, limits = WORKLOADS[work].format(folder=folder), {"memory_limit": f"{limit_mb}MB", "threads": threads}
     if work == "load":
         with tempfile.TemporaryDirectory(dir=folder) as place:
             shutil.copytree(folder / "empty", place, dirs_exist_ok=True)

@@ -21,8 +21,8 @@ from duckraft.engine.types import quote_string
 from duckraft.proxy.client import connect_remote
 from tests.cluster import migrations
 from tests.cluster import mirror as support
-from tests.cluster.operations import operated
-from tests.cluster.processes import PATIENCE_S, alone, node
+from tests.cluster.operations import operated_cluster
+from tests.cluster.processes import WAIT_TIMEOUT_S, alone, node
 from tests.engine.cdc.mirror.publisher import Publisher
 from tests.proxy.postgresql import running_server
 
@@ -59,7 +59,7 @@ def cluster_of(nodes, replicas=1, memory_limit="4GB"):
 
     with (
         tempfile.TemporaryDirectory() as folder,
-        operated(Path(folder), nodes, program, crashes=False, detached=True) as operator,
+        operated_cluster(Path(folder), nodes, program, crashes=False, detached=True) as operator,
     ):
         if 1 < nodes <= 3:
             operator.form_groups(replicas)
@@ -67,7 +67,7 @@ def cluster_of(nodes, replicas=1, memory_limit="4GB"):
         assert not operator.cluster.bugs(), operator.cluster.bugs()
 
 
-def where(operator):
+def describe_deployment(operator):
     groups = operator.ask("SELECT count(*), max(len(nodes)) FROM duckraft.groups")[0]
     nodes = len(operator.cluster.nodes)
     return f"{groups[0]} groups of {groups[1]} on {nodes} nodes" if nodes > 1 else "one server"
@@ -127,7 +127,7 @@ def _lag(nodes, *, is_apart=False):
         lags_s, goal_s = readings.lags_s[skipped:], LAG_S if nodes == 1 else GROUPS_LAG_S
         p99_s = statistics.quantiles(lags_s, n=100, method="inclusive")[-1]
         click.echo(
-            f"pgbench into {where(operator)}, on {'separate' if is_apart else 'shared'} cores: {rate:.0f}"
+            f"pgbench into {describe_deployment(operator)}, on {'separate' if is_apart else 'shared'} cores: {rate:.0f}"
             f" transactions/s ({alone_rate:.0f} before the subscription), caught up after {caught_up_s:.1f} s\n"
             f"  lag for {_SECONDS} s from then: median {statistics.median(lags_s):.2f} s,"
             f" 99th percentile {p99_s:.2f} s (goal {goal_s:g})"
@@ -158,8 +158,8 @@ def _faults(nodes):
                 if fault == "failover":
                     operator.ask("FAILOVER")
                     continue
-                anybody = random.choice(list(cluster.nodes.values()))
-                victim = {"publisher": server, "any": anybody}.get(fault) or cluster.primary()
+                random_node = random.choice(list(cluster.nodes.values()))
+                victim = {"publisher": server, "any": random_node}.get(fault) or cluster.primary()
                 victim.kill()
                 victim.start()
                 operator.wait_until_complete()
@@ -167,7 +167,7 @@ def _faults(nodes):
                     support.wait(first)
         failovers = faults.count("failover")
         click.echo(
-            f"pgbench into {where(operator)} with {_KILLS} SIGKILLs and {failovers} failovers:"
+            f"pgbench into {describe_deployment(operator)} with {_KILLS} SIGKILLs and {failovers} failovers:"
             f" {_transactions(server)} transactions"
         )
         return _verdict(operator, server, readings)
@@ -177,7 +177,8 @@ def _migrations(nodes):
     with running_server(support.SETTINGS) as server, cluster_of(nodes) as operator:
         counts, tables = migrations.trial(operator, server, 300, pause_s=0.6, kill_every_s=20)
         click.echo(
-            f"into {where(operator)}: {dict(counts)}, {counts['wrong']} wrong readings; tables: {dict(tables)}"
+            f"into {describe_deployment(operator)}: {dict(counts)},"
+            f" {counts['wrong']} wrong readings; tables: {dict(tables)}"
         )
     return (counts["wrong"], tables["equal"], tables["different"]) == (0, migrations.LIVE_TABLES, 0)
 
@@ -208,12 +209,16 @@ def _random_updates(nodes):
                 time.sleep(1)
                 lags_s += first.ask("SELECT lag_s FROM duckraft.subscriptions")[0]
         support.wait(first)
-        ((here,),), ((there,),) = first.ask("SELECT sum(n) FROM t"), publisher.run("SELECT sum(n) FROM t")
-        click.echo(
-            f"  {there / len(lags_s):.0f} random updates/s: median lag {statistics.median(lags_s):.1f} s,"
-            f" longest {max(lags_s):.1f} s, last {lags_s[-1]:.1f} s; sums {'equal' if here == there else 'DIFFER'}"
+        ((mirror_sum,),), ((source_sum,),) = (
+            first.ask("SELECT sum(n) FROM t"),
+            publisher.run("SELECT sum(n) FROM t"),
         )
-    return here == there
+        click.echo(
+            f"  {source_sum / len(lags_s):.0f} random updates/s: median lag {statistics.median(lags_s):.1f} s,"
+            f" longest {max(lags_s):.1f} s, last {lags_s[-1]:.1f} s;"
+            f" sums {'equal' if mirror_sum == source_sum else 'DIFFER'}"
+        )
+    return mirror_sum == source_sum
 
 
 def _copy(nodes):
@@ -238,7 +243,8 @@ def _copy(nodes):
             support.wait(first)
             ours_s, differing = time.monotonic() - began_s, support.differing_tables(first, server.address)
             click.echo(
-                f"initial copy of {size / 1e9:.2f} GB into {where(operator)}: {ours_s:.1f} s, PostgreSQL's subscriber"
+                f"initial copy of {size / 1e9:.2f} GB into {describe_deployment(operator)}:"
+                f" {ours_s:.1f} s, PostgreSQL's subscriber"
                 f" {theirs_s:.1f} s: {ours_s / theirs_s:.2f} times (goal {COPY_RATIO:g});"
                 f" checksums {'DIFFER' if differing else 'equal'}"
             )
@@ -257,7 +263,9 @@ def _large(nodes):
         publisher.run("CREATE TABLE t (id int PRIMARY KEY, n int, v text); CREATE PUBLICATION p FOR TABLE t")
         support.subscribe(first, server.address)
         support.wait(first)
-        click.echo(f"one transaction of {_LARGE_ROWS} rows into {where(operator)}, memory_limit 256 MB:")
+        click.echo(
+            f"one transaction of {_LARGE_ROWS} rows into {describe_deployment(operator)}, memory_limit 256 MB:"
+        )
         for verb, sql in statements.items():
             publisher.run(sql)
             began_s = time.monotonic()
@@ -285,12 +293,14 @@ def _tpch(nodes):
         with (
             cluster_of(nodes) as operator,
             psycopg.connect(server.address, autocommit=True) as source,
-            connect_remote((first := operator.cluster["n1"]).place.url_for(PATIENCE_S)) as database,
+            connect_remote((first := operator.cluster["n1"]).place.url_for(WAIT_TIMEOUT_S)) as database,
         ):
             began_s, session = time.monotonic(), database.session()
             support.subscribe(first, server.address)
             support.wait(first)
-            click.echo(f"TPC-H scale 1 into {where(operator)}: copied in {time.monotonic() - began_s:.0f} s")
+            click.echo(
+                f"TPC-H scale 1 into {describe_deployment(operator)}: copied in {time.monotonic() - began_s:.0f} s"
+            )
             times_s, agree = {session: [], source: []}, True
             for query in _tpch_queries():
                 counts = set()

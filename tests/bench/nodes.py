@@ -34,7 +34,7 @@ def run(iterations: int, busy: bool) -> None:
     With `busy`, the peer also runs a CPU-bound Python thread.
     """
     ours, theirs = multiprocessing.Pipe()
-    other = multiprocessing.get_context("spawn").Process(target=_answer, args=(theirs, busy))
+    other = multiprocessing.get_context("spawn").Process(target=_run_peer, args=(theirs, busy))
     other.start()
     answers: queue.SimpleQueue[bytes] = queue.SimpleQueue()
     with Links(_identity(1), _CREDENTIALS) as links:
@@ -54,13 +54,13 @@ def run(iterations: int, busy: bool) -> None:
 
         times = {"100 bytes and back": _times(exchange, iterations), "request": _times(ask, iterations // 10)}
         click.echo(f"{median_and_p99_us(times)}\n")
-        click.echo(f"long messages  {_carried(links, answers):6.0f} MB/s")
-        click.echo(f"long answer    {_read(links):6.0f} MB/s")
+        click.echo(f"long messages  {_send_throughput(links, answers):6.0f} MB/s")
+        click.echo(f"long answer    {_reply_throughput(links):6.0f} MB/s")
         ours.send("done")
     other.join()
 
 
-def _answer(pipe: Connection, busy: bool) -> None:
+def _run_peer(pipe: Connection, busy: bool) -> None:
     """Run the peer node, which answers messages and requests, until told to stop. It has its own process."""
     with Links(_identity(2), _CREDENTIALS) as links:
         links.on_message(_ECHO, lambda sender, payload: links.send(sender, _ECHO, payload))
@@ -100,7 +100,7 @@ def _times(call: Callable[[], None], count: int) -> list[float]:
     return times
 
 
-def _carried(links: Links, answers: queue.SimpleQueue[bytes]) -> float:
+def _send_throughput(links: Links, answers: queue.SimpleQueue[bytes]) -> float:
     """Return the throughput of large messages in MB/s, sending two ahead of the one being acknowledged."""
     message = os.urandom(_LONG_BYTES)
     start = time.perf_counter()
@@ -112,7 +112,7 @@ def _carried(links: Links, answers: queue.SimpleQueue[bytes]) -> float:
     return _LONG_MESSAGES * _LONG_BYTES / 1e6 / (time.perf_counter() - start)
 
 
-def _read(links: Links) -> float:
+def _reply_throughput(links: Links) -> float:
     """Return the throughput of a streamed reply in MB/s."""
     start = time.perf_counter()
     size = sum(len(piece) for piece in links.ask(2, "stream", b"", _TIMEOUT_S))

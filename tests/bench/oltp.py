@@ -24,9 +24,9 @@ import psycopg
 from tests.cluster.processes import Cluster, node
 from tests.proxy import postgresql
 
-from .grouped import FAILURE_TIMEOUT, wait_for_groups
-from .measure import take_turns
-from .pgbench import MISSING, pgbench, rate_of
+from .group_cluster import FAILURE_TIMEOUT, wait_for_groups
+from .measure import time_interleaved
+from .pgbench import MISSING, parse_tps, pgbench
 from .server_process import served
 
 CLIENTS = "8"
@@ -39,7 +39,7 @@ _REPORT = """
 
 
 def _tpcb(address, seconds, *options):
-    return [rate_of(pgbench("-n", "-M", "prepared", "-c", CLIENTS, "-T", str(seconds), *options, address))]
+    return [parse_tps(pgbench("-n", "-M", "prepared", "-c", CLIENTS, "-T", str(seconds), *options, address))]
 
 
 def _mixed(address, seconds):
@@ -130,7 +130,7 @@ def _count_rows(address, scale, runs, cache_size):
             "plain": lambda: plain.execute(query).fetchall(),
         }
         client.execute(f"SET GLOBAL result_cache_size = '{cache_size}'")
-        times = take_turns(sides, 100 * runs)
+        times = time_interleaved(sides, 100 * runs)
     ours_s, plain_s = (statistics.median(times[side]) for side in sides)
     return f"{ours_s / plain_s:.1f} times DuckDB ({1000 * ours_s:.1f}/{1000 * plain_s:.2f} ms)"
 

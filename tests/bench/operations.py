@@ -21,10 +21,10 @@ import click
 from duckraft.engine.errors import Error
 from tests.cluster.bank import PAUSE_S, Bank
 from tests.cluster.children import children
-from tests.cluster.operations import DDL_STEPS, IN_SHARDS, operated
+from tests.cluster.operations import DDL_STEPS, IN_SHARDS, operated_cluster
 
 from .flood import encrypted
-from .grouped import process_s
+from .group_cluster import process_cpu_s
 
 WAIT_S, DDL_S, KILL_S = 1.0, 3.0, 1.0
 IDLE_SHARE, IDLE_MB = 0.15, 900
@@ -78,22 +78,24 @@ class Run:
     def ddl_kill(self):
         for step in DDL_STEPS if len(self._operator.cluster.nodes) > 3 else IN_SHARDS:
             took_s = self._operator.kill_during_ddl(step, self._bank)
-            self._tell(f"SIGKILL at {step}", f"writes resume {took_s:.2f} s after the kill", took_s <= DDL_S)
+            self._report(
+                f"SIGKILL at {step}", f"writes resume {took_s:.2f} s after the kill", took_s <= DDL_S
+            )
 
     def cpu(self):
         before = self._operator.terms()
         self._bank.take()
-        with _burning(2):
+        with _cpu_burners(2):
             time.sleep(60 * self._minutes)
         changes, seen = self._operator.terms() - before, self._bank.take()
         name = f"{self._minutes:g} minutes beside two CPU burners"
-        self._tell(name, f"{changes} changes of primary, {_text(seen, seen.errors)}", not changes)
+        self._report(name, f"{changes} changes of primary, {_text(seen, seen.errors)}", not changes)
 
     def kill(self):
         times = sorted(self._operator.kill_primary(self._bank) for _ in range(_KILLS))
         median_s = statistics.median(times)
         text = f"next write on all other nodes after {median_s:.2f} s (median), {times[-1]:.2f} s (longest)"
-        self._tell(f"{_KILLS} SIGKILLs of the primary", text, median_s <= KILL_S)
+        self._report(f"{_KILLS} SIGKILLs of the primary", text, median_s <= KILL_S)
 
     def _fail_over(self, name):
         with self._watching(name):
@@ -121,11 +123,11 @@ class Run:
         took_s, seen = time.monotonic() - began_s, self._bank.take()
         errors = seen.without_disconnects() if disconnects else seen.errors
         is_met = not errors and not failure and seen.longest_s <= WAIT_S
-        self._tell(name, f"{_text(seen, errors)} in {took_s:.1f} s{failure}", is_met)
+        self._report(name, f"{_text(seen, errors)} in {took_s:.1f} s{failure}", is_met)
         for key, count in errors.items():
             click.echo(f"      {count} × {key[1]} on {key[0]}: {seen.messages[key]}")
 
-    def _tell(self, name, text, is_met):
+    def _report(self, name, text, is_met):
         click.echo(f"  {name:44} {text}{'' if is_met else '  MISSED'}")
         if not is_met:
             self.missed.append(name)
@@ -137,7 +139,7 @@ def _text(seen, errors):
 
 
 @contextmanager
-def _burning(count):
+def _cpu_burners(count):
     with ExitStack() as running:
         for _ in range(count):
             running.callback(
@@ -146,13 +148,13 @@ def _burning(count):
         yield
 
 
-def _events(folder, nodes, parts, megabytes, minutes, pause):
+def _run_operations(folder, nodes, parts, megabytes, minutes, pause):
     """Run the named operations on a new cluster under load, and return whether all goals were met.
 
     Raises ClickException if the data is wrong.
     """
     click.echo(f"{nodes} nodes{' with groups' if nodes > 3 else ''}")
-    with operated(folder, nodes, encrypted(folder)) as operator:
+    with operated_cluster(folder, nodes, encrypted(folder)) as operator:
         with Bank(operator.cluster, pause) as bank:
             run = Run(operator, bank, megabytes, minutes)
             time.sleep(3)  # The first statements compile their plans.
@@ -166,16 +168,19 @@ def _events(folder, nodes, parts, megabytes, minutes, pause):
 
 def _idle(folder):
     """Measure the CPU and memory use of six idle nodes, and return whether both goals are met."""
-    with operated(folder, 6) as operator:
+    with operated_cluster(folder, 6) as operator:
         Bank(operator.cluster)
         for node in operator.cluster.nodes.values():
             node.ask("SELECT sum(balance) FROM account")
         time.sleep(_SETTLING_S)
         nodes = [node.process_id for node in operator.cluster.nodes.values()]
         processes = [*nodes, *(child for one in nodes for child in children(one))]
-        before_s = sum(map(process_s, processes))
+        before_s = sum(map(process_cpu_s, processes))
         time.sleep(_IDLE_S)
-        share, pss_mb = (sum(map(process_s, processes)) - before_s) / _IDLE_S, sum(map(_pss_mb, processes))
+        share, pss_mb = (
+            (sum(map(process_cpu_s, processes)) - before_s) / _IDLE_S,
+            sum(map(_pss_mb, processes)),
+        )
     cpu, memory = ("" if is_met else "  MISSED" for is_met in (share <= IDLE_SHARE, pss_mb <= IDLE_MB))
     click.echo(f"6 idle nodes with distributed tables, {len(processes)} processes")
     click.echo(f"  {share:.1%} of one core{cpu}\n  {pss_mb:.0f} MB (PSS){memory}")
@@ -205,7 +210,7 @@ def operations(parts, sizes, megabytes, minutes, pause, keep):
     root = Path(tempfile.mkdtemp(prefix="duckraft-operations-"))
     events = [part for part in parts or PARTS if part != "idle"]
     met = [
-        _events(Path(tempfile.mkdtemp(dir=root)), nodes, events, megabytes, minutes, pause)
+        _run_operations(Path(tempfile.mkdtemp(dir=root)), nodes, events, megabytes, minutes, pause)
         for nodes in sizes
         if events
     ]

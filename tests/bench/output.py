@@ -29,8 +29,8 @@ import duckdb
 from duckraft.shell.tour.flights import find_flights
 
 _ROWS = 110_000
-_TIMES = 4
-ALLOWED = 2.0
+_REPEATS = 4
+MAX_CPU_RATIO = 2.0
 """The shell may use at most this multiple of DuckDB's CPU time."""
 
 
@@ -73,9 +73,11 @@ def run(runs: int, cases: Sequence[str]) -> dict[str, tuple[float, float]]:
             seconds: dict[str, list[tuple[float, float, float]]] = {name: [] for name in commands}
             for _ in range(runs):
                 for name, command in commands.items():
-                    wall, cpu = _measured([*command, "-c", query], case.on_terminal)
-                    more_wall, more_cpu = _measured([*command, "-c", query * (1 + _TIMES)], case.on_terminal)
-                    seconds[name].append(((more_wall - wall) / _TIMES, (more_cpu - cpu) / _TIMES, wall))
+                    wall, cpu = _time_command([*command, "-c", query], case.on_terminal)
+                    more_wall, more_cpu = _time_command(
+                        [*command, "-c", query * (1 + _REPEATS)], case.on_terminal
+                    )
+                    seconds[name].append(((more_wall - wall) / _REPEATS, (more_cpu - cpu) / _REPEATS, wall))
             medians = {
                 name: [statistics.median(one) for one in zip(*all_, strict=True)]
                 for name, all_ in seconds.items()
@@ -83,8 +85,8 @@ def run(runs: int, cases: Sequence[str]) -> dict[str, tuple[float, float]]:
             ratio = medians["duckraft"][1] / medians["duckdb"][1]
             found[key] = medians["duckdb"][1], medians["duckraft"][1]
             for name, (wall, cpu, whole) in medians.items():
-                told = f"  {ratio:.2f} × DuckDB's processor time" if name == "duckraft" else ""
-                click.echo(f"{case.name:<27} {name:<9} {wall:6.3f} s {cpu:6.3f} s   {whole:6.3f} s{told}")
+                suffix = f"  {ratio:.2f} × DuckDB's processor time" if name == "duckraft" else ""
+                click.echo(f"{case.name:<27} {name:<9} {wall:6.3f} s {cpu:6.3f} s   {whole:6.3f} s{suffix}")
     return found
 
 
@@ -97,7 +99,7 @@ def _flights(folder: Path) -> Path:
     return file
 
 
-def _measured(command: list[str], on_terminal: bool) -> tuple[float, float]:
+def _time_command(command: list[str], on_terminal: bool) -> tuple[float, float]:
     """Run a program with its output going to a file or a terminal, and return its (wall, CPU) seconds."""
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     start = time.perf_counter()

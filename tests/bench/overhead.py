@@ -22,10 +22,10 @@ from duckraft.engine.monitoring.monitor import Monitor
 from duckraft.engine.session import Session
 
 from . import accounts
-from .measure import Times, take_turns
+from .measure import Times, time_interleaved
 from .tpch import data
 
-_TOGETHER = 64
+_READS_PER_RUN = 64
 """Each timed run does this many point reads, because monitoring counts statements in batches."""
 _ROWS = 100_000
 _DAY_S = 86_400
@@ -50,7 +50,7 @@ def _points(database: Database, turns: int) -> Times:
     keys = (number * 7919 % _ROWS for number in count())
 
     def look_up(session: Session) -> None:
-        for _ in range(_TOGETHER):
+        for _ in range(_READS_PER_RUN):
             session.execute(accounts.SELECT, [next(keys)]).fetchall()
 
     return _on_and_off(database, look_up, turns)
@@ -85,19 +85,21 @@ def _on_and_off(database: Database, work: Callable[[Session], None], runs: int) 
         return run
 
     contenders = {"on": switched(True), "off": switched(False)}
-    take_turns(contenders, 1)
-    return take_turns(contenders, runs, time.process_time)
+    time_interleaved(contenders, 1)
+    return time_interleaved(contenders, runs, time.process_time)
 
 
-def _print(what: str, times: Times, most: float) -> bool:
+def _print(what: str, times: Times, max_overhead: float) -> bool:
     """Print the monitoring overhead, and return whether it is within the given limit.
 
     The overhead is the median ratio of adjacent runs, since a temporary slowdown of the machine affects both.
     """
     overhead = statistics.median(on / off for on, off in zip(times["on"], times["off"], strict=True)) - 1
     on, off = (statistics.median(times[name]) * 1e3 for name in ("on", "off"))
-    click.echo(f"{what:<20} off {off:9.2f} ms   on {on:9.2f} ms   {overhead:+7.2%}, at most {most:.0%}")
-    return overhead <= most
+    click.echo(
+        f"{what:<20} off {off:9.2f} ms   on {on:9.2f} ms   {overhead:+7.2%}, at most {max_overhead:.0%}"
+    )
+    return overhead <= max_overhead
 
 
 def soak(statements: int, shapes: int) -> bool:

@@ -19,7 +19,7 @@ import psycopg
 from duckraft.proxy.node.ports import free_ports
 from tests.cluster.processes import Cluster, alone, node
 
-from .grouped import wait_for_groups
+from .group_cluster import wait_for_groups
 
 NODES = {"server": 1, "replicas": 3, "groups": 2}
 CLIENTS, HEAVY_CLIENTS = 200, 30
@@ -119,7 +119,7 @@ def _load(connect, sql, clients):
         list(runs)
 
 
-def _ask_health(port):
+def _check_health(port):
     with closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60)) as connection:
         connection.request("GET", "/healthz")
         if (status := connection.getresponse().status) != 200:
@@ -144,7 +144,7 @@ def _responsiveness(connect, port, heavy, seconds):
         probes = {
             "point write": lambda: writer.execute(update, [random.randrange(1000)]),
             "login": lambda: connect("analyst").close(),
-            "/healthz": partial(_ask_health, port),
+            "/healthz": partial(_check_health, port),
         }
         for probe in probes.values():
             probe()
@@ -172,11 +172,11 @@ def _isolation(connect, heavy, seconds):
         _latencies(dashboard, 0.5)
         alone_s = statistics.mean(_latencies(dashboard, seconds / 2))
         with _load(connect, heavy, HEAVY_CLIENTS) as outcomes:
-            beside_s = statistics.mean(_latencies(dashboard, seconds))
+            loaded_s = statistics.mean(_latencies(dashboard, seconds))
             rate = outcomes.count(None) / seconds
     return (
-        f"dashboard beside {HEAVY_CLIENTS} heavy clients ({rate:.1f} queries/s): {beside_s / alone_s:.1f} times slower"
-        f" (goal {GOAL_SLOWDOWN}), mean {alone_s * 1000:.1f} ms alone and {beside_s * 1000:.1f} ms beside them"
+        f"dashboard beside {HEAVY_CLIENTS} heavy clients ({rate:.1f} queries/s): {loaded_s / alone_s:.1f} times slower"
+        f" (goal {GOAL_SLOWDOWN}), mean {alone_s * 1000:.1f} ms alone and {loaded_s * 1000:.1f} ms beside them"
     )
 
 

@@ -20,8 +20,8 @@ import click
 import numpy as np
 
 import duckraft
-from tests.clients.engines import run_alone
-from tests.cluster.processes import PATIENCE_S, Cluster
+from tests.clients.engines import run_isolated
+from tests.cluster.processes import WAIT_TIMEOUT_S, Cluster
 
 _MOVED_ROWS = 1000
 _QUERY = "SELECT id, key, value FROM t"
@@ -30,7 +30,7 @@ _QUERY = "SELECT id, key, value FROM t"
 def run(rows: int, runs: int) -> bool:
     """Run the benchmark in a subprocess, print its output, and return whether it passed."""
     with tempfile.TemporaryDirectory(prefix="duckraft-partitions-") as folder:
-        done = run_alone(["-m", __name__, str(rows), str(runs)], Path(folder), 1800)
+        done = run_isolated(["-m", __name__, str(rows), str(runs)], Path(folder), 1800)
     click.echo(done.stdout, nl=False)
     if done.returncode:
         click.echo(done.stderr[-4000:], err=True)
@@ -38,7 +38,7 @@ def run(rows: int, runs: int) -> bool:
 
 
 @contextmanager
-def _moving(url: str, rows: int) -> Iterator[list[int]]:
+def _moving_rows(url: str, rows: int) -> Iterator[list[int]]:
     """Keep updating rows' shard keys while the block runs. Yield a list that gets each commit's row count."""
     over, commits = threading.Event(), []
 
@@ -84,13 +84,13 @@ def _measure(rows: int, runs: int) -> bool:
 
     is_right, took_s = True, []
     with Cluster(Path.cwd(), 3, failure_timeout="5s") as cluster, ray.init(include_dashboard=False):
-        url = cluster.primary().place.url_for(PATIENCE_S)
+        url = cluster.primary().place.url_for(WAIT_TIMEOUT_S)
         cluster.primary().ask(
             "CREATE TABLE t SHARD BY HASH (key) SHARDS 4 AS"
             f" SELECT range AS id, range AS key, range / 7 AS value FROM range({rows})"
         )
         click.echo(f"{rows:,} rows of three columns; each commit moves {_MOVED_ROWS:,} of them.")
-        with duckraft.connect(url) as connection, _moving(url, rows) as commits:
+        with duckraft.connect(url) as connection, _moving_rows(url, rows) as commits:
             for _ in range(runs):
                 sent, began_s = _sent_mb(cluster), time.perf_counter()
                 with connection.partitions(_QUERY) as parts:
@@ -109,7 +109,7 @@ def _measure(rows: int, runs: int) -> bool:
                 for shard in range(4):
                     before = len(commits)
                     apart.append(stack.enter_context(connection.partitions(_QUERY))[shard])
-                    ends_s = time.monotonic() + PATIENCE_S
+                    ends_s = time.monotonic() + WAIT_TIMEOUT_S
                     while len(commits) < before + 2 and time.monotonic() < ends_s:
                         time.sleep(0.01)
                 count, missing, twice = _read(apart, rows)

@@ -55,7 +55,7 @@ def run(scale: int, shards: int, clients: int, seconds: int, runs: int, modes: S
         }
         for address in sides.values():
             pgbench("-i", "-q", "-s", str(scale), address)
-        fine = True
+        passed = True
         for mode in modes:
             found: dict[str, list[Outcome]] = {name: [] for name in sides}
             for _ in range(runs):
@@ -64,8 +64,8 @@ def run(scale: int, shards: int, clients: int, seconds: int, runs: int, modes: S
             click.echo(
                 f"pgbench -s {scale} -c {clients} -M {mode}, {shards} shards, {runs} runs of {seconds} s in turn:"
             )
-            fine &= _tell(found)
-    return fine
+            passed &= _report(found)
+    return passed
 
 
 def transactions(
@@ -77,23 +77,23 @@ def transactions(
     """
     log = folder / "transactions"
     command = ["-c", str(clients), "-T", str(seconds), "-l", "--log-prefix", str(log), *options, address]
-    said = pgbench(*command)
+    output = pgbench(*command)
     took_ms: list[float] = []
     for file in folder.glob(f"{log.name}.*"):
         times = (line.split()[2] for line in file.read_text().splitlines())
         took_ms += [int(time) / 1000 for time in times if time.isdecimal()]  # Failures have no latency.
         file.unlink()
-    failed = _FAILED.search(said)
+    failed = _FAILED.search(output)
     if failed is None or not took_ms:
-        raise RuntimeError(f"pgbench finished no transaction: {said}")
-    return Outcome(rate_of(said), int(failed[1]), took_ms)
+        raise RuntimeError(f"pgbench finished no transaction: {output}")
+    return Outcome(parse_tps(output), int(failed[1]), took_ms)
 
 
-def rate_of(said: str) -> float:
+def parse_tps(output: str) -> float:
     """Parse the transactions per second from pgbench's output."""
-    found = _RATE.search(said)
+    found = _RATE.search(output)
     if found is None:
-        raise RuntimeError(f"pgbench says nothing of its speed: {said}")
+        raise RuntimeError(f"pgbench says nothing of its speed: {output}")
     return float(found[1])
 
 
@@ -105,7 +105,7 @@ def pgbench(*arguments: str) -> str:
     return done.stdout
 
 
-def _tell(found: Mapping[str, Sequence[Outcome]]) -> bool:
+def _report(found: Mapping[str, Sequence[Outcome]]) -> bool:
     """Print each server's median throughput and latency, and return whether no transaction failed."""
     rates = {
         name: statistics.median(outcome.rate for outcome in outcomes) for name, outcomes in found.items()

@@ -11,7 +11,7 @@ import click
 from duckraft.engine.database import Database
 from duckraft.engine.executor.queries.planner_environment import SessionEnvironment
 from duckraft.engine.executor.queries.queries import plan_uncached
-from duckraft.engine.planner.distributed.environment import Exchanges
+from duckraft.engine.planner.distributed.environment import ExchangeContext
 from duckraft.engine.planner.distributed.operators import UnsupportedError
 from duckraft.engine.planner.distributed.planner import plan_bound
 
@@ -34,7 +34,7 @@ class _RowCounts:
 def _plan_bound(context, sql, parameters):
     catalog = context.gateway.catalog
     environment = SessionEnvironment(context, catalog, catalog.default_shards, [sql])
-    exchanges = Exchanges(environment, _RowCounts(context.gateway), with_estimates=False)
+    exchanges = ExchangeContext(environment, _RowCounts(context.gateway), with_estimates=False)
     plan_bound(sql, parameters, exchanges, catalog.version)
 
 

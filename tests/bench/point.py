@@ -11,7 +11,7 @@ import duckdb
 from duckraft.engine.database import Database
 
 from . import accounts
-from .measure import median_and_p99_us, take_turns
+from .measure import median_and_p99_us, time_interleaved
 
 
 def run(shards: int, rows: int, iterations: int) -> tuple[float, float]:
@@ -28,12 +28,12 @@ def run(shards: int, rows: int, iterations: int) -> tuple[float, float]:
                 "DuckDB, cached statement": lambda: plain.execute(statement, [next(keys)]).fetchall(),
                 "duckraft, session": lambda: session.execute(accounts.SELECT, [next(keys)]).fetchall(),
             }
-            take_turns(contenders, iterations // 10)
-            times = take_turns(contenders, iterations)
+            time_interleaved(contenders, iterations // 10)
+            times = time_interleaved(contenders, iterations)
     finally:
         plain.close()
-    one, many = (statistics.median(values) for values in times.values())
+    duckdb_s, duckraft_s = (statistics.median(values) for values in times.values())
     click.echo(f"{accounts.SELECT}, {rows} rows in memory, {shards} shards, {iterations} times in turn:\n")
     click.echo(median_and_p99_us(times))
-    click.echo(f"\nratio {many / one:.2f}")
-    return one, many
+    click.echo(f"\nratio {duckraft_s / duckdb_s:.2f}")
+    return duckdb_s, duckraft_s

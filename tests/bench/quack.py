@@ -18,7 +18,7 @@ import click
 from duckraft.engine.database import Database
 from tests.clients.quack_client import RealDuckDB
 
-from .measure import take_turns
+from .measure import time_interleaved
 from .server_process import served
 
 _COLUMNS = "(id BIGINT, amount DOUBLE, name VARCHAR)"
@@ -36,8 +36,8 @@ def run(shards: int, rows: int, runs: int) -> bool:
     """Print the times, and return whether all rows were correct and reads met their latency goal."""
     with tempfile.TemporaryDirectory(prefix="duckraft-bench-") as folder, ExitStack() as stack:
         client = stack.enter_context(RealDuckDB())
-        client.attach(_ours(stack, Path(folder) / "sharded", shards, rows), _TOKEN, name="duckraft")
-        client.attach(_theirs(stack, Path(folder) / "plain.duckdb", rows), _TOKEN, name="duckdb")
+        client.attach(_start_duckraft(stack, Path(folder) / "sharded", shards, rows), _TOKEN, name="duckraft")
+        client.attach(_start_duckdb(stack, Path(folder) / "plain.duckdb", rows), _TOKEN, name="duckdb")
         client(f"CREATE TABLE own AS {_ROWS.format(rows)}")
         click.echo(
             f"{rows:,} rows of {_COLUMNS}; duckraft has {shards} shards; medians of {runs} reads, one insert"
@@ -52,7 +52,7 @@ def run(shards: int, rows: int, runs: int) -> bool:
     return len(sums) == 1 and max(ratios) <= _READ_RATIO
 
 
-def _ours(stack: ExitStack, path: Path, shards: int, rows: int) -> int:
+def _start_duckraft(stack: ExitStack, path: Path, shards: int, rows: int) -> int:
     with Database.open(path, shards=shards) as database:
         session = database.session()
         for table in ("wide", "filled"):
@@ -61,7 +61,7 @@ def _ours(stack: ExitStack, path: Path, shards: int, rows: int) -> int:
     return stack.enter_context(served(path, protocol="quack")).port
 
 
-def _theirs(stack: ExitStack, path: Path, rows: int) -> int:
+def _start_duckdb(stack: ExitStack, path: Path, rows: int) -> int:
     server = stack.enter_context(RealDuckDB(path))
     for table in ("wide", "filled"):
         server(f"CREATE TABLE {table} {_COLUMNS}")
@@ -79,7 +79,9 @@ def _free_port() -> int:
 
 def _compare(client: RealDuckDB, what: str, sql: str, runs: int) -> float:
     """Time a statement on both servers, print the medians, and return duckraft's time divided by DuckDB's."""
-    times = take_turns({name: partial(client, sql.format(name)) for name in ("duckraft", "duckdb")}, runs)
+    times = time_interleaved(
+        {name: partial(client, sql.format(name)) for name in ("duckraft", "duckdb")}, runs
+    )
     ours, theirs = map(statistics.median, times.values())
     click.echo(
         f"{what:<18} duckraft {ours * 1000:7.0f} ms   DuckDB {theirs * 1000:7.0f} ms   {ours / theirs:5.2f} ×"

@@ -14,9 +14,9 @@ from tests.cluster import reads
 from tests.cluster.processes import Cluster
 from tests.cluster.reads import Reads
 
-_CALM_S = 0.5
+_MAX_DELAY_S = 0.5
 """Each round begins with a random delay of up to this long, which varies the timing of the failover."""
-_SHOWN = 10
+_MAX_ERRORS_SHOWN = 10
 
 
 def run(rounds: int, *, kills: bool) -> bool:
@@ -40,7 +40,7 @@ def run(rounds: int, *, kills: bool) -> bool:
     click.echo(
         f"\n{running.count()} reads, {errors.total()} errors; the longest took {running.longest_s():.2f} s"
     )
-    for line in [*(f"{count} × {what}" for what, count in errors.most_common(_SHOWN)), *bugs]:
+    for line in [*(f"{count} × {what}" for what, count in errors.most_common(_MAX_ERRORS_SHOWN)), *bugs]:
         click.echo(f"  {line}")
     if errors or bugs:
         click.echo(f"data and logs are in {folder}")
@@ -51,7 +51,7 @@ def run(rounds: int, *, kills: bool) -> bool:
 
 def _round(cluster: Cluster, running: Reads, *, kills: bool) -> str:
     """Cause one failover, wait until the cluster is healthy, and return the name of the former primary."""
-    time.sleep(random.uniform(0, _CALM_S))
+    time.sleep(random.uniform(0, _MAX_DELAY_S))
     primary = cluster.primary()
     if kills:
         running.expect_kill(primary.name)

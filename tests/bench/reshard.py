@@ -17,14 +17,14 @@ import click
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from tests.cluster import ledger
-from tests.cluster.groups import places
+from tests.cluster.groups import group_layout
 from tests.cluster.processes import Cluster, Node
 
-from .grouped import wait_for_groups
+from .group_cluster import wait_for_groups
 
 WAIT_GOAL_S, MOVED_GOAL = 0.5, 0.25
-_ALONE_S = 8.0
-_PATIENCE_S = 1800.0
+_BASELINE_S = 8.0
+_TIMEOUT_S = 1800.0
 _SETTLED = ("done", "reversible", "reversed", "cancelled", "failed")
 
 
@@ -45,15 +45,17 @@ def run(rows: int, kills: int, groups: int, seed: int, pause_s: float) -> bool:
         tempfile.TemporaryDirectory(prefix="duckraft-reshard-") as folder,
         Cluster(Path(folder), 3) as cluster,
     ):
-        made = places(list(cluster.nodes), groups, 3) if groups else {}
+        made = group_layout(list(cluster.nodes), groups, 3) if groups else {}
         for name, members in made.items():
             cluster["n1"].ask(f"CREATE REPLICATION GROUP {name} ON NODES ({', '.join(members)})")
         where = f" ON GROUPS ({', '.join(made)})" if made else ""
         ledger.load(cluster["n1"], f"SHARD BY HASH (id) SHARDS 4{where}", rows)
         with ledger.Ledger([node.place.url for node in cluster.nodes.values()], rows, pause_s) as sessions:
-            is_fast = _with_kills(cluster, sessions, kills, seed) if kills else _in_turn(cluster, sessions)
+            is_fast = (
+                _with_kills(cluster, sessions, kills, seed) if kills else _without_kills(cluster, sessions)
+            )
         wrong = [*sessions.check(cluster["n2"]), *cluster.bugs()]
-        wrong += [str(row) for row in cluster["n1"].ask("CHECK REPLICAS", _PATIENCE_S) if row[5]]
+        wrong += [str(row) for row in cluster["n1"].ask("CHECK REPLICAS", _TIMEOUT_S) if row[5]]
     return report(sessions, wrong) and is_fast and bool(kills or not sessions.errors)
 
 
@@ -66,14 +68,14 @@ def report(sessions: ledger.Ledger, wrong: list[str]) -> bool:
     return not wrong
 
 
-def alone(sessions: ledger.Ledger, duration_s: float = _ALONE_S) -> tuple[float, float]:
+def measure_baseline(sessions: ledger.Ledger, duration_s: float = _BASELINE_S) -> tuple[float, float]:
     """Measure, print and return the write throughput and maximum latency while no resharding runs."""
     begun_s = time.monotonic()
     time.sleep(duration_s)
-    return told(sessions, "nothing moves", begun_s)
+    return report_interval(sessions, "nothing moves", begun_s)
 
 
-def told(sessions: ledger.Ledger, what: str, begun_s: float) -> tuple[float, float]:
+def report_interval(sessions: ledger.Ledger, what: str, begun_s: float) -> tuple[float, float]:
     """Print and return the write throughput and maximum latency since a given time."""
     rate, longest_s = sessions.since(begun_s)
     taken_s = time.monotonic() - begun_s
@@ -81,40 +83,40 @@ def told(sessions: ledger.Ledger, what: str, begun_s: float) -> tuple[float, flo
     return rate, longest_s
 
 
-def _in_turn(cluster: Cluster, sessions: ledger.Ledger) -> bool:
+def _without_kills(cluster: Cluster, sessions: ledger.Ledger) -> bool:
     """Run each resharding statement under load, and return whether write latency stayed within its goal."""
-    time.sleep(_ALONE_S / 2)
-    alone(sessions)
+    time.sleep(_BASELINE_S / 2)
+    measure_baseline(sessions)
     last, longest_s = 0, 0.0
     for sql in changes(sessions.rows):
         begun_s = time.monotonic()
-        ((last, *_),) = cluster["n2"].ask(sql.format(last=last), _PATIENCE_S)
+        ((last, *_),) = cluster["n2"].ask(sql.format(last=last), _TIMEOUT_S)
         time.sleep(1)  # Let the writes that waited for the cutover finish.
-        longest_s = max(longest_s, told(sessions, sql.format(last=last), begun_s)[1])
-    alone(sessions)
+        longest_s = max(longest_s, report_interval(sessions, sql.format(last=last), begun_s)[1])
+    measure_baseline(sessions)
     click.echo(f"longest wait of a write: {longest_s:.2f} s (goal: ≤ {WAIT_GOAL_S})")
     return longest_s <= WAIT_GOAL_S
 
 
 def _with_kills(cluster: Cluster, sessions: ledger.Ledger, kills: int, seed: int) -> bool:
     """Kill a node during each resharding task, record tasks that fail, and return True."""
-    chance, last, waits = random.Random(seed), 0, []
+    rng, last, waits = random.Random(seed), 0, []
     for number, sql in zip(range(kills), itertools.cycle(changes(sessions.rows)), strict=False):
         primary = cluster.primary()
-        victim = primary if chance.random() < 0.7 else chance.choice(list(cluster.nodes.values()))
+        victim = primary if rng.random() < 0.7 else rng.choice(list(cluster.nodes.values()))
         watcher = next(node for node in cluster.nodes.values() if node is not victim)
-        stage = chance.choice(["planning", "copying", "following", "following", "cleaning"])
+        stage = rng.choice(["planning", "copying", "following", "following", "cleaning"])
         begun_s = time.monotonic()
         last = _begin(watcher, sql, last)
         settled = tuple(one for one in _SETTLED if one != "reversible" or "{last}" not in sql)
-        _reach(watcher, last, (stage, "reversing", *settled))
-        time.sleep(chance.random() * (1.0 if stage in ("copying", "following") else 0.05))
-        state = _reach(watcher, last, None)
+        _wait_for_state(watcher, last, (stage, "reversing", *settled))
+        time.sleep(rng.random() * (1.0 if stage in ("copying", "following") else 0.05))
+        state = _wait_for_state(watcher, last, None)
         victim.kill()
-        ended = _reach(watcher, last, settled)
+        ended = _wait_for_state(watcher, last, settled)
         time.sleep(1)
         what = f"{number + 1}: {victim.name}{'*' * (victim is primary)} at {state}, {ended}"
-        waits.append(told(sessions, what, begun_s)[1])
+        waits.append(report_interval(sessions, what, begun_s)[1])
         if ended in ("cancelled", "failed"):
             sessions.wrong.append(f"task {last} has ended as {ended}")
         victim.start()
@@ -137,7 +139,7 @@ def _begin(node: Node, sql: str, last: int) -> int:
     task = last + (not is_reverse)
     while True:
         try:
-            node.ask(f"{sql.format(last=last)} NOWAIT", _PATIENCE_S)
+            node.ask(f"{sql.format(last=last)} NOWAIT", _TIMEOUT_S)
         except Error as error:
             if error.outcome_known and not error.retryable:
                 raise
@@ -147,9 +149,9 @@ def _begin(node: Node, sql: str, last: int) -> int:
         return task
 
 
-def _reach(node: Node, task: int, states: tuple[str, ...] | None) -> str:
+def _wait_for_state(node: Node, task: int, states: tuple[str, ...] | None) -> str:
     """Wait until a task is in one of the given states, and return it. If `states` is None, any state will do."""
-    ends_s = time.monotonic() + _PATIENCE_S
+    ends_s = time.monotonic() + _TIMEOUT_S
     while time.monotonic() < ends_s:
         with suppress(Error):
             for (state,) in node.ask(f"SELECT state FROM duckraft.tasks WHERE task = {task}"):

@@ -15,7 +15,7 @@ _PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 
 
 @dataclass(frozen=True, slots=True)
-class Served:
+class ServerProcess:
     """This is a running server. It listens at `host` and `port` for the requested protocol, by default PostgreSQL's."""
 
     process_id: int
@@ -37,7 +37,9 @@ class Served:
 
 
 @contextmanager
-def served(database: Path, options: Sequence[str] = (), protocol: str = "postgres") -> Iterator[Served]:
+def served(
+    database: Path, options: Sequence[str] = (), protocol: str = "postgres"
+) -> Iterator[ServerProcess]:
     """Run a server for a database until the block ends. Raises RuntimeError if it does not start or exit cleanly."""
     program = [sys.executable, "-m", "duckraft.shell", "serve", str(database)]
     process = subprocess.Popen(
@@ -53,7 +55,7 @@ def served(database: Path, options: Sequence[str] = (), protocol: str = "postgre
         if protocol not in found:
             raise RuntimeError("duckraft serve does not listen")
         host, _, port = found[protocol].strip().rpartition(":")
-        yield Served(process.pid, host, int(port))
+        yield ServerProcess(process.pid, host, int(port))
     finally:
         process.send_signal(signal.SIGTERM)
         code = process.wait(60)

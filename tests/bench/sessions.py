@@ -13,7 +13,7 @@ Work = Callable[[], object]
 
 
 @dataclass(frozen=True, slots=True)
-class Crowd:
+class RunStats:
     """These are the measurements of a concurrent run.
 
     `seconds` is the time from the common start until the last session finished, and `cpu_s` the process's CPU time
@@ -33,7 +33,7 @@ class Crowd:
         return len(self.took_s) / self.seconds
 
 
-def all_at_once(sessions: Sequence[Work], times: int | None, seconds: float | None = None) -> Crowd:
+def run_concurrently(sessions: Sequence[Work], times: int | None, seconds: float | None = None) -> RunStats:
     """Repeat each session's operation concurrently, for a count or a duration, and return the measurements.
 
     A session's exception is raised again.
@@ -57,7 +57,7 @@ def all_at_once(sessions: Sequence[Work], times: int | None, seconds: float | No
         done = [future.result() for future in futures]
         took, cpu_took = time.perf_counter() - origin, time.process_time() - cpu
     spans = [span for each in done for span in each]
-    return Crowd(
+    return RunStats(
         took,
         cpu_took,
         tuple(end - origin for _, end in spans),

@@ -17,7 +17,7 @@ import click
 from duckraft.proxy.client import RemoteSession, connect_remote
 from tests.cluster.processes import Cluster
 
-_MEANING = """\
+_LEGEND = """\
 The time that went by, and the processor time of the node that had most to do: on machines of their own, which have
 nothing else to do, the one follows the other."""
 _QUERIES = {
@@ -36,12 +36,12 @@ def run(rows: int, nodes: int, runs: int) -> bool:
         tempfile.TemporaryDirectory(prefix="duckraft-spread-") as folder,
         Cluster(Path(folder), nodes) as cluster,
     ):
-        asked = cluster["n1"]
-        asked.ask("CREATE TABLE t (k BIGINT, g BIGINT, v DOUBLE) SHARD BY HASH (k)")
-        asked.ask(f"INSERT INTO t SELECT range, range % 1000, range / 7 FROM range({rows})")
-        click.echo(f"{rows:,} rows, {nodes} nodes with a thread each; medians of {runs} runs.\n{_MEANING}\n")
+        coordinator = cluster["n1"]
+        coordinator.ask("CREATE TABLE t (k BIGINT, g BIGINT, v DOUBLE) SHARD BY HASH (k)")
+        coordinator.ask(f"INSERT INTO t SELECT range, range % 1000, range / 7 FROM range({rows})")
+        click.echo(f"{rows:,} rows, {nodes} nodes with a thread each; medians of {runs} runs.\n{_LEGEND}\n")
         click.echo(f"{'':20}{'one node':>20}{'all nodes':>20}")
-        with connect_remote(asked.place.url) as database, database.session() as session:
+        with connect_remote(coordinator.place.url) as database, database.session() as session:
             for name, sql in _QUERIES.items():
                 alone = _measured(cluster, session, "attached", sql, runs)
                 spread = _measured(cluster, session, "nodes", sql, runs)
@@ -68,16 +68,16 @@ class _Cost:
 def _measured(cluster: Cluster, session: RemoteSession, binding: str, sql: str, runs: int) -> _Cost:
     session.execute(f"SET duckraft_binding = {binding}").close()
     count = len(session.execute(sql).fetchall())
-    before, times = _worked_ms(cluster), []
+    before, times = _cpu_times_ms(cluster), []
     for _ in range(runs):
         begun = time.perf_counter()
         session.execute(sql).fetchall()
         times.append((time.perf_counter() - begun) * 1000)
-    busiest_ms = max(after - first for after, first in zip(_worked_ms(cluster), before, strict=True))
+    busiest_ms = max(after - first for after, first in zip(_cpu_times_ms(cluster), before, strict=True))
     return _Cost(statistics.median(times), busiest_ms / runs, count)
 
 
-def _worked_ms(cluster: Cluster) -> list[float]:
+def _cpu_times_ms(cluster: Cluster) -> list[float]:
     """Return the CPU time that each node has used so far."""
     ticks = [
         Path(f"/proc/{node.process_id}/stat").read_text().rpartition(") ")[2].split()[11:13]

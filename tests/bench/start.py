@@ -10,7 +10,7 @@ from pathlib import Path
 
 import click
 
-from .measure import take_turns
+from .measure import time_interleaved
 
 
 def run(runs: int) -> tuple[float, float]:
@@ -22,9 +22,9 @@ def run(runs: int) -> tuple[float, float]:
         "python -c 'import duckdb'": [sys.executable, "-c", "import duckdb"],
     }
     contenders = {name: _process(command) for name, command in commands.items()}
-    take_turns(contenders, 1)
+    time_interleaved(contenders, 1)
     click.echo(f"Wall time from start to exit, median of {runs} runs in turn, warm disk:\n")
-    medians = {name: statistics.median(values) for name, values in take_turns(contenders, runs).items()}
+    medians = {name: statistics.median(values) for name, values in time_interleaved(contenders, runs).items()}
     for name, median in medians.items():
         click.echo(f"{name:<25} {median:6.3f} s")
     one, ours, *_ = medians.values()

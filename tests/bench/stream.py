@@ -36,7 +36,7 @@ READINGS = (
 
 
 @dataclass(frozen=True, slots=True)
-class Reading:
+class ReadStats:
     """These are the measurements of reading one result. `total` is the sum of its first column."""
 
     rows: int
@@ -55,43 +55,43 @@ def run(rows: int, shards: int, memory_limit: str, most_mb: int) -> bool:
             session.execute(_TABLE)
             session.execute(_ROWS.format(rows=rows))
         click.echo(f"{rows:,} rows of 3 columns in {shards} shards on disk, memory_limit {memory_limit}:\n")
-        fine = True
+        passed = True
         for name, sql in READINGS:
-            for way in ("session", "dbapi"):
-                reading = read_afresh(directory, way, memory_limit, sql)
+            for interface in ("session", "dbapi"):
+                reading = read_in_subprocess(directory, interface, memory_limit, sql)
                 if (reading.rows, reading.total) != (rows, rows * (rows - 1) // 2):
-                    raise RuntimeError(f"{name}, {way}: not the rows of the table, but {reading}")
-                fine = fine and reading.peak_mb < most_mb
+                    raise RuntimeError(f"{name}, {interface}: not the rows of the table, but {reading}")
+                passed = passed and reading.peak_mb < most_mb
                 click.echo(
-                    f"{name:10}  {way:7}  peak {reading.peak_mb:6.0f} MB   {reading.seconds:6.1f} s"
+                    f"{name:10}  {interface:7}  peak {reading.peak_mb:6.0f} MB   {reading.seconds:6.1f} s"
                     f"   {reading.rows / reading.seconds / 1e6:5.2f} M rows/s   first row {reading.first_row_s:6.2f} s"
                 )
-    click.echo(f"\nthe process {'stayed' if fine else 'did not stay'} under {most_mb} MB")
-    return fine
+    click.echo(f"\nthe process {'stayed' if passed else 'did not stay'} under {most_mb} MB")
+    return passed
 
 
-def read_afresh(*arguments: str) -> Reading:
+def read_in_subprocess(*arguments: str) -> ReadStats:
     """Stream one result in a new process, given this module's command-line arguments, and return the measurements."""
     command = [sys.executable, "-m", "tests.bench.stream", *arguments]
     done = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True)
-    return Reading(**json.loads(done.stdout))
+    return ReadStats(**json.loads(done.stdout))
 
 
-def _read(directory: str, way: str, memory_limit: str, sql: str) -> Reading:
+def _read(directory: str, interface: str, memory_limit: str, sql: str) -> ReadStats:
     """Read a query's whole result through the `session` or the `dbapi` interface, and return the measurements."""
     start = time.perf_counter()
     rows = total = 0
     first_row_s = 0.0
     with Database.open(directory, memory_limit=memory_limit) as database:
-        for batch in _batches(database, way, sql):
+        for batch in _batches(database, interface, sql):
             first_row_s = first_row_s or time.perf_counter() - start
             rows += len(batch)
             total += sum(row[0] for row in batch)
-    return Reading(rows, total, time.perf_counter() - start, first_row_s, peak_mb())
+    return ReadStats(rows, total, time.perf_counter() - start, first_row_s, peak_mb())
 
 
-def _batches(database: Database, way: str, sql: str) -> Iterator[list[Row]]:
-    if way == "session":
+def _batches(database: Database, interface: str, sql: str) -> Iterator[list[Row]]:
+    if interface == "session":
         result = database.session().execute(sql)
         while batch := result.fetchmany(BATCH_ROWS):
             yield batch

@@ -11,8 +11,8 @@ import click
 
 import duckraft
 
-from .mirror import cluster_of, where
-from .pgbench import pgbench, rate_of
+from .mirror import cluster_of, describe_deployment
+from .pgbench import parse_tps, pgbench
 
 TABLES = ("pgbench_accounts", "pgbench_branches", "pgbench_tellers", "pgbench_history")
 
@@ -44,7 +44,7 @@ def subscribe(nodes, scale, seconds):
         operator.ask(f"SET GLOBAL archive = '{place.folder.parent / 'archive'}'")
 
         def run(seconds):
-            return rate_of(pgbench("-n", "-c", "8", "-M", "prepared", "-T", str(seconds), address))
+            return parse_tps(pgbench("-n", "-c", "8", "-M", "prepared", "-T", str(seconds), address))
 
         run(10)  # Warm up the row cache.
         alone = run(seconds // 3)
@@ -69,7 +69,8 @@ def subscribe(nodes, scale, seconds):
             ]
         tenth = len(lags_s) // 10
         click.echo(
-            f"pgbench on {where(operator)}: {alone:.0f} transactions/s without capture, {captured:.0f} with it,"
+            f"pgbench on {describe_deployment(operator)}:"
+            f" {alone:.0f} transactions/s without capture, {captured:.0f} with it,"
             f" {running.result():.0f} with the consumer reading\n"
             f"  lag of {len(lags_s)} transactions: median {statistics.median(lags_s):.1f} s, most {max(lags_s):.1f} s,"
             f" median of the first and last tenth {statistics.median(lags_s[:tenth]):.1f} and"

@@ -22,7 +22,7 @@ from . import overload
 from .keyed_table import LAYOUTS, LOAD_ROWS, START, connect, deployed
 
 PARTS = ("throughput", "policy", "growth", "aging", "checkpoint", "overload")
-GOALS, GOAL_BESIDE_SCANS = {"server": 2.0, "groups": 1.5}, 1.5
+GOALS, GOAL_WITH_SCANS = {"server": 2.0, "groups": 1.5}, 1.5
 """The goals are multiples of PostgreSQL's throughput."""
 CLIENTS, WRITES_PER_S, _WRITERS = 8, 200, 8
 _MEMORY = "4GB"
@@ -131,10 +131,8 @@ class Tally:
 
     def __str__(self):
         cuts = statistics.quantiles(self.latencies_ms, n=100)
-        beside = f", the others {self.others / self.seconds:.1f}/s" if self.others else ""
-        return (
-            f"{self.rate:.0f} queries/s, median {cuts[49]:.1f} ms, 99th percentile {cuts[98]:.0f} ms{beside}"
-        )
+        background = f", the others {self.others / self.seconds:.1f}/s" if self.others else ""
+        return f"{self.rate:.0f} queries/s, median {cuts[49]:.1f} ms, 99th percentile {cuts[98]:.0f} ms{background}"
 
 
 @contextmanager
@@ -210,7 +208,7 @@ def _throughput(layout, ours, theirs, seconds):
         raise click.ClickException(f"{layout}: the answers differ from PostgreSQL's")
     for name, others in SCENARIOS.items():
         own, other = _side_by_side([ours, theirs], others, seconds)
-        goal = GOAL_BESIDE_SCANS if name == "beside scans" else GOALS[layout]
+        goal = GOAL_WITH_SCANS if name == "beside scans" else GOALS[layout]
         click.echo(f"{layout}, {name}: {own.rate / other.rate:.2f} of PostgreSQL (goal {goal}); {own}")
         click.echo(f"  PostgreSQL: {other}")
 

@@ -8,20 +8,20 @@ import click
 import pytest
 
 from .report import page, run
-from .report.rows import ROWS, Figure
+from .report.rows import ROWS, Measurement
 
 
 @pytest.mark.parametrize(
     ("name", "now", "before", "expected"),
     [
-        ("cluster", Figure(0.9, "", worst=1.3), None, "reached"),
-        ("cluster", Figure(0.9, "", worst=1.4), None, "missed"),
-        ("load", Figure(1.5, ""), Figure(1.3, ""), "missed, worse"),
-        ("route", Figure(25.5, ""), Figure(25, ""), ""),
-        ("route", Figure(30, ""), Figure(25, ""), "worse"),
+        ("cluster", Measurement(0.9, "", worst=1.3), None, "reached"),
+        ("cluster", Measurement(0.9, "", worst=1.4), None, "missed"),
+        ("load", Measurement(1.5, ""), Measurement(1.3, ""), "missed, worse"),
+        ("route", Measurement(25.5, ""), Measurement(25, ""), ""),
+        ("route", Measurement(30, ""), Measurement(25, ""), "worse"),
     ],
 )
-def test_a_figure_is_judged(name: str, now: Figure, before: Figure | None, expected: str) -> None:
+def test_a_figure_is_judged(name: str, now: Measurement, before: Measurement | None, expected: str) -> None:
     assert run.verdict(ROWS[name], now, before) == expected
 
 
@@ -29,10 +29,10 @@ def test_a_row_is_written_in_the_place_of_the_one_before(tmp_path: Path) -> None
     file = tmp_path / "performance.md"
     file.write_text((run.ROOT / "docs" / "performance.md").read_text())
     for name in reversed(ROWS):
-        page.write(file, ROWS[name], Figure(1, f"old {name}"))
+        page.write(file, ROWS[name], Measurement(1, f"old {name}"))
     old = file.read_text()
     assert sorted(ROWS, key=lambda name: old.index(f"| old {name} |")) == list(ROWS)
-    page.write(file, ROWS["load"], Figure(2, "new"))
+    page.write(file, ROWS["load"], Measurement(2, "new"))
     assert file.read_text() == old.replace("old load", "new")
 
 
@@ -49,7 +49,7 @@ def test_another_product_is_measured_and_its_failure_ends_nothing(
         run,
         "measure",
         lambda name, product, **how: (
-            Figure(1, "fine") if product == run.ROOT else measure(name, product, **how)
+            Measurement(1, "fine") if product == run.ROOT else measure(name, product, **how)
         ),
     )
     assert not run.run(["route", "point"], "old", write=False, verbose=False)

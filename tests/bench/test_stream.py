@@ -20,7 +20,7 @@ def test_every_way_reads_all_rows_in_a_process_of_its_own(
 
 
 def test_too_much_memory_and_wrong_rows_are_told(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stream, "read_afresh", lambda *_: stream.Reading(10, 45, 1.0, 0.1, 601.0))
+    monkeypatch.setattr(stream, "read_in_subprocess", lambda *_: stream.ReadStats(10, 45, 1.0, 0.1, 601.0))
     assert not stream.run(rows=10, shards=1, memory_limit="100MB", most_mb=600)
     with pytest.raises(RuntimeError, match="not the rows of the table"):
         stream.run(rows=11, shards=1, memory_limit="100MB", most_mb=600)

@@ -26,12 +26,12 @@ def sent(node_of: Mapping[int, str]) -> Sent:
     }
 
 
-def over_loopback() -> int:
+def loopback_bytes() -> int:
     """Return the total bytes sent over this machine's loopback interface, including closed connections."""
     lines = Path("/proc/net/dev").read_text().splitlines()
     return next(int(line.split(":")[1].split()[0]) for line in lines if line.strip().startswith("lo:"))
 
 
-def between(before: Sent, after: Sent) -> int:
+def bytes_between(before: Sent, after: Sent) -> int:
     """Return the bytes that nodes sent each other between two samples of the traffic counters."""
     return sum(count - before.get(ends, 0) for ends, count in after.items())

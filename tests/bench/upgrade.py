@@ -16,7 +16,7 @@ import click
 
 from duckraft.engine.errors import Error
 from tests.cluster.bank import Bank
-from tests.cluster.operations import operated, wait_for
+from tests.cluster.operations import operated_cluster, wait_for
 
 from .report.run import check_out
 
@@ -58,7 +58,7 @@ def upgrade(revision, nodes):
             "import os, sys\nsys.path[:] = map(os.path.realpath, sys.path)\n"
         )
         running.enter_context(patch.object(sys, "path", [name, str(installed), *sys.path]))
-        operator = running.enter_context(operated(data, nodes, crashes=False, failure_timeout="3s"))
+        operator = running.enter_context(operated_cluster(data, nodes, crashes=False, failure_timeout="3s"))
         cluster = operator.cluster
         cluster["n1"].ask("CREATE TABLE currency (code VARCHAR PRIMARY KEY) REFERENCE")
         with Bank(cluster) as bank:

@@ -21,12 +21,12 @@ import click
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, NotSupportedError
 from duckraft.proxy.client import connect_remote
-from tests.cluster.processes import PATIENCE_S
+from tests.cluster.processes import WAIT_TIMEOUT_S
 from tests.engine.commands.incremental_views import model
 
 from . import view_queries
-from .measure import take_turns
-from .mirror import cluster_of, where
+from .measure import time_interleaved
+from .mirror import cluster_of, describe_deployment
 
 READ_RATIO, WRITE_RATIO = 20, 0.7
 _VIEWS_AT_ONCE = 5
@@ -52,11 +52,11 @@ def random_command(count, changes, nodes, seed):
         if nodes
         else _embedded(seeds, changes // len(seeds))
     )
-    figures = ", ".join(f"{counts[name]} {name}" for name in (*_COUNTED, "SIGKILLs"))
-    click.echo(f"{count} views, {place}: {figures}; every view equaled its query")
+    summary = ", ".join(f"{counts[name]} {name}" for name in (*_COUNTED, "SIGKILLs"))
+    click.echo(f"{count} views, {place}: {summary}; every view equaled its query")
 
 
-def _play(one, session, changes, progress=lambda: None):
+def _run_round(one, session, changes, progress=lambda: None):
     """Run a round of random writes that compares views with their queries, or resume it after a kill."""
     one.create(session)
     for name in one.views:
@@ -70,7 +70,7 @@ def _play(one, session, changes, progress=lambda: None):
     one.drop(session)
 
 
-def _life(folder, seed, changes, shared):
+def _run_child(folder, seed, changes, shared):
     """Open the database and run or resume a round in a child process, sharing its progress counters."""
     one = model.Round(seed, _VIEWS_AT_ONCE)
     one.counts.update(dict(zip(_COUNTED, shared, strict=True)))
@@ -80,7 +80,7 @@ def _life(folder, seed, changes, shared):
         shared[:] = [one.counts[name] for name in _COUNTED]
 
     with Database.open(folder, threads=1) as database:
-        _play(one, database.session(), changes, progress)
+        _run_round(one, database.session(), changes, progress)
         progress()
 
 
@@ -93,15 +93,15 @@ def _embedded(seeds, changes):
         for seed in seeds:
             shared = processes.Array("i", len(_COUNTED), lock=False)
             for killed_at in (*sorted(random.sample(range(changes), 2)), None):
-                (life := processes.Process(target=_life, args=(folder, seed, changes, shared))).start()
-                while life.is_alive() and (killed_at is None or shared[0] < killed_at):
-                    life.join(0.05)
-                life.join(random.uniform(0, 1))
-                if life.exitcode:
+                (child := processes.Process(target=_run_child, args=(folder, seed, changes, shared))).start()
+                while child.is_alive() and (killed_at is None or shared[0] < killed_at):
+                    child.join(0.05)
+                child.join(random.uniform(0, 1))
+                if child.exitcode:
                     raise SystemExit(1)
-                counts["SIGKILLs"] += life.is_alive()
-                life.kill()
-                life.join()
+                counts["SIGKILLs"] += child.is_alive()
+                child.kill()
+                child.join()
             counts.update(dict(zip(_COUNTED, shared, strict=True)))
     return "embedded", counts
 
@@ -124,22 +124,22 @@ def _on_groups(nodes, seeds, changes):
             one = model.Round(seed, _VIEWS_AT_ONCE)
             killed = killer.submit(kill, one, random.randrange(changes * 9 // 10))
             try:
-                _persist(one, members, changes, killed)
+                _run_with_retries(one, members, changes, killed)
             finally:
                 one.counts["is_over"] = 1
             killed.result()
             counts += one.counts + Counter(SIGKILLs=1)
             click.echo(f"  seed {seed} is done", err=True)
-        return where(operator), counts
+        return describe_deployment(operator), counts
 
 
-def _persist(one, members, changes, killed):
+def _run_with_retries(one, members, changes, killed):
     """Run a round through a random node, and retry if the cluster is unavailable."""
     for attempt in itertools.count():
         try:
-            url = random.choice(members).place.url_for(PATIENCE_S)
+            url = random.choice(members).place.url_for(WAIT_TIMEOUT_S)
             with connect_remote(url) as database, database.session() as session:
-                return _play(one, session, changes)
+                return _run_round(one, session, changes)
         except Error as error:
             if not error.sqlstate.startswith(_UNAVAILABLE) or attempt > 5:
                 raise
@@ -191,7 +191,7 @@ def dashboard(rows, runs):
             )
             sides = {"stored": partial(model.rows, session, read), "query": partial(model.rows, plain, sql)}
             _check_close(*(side() for side in sides.values()), 0.02 if "approx_quantile" in sql else 1e-9)
-            read_s, query_s = map(statistics.median, take_turns(sides, runs).values())
+            read_s, query_s = map(statistics.median, time_interleaved(sides, runs).values())
             ratios += [query_s / read_s] * model.is_stored(session, f"({read})")
             click.echo(f"{name:>16} {read_s * 1e3:6.0f} ms {query_s * 1e3:6.0f} ms {query_s / read_s:6.1f}")
         click.echo(
@@ -227,7 +227,7 @@ def rollup(rows, seconds):
                         time.sleep(0.1)
                         times_s[sql].append(_timed(session, sql))
             rate = len(written) / (time.monotonic() - began_s)
-        found, wanted = (model.texts_of(session, f"({sql})") for sql in times_s)
+        found, wanted = (model.rows_as_text(session, f"({sql})") for sql in times_s)
         read_s, query_s = map(statistics.median, times_s.values())
         click.echo(
             f"{rows} rows in {len(found)} hours, built in {built_s:.1f} s, {rate:.0f} writes/s:"
@@ -330,9 +330,9 @@ def writes(runs):
                             _timed(session, f"REFRESH MATERIALIZED VIEW {one}") for one in _WRITTEN_VIEWS
                         )
                 first += count
-            alone, with_view, beside = map(statistics.median, rates)
+            baseline, with_view, other_table = map(statistics.median, rates)
             click.echo(
-                f"{name}: {alone:.0f} rows/s without a view; with three {with_view / alone:.2f} of that"
-                f" (goal {WRITE_RATIO}), on another table {beside / alone:.2f};"
+                f"{name}: {baseline:.0f} rows/s without a view; with three {with_view / baseline:.2f} of that"
+                f" (goal {WRITE_RATIO}), on another table {other_table / baseline:.2f};"
                 f" compacting {count} rows takes {compacted_s:.2f} s"
             )

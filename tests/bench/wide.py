@@ -16,7 +16,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from duckraft.engine.types import Row
 
-from .measure import Times, take_turns
+from .measure import Times, time_interleaved
 
 DEFINITIONS = (
     "CREATE TABLE sale (customer BIGINT, day INTEGER, price DOUBLE, tax DECIMAL(15, 2), note VARCHAR)"
@@ -56,9 +56,9 @@ def run(few: int, many: int, rows: int, threads: int, runs: int) -> None:
             for name, seconds in times.items():
                 once.setdefault(name, {})[shards] = seconds
         _print("Once", once)
-        _print("Planning", _ratios(sessions, _plans, runs * 20))
+        _print("Planning", _median_times(sessions, _plans, runs * 20))
         _check(sessions)
-        _print("Queries", _ratios(sessions, _queries, runs))
+        _print("Queries", _median_times(sessions, _queries, runs))
 
 
 def _fill(place: Path, shards: int, rows: int, threads: int) -> tuple[Database, dict[str, float]]:
@@ -117,7 +117,7 @@ def _check(sessions: dict[int, Session]) -> None:
             raise AssertionError(f"{name}: the answers differ")
 
 
-def _ratios(
+def _median_times(
     sessions: dict[int, Session], contenders: Callable[[Session], dict[str, Callable[[], object]]], runs: int
 ) -> dict[str, dict[int, float]]:
     """Time each operation alternately on the databases, and return the median seconds by name and shard count."""
@@ -125,8 +125,8 @@ def _ratios(
     found: dict[str, dict[int, float]] = {}
     for name in next(iter(by_shards.values())):
         pair = {str(shards): calls[name] for shards, calls in by_shards.items()}
-        take_turns(pair, 2)
-        times: Times = take_turns(pair, runs)
+        time_interleaved(pair, 2)
+        times: Times = time_interleaved(pair, runs)
         found[name] = {shards: statistics.median(times[str(shards)]) for shards in sessions}
     return found
 

@@ -24,10 +24,10 @@ from duckraft.engine.database import Database
 from tests.proxy import postgresql
 
 from . import accounts
-from .measure import take_turns
-from .pgbench import pgbench, rate_of
-from .server_process import Served, served
-from .sessions import all_at_once
+from .measure import time_interleaved
+from .pgbench import parse_tps, pgbench
+from .server_process import ServerProcess, served
+from .sessions import run_concurrently
 
 _SHARDS = 4
 _ROWS = 100_000
@@ -47,19 +47,19 @@ def run(runs: int, seconds: float, idle: int, crowd: int, minute: bool) -> bool:
     """Print the results, compared with plain DuckDB and PostgreSQL, and return whether all goals were met."""
     with tempfile.TemporaryDirectory(prefix="duckraft-bench-") as folder, ExitStack() as stack:
         path = Path(folder)
-        _make(path / "sharded")
+        _create_database(path / "sharded")
         server = stack.enter_context(
             served(path / "sharded", ["--max-connections", str(max(idle, crowd) + 50)])
         )
-        fine = _lookups(server, path, runs, seconds)
-        fine &= _many_rows(server, runs)
-        fine &= _idle_connections(server, idle)
+        passed = _lookups(server, path, runs, seconds)
+        passed &= _many_rows(server, runs)
+        passed &= _idle_connections(server, idle)
         if minute:
-            fine &= _crowd(server, crowd, 60.0)
-    return fine
+            passed &= _busy_connections(server, crowd, 60.0)
+    return passed
 
 
-def _make(path: Path) -> None:
+def _create_database(path: Path) -> None:
     with Database.open(path, shards=_SHARDS) as database:
         session = database.session()
         accounts.fill(session.execute, f"{accounts.DEFINITION} SHARD BY HASH (id)", _ROWS)
@@ -69,7 +69,7 @@ def _make(path: Path) -> None:
 # Point reads: pgbench compared with threads that run a cached DuckDB statement
 
 
-def _lookups(server: Served, folder: Path, runs: int, seconds: float) -> bool:
+def _lookups(server: ServerProcess, folder: Path, runs: int, seconds: float) -> bool:
     plain = duckdb.connect(str(folder / "plain.duckdb"))
     try:
         accounts.fill(plain.execute, accounts.DEFINITION, _ROWS)
@@ -77,7 +77,7 @@ def _lookups(server: Served, folder: Path, runs: int, seconds: float) -> bool:
         rates: dict[str, list[float]] = {"DuckDB": [], "point": [], "constant": []}
         _pgbench(server, folder, _POINT, 1.0)
         for _ in range(runs):
-            rates["DuckDB"].append(all_at_once(alone, None, seconds).rate)
+            rates["DuckDB"].append(run_concurrently(alone, None, seconds).rate)
             rates["point"].append(_pgbench(server, folder, _POINT, seconds))
             rates["constant"].append(_pgbench(server, folder, _CONSTANT, seconds))
     finally:
@@ -87,8 +87,8 @@ def _lookups(server: Served, folder: Path, runs: int, seconds: float) -> bool:
     click.echo(f"  DuckDB's cached statement, {_CLIENTS} threads     {one:9.0f} a second")
     click.echo(f"  pgbench, {_CLIENTS} clients, prepared             {point:9.0f} a second")
     click.echo(f"  pgbench, {_CLIENTS} clients, prepared, SELECT 1   {constant:9.0f} a second")
-    fine = _judge("point select", point / one, _POINT_RATIO, at_least=True)
-    return _judge("constant select", constant / one, _CONSTANT_RATIO, at_least=True) and fine
+    passed = _check_goal("point select", point / one, _POINT_RATIO, at_least=True)
+    return _check_goal("constant select", constant / one, _CONSTANT_RATIO, at_least=True) and passed
 
 
 def _lookup(cursor: duckdb.DuckDBPyConnection) -> Callable[[], object]:
@@ -97,22 +97,22 @@ def _lookup(cursor: duckdb.DuckDBPyConnection) -> Callable[[], object]:
     return lambda: cursor.execute(statement, [keys.randrange(_ROWS)]).fetchall()
 
 
-def _pgbench(server: Served, folder: Path, script: str, seconds: float) -> float:
+def _pgbench(server: ServerProcess, folder: Path, script: str, seconds: float) -> float:
     """Run a pgbench script with prepared statements, and return its transactions per second."""
     file = folder / "script.sql"
     file.write_text(script)
     command = ["-n", "-M", "prepared", "-c", str(_CLIENTS), "-T", str(max(1, round(seconds)))]
-    return rate_of(pgbench(*command, "-f", str(file), server.address))
+    return parse_tps(pgbench(*command, "-f", str(file), server.address))
 
 
 # Large results: psql against both servers
 
 
-def _many_rows(server: Served, runs: int) -> bool:
+def _many_rows(server: ServerProcess, runs: int) -> bool:
     if not postgresql.is_installed():
         click.echo("a million rows: there is no PostgreSQL here to compare with")
         return True
-    fine = True
+    passed = True
     with postgresql.private_server() as other:
         with psycopg.connect(other, autocommit=True) as connection:
             filled = f"{_MILLION_ROWS} FROM generate_series(0, {_MILLION - 1}) AS numbers (i)"
@@ -123,14 +123,14 @@ def _many_rows(server: Served, runs: int) -> bool:
         for name, columns in _WIDE.items():
             sql = f"SELECT {columns} FROM wide"
             texts = [_psql(address, f"{sql} WHERE id % 1000 = 0 ORDER BY id") for address in servers.values()]
-            times = take_turns({one: _reader(address, sql) for one, address in servers.items()}, runs)
+            times = time_interleaved({one: _reader(address, sql) for one, address in servers.items()}, runs)
             theirs, ours = (statistics.median(values) for values in times.values())
             click.echo(f"  {columns}: PostgreSQL {theirs:.2f} s, duckraft {ours:.2f} s")
-            fine &= _judge(name, ours / theirs, _WIDE_RATIO, at_least=False)
+            passed &= _check_goal(name, ours / theirs, _WIDE_RATIO, at_least=False)
             if texts[0] != texts[1]:
                 click.echo("  but the rows differ")
-                fine = False
-    return fine
+                passed = False
+    return passed
 
 
 def _reader(address: str, sql: str) -> Callable[[], object]:
@@ -145,18 +145,18 @@ def _psql(address: str, sql: str, *, discard: bool = False) -> str:
 # Many connections
 
 
-def _idle_connections(server: Served, count: int) -> bool:
+def _idle_connections(server: ServerProcess, count: int) -> bool:
     with _connections(server, 20):
         pass  # Warm up, so that one-time allocations are not counted.
     before = server.resident_bytes()
     with _connections(server, count):
         each = (server.resident_bytes() - before) / count
     click.echo(f"{count} idle connections that have run a query each:")
-    return _judge("kB each", each / 1000, _IDLE_BYTES / 1000, at_least=False)
+    return _check_goal("kB each", each / 1000, _IDLE_BYTES / 1000, at_least=False)
 
 
 @contextmanager
-def _connections(server: Served, count: int) -> Iterator[list[psycopg.Connection]]:
+def _connections(server: ServerProcess, count: int) -> Iterator[list[psycopg.Connection]]:
     with ExitStack() as stack:
         opened = [stack.enter_context(psycopg.connect(server.address, autocommit=True)) for _ in range(count)]
         for number, connection in enumerate(opened):
@@ -195,14 +195,14 @@ class _Client:
         self.done += 1
 
 
-def _crowd(server: Served, count: int, seconds: float) -> bool:
+def _busy_connections(server: ServerProcess, count: int, seconds: float) -> bool:
     """Run a mixed workload on many connections, and return whether it had no errors, starvation or leaks."""
     with _connections(server, 20):
         pass
-    _drain(server, count, min(10.0, seconds))  # Warm up: what threads keep for reuse is not a leak.
-    before = _state(server)
-    clients, errors = _drain(server, count, seconds)
-    after = _settled(server, before)
+    _run_mixed_load(server, count, min(10.0, seconds))  # Warm up: what threads keep for reuse is not a leak.
+    before = _resource_usage(server)
+    clients, errors = _run_mixed_load(server, count, seconds)
+    after = _wait_for_cleanup(server, before)
     done = [client.done for client in clients]
     click.echo(f"{count} connections, mixed load, {seconds:g} s: {sum(done) / seconds:.0f} a second,")
     click.echo(f"  {min(done)} to {max(done)} each, {len(errors)} errors {errors[:3]}")
@@ -212,7 +212,7 @@ def _crowd(server: Served, count: int, seconds: float) -> bool:
     return not errors and after[:2] == before[:2] and min(done) > 0 and grown < max(50e6, 0.2 * before[2])
 
 
-def _drain(server: Served, count: int, seconds: float) -> tuple[list[_Client], list[str]]:
+def _run_mixed_load(server: ServerProcess, count: int, seconds: float) -> tuple[list[_Client], list[str]]:
     """Run the mixed workload from threads that each cycle through some connections; return (clients, errors)."""
     errors: list[str] = []
     threads = 50
@@ -241,7 +241,7 @@ def _drain(server: Served, count: int, seconds: float) -> tuple[list[_Client], l
     return clients, errors
 
 
-def _state(server: Served) -> tuple[int, int, int]:
+def _resource_usage(server: ServerProcess) -> tuple[int, int, int]:
     """Return the server's (open file descriptors, sessions, resident bytes)."""
     with psycopg.connect(server.address, autocommit=True) as connection:
         found = connection.execute("SELECT count(*) FROM duckraft.sessions").fetchone()
@@ -249,21 +249,23 @@ def _state(server: Served) -> tuple[int, int, int]:
         return server.descriptors(), found[0], server.resident_bytes()
 
 
-def _settled(server: Served, before: tuple[int, int, int], timeout_s: float = 20.0) -> tuple[int, int, int]:
+def _wait_for_cleanup(
+    server: ServerProcess, before: tuple[int, int, int], timeout_s: float = 20.0
+) -> tuple[int, int, int]:
     """Wait until the server's descriptor and session counts are as before, or time out; return its resource usage.
 
     The server closes connections shortly after its clients do.
     """
     end = time.monotonic() + timeout_s
-    while (now := _state(server))[:2] != before[:2] and time.monotonic() < end:
+    while (now := _resource_usage(server))[:2] != before[:2] and time.monotonic() < end:
         time.sleep(0.1)
     return now
 
 
-def _judge(name: str, value: float, bound: float, *, at_least: bool) -> bool:
+def _check_goal(name: str, value: float, bound: float, *, at_least: bool) -> bool:
     """Print a measurement with its goal, and return whether it meets the goal."""
-    fine = value >= bound if at_least else value <= bound
+    passed = value >= bound if at_least else value <= bound
     click.echo(
-        f"  {name}: {value:.2f}, {'≥' if at_least else '≤'} {bound:g} wanted{'' if fine else ': NOT SO'}"
+        f"  {name}: {value:.2f}, {'≥' if at_least else '≤'} {bound:g} wanted{'' if passed else ': NOT SO'}"
     )
-    return fine
+    return passed

@@ -18,8 +18,8 @@ import duckdb
 from duckraft.engine.database import Database
 
 from . import accounts
-from .measure import median_and_p99_us, take_turns
-from .sessions import Crowd, Work, all_at_once
+from .measure import median_and_p99_us, time_interleaved
+from .sessions import RunStats, Work, run_concurrently
 
 _INSERT = "INSERT INTO account VALUES (?, ?, ?)"
 _ADD = "UPDATE account SET balance = balance + 1 WHERE id = ?"
@@ -70,17 +70,17 @@ def _inserts(
         "duckraft": [insert(database.session().execute) for _ in range(sessions)],
     }
     each = max(1, rows // sessions)
-    crowds: dict[str, list[Crowd]] = {name: [] for name in sides}
+    results: dict[str, list[RunStats]] = {name: [] for name in sides}
     for turn in range(runs + 1):
         for name, works in sides.items():
-            crowd = all_at_once(works, each)
+            stats = run_concurrently(works, each)
             if turn:  # The first turn only warms up.
-                crowds[name].append(crowd)
+                results[name].append(stats)
     click.echo(f"{_INSERT}, {each} times from each of {sessions} sessions, median of {runs} runs in turn:\n")
-    rates = {name: statistics.median(crowd.rate for crowd in found) for name, found in crowds.items()}
-    times = {name: [took for crowd in found for took in crowd.took_s] for name, found in crowds.items()}
+    rates = {name: statistics.median(stats.rate for stats in found) for name, found in results.items()}
+    times = {name: [took for stats in found for took in stats.took_s] for name, found in results.items()}
     for name, line in zip(rates, median_and_p99_us(times).splitlines(), strict=True):
-        cpu_us = statistics.median(crowd.cpu_s / len(crowd.took_s) for crowd in crowds[name]) * 1e6
+        cpu_us = statistics.median(stats.cpu_s / len(stats.took_s) for stats in results[name]) * 1e6
         click.echo(f"{line}   {rates[name]:8.0f} a second   processors {cpu_us:7.0f} µs each")
     click.echo(f"\nratio {rates['duckraft'] / rates['DuckDB']:.2f} × DuckDB's rate\n")
     return rates["DuckDB"], rates["duckraft"]
@@ -110,8 +110,8 @@ def _transactions(database: Database, shards: int, rows: int) -> None:
         return work
 
     contenders = {"one shard": change(one, one[1:]), "two shards": change(one, other)}
-    take_turns(contenders, max(1, rows // 20))
-    times = take_turns(contenders, max(2, rows // 4))
+    time_interleaved(contenders, max(1, rows // 20))
+    times = time_interleaved(contenders, max(2, rows // 4))
     click.echo(f"BEGIN, twice {_ADD}, COMMIT; one session, {max(2, rows // 4)} times in turn:\n")
     click.echo(median_and_p99_us(times))
     medians = [statistics.median(values) for values in times.values()]

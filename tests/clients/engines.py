@@ -19,7 +19,16 @@ PYTHON = os.environ.get("DUCKRAFT_ENGINES_PYTHON", sys.executable)
 _RECIPE = re.compile(r"^### ([^\n]+)\n+```python\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 RECIPES = dict(_RECIPE.findall((ROOT / "docs" / "partitions.md").read_text()))
 
-_ALONE = ("unshare", "--user", "--map-root-user", "--net", "--pid", "--fork", "--kill-child", "--mount-proc")
+_UNSHARE = (
+    "unshare",
+    "--user",
+    "--map-root-user",
+    "--net",
+    "--pid",
+    "--fork",
+    "--kill-child",
+    "--mount-proc",
+)
 """Any processes that the program leaves running are killed when it exits."""
 _SETTINGS = {
     "RAY_USAGE_STATS_ENABLED": "0",
@@ -32,22 +41,22 @@ _SETTINGS = {
 }
 
 
-def can_be_alone() -> bool:
+def can_isolate() -> bool:
     """Return whether this system allows creating a network namespace."""
     has_programs = shutil.which("unshare") and shutil.which("ip")
-    return bool(has_programs) and subprocess.run([*_ALONE, "true"], capture_output=True).returncode == 0
+    return bool(has_programs) and subprocess.run([*_UNSHARE, "true"], capture_output=True).returncode == 0
 
 
-def has(module: str) -> bool:
+def has_module(module: str) -> bool:
     """Return whether the engines' interpreter can find a module."""
     code = f"import importlib.util, sys; sys.exit(importlib.util.find_spec({module!r}) is None)"
     return subprocess.run([PYTHON, "-c", code], capture_output=True).returncode == 0
 
 
-def run_alone(arguments: list[str], folder: Path, timeout_s: float) -> subprocess.CompletedProcess[str]:
+def run_isolated(arguments: list[str], folder: Path, timeout_s: float) -> subprocess.CompletedProcess[str]:
     """Run Python with these arguments in a new network namespace, and return the completed process."""
     return subprocess.run(
-        [*_ALONE, "sh", "-c", 'ip link set lo up && "$@"', "sh", PYTHON, *arguments],
+        [*_UNSHARE, "sh", "-c", 'ip link set lo up && "$@"', "sh", PYTHON, *arguments],
         cwd=folder,
         env={**os.environ, **_SETTINGS},
         stdin=subprocess.DEVNULL,

@@ -92,13 +92,13 @@ class Terminal:
 
     def ask(self, text: str, answer: str) -> None:
         """Type text repeatedly until the expected output appears, since a pending interrupt may cancel an attempt."""
-        self._again_and_again(lambda: self.send(text), answer, 1.0)
+        self._repeat_until(lambda: self.send(text), answer, 1.0)
 
     def interrupt(self, text: str) -> None:
         """Send SIGINT repeatedly until a text appears, since it has no effect before the statement has begun."""
-        self._again_and_again(lambda: self._process.send_signal(signal.SIGINT), text, 0.5)
+        self._repeat_until(lambda: self._process.send_signal(signal.SIGINT), text, 0.5)
 
-    def _again_and_again(self, act: Callable[[], None], answer: str, wait_s: float) -> None:
+    def _repeat_until(self, act: Callable[[], None], answer: str, wait_s: float) -> None:
         seen = ""
         for _ in range(60):
             act()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from .engines import RECIPES, can_be_alone, has, run_alone
+from .engines import RECIPES, can_isolate, has_module, run_isolated
 from .programs import missing
 
 MODULES = {"Ray Data": "ray", "Dask": "dask", "Spark": "pyspark", "polars": "polars", "PyTorch": "torch"}
@@ -50,15 +50,15 @@ def test_every_recipe_is_run():
 
 @pytest.mark.parametrize("engine", MODULES)
 def test_a_recipe(engine, tmp_path):
-    if not has(MODULES[engine]):
+    if not has_module(MODULES[engine]):
         missing(MODULES[engine])
-    if not can_be_alone():
+    if not can_isolate():
         pytest.skip("this system does not let us make a network")
     has_embedded = engine != "PyTorch"  # Its workers are forked.
     script = tmp_path / "recipe.py"
     script.write_text(
         f"ENGINE = {engine!r}\nRECIPE = {RECIPES[engine]!r}\n{BEFORE}{EMBEDDED if has_embedded else ''}"
     )
-    done = run_alone([str(script)], tmp_path, 280)
+    done = run_isolated([str(script)], tmp_path, 280)
     told = [line for line in done.stdout.splitlines() if line.startswith("copied")]
     assert told == ["copied 4 [(50000, 50000)]"] * (1 + has_embedded), done.stderr[-4000:]

@@ -113,7 +113,7 @@ def test_indexes_are_told_from_those_of_keys(connection: Any) -> None:
     assert rows == [{"attnum": 1, "part": "day"}]
 
 
-def test_rights_are_shown(connection: Any) -> None:
+def test_privileges_are_shown(connection: Any) -> None:
     rows = connection.execute(
         "SELECT 'relacl' AS deftype, coalesce(gt.rolname, 'PUBLIC') AS grantee, array_agg(privilege_type) AS privileges"
         " FROM (SELECT (d).grantee AS grantee, (d).privilege_type AS privilege_type FROM (SELECT"

@@ -16,7 +16,7 @@ from tests.clients.programs import environment
 from tests.clients.quack_client import RealDuckDB, RefusedError, python
 from tests.proxy.certificates import make_certificate
 from tests.proxy.quack.kinds_of_tables import make_tables
-from tests.proxy.server_thread import Serving, serving
+from tests.proxy.server_thread import RunningServer, serving
 from tests.test_docs import page_named
 
 _ADBC = """
@@ -37,7 +37,7 @@ with quack.connect(uri=f"quack://127.0.0.1:{sys.argv[1]}", db_kwargs={"adbc.quac
 
 
 @pytest.fixture(scope="module")
-def running() -> Iterator[Serving]:
+def running() -> Iterator[RunningServer]:
     with Database.open(shards=3) as database:
         make_tables(database)
         with serving(database, QuackConnection) as found:
@@ -45,18 +45,18 @@ def running() -> Iterator[Serving]:
 
 
 @pytest.fixture
-def duck(running: Serving) -> Iterator[RealDuckDB]:
+def duck(running: RunningServer) -> Iterator[RealDuckDB]:
     with RealDuckDB() as real:
         real.attach(running.port)
         yield real
 
 
-def _ask(running: Serving, sql: str) -> list[tuple[object, ...]]:
+def _ask(running: RunningServer, sql: str) -> list[tuple[object, ...]]:
     with running.server.database.session() as session:
         return session.execute(sql).fetchall()
 
 
-def test_duckdb_reads_and_changes_a_sharded_table(duck: RealDuckDB, running: Serving) -> None:
+def test_duckdb_reads_and_changes_a_sharded_table(duck: RealDuckDB, running: RunningServer) -> None:
     duck(
         "FROM x.query('CREATE TABLE big (k BIGINT PRIMARY KEY, s VARCHAR) PARTITIONED BY (k) WITH (shards = 3)')"
     )
@@ -79,7 +79,7 @@ def test_duckdb_reads_and_changes_a_sharded_table(duck: RealDuckDB, running: Ser
     duck("DROP TABLE x.big")
 
 
-def test_duckdb_defines_in_transactions(duck: RealDuckDB, running: Serving) -> None:
+def test_duckdb_defines_in_transactions(duck: RealDuckDB, running: RunningServer) -> None:
     duck("CREATE SCHEMA x.made")
     duck("CREATE TABLE x.made.numbers AS SELECT range AS n FROM range(3000)")
     duck("CREATE VIEW x.made.few AS SELECT 7 AS n")
@@ -143,7 +143,9 @@ def test_all_types_of_the_client_come_back_as_they_were(duck: RealDuckDB) -> Non
     assert duck(texts.format("back")) == duck(texts.format("here"))
 
 
-def test_tables_of_one_name_in_several_schemas_are_told_apart(duck: RealDuckDB, running: Serving) -> None:
+def test_tables_of_one_name_in_several_schemas_are_told_apart(
+    duck: RealDuckDB, running: RunningServer
+) -> None:
     for sql in (
         "CREATE TABLE twin AS SELECT 1 AS a",
         "CREATE TABLE \"Odd Schema\".twin AS SELECT 'other' AS b",
@@ -158,13 +160,13 @@ def test_tables_of_one_name_in_several_schemas_are_told_apart(duck: RealDuckDB, 
         duck("DROP TABLE x.twin")
 
 
-def test_the_example_of_the_manual_runs(running: Serving) -> None:
+def test_the_example_of_the_manual_runs(running: RunningServer) -> None:
     example = page_named("quack.md").read_text().split("```duckdb\n")[1].split("```")[0]
     with RealDuckDB() as duck:
         assert duck(example.replace("9494", str(running.port))) == [(124875.0,)]
 
 
-def test_the_driver_for_adbc_ingests_reads_and_rolls_back(running: Serving) -> None:
+def test_the_driver_for_adbc_ingests_reads_and_rolls_back(running: RunningServer) -> None:
     command = [python(), "-I", "-c", _ADBC, str(running.port)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120, env=environment())
     assert (done.stdout.split(), done.returncode) == (["True", "300000"], 0), done.stderr

@@ -13,11 +13,11 @@ import click
 
 from .disks import can_mount
 from .groups import Groups
+from .nemesis import Fault, Nemesis
 from .processes import Cluster, alone, node
-from .trouble import Fault, Trouble
-from .workloads import WORKLOADS, Stage, run
+from .workloads import WORKLOADS, WorkloadContext, run
 
-_SHOWN = 20
+_MAX_PROBLEMS_SHOWN = 20
 _SECONDS, _ROUND_S = 600.0, 60.0
 """These are the default duration of a run, and the time allowed for each round."""
 
@@ -71,17 +71,17 @@ def main(
     program, relayed, small_disks = alone if is_alone else node, Fault.CUT in chosen, Fault.FILL in chosen
     with Cluster(folder, nodes, program, relayed=relayed, small_disks=small_disks) as cluster:
         groups = Groups(cluster, count)
-        stage = Stage(
+        stage = WorkloadContext(
             cluster, groups, seconds or (rounds * _ROUND_S if rounds else _SECONDS), seed, foreign_keys
         )
-        trouble = Trouble(cluster, groups, chosen, seed, rounds, click.echo)
-        wrong = run(stage, workloads, trouble, click.echo) + cluster.bugs()
+        trouble = Nemesis(cluster, groups, chosen, seed, rounds, click.echo)
+        problems = run(stage, workloads, trouble, click.echo) + cluster.bugs()
     if rounds and trouble.count < rounds and seconds is None:
-        wrong.append(f"only {trouble.count} of {rounds} rounds")
-    for line in wrong[:_SHOWN]:
+        problems.append(f"only {trouble.count} of {rounds} rounds")
+    for line in problems[:_MAX_PROBLEMS_SHOWN]:
         click.echo(f"  {line}")
-    if wrong:
-        click.echo(f"{len(wrong)} things are wrong; see {folder}")
+    if problems:
+        click.echo(f"{len(problems)} things are wrong; see {folder}")
         raise SystemExit(1)
     shutil.rmtree(folder)
 

@@ -17,7 +17,7 @@ import psycopg
 
 from tests.engine.replication.in_process import wait_for
 
-from .processes import PATIENCE_S
+from .processes import WAIT_TIMEOUT_S
 
 ACCOUNTS = 200
 PAUSE_S, _AUDIT_PAUSE_S = 0.2, 1.0
@@ -69,9 +69,9 @@ class Bank:
         nodes = list(self._cluster.nodes.values())
         self._pool = ThreadPoolExecutor(len(nodes) + 1)
         self._clients = [
-            self._pool.submit(self._use, [node], self._transfer, self._pause_s) for node in nodes
+            self._pool.submit(self._run_client, [node], self._transfer, self._pause_s) for node in nodes
         ]
-        self._clients.append(self._pool.submit(self._use, nodes, self._audit, _AUDIT_PAUSE_S))
+        self._clients.append(self._pool.submit(self._run_client, nodes, self._audit, _AUDIT_PAUSE_S))
         try:
             self.take()
         except BaseException:
@@ -106,18 +106,18 @@ class Bank:
                 found.append(f"{node.name} has wrong balances")
         return found
 
-    def _use(self, nodes, work, pause_s):
+    def _run_client(self, nodes, work, pause_s):
         """Repeat `work` until the bank stops, reconnecting to the next node whenever the connection is lost."""
         for node in itertools.cycle(nodes):
             host, port = node.place.postgres.split(":")
             try:
                 with psycopg.connect(
-                    host=host, port=port, user="test", connect_timeout=PATIENCE_S
+                    host=host, port=port, user="test", connect_timeout=WAIT_TIMEOUT_S
                 ) as connection:
                     while not self._stop.wait(random.uniform(0, 2 * pause_s)):
                         self._attempt(node, connection, work)
             except psycopg.OperationalError as error:
-                self._note(node, error, "57P01" if error.sqlstate == "57P01" else "disconnected")
+                self._record_error(node, error, "57P01" if error.sqlstate == "57P01" else "disconnected")
             if self._stop.wait(0.1):
                 return
 
@@ -127,10 +127,10 @@ class Bank:
         except psycopg.Error as error:
             if connection.closed or error.sqlstate == "57P01":
                 raise
-            self._note(node, error, error.sqlstate)
+            self._record_error(node, error, error.sqlstate)
             connection.rollback()
 
-    def _note(self, node, error, sqlstate):
+    def _record_error(self, node, error, sqlstate):
         self._observed.errors[node.name, sqlstate] += 1
         self._observed.messages[node.name, sqlstate] = " ".join(str(error).split())
 

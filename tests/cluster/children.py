@@ -26,7 +26,7 @@ def name_of(process_id: int) -> str:
     return ""
 
 
-def opened(process_id: int) -> Iterator[str]:
+def open_files(process_id: int) -> Iterator[str]:
     """Yield the paths of a process's open files, and the names of its sockets."""
     with suppress(OSError):  # The process has exited.
         for descriptor in Path(f"/proc/{process_id}/fd").iterdir():
@@ -45,5 +45,5 @@ def listeners(processes: Iterable[int]) -> dict[int, int]:
     return {
         number: port
         for number in processes
-        if (port := next(filter(None, map(ports.get, opened(number))), 0))
+        if (port := next(filter(None, map(ports.get, open_files(number))), 0))
     }

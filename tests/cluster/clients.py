@@ -19,12 +19,12 @@ from tests.isolation.history import Level
 _PAUSE_S = 0.01
 """This is the pause between two connection attempts."""
 
-LOST = frozenset({"08001", "08006", "08007", "40003", "53100", "57P01", "57P03"})
+NODE_FAILURE_SQLSTATES = frozenset({"08001", "08006", "08007", "40003", "53100", "57P01", "57P03"})
 """Node failures cause these SQLSTATEs: unreachable, connection lost, outcome unknown, disk full, shutdown, no primary.
 """
 
 
-class Roaming:
+class ReconnectingSession:
     """This session connects to one of several nodes, and to the next one after it loses its connection.
 
     `wait_s` limits the search for a reachable node, which then raises TimeoutError. With 0, the error of the first
@@ -81,25 +81,23 @@ class Roaming:
                 self.close()
                 if not self._wait_s:
                     raise
-                if (
-                    time.monotonic() > deadline
-                ):  # A workload would retry a database error forever.
+                if time.monotonic() > deadline:  # A workload would retry a database error forever.
                     raise TimeoutError(f"no node has answered for {self._wait_s:g} s") from error
             time.sleep(_PAUSE_S)
 
 
-class Remote:
+class RemoteStore:
     """This `Store` connects to the nodes at the given URLs, and assigns new sessions to them round robin."""
 
     def __init__(self, urls: Sequence[str], wait_s: float) -> None:
         self._urls = urls
         self._wait_s = wait_s
-        self._sessions: list[Roaming] = []
+        self._sessions: list[ReconnectingSession] = []
 
     def connect(self) -> Execute:
         """Create a reconnecting session, and return its `execute` method."""
         first = len(self._sessions) % len(self._urls)
-        session = Roaming([*self._urls[first:], *self._urls[:first]], self._wait_s)
+        session = ReconnectingSession([*self._urls[first:], *self._urls[:first]], self._wait_s)
         self._sessions.append(session)
         return session.execute
 
@@ -109,7 +107,7 @@ class Remote:
 
     def retryable(self, level: Level) -> frozenset[str]:
         """Return the SQLSTATEs to retry: node failures, deadlocks and serialization failures, as after a failover."""
-        return LOST | {"40001", "40P01"}
+        return NODE_FAILURE_SQLSTATES | {"40001", "40P01"}
 
     def has_savepoints(self, level: Level) -> bool:
         """Return whether workloads may use savepoints at this isolation level: at all but REPEATABLE READ."""

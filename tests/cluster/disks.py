@@ -1,7 +1,7 @@
 """This module gives nodes small disks that a test can fill. Each is a tmpfs in its own mount namespace.
 
 A disk outlives the processes that use it, until `close`. The only privilege needed is to create user namespaces.
-`trouble.py` decides when to fill a disk.
+`nemesis.py` decides when to fill a disk.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """This module creates a test cluster's replication groups, and finds their processes and primaries.
 
 If the cluster has relays, every group process has one by the time the groups are healthy. A partitioned node is
-therefore also cut off from the groups, both as a member and as a client. `trouble.py` injects the faults.
+therefore also cut off from the groups, both as a member and as a client. `nemesis.py` injects the faults.
 """
 
 from __future__ import annotations
@@ -15,22 +15,22 @@ from typing import TypeVar
 
 from duckraft.engine.errors import Error
 
-from .children import listeners, opened
-from .processes import PATIENCE_S, Cluster, Node
+from .children import listeners, open_files
+from .processes import WAIT_TIMEOUT_S, Cluster, Node
 
 REPLICAS = 3
 
 _T = TypeVar("_T")
-_LOOK_S, _ANSWER_S = 0.2, 2.0
-_THERE_ALREADY = "42710"
+_POLL_S, _QUERY_TIMEOUT_S = 0.2, 2.0
+_DUPLICATE_OBJECT = "42710"
 _FOLDER = re.compile(r"/groups/(\w+)/")
-_WHOLE = (
+_HEALTHY_GROUPS_SQL = (
     "SELECT group_name, primary_node FROM duckraft.groups"
     " WHERE primary_node IS NOT NULL AND len(present_nodes) = len(nodes)"
 )
 
 
-def places(nodes: Sequence[str], count: int, replicas: int) -> dict[str, list[str]]:
+def group_layout(nodes: Sequence[str], count: int, replicas: int) -> dict[str, list[str]]:
     """Map the groups g1, g2, … to their nodes, spacing the groups' first nodes evenly."""
     return {
         f"g{number + 1}": [nodes[(number * len(nodes) // count + at) % len(nodes)] for at in range(replicas)]
@@ -43,7 +43,7 @@ class Groups:
 
     def __init__(self, cluster: Cluster, count: int = 0) -> None:
         self._cluster = cluster
-        self.nodes = places(list(cluster.nodes), count, min(REPLICAS, len(cluster.nodes)))
+        self.nodes = group_layout(list(cluster.nodes), count, min(REPLICAS, len(cluster.nodes)))
         self._ids: dict[str, str] = {}
         self._ports: dict[int, int] = {}
         """This maps the PID of each listening group process to its port."""
@@ -76,29 +76,29 @@ class Groups:
                 made.result()
             except Error as error:
                 if (
-                    error.sqlstate != _THERE_ALREADY
+                    error.sqlstate != _DUPLICATE_OBJECT
                 ):  # The statement was retried, because the group was slow to form.
                     raise
         (self._ids[name],) = self._until(lambda: _processes(first).keys() - self._ids.values() or None)
 
     def _until(self, found: Callable[[], _T | None]) -> _T:
-        ends_at = time.monotonic() + PATIENCE_S
+        ends_at = time.monotonic() + WAIT_TIMEOUT_S
         while True:
             if self.nodes:
-                self._look()
+                self._discover_processes()
             if (result := found()) is not None:
                 return result
             if time.monotonic() > ends_at:
                 raise TimeoutError(f"groups are not whole: {self._cluster.primary().ask('SHOW GROUPS')}")
-            time.sleep(_LOOK_S)
+            time.sleep(_POLL_S)
 
-    def _look(self) -> None:
+    def _discover_processes(self) -> None:
         """Find new group processes and give each a relay. Each advertises its node's relay host with its own port."""
         beside = {
             one: name
             for name, node in self._cluster.nodes.items()
             for one in node.group_processes()
-            if any(opened(one))
+            if any(open_files(one))
         }
         self._ports = {one: port for one, port in self._ports.items() if one in beside}
         if new := beside.keys() - self._ports.keys():
@@ -114,9 +114,9 @@ class Groups:
         if len(self._ports) < sum(map(len, self.nodes.values())):
             return None  # A process that was just killed still counts as present.
         with suppress(Error):
-            whole = dict(self._cluster["n1"].ask(_WHOLE, _ANSWER_S))
-            if whole.keys() == self.nodes.keys():
-                return {group: self._cluster[whole[group]] for group in self.nodes}
+            healthy = dict(self._cluster["n1"].ask(_HEALTHY_GROUPS_SQL, _QUERY_TIMEOUT_S))
+            if healthy.keys() == self.nodes.keys():
+                return {group: self._cluster[healthy[group]] for group in self.nodes}
         return None
 
 
@@ -125,6 +125,6 @@ def _processes(node: Node) -> dict[str, int]:
     return {
         found[1]: process
         for process in node.group_processes()
-        for path in opened(process)
+        for path in open_files(process)
         if (found := _FOLDER.search(path))
     }

@@ -26,19 +26,19 @@ from tests.isolation.history import Level
 from tests.isolation.script import Event, Script, Step, outcome_of, transcript
 from tests.isolation.test_hermitage import FILES, PREVENTED_FROM
 
-from .clients import LOST, Roaming
-from .processes import PATIENCE_S
+from .clients import NODE_FAILURE_SQLSTATES, ReconnectingSession
+from .processes import WAIT_TIMEOUT_S
 
 TABLE = (
     "CREATE TABLE item (id INTEGER PRIMARY KEY, value INTEGER)"
     " SHARD BY RANGE (id) (VALUES LESS THAN (2), VALUES LESS THAN (4), MAXVALUE)"
 )
-_MOMENT_S = 0.5
+_STEP_TIMEOUT_S = 0.5
 _CONFLICTS = frozenset({"40001", "40P01"})
 _SKIPPED = "not sent"
 
 
-class Plays:
+class HermitageRunner:
     """This runs the scripts on the nodes at these URLs, which must have the table. `wrong` lists the violations."""
 
     def __init__(self, urls: Sequence[str], seed: int) -> None:
@@ -56,24 +56,24 @@ class Plays:
             " their level allows"
         )
 
-    def play_until(self, over: threading.Event) -> None:
+    def run_until(self, stop: threading.Event) -> None:
         """Run scripts in random order until the event is set. Raises errors.Error if no fault explains an error."""
         turns = list(product(self._scripts, Level))
         while True:
             self._random.shuffle(turns)
             for name, level in turns:
-                if over.is_set():
+                if stop.is_set():
                     return
                 self.play(name, level)
 
     def play(self, name: str, level: Level) -> None:
-        """Run the named Hermitage script at an isolation level, and record unexpected errors and forbidden anomalies.
-        """
+        """Run the named Hermitage script at an isolation level, and record unexpected errors and forbidden
+        anomalies."""
         events = self._events(self._scripts[name], level)
         self._played[name, level] += 1
         errors = {one.outcome.removeprefix("ERROR ") for one in events if one.outcome.startswith("ERROR ")}
-        self._disturbed += not errors.isdisjoint(LOST)
-        if errors - LOST - _CONFLICTS:
+        self._disturbed += not errors.isdisjoint(NODE_FAILURE_SQLSTATES)
+        if errors - NODE_FAILURE_SQLSTATES - _CONFLICTS:
             self.wrong.append(f"{name} at {level} has met an error:\n{transcript(events)}")
         if self._scripts[name].happened(events):
             if level >= PREVENTED_FROM[name]:
@@ -85,21 +85,21 @@ class Plays:
         events: list[Event] = []
         with ExitStack() as stack:
             names = sorted({step.session for step in script.steps})
-            actors = {name: _Actor(self._connect(stack), level, events) for name in names}
+            actors = {name: _ScriptSession(self._connect(stack), level, events) for name in names}
             threads = {name: stack.enter_context(ThreadPoolExecutor(1)) for name in names}
-            _put_rows_back(self._connect(stack).execute)
+            _reset_rows(self._connect(stack).execute)
             sent: list[Future[None]] = []
             is_contended = False
             for count, step in enumerate(script.steps, 1):
                 is_contended = is_contended or may_wait(script.steps[:count])
                 sent.append(threads[step.session].submit(actors[step.session].take, step))
-                wait(sent, _MOMENT_S if is_contended else None)
+                wait(sent, _STEP_TIMEOUT_S if is_contended else None)
             for one in sent:
-                one.result(PATIENCE_S)
+                one.result(WAIT_TIMEOUT_S)
         return events
 
-    def _connect(self, stack: ExitStack) -> Roaming:
-        session = Roaming(self._random.sample(self._urls, len(self._urls)), PATIENCE_S)
+    def _connect(self, stack: ExitStack) -> ReconnectingSession:
+        session = ReconnectingSession(self._random.sample(self._urls, len(self._urls)), WAIT_TIMEOUT_S)
         stack.callback(session.close)
         return session
 
@@ -108,23 +108,23 @@ def may_wait(steps: Sequence[Step]) -> bool:
     """Return whether an earlier step of another session may block the last step, because one of the two writes."""
     *before, last = steps
     return _uses_rows(last) and any(
-        step.session != last.session and _uses_rows(step) and (_changes(step) or _changes(last))
+        step.session != last.session and _uses_rows(step) and (_is_write(step) or _is_write(last))
         for step in before
     )
 
 
-def _changes(step: Step) -> bool:
+def _is_write(step: Step) -> bool:
     return step.sql.startswith(("INSERT", "UPDATE", "DELETE"))
 
 
 def _uses_rows(step: Step) -> bool:
-    return _changes(step) or step.sql.startswith("SELECT")
+    return _is_write(step) or step.sql.startswith("SELECT")
 
 
-class _Actor:
+class _ScriptSession:
     """This is one session of a script. It appends the outcome of each statement to `events`."""
 
-    def __init__(self, session: Roaming, level: Level, events: list[Event]) -> None:
+    def __init__(self, session: ReconnectingSession, level: Level, events: list[Event]) -> None:
         self._session = session
         self._level = level
         self._events = events
@@ -145,14 +145,14 @@ class _Actor:
             return f"ERROR {error.sqlstate}"
 
 
-def _put_rows_back(execute: Execute) -> None:
+def _reset_rows(execute: Execute) -> None:
     """Reset the table's rows, at SERIALIZABLE so that this follows any in-doubt transaction of the last script."""
 
     def work() -> None:
         execute("DELETE FROM item")
         execute("INSERT INTO item VALUES (1, 10), (2, 20)")
 
-    ends_at = time.monotonic() + PATIENCE_S
+    ends_at = time.monotonic() + WAIT_TIMEOUT_S
     while (error := transaction(execute, "BEGIN ISOLATION LEVEL SERIALIZABLE", work)) is not None:
-        if error.sqlstate not in LOST | _CONFLICTS or time.monotonic() > ends_at:
+        if error.sqlstate not in NODE_FAILURE_SQLSTATES | _CONFLICTS or time.monotonic() > ends_at:
             raise error

@@ -17,18 +17,18 @@ from functools import partial
 from duckraft.engine.errors import Error
 from duckraft.engine.types import Row
 
-from .clients import LOST, Roaming
-from .processes import PATIENCE_S
+from .clients import NODE_FAILURE_SQLSTATES, ReconnectingSession
+from .processes import WAIT_TIMEOUT_S
 
 NAME = "acknowledged"
 DEFINITION = "CREATE TABLE {} (client BIGINT, n BIGINT, PRIMARY KEY (client, n)) SHARD BY HASH (n)"
 TABLE = DEFINITION.format(NAME)
 
 _POLL_S = 0.001
-_SHOWN = 5
+_MAX_EXAMPLES = 5
 
 
-class Told(IntEnum):
+class InsertOutcome(IntEnum):
     """This is the outcome of an insert, as far as its client knows."""
 
     ACKNOWLEDGED = 0
@@ -45,10 +45,11 @@ class Audit:
 
 
 class Client:
-    """A `Client` inserts 0, 1, … in a thread. `told`, `sent_s` and `ended_s` have each insert's outcome and times."""
+    """A `Client` inserts 0, 1, … in a thread. `outcome`, `sent_s` and `ended_s` have each insert's outcome and
+    times."""
 
     def __init__(
-        self, number: int, node: str, url: str, table: str, pause_s: float, over: threading.Event
+        self, number: int, node: str, url: str, table: str, pause_s: float, stopping: threading.Event
     ) -> None:
         self.number = number
         self.node = node
@@ -56,10 +57,10 @@ class Client:
         self.sent_s = array("d")
         self.ended_s = array("d")
         self.error: BaseException | None = None
-        self._session = Roaming([url], 0.0)
+        self._session = ReconnectingSession([url], 0.0)
         self._sql = f"INSERT INTO {table} VALUES (?, ?)"
         self._pause_s = pause_s
-        self._over = over
+        self._stopping = stopping
         self.thread = threading.Thread(target=self._work, name=f"inserts {number} at {node}")
 
     def __str__(self) -> str:
@@ -68,32 +69,34 @@ class Client:
     def describe(self, numbers: Sequence[int]) -> str:
         """Format the first few of these inserted numbers, each with the time at which its insert returned."""
         known = len(self.ended_s)
-        return ", ".join(f"{n} at {self.ended_s[n]:.3f} s" if n < known else str(n) for n in numbers[:_SHOWN])
+        return ", ".join(
+            f"{n} at {self.ended_s[n]:.3f} s" if n < known else str(n) for n in numbers[:_MAX_EXAMPLES]
+        )
 
     def _work(self) -> None:
         try:
-            while not self._over.is_set():
+            while not self._stopping.is_set():
                 self.sent_s.append(time.monotonic())
-                told = attempt(partial(self._session.execute, self._sql, [self.number, len(self.told)]))
+                outcome = attempt(partial(self._session.execute, self._sql, [self.number, len(self.told)]))
                 self.ended_s.append(time.monotonic())
-                self.told.append(told)
+                self.told.append(outcome)
                 # Back off after an error, since rapid retries do not help an unreachable server.
-                self._over.wait(self._pause_s if told is Told.ACKNOWLEDGED else 0.01)
+                self._stopping.wait(self._pause_s if outcome is InsertOutcome.ACKNOWLEDGED else 0.01)
         except BaseException as error:
             self.error = error
         finally:
             self._session.close()
 
 
-def attempt(insert: Callable[[], object]) -> Told:
+def attempt(insert: Callable[[], object]) -> InsertOutcome:
     """Run an insert and return whether it was acknowledged, refused or left in doubt. Reraise unexpected errors."""
     try:
         insert()
     except Error as error:
-        if error.sqlstate not in LOST and not error.retryable:
+        if error.sqlstate not in NODE_FAILURE_SQLSTATES and not error.retryable:
             raise
-        return Told.REFUSED if error.outcome_known else Told.UNKNOWN
-    return Told.ACKNOWLEDGED
+        return InsertOutcome.REFUSED if error.outcome_known else InsertOutcome.UNKNOWN
+    return InsertOutcome.ACKNOWLEDGED
 
 
 class Inserts:
@@ -107,10 +110,11 @@ class Inserts:
         self, urls: Mapping[str, str], clients: int = 2, pause_s: float = 0.0, table: str = NAME
     ) -> None:
         self.written = f"SELECT client, n FROM {table}"
-        self._over = threading.Event()
+        self._stopping = threading.Event()
         places = [(node, url) for node, url in urls.items() for _ in range(clients)]
         self.clients = [
-            Client(number, node, url, table, pause_s, self._over) for number, (node, url) in enumerate(places)
+            Client(number, node, url, table, pause_s, self._stopping)
+            for number, (node, url) in enumerate(places)
         ]
 
     def __enter__(self) -> Inserts:
@@ -126,11 +130,11 @@ class Inserts:
 
         Raises a client's unexpected error, or TimeoutError if one gets no response.
         """
-        self._over.set()
+        self._stopping.set()
         for client in self.clients:
-            client.thread.join(PATIENCE_S)
+            client.thread.join(WAIT_TIMEOUT_S)
             if client.thread.is_alive():
-                raise TimeoutError(f"a client of {client.node} has had no answer for {PATIENCE_S:g} s")
+                raise TimeoutError(f"a client of {client.node} has had no answer for {WAIT_TIMEOUT_S:g} s")
             if client.error is not None:
                 raise client.error
 
@@ -153,7 +157,7 @@ class Inserts:
                 if client.node not in nodes:
                     continue
                 first, end = begin[client.number], len(client.told)
-                at = client.told.find(Told.ACKNOWLEDGED, first, end)
+                at = client.told.find(InsertOutcome.ACKNOWLEDGED, first, end)
                 if at >= 0:
                     found.append(client.ended_s[at])
                 begin[client.number] = max(first, end)
@@ -177,17 +181,17 @@ class Inserts:
     def errors(self, begin_s: float, end_s: float) -> int:
         """Count the inserts that ended unacknowledged within a time interval. Call it only after `stop`."""
         return sum(
-            told != Told.ACKNOWLEDGED and begin_s <= ended_s <= end_s
+            outcome != InsertOutcome.ACKNOWLEDGED and begin_s <= ended_s <= end_s
             for client in self.clients
-            for told, ended_s in zip(client.told, client.ended_s, strict=True)
+            for outcome, ended_s in zip(client.told, client.ended_s, strict=True)
         )
 
-    def count(self, told: Told) -> int:
+    def count(self, outcome: InsertOutcome) -> int:
         """Return the number of inserts with this outcome."""
-        return sum(client.told.count(told) for client in self.clients)
+        return sum(client.told.count(outcome) for client in self.clients)
 
     def __str__(self) -> str:
-        return ", ".join(f"{self.count(told)} {told.name.lower()}" for told in Told)
+        return ", ".join(f"{self.count(outcome)} {outcome.name.lower()}" for outcome in InsertOutcome)
 
     def audit(self, written: Iterable[Row]) -> Audit:
         """Check one node's rows for lost, duplicate, refused and never-sent inserts. Call it only after `stop`."""
@@ -197,13 +201,21 @@ class Inserts:
             rows[number].add(n)
             count += 1
         wrong, losses = [], 0
-        if twice := count - sum(map(len, rows.values())):
-            wrong.append(f"twice: {twice} rows are there more than once")
+        if duplicates := count - sum(map(len, rows.values())):
+            wrong.append(f"twice: {duplicates} rows are there more than once")
         for client in self.clients:
-            there = rows[client.number]
-            lost = [n for n, told in enumerate(client.told) if told == Told.ACKNOWLEDGED and n not in there]
-            refused = [n for n, told in enumerate(client.told) if told == Told.REFUSED and n in there]
-            never = sorted(there.difference(range(len(client.told))))
+            present = rows[client.number]
+            lost = [
+                n
+                for n, outcome in enumerate(client.told)
+                if outcome == InsertOutcome.ACKNOWLEDGED and n not in present
+            ]
+            refused = [
+                n
+                for n, outcome in enumerate(client.told)
+                if outcome == InsertOutcome.REFUSED and n in present
+            ]
+            never = sorted(present.difference(range(len(client.told))))
             losses += len(lost)
             for what, numbers in (("lost", lost), ("refused, yet there", refused), ("never sent", never)):
                 if numbers:

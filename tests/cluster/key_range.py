@@ -12,8 +12,8 @@ from collections.abc import Sequence
 
 from duckraft.engine.errors import Error
 
-from .clients import Roaming
-from .processes import PATIENCE_S, Node
+from .clients import ReconnectingSession
+from .processes import WAIT_TIMEOUT_S, Node
 
 COLUMNS = "ledger (k BIGINT PRIMARY KEY, v BIGINT)"
 
@@ -36,7 +36,7 @@ class KeyRange:
         self.wrong: list[str] = []
         self._values: dict[int, int] = {}
         self._pause_s = pause_s
-        self._over = threading.Event()
+        self._stopping = threading.Event()
         self._threads = [
             threading.Thread(target=self._work, args=(url, keys[number :: len(urls)]))
             for number, url in enumerate(urls)
@@ -48,9 +48,9 @@ class KeyRange:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._over.set()
+        self._stopping.set()
         for thread in self._threads:
-            thread.join(PATIENCE_S)
+            thread.join(WAIT_TIMEOUT_S)
 
     def audit(self, node: Node, rows: int) -> list[str]:
         """Return the stopped clients' errors and any differences from the expected table.
@@ -66,18 +66,18 @@ class KeyRange:
         return [*self.wrong, *wrong]
 
     def _work(self, url: str, keys: range) -> None:
-        session = Roaming([url], PATIENCE_S)
+        session = ReconnectingSession([url], WAIT_TIMEOUT_S)
         try:
-            while not self._over.wait(self._pause_s):
+            while not self._stopping.wait(self._pause_s):
                 try:
-                    self._use(session, random.choice(keys))
+                    self._read_or_write(session, random.choice(keys))
                     self.statements += 1
                 except Error as error:
                     self.wrong.append(f"{error.sqlstate} {error.message}")
         finally:
             session.close()
 
-    def _use(self, session: Roaming, key: int) -> None:
+    def _read_or_write(self, session: ReconnectingSession, key: int) -> None:
         value = self._values.get(key, None if key % 2 else 0)
         if random.random() < 0.5:
             found = session.execute("SELECT v FROM ledger WHERE k = ?", [key])

@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 
 from duckraft.engine.errors import Error
 from duckraft.proxy.client import connect_remote
-from tests.cluster.processes import PATIENCE_S, Node
+from tests.cluster.processes import WAIT_TIMEOUT_S, Node
 
 SESSIONS = 8
 COLUMNS = "(id BIGINT PRIMARY KEY, version INTEGER NOT NULL, payload VARCHAR)"
@@ -58,7 +58,7 @@ class Ledger:
     writes: list[Write] = field(default_factory=list)
     errors: Counter[str] = field(default_factory=Counter)
     wrong: list[str] = field(default_factory=list)
-    _over: threading.Event = field(default_factory=threading.Event)
+    _stopping: threading.Event = field(default_factory=threading.Event)
     _threads: list[threading.Thread] = field(default_factory=list)
 
     def __enter__(self) -> Ledger:
@@ -68,7 +68,7 @@ class Ledger:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._over.set()
+        self._stopping.set()
         for thread in self._threads:
             thread.join()
 
@@ -94,14 +94,14 @@ class Ledger:
         ]
 
     def _work(self, number: int) -> None:
-        chance, new = random.Random(number), iter(range(self.rows + number, 1 << 62, SESSIONS))
+        rng, new = random.Random(number), iter(range(self.rows + number, 1 << 62, SESSIONS))
         with closing(_Client(self, number)) as client:
-            while not self._over.wait(self.pause_s):
-                is_new = chance.random() < 0.5
-                old = chance.randrange(number, self.rows, SESSIONS)
+            while not self._stopping.wait(self.pause_s):
+                is_new = rng.random() < 0.5
+                old = rng.randrange(number, self.rows, SESSIONS)
                 try:
                     self._write(client, next(new) if is_new else old)
-                    self._read(client, chance.choice([old, client.last]))
+                    self._read(client, rng.choice([old, client.last]))
                 except TimeoutError as error:
                     self.wrong.append(str(error))
                     return
@@ -173,7 +173,7 @@ class _Client:
 
     def version(self, key: int) -> int | None:
         """Read a key's version, or None if it has no row, retrying after errors. Raises TimeoutError."""
-        ends_s = time.monotonic() + PATIENCE_S
+        ends_s = time.monotonic() + WAIT_TIMEOUT_S
         while (done := self.run("SELECT version FROM ledger WHERE id = ?", [key])) is None:
             if time.monotonic() > ends_s:
                 raise TimeoutError(f"no node has told the version of {key}")

@@ -21,7 +21,7 @@ from contextlib import closing, suppress
 from functools import partial
 from typing import TypeAlias, TypeVar
 
-from .ways import ANY, Action, Fault, Trigger, Way, Ways
+from .network_faults import ANY, Action, Direction, Fault, NetworkFaults, Trigger
 
 CLIENT = "client"
 """This is the name of any connecting peer that is not a node."""
@@ -30,18 +30,18 @@ NameOf: TypeAlias = Callable[[bytes], str]
 """This callback names the connecting peer, given the first bytes of its connection."""
 
 _T = TypeVar("_T")
-_Piece: TypeAlias = tuple[float, bytes | None]
+_Chunk: TypeAlias = tuple[float, bytes | None]
 """This pairs a delivery time with data, which is b"" at the end of the stream and None for a connection reset."""
 
 _READ_BYTES = 1 << 16
-_WAITING_MAX = 64
+_MAX_QUEUED_CHUNKS = 64
 """At most this many chunks are queued in each direction of a connection. After that, the sender blocks."""
-_REMEMBERED_BYTES = 256
+_MAX_MATCH_BYTES = 256
 """This many sent bytes are retained per direction, which limits the length of a match that spans chunks."""
 _DEADLINE_S = 30.0
 _ACCEPT_ROUNDS = 5
 """An accepted connection's task starts within this many event loop iterations. Only that task can close it."""
-_AT_ONCE = struct.pack("ii", 1, 0)
+_LINGER_RESET = struct.pack("ii", 1, 0)
 """With this SO_LINGER value, closing resets the connection."""
 
 
@@ -49,7 +49,7 @@ class Links:
     """`Links` runs a test's relays in its own thread. Any thread, and any triggered action, may call its methods."""
 
     def __init__(self) -> None:
-        self.ways = Ways()
+        self.ways = NetworkFaults()
         self._connections: set[_Connection] = set()
         self._tasks: set[asyncio.Task[None]] = set()
         self._servers: list[asyncio.Server] = []
@@ -82,20 +82,20 @@ class Links:
 
         Either may be ANY, and the worst matching fault wins.
         """
-        self._call(lambda: self._set({Way(source, target): fault}))
+        self._call(lambda: self._set({Direction(source, target): fault}))
 
     def cut(self, one: str, other: str = ANY) -> None:
         """Partition two endpoints by silently stalling their traffic in both directions."""
-        way, held = Way(one, other), Fault(is_held=True)
-        self._call(lambda: self._set({way: held, way.back: held}))
+        direction, held = Direction(one, other), Fault(is_held=True)
+        self._call(lambda: self._set({direction: held, direction.back: held}))
 
     def heal(self) -> None:
         """End all network faults, so that stalled data is delivered."""
         self._call(lambda: self._set({}))
 
-    def hang_up(self, one: str, other: str = ANY) -> None:
+    def terminate(self, one: str, other: str = ANY) -> None:
         """Reset all connections between two endpoints. New connections are still accepted."""
-        between = Way(one, other)
+        between = Direction(one, other)
 
         def reset() -> None:
             for connection in list(self._connections):
@@ -112,7 +112,7 @@ class Links:
         No later bytes pass first. Return an event that is set once the action has run. The pattern has at most 256
         bytes, and must occur within one connection.
         """
-        return self._add(Trigger(Way(source, target), match, count, action, lets_through=True))
+        return self._add(Trigger(Direction(source, target), match, count, action, lets_through=True))
 
     def before(
         self, match: bytes, count: int, action: Action, source: str = ANY, target: str = ANY
@@ -121,7 +121,7 @@ class Links:
 
         A prefix of it may have arrived. Return an event that is set once the action has run.
         """
-        return self._add(Trigger(Way(source, target), match, count, action, lets_through=False))
+        return self._add(Trigger(Direction(source, target), match, count, action, lets_through=False))
 
     def close(self) -> None:
         """Close all relays and connections, and stop the thread. This is idempotent."""
@@ -153,9 +153,9 @@ class Links:
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    async def until_free(self, way: Way) -> None:
+    async def wait_until_unblocked(self, direction: Direction) -> None:
         """Wait until no fault stalls the traffic in this direction."""
-        while self.ways.is_held(way):
+        while self.ways.is_held(direction):
             await self._changed.wait()
 
     def _run(self, work: Coroutine[object, object, _T]) -> _T:
@@ -172,15 +172,15 @@ class Links:
 
         self._run(call())
 
-    def _set(self, faults: dict[Way, Fault]) -> None:
+    def _set(self, faults: dict[Direction, Fault]) -> None:
         """Add network faults, or clear all of them if none are given."""
         self.ways.faults = {**self.ways.faults, **faults} if faults else {}
         self._changed.set()
         self._changed = asyncio.Event()
 
     def _add(self, trigger: Trigger) -> threading.Event:
-        if not 0 < len(trigger.match) <= _REMEMBERED_BYTES:
-            raise ValueError(f"a match has 1 to {_REMEMBERED_BYTES} bytes")
+        if not 0 < len(trigger.match) <= _MAX_MATCH_BYTES:
+            raise ValueError(f"a match has 1 to {_MAX_MATCH_BYTES} bytes")
         self._call(lambda: self.ways.triggers.append(trigger))
         return trigger.done
 
@@ -193,11 +193,11 @@ class Links:
         reader: asyncio.StreamReader,
         writer: asyncio.StreamWriter,
     ) -> None:
-        task = self._loop.create_task(self._carry(name, name_of, host, port, reader, writer))
+        task = self._loop.create_task(self._relay_connection(name, name_of, host, port, reader, writer))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _carry(
+    async def _relay_connection(
         self,
         name: str,
         name_of: NameOf | None,
@@ -215,7 +215,7 @@ class Links:
                 if not first:
                     return
                 source = name_of(first)
-            connection = _Connection(self, Way(source, name), reader, writer)
+            connection = _Connection(self, Direction(source, name), reader, writer)
             self._connections.add(connection)
             try:
                 await connection.run(host, port, first)
@@ -224,12 +224,12 @@ class Links:
 
 
 class _Connection:
-    """This forwards data between two sockets. `way` is the direction from the connecting peer to the listener."""
+    """This forwards data between two sockets. `direction` is the direction from the connecting peer to the listener."""
 
     def __init__(
-        self, links: Links, way: Way, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+        self, links: Links, direction: Direction, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
-        self.way = way
+        self.way = direction
         self._links = links
         self._reader = reader
         self._writers = [writer]
@@ -240,20 +240,20 @@ class _Connection:
         `first` has the bytes that were already read from the connecting peer.
         """
         try:
-            await self._links.until_free(self.way)
+            await self._links.wait_until_unblocked(self.way)
             reader, writer = await asyncio.open_connection(host, port)
             self._writers.append(writer)
             async with asyncio.TaskGroup() as group:
-                for way, source, target in (
+                for direction, source, target in (
                     (self.way, self._reader, writer),
                     (self.way.back, reader, self._writers[0]),
                 ):
                     target.transport.set_write_buffer_limits(0)  # Sent bytes must not stay buffered here.
-                    waiting: asyncio.Queue[_Piece] = asyncio.Queue(_WAITING_MAX)
+                    waiting: asyncio.Queue[_Chunk] = asyncio.Queue(_MAX_QUEUED_CHUNKS)
                     if first and source is self._reader:
-                        waiting.put_nowait((self._now() + self._links.ways.delay_s(way), first))
-                    group.create_task(self._take(way, source, waiting))
-                    group.create_task(self._give(way, waiting, target))
+                        waiting.put_nowait((self._now() + self._links.ways.delay_s(direction), first))
+                    group.create_task(self._take(direction, source, waiting))
+                    group.create_task(self._deliver_chunks(direction, waiting, target))
         except* OSError:
             self.reset()  # This notifies the remaining peer.
         finally:
@@ -264,10 +264,12 @@ class _Connection:
         """Reset both sockets immediately, discarding the data in flight."""
         for writer in self._writers:
             if not writer.is_closing():
-                writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _AT_ONCE)
+                writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _LINGER_RESET)
                 writer.transport.abort()
 
-    async def _take(self, way: Way, source: asyncio.StreamReader, waiting: asyncio.Queue[_Piece]) -> None:
+    async def _take(
+        self, direction: Direction, source: asyncio.StreamReader, waiting: asyncio.Queue[_Chunk]
+    ) -> None:
         """Read a stream to its end, and queue each chunk with its delivery time."""
         data: bytes | None = b"more"
         while data:
@@ -275,16 +277,18 @@ class _Connection:
                 data = await source.read(_READ_BYTES)
             except OSError:
                 data = None
-            await waiting.put((self._now() + self._links.ways.delay_s(way), data))
+            await waiting.put((self._now() + self._links.ways.delay_s(direction), data))
 
-    async def _give(self, way: Way, waiting: asyncio.Queue[_Piece], target: asyncio.StreamWriter) -> None:
+    async def _deliver_chunks(
+        self, direction: Direction, waiting: asyncio.Queue[_Chunk], target: asyncio.StreamWriter
+    ) -> None:
         """Write queued chunks when due, applying faults and triggers. Raises OSError if either side is broken."""
         sent = b""
         while True:
             due, data = await waiting.get()
             if (early_s := due - self._now()) > 0:
                 await asyncio.sleep(early_s)
-            await self._links.until_free(way)
+            await self._links.wait_until_unblocked(direction)
             if data is None:
                 raise ConnectionResetError
             if not data:
@@ -292,19 +296,21 @@ class _Connection:
                     target.write_eof()
                 return
             while data:
-                size, triggers = self._links.ways.next_place(way, sent, data)
+                size, triggers = self._links.ways.next_match(direction, sent, data)
                 target.write(data[:size])
-                sent, data = (sent + data[:size])[-_REMEMBERED_BYTES:], data[size:]
+                sent, data = (sent + data[:size])[-_MAX_MATCH_BYTES:], data[size:]
                 for trigger in triggers:
-                    self._links.ways.count(trigger, way)
+                    self._links.ways.count(trigger, direction)
                 try:
                     await target.drain()
                 except OSError:
-                    await self._links.until_free(way.back)  # The error reaches the sender that way.
+                    await self._links.wait_until_unblocked(
+                        direction.back
+                    )  # The error reaches the sender that way.
                     raise
-                if speed := self._links.ways.bytes_per_s(way):
+                if speed := self._links.ways.bytes_per_s(direction):
                     await asyncio.sleep(size / speed)
-                await self._links.until_free(way)
+                await self._links.wait_until_unblocked(direction)
 
     @staticmethod
     def _now() -> float:

@@ -30,7 +30,7 @@ _WRITES = (
     "UPDATE {t} SET {c} = {n} WHERE id BETWEEN {k} AND {k} + 5",
     "DELETE FROM {t} WHERE id = {k}",
 )
-_OF_COLUMNS = (
+_COLUMN_MIGRATIONS = (
     "ALTER TABLE {t} ADD v{n} int",
     "ALTER TABLE {t} ADD v{n} int DEFAULT 7",
     "ALTER TABLE {t} ADD v{n} int DEFAULT (random() * 9)::int",
@@ -42,7 +42,7 @@ _OF_COLUMNS = (
     "ALTER TABLE {t} ALTER {c} TYPE int USING {c} + 1",
     f"TRUNCATE {{t}}; {_FILL}",
 )
-_OF_TABLES = (
+_TABLE_MIGRATIONS = (
     "ALTER TABLE {t} ALTER id TYPE bigint",
     "ALTER TABLE {t} RENAME TO t{n}",
     f"DROP TABLE {{t}}; {_CREATE}",
@@ -50,7 +50,7 @@ _OF_TABLES = (
     "CREATE TABLE new (LIKE {t} INCLUDING ALL); INSERT INTO new SELECT * FROM {t} WHERE id % 3 > 0;"
     " ALTER TABLE {t} RENAME TO old; ALTER TABLE new RENAME TO {t}; DROP TABLE old",
 )
-_OF_PARTITIONS = (
+_PARTITION_MIGRATIONS = (
     "CREATE TABLE p{n} PARTITION OF {t} FOR VALUES IN (-{n}); INSERT INTO {t} (id, {c}) VALUES (-{n}, 1)",
     "CREATE TABLE p{n} (LIKE {t}); INSERT INTO p{n} (id, {c}) VALUES (-{n}, 1);"
     " ALTER TABLE {t} ATTACH PARTITION p{n} FOR VALUES IN (-{n})",
@@ -76,8 +76,8 @@ class Application:
             connection.execute("CREATE PUBLICATION p FOR ALL TABLES WITH (publish_via_partition_root)")
 
     def run(self, migrations, pause_s, is_over):
-        """Run about 40 writes a second and one migration per `pause_s`, until `migrations` are done or it is stopped.
-        """
+        """Run about 40 writes a second and one migration per `pause_s`, until `migrations` are done or it is
+        stopped."""
         while self.migrations < migrations and not is_over.wait(0.1):
             with suppress(psycopg.OperationalError), psycopg.connect(self._address) as connection:
                 while self.migrations < migrations and not is_over.wait(0.025):
@@ -87,12 +87,13 @@ class Application:
         pick, slot = self._random.choice, self._random.randrange(_TABLES)
         ((name,),) = connection.execute("SELECT name FROM ledger WHERE slot = %s", [slot])
         self._number += 1
-        migration = [pick(_OF_COLUMNS + (_OF_TABLES if slot else _OF_PARTITIONS)), pick(_WRITES)][
-            : pick([1, 2])
-        ]
+        migration = [
+            pick(_COLUMN_MIGRATIONS + (_TABLE_MIGRATIONS if slot else _PARTITION_MIGRATIONS)),
+            pick(_WRITES),
+        ][: pick([1, 2])]
         for template in [pick(_WRITES), *migration * migrates]:
             columns = [one for (one,) in connection.execute(_COLUMNS, [name])]
-            sql = _OF_COLUMNS[0] if template.endswith("DROP {c}") and len(columns) == 1 else template
+            sql = _COLUMN_MIGRATIONS[0] if template.endswith("DROP {c}") and len(columns) == 1 else template
             connection.execute(sql.format(t=name, c=pick(columns), n=self._number, k=pick(range(300))))
             name = f"t{self._number}" if "t{n}" in sql else name
         terms = " + ".join(f"coalesce({one}, -1)" for (one,) in connection.execute(_COLUMNS, [name]))

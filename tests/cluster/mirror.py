@@ -15,7 +15,7 @@ from duckraft.proxy.client import connect_remote
 from tests.clients.programs import program
 from tests.engine.cdc.mirror.publisher import Publisher
 
-from .processes import PATIENCE_S
+from .processes import WAIT_TIMEOUT_S
 
 TABLES = {
     "pgbench_accounts": "aid, bid, abalance, filler::text",
@@ -43,9 +43,9 @@ def subscribe(node, address):
     node.ask(f"CREATE SUBSCRIPTION s CONNECTION {quote_string(address)} PUBLICATION p")
 
 
-def wait(node, timeout_s=10 * PATIENCE_S):
+def wait(node, timeout_s=10 * WAIT_TIMEOUT_S):
     """Wait until subscription `s` has applied everything that the publisher has committed so far."""
-    with connect_remote(node.place.url_for(PATIENCE_S)) as database:
+    with connect_remote(node.place.url_for(WAIT_TIMEOUT_S)) as database:
         return Subscriptions(database.session).wait("s", timeout_s)
 
 

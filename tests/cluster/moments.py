@@ -30,15 +30,15 @@ from duckraft.engine.errors import Error
 from duckraft.engine.storage.archive.timeline import format_time, to_datetime
 from duckraft.engine.storage.log_clock import now_us
 from duckraft.engine.types import Parameters, Row, quote_string
-from tests.engine.consensus.coordination.patience import until
+from tests.engine.consensus.coordination.wait import until
 from tests.isolation import bank
 from tests.isolation.clients import transaction
 
-from .clients import LOST, Roaming
+from .clients import NODE_FAILURE_SQLSTATES, ReconnectingSession
 from .groups import Groups
-from .processes import Cluster, Place, node
-from .trouble import Fault, Tell, Trouble
-from .workloads import Stage
+from .nemesis import Fault, Nemesis, Report
+from .processes import Cluster, NodeConfig, node
+from .workloads import WorkloadContext
 
 ACCOUNTS = 32
 _TELLERS = 3
@@ -64,7 +64,7 @@ class Transfers:
     began_us: dict[int, int] = field(default_factory=dict)
     acknowledged_us: dict[int, int] = field(default_factory=dict)
 
-    def wrong_in(self, restored: Path, time_us: int) -> Iterator[str]:
+    def violations_in(self, restored: Path, time_us: int) -> Iterator[str]:
         """Yield a message for each violated invariant of the bank in a database that was restored to `time_us`."""
         with closing(duckdb.connect()) as books:
 
@@ -91,14 +91,14 @@ def _rows_of(restored: Path, table: str) -> list[Row]:
     return rows
 
 
-def with_files(place: Place) -> list[str]:
+def with_files(place: NodeConfig) -> list[str]:
     """Return the arguments that start a node with `--allow-files`, so that its clients may name directories."""
     return [*node(place), "--allow-files"]
 
 
-def _transfer(urls: list[str], numbers: Iterator[int], transfers: Transfers, over: threading.Event) -> None:
-    with closing(Roaming(urls, 0)) as session:
-        while not over.is_set():
+def _transfer(urls: list[str], numbers: Iterator[int], transfers: Transfers, stop: threading.Event) -> None:
+    with closing(ReconnectingSession(urls, 0)) as session:
+        while not stop.is_set():
             number, amount = next(numbers), random.randint(1, 50)
             source, target = random.sample(range(ACCOUNTS), 2)
 
@@ -118,20 +118,20 @@ def _transfer(urls: list[str], numbers: Iterator[int], transfers: Transfers, ove
                 error = lost
             if error is None:
                 transfers.acknowledged_us[number] = now_us()
-            elif error.sqlstate in LOST | {"40001", "40P01"}:
-                over.wait(0.02)
+            elif error.sqlstate in NODE_FAILURE_SQLSTATES | {"40001", "40P01"}:
+                stop.wait(0.02)
             else:
                 raise error
 
 
-def _back_up(urls: list[str], over: threading.Event, pause_s: float) -> None:
-    with closing(Roaming(urls, 0)) as session:
-        while not over.wait(pause_s):
+def _back_up(urls: list[str], stop: threading.Event, pause_s: float) -> None:
+    with closing(ReconnectingSession(urls, 0)) as session:
+        while not stop.wait(pause_s):
             with suppress(Error):  # The primary or the archive may be unavailable.
                 session.execute("BACKUP")
 
 
-def _fail_over_without_store(cluster: Cluster, archive: Path, settings: Settings, tell: Tell) -> None:
+def _fail_over_without_archive(cluster: Cluster, archive: Path, settings: Settings, report: Report) -> None:
     """Kill the primary while the archive is unavailable, and then bring both back.
 
     Its unarchived WAL then exists only on its own disk and on the replicas.
@@ -145,7 +145,7 @@ def _fail_over_without_store(cluster: Cluster, archive: Path, settings: Settings
         time.sleep(settings.pause_s)
         primary = cluster.primary()
         primary.kill()
-        tell(f"      kill {primary.name}, the primary, while the store is away")
+        report(f"      kill {primary.name}, the primary, while the store is away")
         time.sleep(settings.pause_s)
     finally:
         away.rename(archive)
@@ -154,34 +154,36 @@ def _fail_over_without_store(cluster: Cluster, archive: Path, settings: Settings
     cluster.wait_until_healthy()
 
 
-def work(folder: Path, settings: Settings, tell: Tell) -> tuple[Transfers, int, list[str]]:
+def run_workload(folder: Path, settings: Settings, report: Report) -> tuple[Transfers, int, list[str]]:
     """Run the bank with faults while archiving to `folder/archive`.
 
     Return the transfers, the workload's start time, and the internal errors that the nodes have logged.
     """
-    transfers, over, archive = Transfers(), threading.Event(), folder / "archive"
+    transfers, stop, archive = Transfers(), threading.Event(), folder / "archive"
     with Cluster(folder, 3, with_files) as cluster, ThreadPoolExecutor(_TELLERS + 1) as pool:
         groups = Groups(cluster, settings.groups)
-        stage = Stage(cluster, groups, 0, settings.seed)
+        stage = WorkloadContext(cluster, groups, 0, settings.seed)
         bank.make_accounts(stage.make, ACCOUNTS)
         stage.make(f"SET GLOBAL archive = {quote_string(str(archive))}")
         stage.make("BACKUP")
         first_us, urls, numbers = now_us(), list(stage.urls.values()), itertools.count(1)
         turns = (urls[at:] + urls[:at] for at in range(_TELLERS))
-        running = [pool.submit(_transfer, turn, numbers, transfers, over) for turn in turns]
-        running.append(pool.submit(_back_up, urls, over, settings.pause_s))
+        running = [pool.submit(_transfer, turn, numbers, transfers, stop) for turn in turns]
+        running.append(pool.submit(_back_up, urls, stop, settings.pause_s))
         try:
-            _fail_over_without_store(cluster, archive, settings, tell)
+            _fail_over_without_archive(cluster, archive, settings, report)
             groups.primaries()
             if settings.rounds:
-                with Trouble(cluster, groups, [Fault.KILL], settings.seed, settings.rounds, tell) as trouble:
+                with Nemesis(
+                    cluster, groups, [Fault.KILL], settings.seed, settings.rounds, report
+                ) as trouble:
                     trouble.over.wait()
             _wait_for_archive(cluster, transfers)
             time.sleep(settings.pause_s)
             for one in cluster.nodes.values():
                 one.kill()
         finally:
-            over.set()
+            stop.set()
         for done in running:
             done.result()
         return transfers, first_us, cluster.bugs()
@@ -195,16 +197,18 @@ def _wait_for_archive(cluster: Cluster, transfers: Transfers) -> None:
     until(lambda: cluster.primary().ask(query) == [(True,)])
 
 
-def run(folder: Path, settings: Settings, tell: Tell) -> list[str]:
+def run(folder: Path, settings: Settings, tell: Report) -> list[str]:
     """Run the workload in an empty directory, restore random points in time, and return the violations found."""
-    transfers, first_us, wrong = work(folder, settings, tell)
+    transfers, first_us, violations = run_workload(folder, settings, tell)
     copy, rng = folder / "restored", random.Random(settings.seed)
 
     def check(time_us: int | None) -> int:
         to = None if time_us is None else to_datetime(time_us)
         done = duckraft.restore(folder / "archive", copy, to=to, threads=1)
         time_us = time_us or done.time_us
-        wrong.extend(f"{format_time(time_us)}: {line}" for line in transfers.wrong_in(copy, time_us))
+        violations.extend(
+            f"{format_time(time_us)}: {line}" for line in transfers.violations_in(copy, time_us)
+        )
         shutil.rmtree(copy)
         return time_us
 
@@ -218,8 +222,8 @@ def run(folder: Path, settings: Settings, tell: Tell) -> list[str]:
     ]
     for number in range(settings.moments):
         check(rng.choice(near) if number % 2 else rng.randint(first_us, last_us))
-    tell(f"{settings.moments} moments restored, {len(wrong)} things wrong")
-    return wrong
+    tell(f"{settings.moments} moments restored, {len(violations)} things wrong")
+    return violations
 
 
 @click.command()
@@ -238,10 +242,10 @@ def run(folder: Path, settings: Settings, tell: Tell) -> list[str]:
 def main(**given: int) -> None:
     """Restore random moments of a bank whose nodes have failed."""
     folder = Path(tempfile.mkdtemp(prefix="duckraft-moments-"))
-    wrong = run(folder, Settings(**given), click.echo)
-    for line in wrong[:20]:
+    violations = run(folder, Settings(**given), click.echo)
+    for line in violations[:20]:
         click.echo(f"  {line}")
-    if wrong:
+    if violations:
         click.echo(f"see {folder}")
         raise SystemExit(1)
     shutil.rmtree(folder)

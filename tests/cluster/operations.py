@@ -10,7 +10,7 @@ from duckraft.engine import crashpoints
 from duckraft.engine.errors import Error
 from duckraft.engine.retry import until
 
-from .processes import PATIENCE_S, Cluster, node
+from .processes import WAIT_TIMEOUT_S, Cluster, node
 
 IN_SHARDS = ("ddl-noted", "ddl-applied")
 DDL_STEPS = ("ddl-recorded", *IN_SHARDS, "ddl-forwarded", "ddl-concluding")
@@ -20,7 +20,7 @@ _COMPLETE = "SELECT primary_node IS NOT NULL AND len(present_nodes) = len(nodes)
 
 def wait_for(holds, step_s=0.2):
     """Poll a condition until it holds, or fail on timeout. Polling is slow, since a check may connect and query."""
-    assert until(holds, PATIENCE_S, step_s), "waited in vain"
+    assert until(holds, WAIT_TIMEOUT_S, step_s), "waited in vain"
 
 
 class Operator:
@@ -122,7 +122,7 @@ class Operator:
 
 
 @contextmanager
-def operated(folder, nodes, program=node, *, crashes=True, detached=False, **options):
+def operated_cluster(folder, nodes, program=node, *, crashes=True, detached=False, **options):
     """Start a cluster and yield its `Operator`.
 
     A cluster of more than three nodes forms replication groups. `crashes` enables crash points.

@@ -3,7 +3,7 @@
 A node has its own directory, and keeps its ports across restarts so that clients can reconnect. All its processes have
 exited when the cluster's block ends, whatever happens, and no other process is touched.
 
-See `trouble.py` for fault injection, `links.py` for relays, `disks.py` for small disks, `clients.py` for sessions and
+See `nemesis.py` for fault injection, `links.py` for relays, `disks.py` for small disks, `clients.py` for sessions and
 `groups.py` for replication groups.
 """
 
@@ -38,13 +38,13 @@ from .disks import SIZE, Disk
 from .links import CLIENT, Links
 from .zygote import ForkedNode, wait_until_stopped
 
-PATIENCE_S = 120.0
+WAIT_TIMEOUT_S = 120.0
 """This is the timeout for anything that must eventually happen, even on a busy machine."""
-_RELAYS = "127.0.0.2"
+_RELAY_HOST = "127.0.0.2"
 """All relays listen on this host, so that the relay of a group's process can use the same port as the process."""
-_POLL_S, _LOOK_S = 0.05, 2.0
+_POLL_S, _POLL_TIMEOUT_S = 0.05, 2.0
 """These are the interval between membership polls, and the timeout of one poll."""
-_UNDONE = ("57P03", "40001")
+_RETRYABLE_SQLSTATES = ("57P03", "40001")
 """These SQLSTATEs mean that a statement had no effect, because there was no primary or it was lost."""
 _SHARDS, _THREADS, _MEMORY = "4", "1", "900MB"
 
@@ -58,7 +58,7 @@ _WITHOUT_CLUSTER = "local"
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class NodeConfig:
     """This has a node's name, files and addresses, which are all HOST:PORT.
 
     The node accepts peers on `listen`. They connect to `advertise`, which may be a relay. `join` is the advertised
@@ -84,33 +84,42 @@ class Place:
         """Return the node's URL with a short connect timeout, for clients that can fail over to another node."""
         return self.url_for(2.0)
 
-    def url_for(self, patience_s: float) -> str:
+    def url_for(self, timeout_s: float) -> str:
         """Return the node's URL for `connect_remote`, with the given connect timeout."""
-        return f"duckraft://test@{self.lines}?sslmode=disable&connect_timeout={patience_s:g}"
+        return f"duckraft://test@{self.lines}?sslmode=disable&connect_timeout={timeout_s:g}"
 
 
-Program: TypeAlias = Callable[[Place], Sequence[str]]
+Program: TypeAlias = Callable[[NodeConfig], Sequence[str]]
 """A `Program` returns the `duckraft` arguments that start a node with the given files and addresses."""
 
 
-def node(place: Place) -> Sequence[str]:
+def node(place: NodeConfig) -> Sequence[str]:
     """Return the `duckraft` arguments that start a cluster node."""
     join = ["--join", place.join] if place.join else []
     between = ["--listen", place.listen, "--advertise", place.advertise, "--secret-file", str(place.secret)]
-    return ["start", "--name", place.name, "--data", str(place.folder), *between, *join, *_for_clients(place)]
+    return [
+        "start",
+        "--name",
+        place.name,
+        "--data",
+        str(place.folder),
+        *between,
+        *join,
+        *_server_options(place),
+    ]
 
 
-def over_etcd(url: str) -> Program:
+def with_etcd(url: str) -> Program:
     """Return a `Program` for nodes that use the etcd at this URL as their coordination store."""
     return lambda place: [*node(place), "--etcd", url]
 
 
-def alone(place: Place) -> Sequence[str]:
+def alone(place: NodeConfig) -> Sequence[str]:
     """Return the `duckraft` arguments that start a standalone server."""
-    return ["serve", str(place.folder), *_for_clients(place)]
+    return ["serve", str(place.folder), *_server_options(place)]
 
 
-def _for_clients(place: Place) -> list[str]:
+def _server_options(place: NodeConfig) -> list[str]:
     options = {
         "--postgres": place.postgres,
         "--lines": place.lines,
@@ -125,7 +134,7 @@ def _for_clients(place: Place) -> list[str]:
 class Node:
     """A `Node` controls the process of one node. `disk` is an optional small disk for its data."""
 
-    def __init__(self, place: Place, program: Program, disk: Disk | None = None) -> None:
+    def __init__(self, place: NodeConfig, program: Program, disk: Disk | None = None) -> None:
         self.place = place
         self.disk = disk
         self._arguments = list(program(place))
@@ -210,14 +219,14 @@ class Node:
         """Send SIGTERM to the node, wait until it exits, and return its exit code."""
         process = self._running()
         process.terminate()
-        code = process.wait(PATIENCE_S)
+        code = process.wait(WAIT_TIMEOUT_S)
         self._process = None
         return code
 
-    def ask(self, sql: str, patience_s: float = PATIENCE_S) -> list[Row]:
+    def ask(self, sql: str, patience_s: float = WAIT_TIMEOUT_S) -> list[Row]:
         """Run a statement on a new connection and return its rows. Raises errors.Error.
 
-        `patience_s` limits connecting, and retrying while there is no primary. A busy machine may stall nodes for
+        `timeout_s` limits connecting, and retrying while there is no primary. A busy machine may stall nodes for
         seconds.
         """
         ends_at = time.monotonic() + patience_s
@@ -229,14 +238,14 @@ class Node:
                 ):
                     return session.execute(sql).fetchall()
             except Error as error:
-                if error.sqlstate not in _UNDONE or time.monotonic() > ends_at:
+                if error.sqlstate not in _RETRYABLE_SQLSTATES or time.monotonic() > ends_at:
                     raise
             time.sleep(_POLL_S)
 
     def check(self) -> None:
         """Raise AssertionError if the process has ended by itself."""
         if self._process is not None and (code := self._process.poll()) is not None:
-            raise AssertionError(f"{self.name} has ended with {code}: {_end_of(self.place.log)}")
+            raise AssertionError(f"{self.name} has ended with {code}: {_log_tail(self.place.log)}")
 
     def _running(self) -> subprocess.Popen[bytes] | ForkedNode:
         assert self._process is not None, f"{self.name} does not run"
@@ -285,14 +294,14 @@ class Cluster:
             listen, postgres, lines = (f"127.0.0.1:{next(ports)}" for _ in range(3))
             founder = self.nodes["n1"].place.advertise if self.nodes else ""
             advertise = self.relay(name, listen)
-            place = Place(name, self._folder / name, secret, listen, advertise, postgres, lines, founder)
+            place = NodeConfig(name, self._folder / name, secret, listen, advertise, postgres, lines, founder)
             disk = Disk(place.folder, self._disk_size) if self._small_disks else None
             if disk is not None:
                 self._resources.callback(disk.close)
             self.nodes[name] = Node(place, self._program, disk)
         return list(self.nodes.values())[-count:]
 
-    def grow(self, count: int, timeout_s: float = PATIENCE_S) -> None:
+    def grow(self, count: int, timeout_s: float = WAIT_TIMEOUT_S) -> None:
         """Start `count` more nodes, and wait until the cluster is healthy. Raises TimeoutError."""
         for each in self._add(count):
             self._resources.callback(each.kill)
@@ -324,7 +333,7 @@ class Cluster:
         """Return the address for peers of a node's listener: that of a new relay, if the cluster uses relays."""
         if self.links is None:
             return address
-        return self.links.relay(name, address, f"{_RELAYS}:{port}", self._name_of)
+        return self.links.relay(name, address, f"{_RELAY_HOST}:{port}", self._name_of)
 
     def replace(self, name: str) -> None:
         """Kill a node, delete its data, and start an empty node with the same name and addresses."""
@@ -341,13 +350,13 @@ class Cluster:
         self._resources.callback(self.nodes[name].kill)
         self.nodes[name].start()
 
-    def primary(self, timeout_s: float = PATIENCE_S) -> Node:
+    def primary(self, timeout_s: float = WAIT_TIMEOUT_S) -> Node:
         """Wait until the responding nodes report exactly one primary, and return it. Raises TimeoutError."""
-        return self.nodes[self._agreed(timeout_s)]
+        return self.nodes[self._wait_for_primary(timeout_s)]
 
-    def wait_until_healthy(self, timeout_s: float = PATIENCE_S) -> None:
+    def wait_until_healthy(self, timeout_s: float = WAIT_TIMEOUT_S) -> None:
         """Wait until all nodes run, see each other as up and agree on the primary. Raises TimeoutError."""
-        self._agreed(timeout_s, everybody=True)
+        self._wait_for_primary(timeout_s, everybody=True)
 
     def bugs(self) -> list[str]:
         """Return each distinct traceback and internal error in the nodes' logs, with its node and count."""
@@ -357,28 +366,28 @@ class Cluster:
             for bug, count in Counter(find_bugs(each.place.log.read_text(errors="replace"))).items()
         ]
 
-    def _agreed(self, timeout_s: float, *, everybody: bool = False) -> str:
+    def _wait_for_primary(self, timeout_s: float, *, everybody: bool = False) -> str:
         """Wait until the nodes report exactly one primary, and return its name. With `everybody`, all must be up."""
         deadline = time.monotonic() + timeout_s
         while True:
-            told = {name: self._members(each) for name, each in self.nodes.items()}
+            reports = {name: self._members(each) for name, each in self.nodes.items()}
             primaries = {
                 member
-                for members in told.values()
+                for members in reports.values()
                 if members is not None
                 for member, (role, _) in members.items()
                 if "primary" in role
             }
-            heard = [members for members in told.values() if members is not None]
-            complete = len(heard) == len(self.nodes) and all(
+            responses = [members for members in reports.values() if members is not None]
+            complete = len(responses) == len(self.nodes) and all(
                 len(members) == len(self.nodes) and all(status == "up" for _, status in members.values())
-                for members in heard
+                for members in responses
             )
             if len(primaries) == 1 and (complete or not everybody):
                 return primaries.pop()
             if time.monotonic() > deadline:
-                ends = "\n".join(f"{name}: {_end_of(each.place.log)}" for name, each in self.nodes.items())
-                raise TimeoutError(f"no healthy cluster after {timeout_s:g} s; nodes say {told}\n{ends}")
+                ends = "\n".join(f"{name}: {_log_tail(each.place.log)}" for name, each in self.nodes.items())
+                raise TimeoutError(f"no healthy cluster after {timeout_s:g} s; nodes say {reports}\n{ends}")
             time.sleep(_POLL_S)
 
     def _members(self, asked: Node) -> dict[str, tuple[str, str]] | None:
@@ -387,7 +396,7 @@ class Cluster:
         if asked.process_id is None:
             return None
         try:
-            rows = asked.ask(_MEMBERS, _LOOK_S)
+            rows = asked.ask(_MEMBERS, _POLL_TIMEOUT_S)
         except Error:
             return None
         return {
@@ -417,5 +426,5 @@ def _signal(processes: Sequence[int], number: signal.Signals) -> None:
             os.kill(process, number)
 
 
-def _end_of(log: Path) -> str:
+def _log_tail(log: Path) -> str:
     return "\n".join(log.read_text(errors="replace").splitlines()[-5:]) if log.exists() else "no log"

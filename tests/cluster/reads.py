@@ -20,13 +20,13 @@ import psycopg
 from duckraft.engine.errors import Error
 from duckraft.proxy.client import connect_remote
 
-from .processes import PATIENCE_S, Place
+from .processes import WAIT_TIMEOUT_S, NodeConfig
 
 KEYS = 1000
 TABLE = "CREATE TABLE reading (k BIGINT PRIMARY KEY, v BIGINT) SHARD BY HASH (k)"
 FILL = f"INSERT INTO reading SELECT k, k * k FROM range({KEYS}) AS r (k)"
-_ONE = "SELECT v FROM reading WHERE k = {}"
-_MANY = "SELECT count(*), max(v) FROM reading WHERE k <= {}"
+_POINT_QUERY = "SELECT v FROM reading WHERE k = {}"
+_RANGE_QUERY = "SELECT count(*), max(v) FROM reading WHERE k <= {}"
 _PAUSE_S = 0.05
 """Each client pauses this long after a read, so that the nodes stay in contact even on a busy machine."""
 _CONNECT_S = 2
@@ -48,7 +48,7 @@ class Reader(Protocol):
 class Psycopg:
     """This driver sends Parse, Bind, Describe, Execute and Sync together. With `prepare`, it parses only once."""
 
-    def __init__(self, place: Place, *, prepare: bool) -> None:
+    def __init__(self, place: NodeConfig, *, prepare: bool) -> None:
         host, port = place.postgres.split(":")
         self._connection = psycopg.connect(
             host=host, port=port, user="test", sslmode="disable", autocommit=True, connect_timeout=_CONNECT_S
@@ -69,10 +69,10 @@ class Psycopg:
 class Pg8000:
     """This driver sends Parse, Describe and Sync, and then Bind, Execute and Sync."""
 
-    def __init__(self, place: Place) -> None:
+    def __init__(self, place: NodeConfig) -> None:
         host, port = place.postgres.split(":")
         # The driver leaks its socket if the server disconnects before login.
-        connected = socket.create_connection((host, int(port)), PATIENCE_S)
+        connected = socket.create_connection((host, int(port)), WAIT_TIMEOUT_S)
         try:
             self._connection = pg8000.native.Connection("test", sock=connected, ssl_context=False)
         except BaseException:
@@ -92,7 +92,7 @@ class Pg8000:
 class Lines:
     """This reader uses duckraft's line protocol."""
 
-    def __init__(self, place: Place) -> None:
+    def __init__(self, place: NodeConfig) -> None:
         self._database = connect_remote(place.url)
         self._session = self._database.session()
 
@@ -105,7 +105,7 @@ class Lines:
         self._database.close()
 
 
-WAYS: Mapping[str, Callable[[Place], Reader]] = {
+DRIVERS: Mapping[str, Callable[[NodeConfig], Reader]] = {
     "psycopg": lambda place: Psycopg(place, prepare=False),
     "psycopg, prepared": lambda place: Psycopg(place, prepare=True),
     "pg8000": Pg8000,
@@ -120,65 +120,70 @@ class Client:
     """A `Client` reads in a thread. `home` is its node's index in `places`, and `kills` counts each node's kills."""
 
     def __init__(
-        self, way: str, places: Sequence[Place], home: int, kills: Mapping[str, int], over: threading.Event
+        self,
+        driver: str,
+        places: Sequence[NodeConfig],
+        home: int,
+        kills: Mapping[str, int],
+        stopping: threading.Event,
     ) -> None:
         self.reads = 0
         self.longest_s = 0.0
         self.errors: Counter[str] = Counter()
-        self._way = way
+        self._driver = driver
         self._places = [*places[home:], *places[:home]]
         self._kills = kills
-        self._over = over
+        self._stopping = stopping
         self._reader: Reader | None = None
         self._place = places[home]
         self._kills_before = 0
         self._is_away = False
         """This is true while the client uses another node because its home node is down."""
-        self.thread = threading.Thread(target=self._work, name=f"{way} at {self._place.name}")
+        self.thread = threading.Thread(target=self._work, name=f"{driver} at {self._place.name}")
 
     def go_home(self) -> None:
         """Make the client reconnect to its home node before its next read."""
         self._is_away = False
 
     def _work(self) -> None:
-        while not self._over.is_set():
-            query = _MANY if self.reads % 2 else _ONE
+        while not self._stopping.is_set():
+            query = _RANGE_QUERY if self.reads % 2 else _POINT_QUERY
             key = self.reads * 7 % KEYS
             begun = time.monotonic()
             self._read(query, key)
             self.longest_s = max(self.longest_s, time.monotonic() - begun)
             self.reads += 1
-            self._over.wait(_PAUSE_S)
-        self._hang_up()
+            self._stopping.wait(_PAUSE_S)
+        self._disconnect()
 
     def _read(self, query: str, key: int) -> None:
         """Run one read, retrying if its node was killed, and record any other error or a wrong result."""
-        expected = [key * key] if query is _ONE else [key + 1, key * key]
+        expected = [key * key] if query is _POINT_QUERY else [key + 1, key * key]
         while True:
             try:
                 reader = self._connected()
                 row = reader.read(query, key)
             except _ERRORS as error:
                 was_killed = self._kills[self._place.name] != self._kills_before
-                self._hang_up()
+                self._disconnect()
                 if was_killed:
                     continue
-                self._note(f"{type(error).__name__}: {error}")
+                self._record_error(f"{type(error).__name__}: {error}")
                 return
             if list(row) != expected:
-                self._note(f"{list(row)} in the place of {expected}")
+                self._record_error(f"{list(row)} in the place of {expected}")
             return
 
     def _connected(self) -> Reader:
         """Return the open connection, or connect to the first node that accepts. Raises the last node's error."""
         if self._reader is not None and self._place is not self._places[0] and not self._is_away:
-            self._hang_up()
+            self._disconnect()
         if self._reader is not None:
             return self._reader
         for place in self._places:
             self._place, self._kills_before = place, self._kills[place.name]
             try:
-                self._reader = WAYS[self._way](place)
+                self._reader = DRIVERS[self._driver](place)
             except _ERRORS:
                 if place is self._places[-1]:
                     raise
@@ -187,24 +192,26 @@ class Client:
             return self._reader
         raise AssertionError("there are no nodes")
 
-    def _hang_up(self) -> None:
+    def _disconnect(self) -> None:
         reader, self._reader = self._reader, None
         if reader is not None:
             with suppress(*_ERRORS):
                 reader.close()
 
-    def _note(self, what: str) -> None:
-        self.errors[f"{self._way} at {self._place.name}: {what}"] += 1
+    def _record_error(self, what: str) -> None:
+        self.errors[f"{self._driver} at {self._place.name}: {what}"] += 1
 
 
 class Reads:
     """This context manager starts and stops one reading client for each driver on each node."""
 
-    def __init__(self, places: Sequence[Place]) -> None:
-        self._over = threading.Event()
+    def __init__(self, places: Sequence[NodeConfig]) -> None:
+        self._stopping = threading.Event()
         self._kills = dict.fromkeys([place.name for place in places], 0)
         self.clients = [
-            Client(way, places, home, self._kills, self._over) for home in range(len(places)) for way in WAYS
+            Client(driver, places, home, self._kills, self._stopping)
+            for home in range(len(places))
+            for driver in DRIVERS
         ]
 
     def __enter__(self) -> Reads:
@@ -213,9 +220,9 @@ class Reads:
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._over.set()
+        self._stopping.set()
         for client in self.clients:
-            client.thread.join(PATIENCE_S)
+            client.thread.join(WAIT_TIMEOUT_S)
             assert not client.thread.is_alive(), f"{client.thread.name} gets no answer"
 
     def expect_kill(self, node: str) -> None:

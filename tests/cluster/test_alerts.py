@@ -8,7 +8,7 @@ from pathlib import Path
 from duckraft.engine.types import Row
 from tests.engine.monitoring.alerts.receiver import receiver
 
-from .processes import PATIENCE_S, Cluster, Node
+from .processes import WAIT_TIMEOUT_S, Cluster, Node
 
 _NAMES = ("lag", "node_down")
 _HISTORY = "SELECT event FROM duckraft.alert_history WHERE name = '{}' ORDER BY happened_at"
@@ -19,7 +19,7 @@ def wait_for(asked: Node, sql: str, expected: list[Row]) -> None:
     """Until a node answers so."""
     began_s = time.monotonic()
     while (found := asked.ask(sql)) != expected:
-        assert time.monotonic() - began_s < PATIENCE_S, found
+        assert time.monotonic() - began_s < WAIT_TIMEOUT_S, found
         time.sleep(0.05)
 
 
@@ -27,7 +27,7 @@ def ended(asked: Node, name: str) -> list[str]:
     """What happened to an alert, as a node tells it once the last of it is that it was resolved."""
     began_s = time.monotonic()
     while (events := [event for (event,) in asked.ask(_HISTORY.format(name))])[-1:] != ["resolved"]:
-        assert time.monotonic() - began_s < PATIENCE_S, events
+        assert time.monotonic() - began_s < WAIT_TIMEOUT_S, events
         time.sleep(0.05)
     return events
 
@@ -65,7 +65,7 @@ def test_a_stalled_replica_is_told_of_once_by_whoever_is_the_primary(tmp_path: P
             assert all(repeats_nothing(events) for events in told.values()), told
         sent: dict[str, list[str]] = {name: [] for name in _NAMES}
         while any(events[-1:] != ["resolved"] for events in sent.values()):
-            for one in received.get(timeout=PATIENCE_S)["alerts"]:  # Those that wait come together.
+            for one in received.get(timeout=WAIT_TIMEOUT_S)["alerts"]:  # Those that wait come together.
                 event = "fired" if one["status"] == "firing" else "resolved"
                 sent[one["labels"]["alertname"]].append(event)
         assert all(repeats_nothing(events) for events in sent.values()), sent
@@ -89,7 +89,7 @@ def test_who_is_left_tells_that_there_is_no_primary_and_expects_no_drained_node(
         wait_for(left, "SELECT has_quorum FROM duckraft.replication", [(False,)])
         told = "SELECT node FROM duckraft.events WHERE event = 'no_primary'"
         assert left.ask(told)[-1:] == [(primary.name,)]
-        while received.get(timeout=PATIENCE_S)["alerts"][0]["labels"]["alertname"] != "no_primary":
+        while received.get(timeout=WAIT_TIMEOUT_S)["alerts"][0]["labels"]["alertname"] != "no_primary":
             pass
         downs = "SELECT DISTINCT value FROM duckraft.alert_history WHERE name = 'node_down'"
         wait_for(left, downs, [(primary.name,)])

@@ -9,14 +9,14 @@ import psycopg
 
 from tests.proxy.certificates import make_certificate
 
-from .processes import Cluster, Place, node
+from .processes import Cluster, NodeConfig, node
 
 
 def test_any_node_sets_verifies_and_restores(tmp_path: Path) -> None:
     certificate, key = map(str, make_certificate(tmp_path))
     archive = str(tmp_path / "archive")
 
-    def program(place: Place) -> list[str]:
+    def program(place: NodeConfig) -> list[str]:
         tls = ["--node-tls-certificate", certificate, "--node-tls-key", key, "--node-tls-ca", certificate]
         return [*node(place), "--allow-files", *tls]
 

@@ -8,7 +8,7 @@ from tests.bench import hot
 
 from . import key_range
 from .key_range import KeyRange
-from .processes import PATIENCE_S, Cluster
+from .processes import WAIT_TIMEOUT_S, Cluster
 
 ROWS = 10_000
 _PLACES = "SELECT node, rows > 0 FROM duckraft.shards ORDER BY node"
@@ -28,7 +28,7 @@ def test_nodes_that_join_get_a_share_and_give_it_back_before_they_leave(tmp_path
         first = cluster["n1"]
         first.ask(f"CREATE TABLE {key_range.COLUMNS} SHARD BY HASH (k)")
         key_range.fill(first, ROWS)
-        urls = [cluster[name].place.url_for(PATIENCE_S) for name in ("n1", "n2")]
+        urls = [cluster[name].place.url_for(WAIT_TIMEOUT_S) for name in ("n1", "n2")]
         with KeyRange(urls, range(2 * ROWS), 0.02) as clients:
             first.ask("SET CLUSTER balancing = 'on'")
             first.ask("SET CLUSTER replicas = 2")

@@ -6,7 +6,7 @@ import os
 import subprocess
 import sys
 
-from .children import children, listeners, opened
+from .children import children, listeners, open_files
 
 LISTEN = """
 import socket, sys
@@ -25,4 +25,4 @@ def test_a_child_is_found_with_its_port_until_it_has_ended() -> None:
         assert child.pid in children(os.getpid())
         assert listeners([child.pid]) == {child.pid: port}
     assert child.pid not in children(os.getpid())
-    assert (children(child.pid), list(opened(child.pid)), listeners([child.pid])) == ([], [], {})
+    assert (children(child.pid), list(open_files(child.pid)), listeners([child.pid])) == ([], [], {})

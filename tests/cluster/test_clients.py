@@ -12,7 +12,7 @@ from duckraft.proxy.lines.connection import LinesConnection
 from tests.isolation.clients import transaction
 from tests.proxy.server_thread import serving
 
-from .clients import LOST, Remote, Roaming
+from .clients import NODE_FAILURE_SQLSTATES, ReconnectingSession, RemoteStore
 from .links import CLIENT, Links
 
 COMMITTED = b'"COMMIT"'
@@ -35,7 +35,7 @@ def url(links: Links) -> Iterator[str]:
         links.close()
 
 
-def insert(session: Roaming) -> Error | None:
+def insert(session: ReconnectingSession) -> Error | None:
     """A transaction that inserts a row. Returns its error."""
 
     def work() -> None:
@@ -45,19 +45,19 @@ def insert(session: Roaming) -> Error | None:
 
 
 def test_a_commit_whose_answer_is_lost_has_an_unknown_outcome(links: Links, url: str) -> None:
-    session = Roaming([url], 30)
-    links.before(COMMITTED, 1, links.hang_up, source="server")
+    session = ReconnectingSession([url], 30)
+    links.before(COMMITTED, 1, links.terminate, source="server")
     error = insert(session)
     assert error is not None
-    assert error.sqlstate in LOST
+    assert error.sqlstate in NODE_FAILURE_SQLSTATES
     assert not error.outcome_known
     assert session.execute("FROM t") == [(1,)]
     session.close()
 
 
 def test_a_transaction_that_loses_its_connection_before_commit_has_failed(links: Links, url: str) -> None:
-    session = Roaming([url], 30)
-    links.before(b"INSERT", 1, links.hang_up, source=CLIENT)
+    session = ReconnectingSession([url], 30)
+    links.before(b"INSERT", 1, links.terminate, source=CLIENT)
     error = insert(session)
     assert error is not None
     assert error.outcome_known
@@ -66,8 +66,8 @@ def test_a_transaction_that_loses_its_connection_before_commit_has_failed(links:
 
 
 def test_a_single_statement_whose_answer_is_lost_has_an_unknown_outcome(links: Links, url: str) -> None:
-    session = Roaming([url], 30)
-    links.before(b"INSERT", 1, links.hang_up, source="server")
+    session = ReconnectingSession([url], 30)
+    links.before(b"INSERT", 1, links.terminate, source="server")
     with pytest.raises(OperationalError) as raised:
         session.execute("INSERT INTO t VALUES (1)")
     assert not raised.value.outcome_known
@@ -77,10 +77,10 @@ def test_a_single_statement_whose_answer_is_lost_has_an_unknown_outcome(links: L
 
 def test_the_next_node_is_tried_and_at_last_that_none_answers_is_said(url: str) -> None:
     nobody = "duckraft://test@127.0.0.1:1"
-    store = Remote([nobody, url], 30)
+    store = RemoteStore([nobody, url], 30)
     assert [store.connect()("SELECT 1") for _ in range(2)] == [[(1,)]] * 2
     store.close()
     with pytest.raises(OperationalError) as raised:
-        Roaming([nobody], 0).execute("SELECT 1")
-    assert raised.value.sqlstate in LOST
+        ReconnectingSession([nobody], 0).execute("SELECT 1")
+    assert raised.value.sqlstate in NODE_FAILURE_SQLSTATES
     assert raised.value.outcome_known

@@ -11,7 +11,7 @@ import pytest
 from duckraft.engine.errors import Error
 from duckraft.proxy.client import connect_remote
 
-from .processes import PATIENCE_S, Cluster
+from .processes import WAIT_TIMEOUT_S, Cluster
 
 GROUPS = "ON GROUPS (g1, g2)"
 SETUP = (
@@ -34,7 +34,7 @@ def cluster(tmp_path_factory):
 
 @contextmanager
 def connected(node):
-    with connect_remote(node.place.url_for(PATIENCE_S)) as database, database.session() as session:
+    with connect_remote(node.place.url_for(WAIT_TIMEOUT_S)) as database, database.session() as session:
         yield lambda sql: session.execute(sql).fetchall()
 
 

@@ -7,20 +7,20 @@ from pathlib import Path
 from tests.engine.consensus.coordination.etcd_members import etcd_cluster
 
 from .inserts import TABLE, Inserts
-from .processes import PATIENCE_S, Cluster, over_etcd
+from .processes import WAIT_TIMEOUT_S, Cluster, with_etcd
 from .workloads import audits
 
 
 def test_nothing_acknowledged_is_lost_when_the_primary_is_killed_while_etcd_is_away(tmp_path: Path) -> None:
-    with etcd_cluster(tmp_path, 1) as (etcd,), Cluster(tmp_path, program=over_etcd(etcd.url)) as cluster:
+    with etcd_cluster(tmp_path, 1) as (etcd,), Cluster(tmp_path, program=with_etcd(etcd.url)) as cluster:
         primary = cluster.primary()
         primary.ask(TABLE)
         others = {name: each.place.url for name, each in cluster.nodes.items() if each is not primary}
         with Inserts(others) as inserts:
-            inserts.first_acknowledged(inserts.mark(), others, PATIENCE_S)
+            inserts.first_acknowledged(inserts.mark(), others, WAIT_TIMEOUT_S)
             etcd.kill()
             primary.kill()
-            inserts.first_acknowledged(inserts.mark(), others, PATIENCE_S)
+            inserts.first_acknowledged(inserts.mark(), others, WAIT_TIMEOUT_S)
             etcd.start()
             primary.start()
             cluster.wait_until_healthy()

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from duckraft.engine.errors import Error
-from tests.engine.consensus.coordination.patience import until
+from tests.engine.consensus.coordination.wait import until
 
 from .disks import can_mount
+from .nemesis import Fault, heal_fault, inject_fault
 from .processes import Cluster
-from .trouble import Fault, mend, strike
 
 _INSERT = "INSERT INTO large SELECT md5(random()::VARCHAR) FROM range(20_000)"
 
@@ -31,9 +31,9 @@ def test_changes_are_refused_for_the_disk_and_taken_again(tmp_path: Path) -> Non
     with Cluster(tmp_path, small_disks=True) as cluster:
         cluster["n1"].ask("CREATE REPLICATION GROUP g1 ON NODES (n3)")
         cluster["n1"].ask("CREATE TABLE large (v VARCHAR) SHARD BY HASH (v) ON GROUPS (g1)")
-        strike(cluster, cluster["n3"], Fault.FILL)
+        inject_fault(cluster, cluster["n3"], Fault.FILL)
         until(lambda: insert() == "53100")
         assert 'the group "g1" can accept writes: the disk is full on n3' in errors[-1].message
-        mend(cluster, cluster["n3"], Fault.FILL)
+        heal_fault(cluster, cluster["n3"], Fault.FILL)
         until(lambda: not insert())
         assert cluster.bugs() == []

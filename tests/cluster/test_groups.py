@@ -17,10 +17,10 @@ from duckraft.engine.consensus.coordination.groups import Group, node_of_member
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.proxy.client import connect_remote
-from duckraft.proxy.node.groups.group_client import Guest
+from duckraft.proxy.node.groups.group_client import GroupClient
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
 
-from .processes import PATIENCE_S, Cluster, Node
+from .processes import WAIT_TIMEOUT_S, Cluster, Node
 
 _STEP_S = 0.05
 
@@ -33,11 +33,11 @@ class Visitor:
         told = json.loads((folders[0] / "node.json").read_text())
         group = Group("g1", told["cluster"], (), True, told["addresses"])
         credentials = Credentials(node.place.secret.read_bytes().strip())
-        self.guest = Guest(NodeIdentity("", 99, "visitor", "visitor"), credentials, group)
+        self.guest = GroupClient(NodeIdentity("", 99, "visitor", "visitor"), credentials, group)
 
     def ask(self, sql: str) -> list[tuple[object, ...]]:
         """The rows of a statement, in a session of its own."""
-        ends_at = time.monotonic() + PATIENCE_S
+        ends_at = time.monotonic() + WAIT_TIMEOUT_S
         while True:
             session = self.guest.open_session(Client(), 1.0)
             if session is not None:
@@ -49,7 +49,7 @@ class Visitor:
     def primary(self) -> str:
         """The node beside which the group's primary runs."""
         self.ask("SELECT 1")
-        return next(node_of_member(one.name) for one in self.guest.standing() if one.is_primary)
+        return next(node_of_member(one.name) for one in self.guest.fetch_status() if one.is_primary)
 
 
 def folders_of(node: Node) -> list[Path]:
@@ -89,7 +89,7 @@ def has_ended(process: int) -> bool:
 
 
 def comes_true(condition: Callable[[], bool]) -> bool:
-    ends_at = time.monotonic() + PATIENCE_S
+    ends_at = time.monotonic() + WAIT_TIMEOUT_S
     while not condition():
         if time.monotonic() > ends_at:
             return False
@@ -139,7 +139,7 @@ def test_nobody_waits_for_a_primary_that_hangs(cluster: Cluster, visitor: Visito
         with suppress(OperationalError):  # The first statement may be on its way there, and lost with it.
             visitor.ask("CREATE OR REPLACE TABLE other AS SELECT 1 AS a")
         visitor.ask("CREATE OR REPLACE TABLE other AS SELECT 2 AS a")
-        assert comes_true(lambda: visitor.guest.look() or session.closed)
+        assert comes_true(lambda: visitor.guest.tick() or session.closed)
         with pytest.raises(OperationalError, match='the group "g1" is unavailable') as refused:
             session.execute("COMMIT")
         assert (refused.value.sqlstate, refused.value.outcome_known) == ("57P03", True)
@@ -150,7 +150,7 @@ def test_nobody_waits_for_a_primary_that_hangs(cluster: Cluster, visitor: Visito
 def test_any_node_takes_a_savepoint_before_a_change_over_groups(cluster: Cluster) -> None:
     cluster["n1"].ask("CREATE TABLE spread (a INTEGER PRIMARY KEY) ON GROUPS (g1)")
     for number, node in enumerate(cluster.nodes.values()):
-        with connect_remote(node.place.url_for(PATIENCE_S)) as database, database.session() as session:
+        with connect_remote(node.place.url_for(WAIT_TIMEOUT_S)) as database, database.session() as session:
             session.execute("BEGIN")
             session.execute("SAVEPOINT before")
             session.execute(f"INSERT INTO spread VALUES ({10 + number})")

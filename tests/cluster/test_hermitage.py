@@ -10,7 +10,7 @@ from tests.isolation.history import Level
 from tests.isolation.script import Step
 
 from . import hermitage
-from .hermitage import Plays, may_wait
+from .hermitage import HermitageRunner, may_wait
 from .processes import Cluster, alone
 
 
@@ -34,7 +34,7 @@ def test_an_anomaly_is_wrong_where_its_level_forbids_it(
 ) -> None:
     with Cluster(tmp_path, 1, alone) as server:
         server["n1"].ask(hermitage.TABLE)
-        plays = Plays([server["n1"].place.url], 0)
+        plays = HermitageRunner([server["n1"].place.url], 0)
         for level in Level:
             plays.play("p4", level)
         assert plays.wrong == []

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.engine.consensus.coordination.patience import until
+from tests.engine.consensus.coordination.wait import until
 
 from . import inserts
-from .inserts import Inserts, Told
-from .processes import PATIENCE_S, Cluster, alone
+from .inserts import InsertOutcome, Inserts
+from .processes import WAIT_TIMEOUT_S, Cluster, alone
 
-ACKNOWLEDGED, REFUSED, UNKNOWN = Told
+ACKNOWLEDGED, REFUSED, UNKNOWN = InsertOutcome
 
 
 @pytest.fixture
@@ -71,11 +71,11 @@ def test_clients_go_on_when_their_server_was_killed(tmp_path: Path) -> None:
         node = cluster["n1"]
         node.ask(inserts.TABLE)
         with Inserts({"n1": node.place.url}) as running:
-            running.first_acknowledged(running.mark(), ["n1"], PATIENCE_S)
+            running.first_acknowledged(running.mark(), ["n1"], WAIT_TIMEOUT_S)
             node.kill()
-            until(lambda: running.count(Told.REFUSED) > 0)
+            until(lambda: running.count(InsertOutcome.REFUSED) > 0)
             mark = running.mark()
             node.start()
-            running.first_acknowledged(mark, ["n1"], PATIENCE_S)
-        assert running.count(Told.UNKNOWN) <= len(running.clients)
+            running.first_acknowledged(mark, ["n1"], WAIT_TIMEOUT_S)
+        assert running.count(InsertOutcome.UNKNOWN) <= len(running.clients)
         assert running.audit(node.ask(running.written)).wrong == ()

@@ -12,10 +12,10 @@ from contextlib import suppress
 
 import pytest
 
-from tests.engine.consensus.coordination.patience import until
+from tests.engine.consensus.coordination.wait import until
 
 from .links import CLIENT, Links
-from .ways import Fault
+from .network_faults import Fault
 
 LATE_S = 0.1
 
@@ -163,7 +163,7 @@ def test_hanging_up_resets_connections_and_new_ones_can_be_made(links: Links, co
     connection = connect()
     connection.sendall(b"one")
     assert receive(connection, 3) == b"one"
-    links.hang_up("echo", CLIENT)
+    links.terminate("echo", CLIENT)
     with pytest.raises(ConnectionResetError):
         connection.recv(1)
     again = connect()
@@ -174,7 +174,7 @@ def test_hanging_up_resets_connections_and_new_ones_can_be_made(links: Links, co
 def test_an_answer_can_be_lost_after_its_request_has_arrived(
     links: Links, connect: Connect, heard: bytearray
 ) -> None:
-    done = links.before(b"COMMIT", 2, links.hang_up, source="echo")
+    done = links.before(b"COMMIT", 2, links.terminate, source="echo")
     connection = connect()
     connection.sendall(b"COMMIT")
     assert receive(connection, 6) == b"COMMIT"

@@ -9,14 +9,14 @@ import pytest
 from duckraft.engine.errors import LockTimeoutError
 from duckraft.proxy.client import connect_remote
 
-from .processes import PATIENCE_S, Cluster
+from .processes import WAIT_TIMEOUT_S, Cluster
 
 
 def test_a_lock_with_a_time_to_live_outlives_the_primary(tmp_path: Path) -> None:
     with Cluster(tmp_path, 3) as cluster:
         primary = cluster.primary()
         other, third = (node for node in cluster.nodes.values() if node is not primary)
-        with connect_remote(other.place.url_for(PATIENCE_S)) as database, database.session() as session:
+        with connect_remote(other.place.url_for(WAIT_TIMEOUT_S)) as database, database.session() as session:
             [(token,)] = session.execute("LOCK RESOURCE 'import' TTL '10min'").fetchall()
             primary.kill()
             with pytest.raises(LockTimeoutError):

@@ -5,18 +5,18 @@ from __future__ import annotations
 from duckraft.proxy.client import connect_remote
 from tests.engine.commands.incremental_views.model import assert_current, assert_equal, is_stored, rows
 
-from .operations import operated, wait_for
-from .processes import PATIENCE_S
+from .operations import operated_cluster, wait_for
+from .processes import WAIT_TIMEOUT_S
 
 _TOTALS = "SELECT count(*) AS n, max(id) AS last FROM t"
 _INSERT = "INSERT INTO t SELECT range FROM range({}, {})"
 
 
 def test_jobs_go_on_at_the_next_primary(tmp_path):
-    with operated(tmp_path, 4, failure_timeout="2s") as operator:
+    with operated_cluster(tmp_path, 4, failure_timeout="2s") as operator:
         primary = operator.cluster.primary()
         other = next(one for one in operator.cluster.nodes.values() if one is not primary)
-        with connect_remote(other.place.url_for(PATIENCE_S)) as database, database.session() as session:
+        with connect_remote(other.place.url_for(WAIT_TIMEOUT_S)) as database, database.session() as session:
             for sql in (
                 "CREATE TABLE t (id INT PRIMARY KEY) SHARD BY HASH (id)",
                 "CREATE MATERIALIZED VIEW counted REFRESH EVERY '1 second' AS SELECT count(*) AS n FROM t",
@@ -44,7 +44,7 @@ def test_jobs_go_on_at_the_next_primary(tmp_path):
         wait_for(lambda: other.ask("SELECT n, (SELECT count(*) FROM brief) FROM counted") == [(12, 1)])
         other.ask("CREATE TABLE copied AS FROM seen, current")
         assert other.ask("FROM copied") == [(2, 12, 11)]
-        with connect_remote(other.place.url_for(PATIENCE_S)) as database, database.session() as session:
+        with connect_remote(other.place.url_for(WAIT_TIMEOUT_S)) as database, database.session() as session:
             assert_current(session, "current", _TOTALS)
             (group,), *_ = other.ask("SELECT group_name FROM duckraft.groups")
             for placement in (f"ON GROUPS ({group})", "ON ALL NODES"):

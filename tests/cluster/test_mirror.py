@@ -8,7 +8,7 @@ from duckraft.engine.errors import Error
 from tests.proxy.postgresql import running_server
 
 from . import migrations, mirror
-from .operations import operated, wait_for
+from .operations import operated_cluster, wait_for
 from .processes import alone, node
 
 
@@ -19,7 +19,7 @@ def test_each_transaction_arrives_once_and_whole(tmp_path, nodes):
 
     with (
         running_server(mirror.SETTINGS) as server,
-        operated(tmp_path, nodes, program, failure_timeout="2s" if nodes > 1 else None) as operator,
+        operated_cluster(tmp_path, nodes, program, failure_timeout="2s" if nodes > 1 else None) as operator,
     ):
         cluster, first = operator.cluster, operator.cluster["n1"]
         mirror.initialize(server.address, 1)
@@ -55,7 +55,7 @@ def test_each_transaction_arrives_once_and_whole(tmp_path, nodes):
 def test_generated_migrations_need_no_operator(tmp_path):
     with (
         running_server(mirror.SETTINGS) as server,
-        operated(tmp_path, 1, lambda place: [*alone(place), "--allow-files"]) as operator,
+        operated_cluster(tmp_path, 1, lambda place: [*alone(place), "--allow-files"]) as operator,
     ):
         counts, tables = migrations.trial(operator, server, 15, pause_s=0.5, kill_every_s=4)
     assert (counts["wrong"], tables["equal"], tables["different"]) == (0, migrations.LIVE_TABLES, 0)

@@ -7,7 +7,7 @@ import pytest
 from duckraft.engine.errors import OperationalError
 
 from .bank import Bank
-from .operations import DDL_STEPS, IN_SHARDS, operated, wait_for
+from .operations import DDL_STEPS, IN_SHARDS, operated_cluster, wait_for
 
 pytestmark = pytest.mark.slow
 
@@ -17,7 +17,7 @@ _PAUSE_S = 0.6
 
 @pytest.fixture(params=[3, 4], ids=["three nodes", "four nodes with groups"])
 def operator(request, tmp_path):
-    with operated(tmp_path, request.param, failure_timeout="2s") as running:
+    with operated_cluster(tmp_path, request.param, failure_timeout="2s") as running:
         yield running
         assert running.cluster.bugs() == []
 
@@ -44,7 +44,7 @@ def test_ddl_ends_everywhere_after_a_kill_at_any_step(operator):
 
 
 def test_what_is_refused_leaves_the_cluster_as_it_was(tmp_path):
-    with operated(tmp_path, 3, failure_timeout="2s") as operator:
+    with operated_cluster(tmp_path, 3, failure_timeout="2s") as operator:
         operator.ask("FAILOVER TO n1")
         for name in ("n2", "n3"):
             operator.ask(f"DRAIN NODE {name}")

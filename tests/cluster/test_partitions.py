@@ -13,7 +13,7 @@ import pytest
 import duckraft
 from duckraft.engine.dbapi.partitions import Partition
 
-from .processes import PATIENCE_S, Cluster
+from .processes import WAIT_TIMEOUT_S, Cluster
 
 PLACES = {"at_home": "SHARDS 4", "in_groups": "ON GROUPS (g1, g2)"}
 ACCOUNTS = 400
@@ -34,12 +34,12 @@ def cluster(tmp_path_factory):
 
 
 def connect(node):
-    return duckraft.connect(node.place.url_for(PATIENCE_S))
+    return duckraft.connect(node.place.url_for(WAIT_TIMEOUT_S))
 
 
 def patiently(run):
     """What it returns once the cluster has got over what was done to it."""
-    ends_s = time.monotonic() + PATIENCE_S
+    ends_s = time.monotonic() + WAIT_TIMEOUT_S
     while True:
         try:
             return run()
@@ -50,7 +50,7 @@ def patiently(run):
 
 def from_all_nodes(connection, sql):
     """Partitions of which three nodes have the first: one that was slow is soon asked again."""
-    ends_s = time.monotonic() + PATIENCE_S
+    ends_s = time.monotonic() + WAIT_TIMEOUT_S
     while True:
         parts = patiently(lambda: connection.partitions(sql))
         if len({road.address for road in parts[0]._roads} - {None}) == 3:

@@ -9,7 +9,7 @@ import pytest
 from duckraft.engine.errors import LockTimeoutError, ProgrammingError
 from duckraft.proxy.client import connect_remote
 
-from .processes import PATIENCE_S, Cluster
+from .processes import WAIT_TIMEOUT_S, Cluster
 
 BALANCES = "SELECT balance FROM accounts ORDER BY id"
 
@@ -20,9 +20,9 @@ def test_a_prepared_transaction_outlives_the_primary_and_is_committed_on_another
         primary = cluster.primary()
         other, third = (node for node in cluster.nodes.values() if node is not primary)
         with (
-            connect_remote(other.place.url_for(PATIENCE_S)) as database,
+            connect_remote(other.place.url_for(WAIT_TIMEOUT_S)) as database,
             database.session() as session,
-            connect_remote(third.place.url_for(PATIENCE_S)) as beside,
+            connect_remote(third.place.url_for(WAIT_TIMEOUT_S)) as beside,
             beside.session() as waiting,
         ):
             session.execute(

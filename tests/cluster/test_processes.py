@@ -10,7 +10,7 @@ import pytest
 from duckraft.engine.errors import OperationalError
 from duckraft.proxy.client import connect_remote
 
-from .processes import PATIENCE_S, Cluster, alone, find_bugs
+from .processes import WAIT_TIMEOUT_S, Cluster, alone, find_bugs
 
 
 @pytest.fixture
@@ -44,7 +44,7 @@ def test_a_node_that_was_killed_comes_back_at_its_address_with_its_data(cluster:
 
 def test_a_paused_node_answers_when_it_goes_on(cluster: Cluster) -> None:
     node = cluster["n1"]
-    with connect_remote(node.place.url_for(PATIENCE_S)) as database, database.session() as session:
+    with connect_remote(node.place.url_for(WAIT_TIMEOUT_S)) as database, database.session() as session:
         node.pause()
         assert node.process_id is not None
         assert Path(f"/proc/{node.process_id}/stat").read_text().rpartition(") ")[2][0] == "T"

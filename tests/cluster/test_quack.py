@@ -8,15 +8,15 @@ from pathlib import Path
 import pytest
 
 from tests.clients.quack_client import RealDuckDB
-from tests.proxy.quack.client import ASKS_SCHEMAS, ASKS_TABLES, Client, RefusedError
+from tests.proxy.quack.client import SCHEMAS_QUERY, TABLES_QUERY, Client, RefusedError
 
-from .processes import Cluster, Node, Place, node
+from .processes import Cluster, Node, NodeConfig, node
 
 TYPES = ("BIGINT", "VARCHAR", "HUGEINT")
 COLUMNS = "(k BIGINT PRIMARY KEY, s VARCHAR DEFAULT 'none', h HUGEINT)"
 
 
-def _with_quack(place: Place) -> Sequence[str]:
+def _with_quack(place: NodeConfig) -> Sequence[str]:
     return [*node(place), "--quack", "127.0.0.1:0"]
 
 
@@ -35,8 +35,8 @@ def test_clients_of_a_replica_read_and_change_and_keep_their_sessions_in_a_failo
         primary.ask(f"CREATE TABLE spread {COLUMNS} SHARD BY HASH (k) ON GROUPS (g1, g2)")
         duck.attach(_port(replica))
         client = Client(_port(replica))
-        assert client.own(ASKS_SCHEMAS) == Client(_port(other)).own(ASKS_SCHEMAS)
-        assert len(client.own(ASKS_TABLES)) == 2
+        assert client.own(SCHEMAS_QUERY) == Client(_port(other)).own(SCHEMAS_QUERY)
+        assert len(client.own(TABLES_QUERY)) == 2
         for table in ("home", "spread"):
             duck(f"INSERT INTO x.{table} (k, h) SELECT range, range::HUGEINT << 100 FROM range(3000)")
             read = f"SELECT count(*), min(s), max(h) FROM x.{table}"

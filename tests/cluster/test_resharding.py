@@ -6,10 +6,10 @@ from pathlib import Path
 
 import psycopg
 
-from tests.engine.consensus.coordination.patience import until
+from tests.engine.consensus.coordination.wait import until
 
 from . import ledger
-from .processes import PATIENCE_S, Cluster
+from .processes import WAIT_TIMEOUT_S, Cluster
 
 ROWS = 5_000
 
@@ -20,7 +20,7 @@ def test_into_groups_and_back_without_an_error(tmp_path: Path) -> None:
         first.ask("CREATE REPLICATION GROUP east ON NODES (n1)")
         first.ask("CREATE REPLICATION GROUP west ON NODES (n2)")
         ledger.load(first, "SHARD BY HASH (id) SHARDS 2", ROWS)
-        urls = [node.place.url_for(PATIENCE_S) for node in (first, second)]
+        urls = [node.place.url_for(WAIT_TIMEOUT_S) for node in (first, second)]
         with (
             ledger.Ledger(urls, ROWS, 0.1, in_transactions=True) as sessions,
             psycopg.connect(f"postgresql://{second.place.postgres}/duckraft", autocommit=True) as client,
@@ -43,7 +43,7 @@ def test_the_next_primary_finishes_a_task(tmp_path: Path) -> None:
         primary = cluster.primary()
         others = [node for node in cluster.nodes.values() if node is not primary]
         ledger.load(primary, "SHARD BY HASH (id) SHARDS 2", ROWS)
-        with ledger.Ledger([node.place.url_for(PATIENCE_S) for node in others], ROWS, 0.1) as sessions:
+        with ledger.Ledger([node.place.url_for(WAIT_TIMEOUT_S) for node in others], ROWS, 0.1) as sessions:
             others[0].ask("ALTER TABLE ledger SHARDS 3 NOWAIT")
             until(lambda: others[0].ask("SELECT state FROM duckraft.tasks") != [("planning",)])
             primary.kill()

@@ -19,19 +19,19 @@ from duckraft.engine.errors import Error
 from duckraft.proxy.client import connect_remote
 from tests.engine.backup.standby import workload
 
-from .processes import PATIENCE_S, Cluster, Node, Place, node
+from .processes import WAIT_TIMEOUT_S, Cluster, Node, NodeConfig, node
 
 _STATE = "SELECT (SELECT count(*) FROM events), (SELECT list(balance ORDER BY id) FROM accounts)"
 _COUNT = "SELECT count(*) FROM events"
 
 
-def _trusting(place: Place) -> list[str]:
+def _trusting(place: NodeConfig) -> list[str]:
     """A node whose clients may do what superusers may."""
     return [*node(place), "--allow-files"]
 
 
 def until(condition: Callable[[], object]) -> None:
-    ends_at = time.monotonic() + 2 * PATIENCE_S
+    ends_at = time.monotonic() + 2 * WAIT_TIMEOUT_S
     while not condition():
         assert time.monotonic() < ends_at
         time.sleep(0.1)
@@ -40,13 +40,13 @@ def until(condition: Callable[[], object]) -> None:
 def transfer(source: Node, is_over: threading.Event) -> None:
     """Each transfer leaves an event, and now and then a column comes and goes."""
     chance = random.Random(1)
-    with connect_remote(source.place.url_for(PATIENCE_S)) as database, database.session() as session:
+    with connect_remote(source.place.url_for(WAIT_TIMEOUT_S)) as database, database.session() as session:
         for number in itertools.takewhile(lambda _: not is_over.wait(0.02), itertools.count()):
             event = "INSERT INTO events (what) VALUES ('transfer')"
             column = ["ALTER TABLE kinds ADD r DOUBLE DEFAULT random()", "ALTER TABLE kinds DROP r"]
             for sql in (
                 "BEGIN",
-                *workload.moves(chance),
+                *workload.transfer_updates(chance),
                 event,
                 "COMMIT",
                 *(column if number % 20 == 0 else ()),

@@ -9,11 +9,11 @@ from contextlib import ExitStack, suppress
 import pytest
 
 import duckraft
-from tests.engine.cdc.stream.consumer import brief, run, told
+from tests.engine.cdc.stream.consumer import change_tuple, changes_since, run
 
 from .moments import with_files
-from .operations import operated
-from .processes import PATIENCE_S, Cluster
+from .operations import operated_cluster
+from .processes import WAIT_TIMEOUT_S, Cluster
 
 ACCOUNTS = 8
 
@@ -33,7 +33,7 @@ def transfer(url, stop):
 
 def follow(subscription, accounts, count):
     """Apply transactions until so many were counted."""
-    ends_s = time.monotonic() + 2 * PATIENCE_S
+    ends_s = time.monotonic() + 2 * WAIT_TIMEOUT_S
     while accounts[0] < count:
         assert time.monotonic() < ends_s
         changes = list(next(subscription))
@@ -58,7 +58,7 @@ def test_each_transaction_comes_once_whichever_node_is_lost(tmp_path):
         followed = []
         for nodes in ((primary, third), (other,)):
             connection = stack.enter_context(duckraft.connect(url(*nodes)))
-            subscription = connection.subscribe("accounts", snapshot=True, patience_s=2 * PATIENCE_S)
+            subscription = connection.subscribe("accounts", snapshot=True, patience_s=2 * WAIT_TIMEOUT_S)
             followed.append((subscription, {one.new["id"]: one.new["n"] for one in next(subscription)}))
         stop = threading.Event()
         writer = threading.Thread(target=transfer, args=(url(other), stop))
@@ -80,7 +80,7 @@ def test_each_transaction_comes_once_whichever_node_is_lost(tmp_path):
 
 def test_distributed_transactions_come_whole_across_a_failover_and_a_move(tmp_path):
     with (
-        operated(tmp_path, 4, with_files, crashes=False, failure_timeout="3s") as operator,
+        operated_cluster(tmp_path, 4, with_files, crashes=False, failure_timeout="3s") as operator,
         ExitStack() as stack,
     ):
         cluster = operator.cluster
@@ -101,7 +101,7 @@ def test_distributed_transactions_come_whole_across_a_failover_and_a_move(tmp_pa
         writer = threading.Thread(target=transfer, args=(url, stop))
         writer.start()
         try:
-            subscription = connection.subscribe("accounts", snapshot=True, patience_s=2 * PATIENCE_S)
+            subscription = connection.subscribe("accounts", snapshot=True, patience_s=2 * WAIT_TIMEOUT_S)
             accounts = {one.new["id"]: one.new["n"] for one in next(subscription)}
             follow(subscription, accounts, accounts[0] + 10)
             subscription.close()
@@ -121,8 +121,8 @@ def test_distributed_transactions_come_whole_across_a_failover_and_a_move(tmp_pa
         run(connection, "PREPARE TRANSACTION 'p'", "COMMIT PREPARED 'p'", "ALTER TABLE copied ADD b INTEGER")
         subscription, changes = connection.subscribe("here", "copied", after=start), []
         with pytest.raises(duckraft.ProgrammingError, match="copied have changed"):
-            changes.extend([brief(change) for change in one] for one in subscription)
+            changes.extend([change_tuple(change) for change in one] for one in subscription)
         assert [*filter(None, changes)] == [[("insert", (1,)), ("insert", (2,))]]
         run(connection, "INSERT INTO copied VALUES (3, 4)")
-        assert told(connection, subscription.position_behind, "copied") == [[("insert", (3, 4))]]
+        assert changes_since(connection, subscription.position_behind, "copied") == [[("insert", (3, 4))]]
         assert cluster.bugs() == []

@@ -11,7 +11,7 @@ import pytest
 
 from duckraft.engine.errors import OperationalError
 
-from .processes import PATIENCE_S, Cluster, Node, node
+from .processes import WAIT_TIMEOUT_S, Cluster, Node, node
 
 
 @pytest.fixture(scope="module")
@@ -32,7 +32,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 def connect(where: Node, user: str) -> psycopg.Connection[tuple[object, ...]]:
     """A client there, once the node knows the user."""
     host, _, port = where.place.postgres.rpartition(":")
-    ends_at = time.monotonic() + PATIENCE_S
+    ends_at = time.monotonic() + WAIT_TIMEOUT_S
     while True:
         try:
             return psycopg.connect(
@@ -57,7 +57,7 @@ def test_a_user_has_so_many_sessions_on_all_nodes_together(cluster: Cluster) -> 
             with pytest.raises(psycopg.OperationalError, match="too many connections for role"):
                 connect(each, "bob")
         second.close()
-        ends_at = time.monotonic() + PATIENCE_S
+        ends_at = time.monotonic() + WAIT_TIMEOUT_S
         while True:  # The other node sees the end of that connection a moment later.
             try:
                 connect(cluster["n1"], "bob").close()

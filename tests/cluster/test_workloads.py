@@ -13,9 +13,9 @@ from duckraft.proxy.client import connect_remote
 
 from .disks import can_mount
 from .groups import Groups
-from .processes import PATIENCE_S, Cluster, Node, alone
-from .trouble import Fault, Trouble, mend, strike
-from .workloads import WORKLOADS, Stage, run
+from .nemesis import Fault, Nemesis, heal_fault, inject_fault
+from .processes import WAIT_TIMEOUT_S, Cluster, Node, alone
+from .workloads import WORKLOADS, WorkloadContext, run
 
 SECONDS = 4.0
 FAULTS = tuple(fault for fault in Fault if fault is not Fault.FILL or can_mount())
@@ -30,8 +30,8 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 
 def wrong_with(workload: str, cluster: Cluster, faults: Sequence[Fault]) -> list[str]:
-    stage = Stage(cluster, Groups(cluster), SECONDS, 1)
-    return run(stage, [workload], Trouble(cluster, stage.groups, faults, 1), print) + cluster.bugs()
+    stage = WorkloadContext(cluster, Groups(cluster), SECONDS, 1)
+    return run(stage, [workload], Nemesis(cluster, stage.groups, faults, 1), print) + cluster.bugs()
 
 
 @pytest.mark.parametrize("workload", sorted(WORKLOADS))
@@ -41,7 +41,7 @@ def test_a_cluster_keeps_its_promises_while_its_nodes_fail(workload: str, cluste
 
 def fill_logs(node: Node) -> Error:
     """Use up the space that logs have set aside; what ended that."""
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + WAIT_TIMEOUT_S
     while time.monotonic() < deadline:
         try:
             node.ask("INSERT INTO large SELECT md5(random()::VARCHAR) FROM range(20_000)")
@@ -58,18 +58,18 @@ def test_changes_are_refused_while_most_disks_are_full_and_reads_and_then_change
     node.ask("CREATE TABLE large (v VARCHAR)")
     full = [each for each in cluster.nodes.values() if each is not node]
     for each in full:
-        strike(cluster, each, Fault.FILL)
+        inject_fault(cluster, each, Fault.FILL)
     try:
         assert fill_logs(node).sqlstate in ("40003", "53100")  # The last change was under way.
         with pytest.raises(OperationalError, match="the disk is full on") as refused:
             node.ask("INSERT INTO large VALUES ('small')")
         assert refused.value.sqlstate == "53100"
-        with connect_remote(full[0].place.url_for(PATIENCE_S)) as database, database.session() as session:
+        with connect_remote(full[0].place.url_for(WAIT_TIMEOUT_S)) as database, database.session() as session:
             session.execute("SET consistency = 'eventual'")
             assert session.execute("SELECT count(*) % 20_000 FROM large").fetchall() == [(0,)]
     finally:
         for each in full:
-            mend(cluster, each, Fault.FILL)
+            heal_fault(cluster, each, Fault.FILL)
     cluster.wait_until_healthy()
     node.ask("INSERT INTO large VALUES ('small')")
     assert cluster.bugs() == []

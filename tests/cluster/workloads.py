@@ -23,11 +23,11 @@ from tests.isolation.clients import Execute, transaction
 from tests.isolation.history import Level
 
 from . import hermitage, inserts
-from .clients import LOST, Remote, Roaming
+from .clients import NODE_FAILURE_SQLSTATES, ReconnectingSession, RemoteStore
 from .groups import Groups
-from .inserts import Inserts, Told
-from .processes import PATIENCE_S, Cluster
-from .trouble import Tell, Trouble
+from .inserts import InsertOutcome, Inserts
+from .nemesis import Nemesis, Report
+from .processes import WAIT_TIMEOUT_S, Cluster
 
 _ACCOUNTS = 32
 _KEY_SESSIONS = 4
@@ -37,7 +37,7 @@ _TRANSACTIONS_PER_S = 400
 
 
 @dataclass(frozen=True, slots=True)
-class Stage:
+class WorkloadContext:
     """This is the environment of the workloads, with their time limit in `seconds` and their random `seed`.
 
     `has_foreign_keys` adds foreign keys to the tables of the bank and list workloads.
@@ -65,7 +65,7 @@ Work: TypeAlias = Callable[[threading.Event], Audit]
 """This function runs a workload until the event is set, and returns its `Audit`."""
 
 
-def run(stage: Stage, names: Iterable[str], trouble: Trouble, tell: Tell) -> list[str]:
+def run(stage: WorkloadContext, names: Iterable[str], trouble: Nemesis, tell: Report) -> list[str]:
     """Run the named workloads until time is up, the faults are over or one fails, and return the violations."""
     works = {name: WORKLOADS[name](stage) for name in names}
     with ThreadPoolExecutor(len(works)) as pool, trouble:
@@ -74,24 +74,28 @@ def run(stage: Stage, names: Iterable[str], trouble: Trouble, tell: Tell) -> lis
             one.add_done_callback(lambda _: trouble.over.set())
         trouble.over.wait(stage.seconds)
     tell(str(trouble))
-    wrong = []
+    violations = []
     for name, one in running.items():
         done, found = one.result()()
         tell(f"{name}: {done}")
-        wrong += [f"{name}: {line}" for line in found]
-    return wrong
+        violations += [f"{name}: {line}" for line in found]
+    return violations
 
 
-def _inserts(stage: Stage) -> Work:
+def _inserts(context: WorkloadContext) -> Work:
     """Set up the single-row insert workload: every node must have all acknowledged rows, and no refused ones."""
-    stage.make(inserts.TABLE)
+    context.make(inserts.TABLE)
 
-    def work(over: threading.Event) -> Audit:
-        with Inserts(stage.urls) as running:
-            over.wait()
+    def work(stop: threading.Event) -> Audit:
+        with Inserts(context.urls) as running:
+            stop.wait()
         return lambda: (
             str(running),
-            [f"{name}: {line}" for name, one in audits(stage.cluster, running).items() for line in one.wrong],
+            [
+                f"{name}: {line}"
+                for name, one in audits(context.cluster, running).items()
+                for line in one.wrong
+            ],
         )
 
     return work
@@ -102,53 +106,59 @@ def audits(cluster: Cluster, stopped: Inserts) -> dict[str, inserts.Audit]:
     return {name: stopped.audit(node.ask(stopped.written)) for name, node in cluster.nodes.items()}
 
 
-def _loads(stage: Stage) -> Work:
+def _loads(context: WorkloadContext) -> Work:
     """Set up the workload of bulk loads, large enough to be streamed and prepared by reference. Each must be atomic."""
-    stage.make("CREATE TABLE loaded (n BIGINT, id BIGINT, pad VARCHAR) SHARD BY HASH (id)")
+    context.make("CREATE TABLE loaded (n BIGINT, id BIGINT, pad VARCHAR) SHARD BY HASH (id)")
     sql = f"INSERT INTO loaded SELECT ?, range, md5(range::VARCHAR) FROM range({_LOADED_ROWS})"
-    told: list[Told] = []
+    results: list[InsertOutcome] = []
 
-    def work(over: threading.Event) -> Audit:
-        with closing(Roaming(list(stage.urls.values()), 0.0)) as session:
-            while not over.wait(_LOAD_PAUSE_S):
-                told.append(inserts.attempt(partial(session.execute, sql, [len(told)])))
+    def work(stop: threading.Event) -> Audit:
+        with closing(ReconnectingSession(list(context.urls.values()), 0.0)) as session:
+            while not stop.wait(_LOAD_PAUSE_S):
+                results.append(inserts.attempt(partial(session.execute, sql, [len(results)])))
         return audit
 
     def audit() -> tuple[str, list[str]]:
-        allowed = {Told.ACKNOWLEDGED: {_LOADED_ROWS}, Told.REFUSED: {0}, Told.UNKNOWN: {0, _LOADED_ROWS}}
-        wrong = []
-        for name, node in stage.cluster.nodes.items():
+        allowed = {
+            InsertOutcome.ACKNOWLEDGED: {_LOADED_ROWS},
+            InsertOutcome.REFUSED: {0},
+            InsertOutcome.UNKNOWN: {0, _LOADED_ROWS},
+        }
+        violations = []
+        for name, node in context.cluster.nodes.items():
             counts = dict(node.ask("SELECT n, count(*) FROM loaded GROUP BY n"))
-            wrong += [
+            violations += [
                 f"{name}: load {n}, {one.name.lower()}, has {counts.get(n, 0)} rows"
-                for n, one in enumerate(told)
+                for n, one in enumerate(results)
                 if counts.get(n, 0) not in allowed[one]
             ]
-        return ", ".join(f"{told.count(one)} {one.name.lower()}" for one in Told), wrong
+        return ", ".join(f"{results.count(one)} {one.name.lower()}" for one in InsertOutcome), violations
 
     return work
 
 
-def _bank(stage: Stage) -> Work:
+def _bank(context: WorkloadContext) -> Work:
     """Set up the money transfer workload: every sum read must be right, and so must each node's final balances."""
-    bank.make_accounts(stage.make, _ACCOUNTS)
-    if stage.has_foreign_keys:
+    bank.make_accounts(context.make, _ACCOUNTS)
+    if context.has_foreign_keys:
         for column in ("source", "target"):
-            stage.make(f"ALTER TABLE ledger ADD FOREIGN KEY ({column}) REFERENCES account")
-    books, lock = bank.Books(), threading.Lock()
+            context.make(f"ALTER TABLE ledger ADD FOREIGN KEY ({column}) REFERENCES account")
+    books, lock = bank.BankReport(), threading.Lock()
 
     def report(line: str) -> None:
         with lock:
             books.take(" ".join(line.split()))
 
-    def work(over: threading.Event) -> Audit:
-        store = Remote(list(stage.urls.values()), PATIENCE_S)
-        bank.work_until(over, store, bank.Settings(stage.seconds, 0, _ACCOUNTS, seed=stage.seed), 1, report)
+    def work(stop: threading.Event) -> Audit:
+        store = RemoteStore(list(context.urls.values()), WAIT_TIMEOUT_S)
+        bank.work_until(
+            stop, store, bank.Settings(context.seconds, 0, _ACCOUNTS, seed=context.seed), 1, report
+        )
         store.close()
         return audit
 
     def audit() -> tuple[str, list[str]]:
-        for name, node in stage.cluster.nodes.items():
+        for name, node in context.cluster.nodes.items():
             books.wrong += [f"{name}: {line}" for line in bank.audit(node.ask, _ACCOUNTS, books.acknowledged)]
         done = f"{len(books.acknowledged)} transfers acknowledged, {books.retries} retried, {books.reads} sums read"
         return done, books.wrong
@@ -156,21 +166,21 @@ def _bank(stage: Stage) -> Work:
     return work
 
 
-def _lists(stage: Stage) -> Work:
+def _lists(context: WorkloadContext) -> Work:
     """Set up the list-append workload, whose history of SERIALIZABLE transactions must be strictly serializable."""
-    count = int(stage.seconds * _TRANSACTIONS_PER_S)
-    settings = runner.Settings(Level.SERIALIZABLE, transactions=count, sessions=6, seed=stage.seed)
-    runner.make_lists(stage.make, settings)
-    if stage.has_foreign_keys:
-        ((last,),) = stage.make("SELECT max(k) FROM lists")
-        stage.make("CREATE TABLE list_keys (id BIGINT PRIMARY KEY, k BIGINT UNIQUE)")
-        stage.make(f"INSERT INTO list_keys SELECT -range, range FROM range({last} + 3)")
-        stage.make("ALTER TABLE lists ADD FOREIGN KEY (k) REFERENCES list_keys (k)")
+    count = int(context.seconds * _TRANSACTIONS_PER_S)
+    settings = runner.Settings(Level.SERIALIZABLE, transactions=count, sessions=6, seed=context.seed)
+    runner.make_lists(context.make, settings)
+    if context.has_foreign_keys:
+        ((last,),) = context.make("SELECT max(k) FROM lists")
+        context.make("CREATE TABLE list_keys (id BIGINT PRIMARY KEY, k BIGINT UNIQUE)")
+        context.make(f"INSERT INTO list_keys SELECT -range, range FROM range({last} + 3)")
+        context.make("ALTER TABLE lists ADD FOREIGN KEY (k) REFERENCES list_keys (k)")
 
-    def work(over: threading.Event) -> Audit:
-        store = Remote(list(stage.urls.values()), PATIENCE_S)
+    def work(stop: threading.Event) -> Audit:
+        store = RemoteStore(list(context.urls.values()), WAIT_TIMEOUT_S)
         try:
-            found = runner.run_transactions(store, settings, lambda _: None, over)
+            found = runner.run_transactions(store, settings, lambda _: None, stop)
         finally:
             store.close()
         return lambda: audit(found)
@@ -185,59 +195,59 @@ def _lists(stage: Stage) -> Work:
     return work
 
 
-def _keys(stage: Stage) -> Work:
+def _keys(context: WorkloadContext) -> Work:
     """Set up the workload that races for unique values and parent rows. No query may see a duplicate or an orphan."""
     for table, clause in keys.TABLES.items():
-        stage.make(f"CREATE TABLE {table} {clause if clause == 'REFERENCE' else ''}")
+        context.make(f"CREATE TABLE {table} {clause if clause == 'REFERENCE' else ''}")
     for sql in keys.ROWS:
-        stage.make(sql)
-    wrong: list[str] = []
+        context.make(sql)
+    violations: list[str] = []
 
     def write(execute: Execute, changes: list[str]) -> None:
         for sql in changes:
             execute(sql)
 
     def look(execute: Execute) -> None:
-        wrong.extend(map(str, execute(keys.BROKEN)))
+        violations.extend(map(str, execute(keys.VIOLATIONS_QUERY)))
 
-    def race(store: Remote, over: threading.Event, number: int) -> Counter[str]:
-        execute, chance, outcomes = store.connect(), random.Random(f"{stage.seed} {number}"), Counter[str]()
-        while not (over.is_set() or wrong):
-            changes = [keys.random_change(chance) for _ in range(chance.randint(1, 3))]
-            begin = store.begin(chance.choice(list(Level))) if changes[1:] else None
+    def race(store: RemoteStore, stop: threading.Event, number: int) -> Counter[str]:
+        execute, rng, outcomes = store.connect(), random.Random(f"{context.seed} {number}"), Counter[str]()
+        while not (stop.is_set() or violations):
+            changes = [keys.random_write(rng) for _ in range(rng.randint(1, 3))]
+            begin = store.begin(rng.choice(list(Level))) if changes[1:] else None
             error = transaction(execute, begin, partial(write, execute, changes))
             outcomes["committed" if error is None else error.sqlstate] += 1
             error = error or transaction(execute, None, partial(look, execute))
-            if error is not None and error.sqlstate not in keys.EXPECTED | LOST:
-                wrong.append(f"{error.sqlstate} {error.message} in {begin}: {changes}")
+            if error is not None and error.sqlstate not in keys.EXPECTED | NODE_FAILURE_SQLSTATES:
+                violations.append(f"{error.sqlstate} {error.message} in {begin}: {changes}")
         return outcomes
 
-    def work(over: threading.Event) -> Audit:
-        store = Remote(list(stage.urls.values()), PATIENCE_S)
+    def work(stop: threading.Event) -> Audit:
+        store = RemoteStore(list(context.urls.values()), WAIT_TIMEOUT_S)
         with closing(store), ThreadPoolExecutor(_KEY_SESSIONS) as pool:
-            return partial(audit, sum(pool.map(partial(race, store, over), range(_KEY_SESSIONS)), Counter()))
+            return partial(audit, sum(pool.map(partial(race, store, stop), range(_KEY_SESSIONS)), Counter()))
 
     def audit(outcomes: Counter[str]) -> tuple[str, list[str]]:
-        for node in stage.cluster.nodes.values():
+        for node in context.cluster.nodes.values():
             look(node.ask)
-        return str(dict(outcomes.most_common())), wrong
+        return str(dict(outcomes.most_common())), violations
 
     return work
 
 
-def _hermitage(stage: Stage) -> Work:
+def _hermitage(context: WorkloadContext) -> Work:
     """Set up the workload of Hermitage scripts, none of which may show an anomaly that its isolation level forbids."""
-    stage.make(hermitage.TABLE)
-    plays = hermitage.Plays(list(stage.urls.values()), stage.seed)
+    context.make(hermitage.TABLE)
+    plays = hermitage.HermitageRunner(list(context.urls.values()), context.seed)
 
-    def work(over: threading.Event) -> Audit:
-        plays.play_until(over)
+    def work(stop: threading.Event) -> Audit:
+        plays.run_until(stop)
         return lambda: (str(plays), plays.wrong)
 
     return work
 
 
-WORKLOADS: Mapping[str, Callable[[Stage], Work]] = {
+WORKLOADS: Mapping[str, Callable[[WorkloadContext], Work]] = {
     "inserts": _inserts,
     "loads": _loads,
     "bank": _bank,

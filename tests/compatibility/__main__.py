@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from .runner import FILES, SHARE_WANTED, BadFileError, first_difference
+from .runner import FILES, MIN_PASS_RATE, BadFileError, first_difference
 
 
 @click.command()
@@ -19,18 +19,18 @@ def main(words: tuple[str, ...], shards: int) -> None:
     chosen = [path for path in FILES if not words or any(word in path.stem for word in words)]
     if not chosen:
         raise click.UsageError("no file is called so")
-    whole = 0
+    passed = 0
     for path in chosen:
         with tempfile.TemporaryDirectory() as folder:
             try:
                 found = first_difference(path, Path(folder), shards)
             except BadFileError as error:
                 found = f"a fault of the file: {error}"
-        whole += found is None
+        passed += found is None
         if found is not None:
             click.echo(found)
-    click.echo(f"{whole} of {len(chosen)} files run whole: {whole / len(chosen):.1%}")
-    sys.exit(whole < SHARE_WANTED * len(chosen))
+    click.echo(f"{passed} of {len(chosen)} files run whole: {passed / len(chosen):.1%}")
+    sys.exit(passed < MIN_PASS_RATE * len(chosen))
 
 
 if __name__ == "__main__":

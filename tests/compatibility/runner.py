@@ -32,13 +32,13 @@ from duckraft.engine.errors import Error, InternalError
 from tests.differential.harness import Answer, Failure, Outcome, difference
 
 FILES = sorted((Path(__file__).parent / "files").glob("*.sql"))
-SHARE_WANTED = 0.97
+MIN_PASS_RATE = 0.97
 RESTART = "restart"
 
 _MARKS = re.compile(r"(?:(other)\s*)?(error|ok)?:\s*")
 _ORDERED = re.compile(r"\border by\b[^()]*$", re.IGNORECASE)
 _CHANGE = re.compile(r"(?:.*;\s*)?(?:insert|update|delete|merge)\b[^;]*$", re.IGNORECASE | re.DOTALL)
-_SAYS_NOTHING = ("Success", "Count")
+_STATUS_COLUMNS = ("Success", "Count")
 
 
 class BadFileError(Exception):
@@ -93,7 +93,7 @@ class _Side:
         except (duckdb.Error, Error) as error:
             return Failure(str(error).split("\n")[0], crashed=isinstance(error, InternalError))
         is_change = _CHANGE.match(line.sql) is not None and "RETURNING" not in line.sql.upper()
-        if columns and not is_change and (len(columns) > 1 or columns[0][0] not in _SAYS_NOTHING):
+        if columns and not is_change and (len(columns) > 1 or columns[0][0] not in _STATUS_COLUMNS):
             return Answer(columns, rows)
         count = rows[0] if rows else (cursor.rowcount,)
         return Answer((), (count,) if is_change else ())
@@ -112,9 +112,9 @@ def first_difference(
     `folder` must be empty. `database` is an empty one to reuse for a file that does not restart, or None for a new one.
     Raises BadFileError.
     """
-    lines, lasts = list(lines_of(path.read_text())), restarts(path)
+    lines, is_on_disk = list(lines_of(path.read_text())), restarts(path)
     # DuckDB names a database after its file.
-    file, directory = (str(folder / "memory.db"), folder / "data") if lasts else (":memory:", None)
+    file, directory = (str(folder / "memory.db"), folder / "data") if is_on_disk else (":memory:", None)
     plain = _Side(
         folder / "plain", lambda: duckdb.connect(file, config={"threads": 2}), lambda one: one.cursor()
     )

@@ -46,7 +46,7 @@ class LinkedGroups:
         nodes = {name: self.replicas(name)[0] for name in self.databases}
         return [GroupState(name, (node,), node, (node,)) for name, node in nodes.items()]
 
-    def are_untroubled(self) -> bool:
+    def are_healthy(self) -> bool:
         return True
 
     def replicas(self, group: str) -> list[str]:
@@ -97,4 +97,4 @@ def groups_for_every_table(context: Context, made: CreateTable) -> tuple[str, ..
     groups, clause = context.gateway.groups, made.clause
     if not isinstance(groups, LinkedGroups) or made.temporary or clause.is_placed or clause.colocate_with:
         return placement.groups_for(context, made)
-    return tuple(groups.names()[: placement._shards(clause)])
+    return tuple(groups.names()[: placement._shard_count(clause)])

@@ -19,7 +19,7 @@ from multiprocessing import get_context
 import click
 
 from .corpus import load_plain, load_sharded, statements, themes
-from .harness import ask_plain, connect_plain
+from .harness import connect_plain, run_plain
 from .layouts import LAYOUTS, SHARD_COUNTS
 from .multi_statement import comparison
 from .search import STATEMENTS_PER_SCHEMA, Tally, hunt
@@ -117,7 +117,7 @@ def run_corpus() -> tuple[int, int]:
     compared = wrong = 0
     with closing(connect_plain()) as plain:
         load_plain(plain)
-        asked = [(each, ask_plain(plain, each)) for theme in themes() for each in statements(theme)]
+        asked = [(each, run_plain(plain, each)) for theme in themes() for each in statements(theme)]
     for layout, shards in itertools.product(LAYOUTS, SHARD_COUNTS):
         with closing(load_sharded(layout, shards)) as sharded:
             for statement, expected in asked:

@@ -21,7 +21,7 @@ import duckdb
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, InternalError
-from duckraft.engine.planner.plan import MoveKind, Plan
+from duckraft.engine.planner.plan import ExchangeKind, Plan
 from duckraft.engine.planner.tier import Tier
 from duckraft.engine.session import Session
 from duckraft.engine.storage.duck import translate
@@ -34,26 +34,26 @@ MESSAGE_LENGTH = 400
 
 
 @dataclass(frozen=True, slots=True)
-class Way:
+class PlanMode:
     """This restricts how a session plans and runs a query.
 
     `tiers` are the allowed plan tiers, or None for all. `joins` is the join strategy that its statistics favor.
     """
 
     tiers: frozenset[Tier] | None = None
-    joins: MoveKind | None = None
+    joins: ExchangeKind | None = None
     binding: str = "attached"
 
 
-ANY_WAY = "all tiers"
-WAYS: dict[str, Way] = {
-    ANY_WAY: Way(),
-    "split": Way(frozenset({Tier.GATHER, Tier.SPLIT})),
-    "gather": Way(frozenset({Tier.GATHER})),
-    "streamed": Way(binding="streamed"),
-    "streamed, gather": Way(frozenset({Tier.GATHER}), binding="streamed"),
-    **{f"streamed, {strategy}": Way(joins=strategy, binding="streamed") for strategy in JOINS},
-    "nodes": Way(binding="nodes"),
+DEFAULT_MODE = "all tiers"
+PLAN_MODES: dict[str, PlanMode] = {
+    DEFAULT_MODE: PlanMode(),
+    "split": PlanMode(frozenset({Tier.GATHER, Tier.SPLIT})),
+    "gather": PlanMode(frozenset({Tier.GATHER})),
+    "streamed": PlanMode(binding="streamed"),
+    "streamed, gather": PlanMode(frozenset({Tier.GATHER}), binding="streamed"),
+    **{f"streamed, {strategy}": PlanMode(joins=strategy, binding="streamed") for strategy in JOINS},
+    "nodes": PlanMode(binding="nodes"),
 }
 
 Row = tuple[Any, ...]
@@ -108,7 +108,7 @@ Outcome = Answer | Failure
 class Mismatch:
     """A `Mismatch` records a statement whose outcome on a sharded database differs from DuckDB's.
 
-    `place` names the layout and shard count, and `way` is a key of `WAYS`.
+    `place` names the layout and shard count, and `way` is a key of `PLAN_MODES`.
     """
 
     statement: Statement
@@ -134,7 +134,7 @@ def connect_plain(*, threads: int = 2) -> duckdb.DuckDBPyConnection:
     return duckdb.connect(":memory:", config={"threads": threads})
 
 
-def ask_plain(connection: duckdb.DuckDBPyConnection, statement: Statement) -> Outcome:
+def run_plain(connection: duckdb.DuckDBPyConnection, statement: Statement) -> Outcome:
     """Run a statement on plain DuckDB, and return its rows or its error."""
     try:
         for sql in statement.before:
@@ -151,7 +151,7 @@ def ask_plain(connection: duckdb.DuckDBPyConnection, statement: Statement) -> Ou
     return Answer(columns, tuple(rows))
 
 
-def finds_rows_twice(outcome: Outcome) -> bool:
+def is_ambiguous_merge(outcome: Outcome) -> bool:
     """Return whether duckraft has rejected a MERGE in which several source rows match one target row.
 
     DuckDB 2.0.1 picks any of them, so there is no single result to compare with.
@@ -161,7 +161,7 @@ def finds_rows_twice(outcome: Outcome) -> bool:
     )
 
 
-def ask_sharded(session: Session, statement: Statement) -> Outcome:
+def run_sharded(session: Session, statement: Statement) -> Outcome:
     """Run a statement in a duckraft session, and return its rows or its error."""
     try:
         for sql in statement.before:
@@ -172,9 +172,7 @@ def ask_sharded(session: Session, statement: Statement) -> Outcome:
         return Failure(_first_line(error), error.sqlstate, crashed=True)
     except Error as error:
         return Failure(str(error), error.sqlstate)
-    except (
-        Exception
-    ) as error:  # Any other exception is a bug, but the remaining statements should still run.
+    except Exception as error:  # Any other exception is a bug, but the remaining statements should still run.
         return Failure(f"{type(error).__name__}: {_first_line(error)}", crashed=True)
     return Answer(tuple((column.name, column.type) for column in result.columns), tuple(rows))
 
@@ -278,7 +276,7 @@ class Sharded:
         self.database = database or Database.open(None, shards=shards, threads=threads)
         self.session = self.database.session()
         self.changes: list[Statement] | None = None
-        self._streamed = itertools.cycle([name for name in WAYS if name.startswith("streamed")])
+        self._streamed = itertools.cycle([name for name in PLAN_MODES if name.startswith("streamed")])
         self._streams = streams
 
     def close(self) -> None:
@@ -297,48 +295,48 @@ class Sharded:
 
     def change(self, statement: Statement) -> Outcome:
         """Run a write and return its outcome. In a transaction, a successful write is recorded for replay."""
-        got = self._ask(statement)
+        got = self._execute(statement)
         if self.changes is not None and isinstance(got, Answer):
             self.changes.append(statement)
         return got
 
     def mismatches(self, statement: Statement, expected: Outcome) -> Iterator[Mismatch]:
         """Run a query with each of its possible plans, and yield a `Mismatch` for each unexpected outcome."""
-        for way in self._ways(statement):
+        for way in self._plan_modes(statement):
             found = self.compare(statement, expected, way)
             if found is not None:
                 yield found
-        self._allow(ANY_WAY)
+        self._set_mode(DEFAULT_MODE)
 
     def compare(self, statement: Statement, expected: Outcome, way: str) -> Mismatch | None:
         """Run a query in one planning mode, and return a `Mismatch`, or None if the outcome is as expected."""
-        self._allow(way)
+        self._set_mode(way)
         self.answers += 1
-        with favoring(WAYS[way].joins) if WAYS[way].joins else nullcontext():
-            got = self._ask(statement)
+        with favoring(PLAN_MODES[way].joins) if PLAN_MODES[way].joins else nullcontext():
+            got = self._execute(statement)
             found = difference(expected, got, ordered=statement.ordered)
             if found is None:
                 return None
             plan = self._plan(statement)
-        told = "no plan" if plan is None else f"{plan.tier} plan: {plan.reason}"
-        return Mismatch(statement, self.place, way, told, expected, got, found)
+        plan_text = "no plan" if plan is None else f"{plan.tier} plan: {plan.reason}"
+        return Mismatch(statement, self.place, way, plan_text, expected, got, found)
 
-    def _ask(self, statement: Statement) -> Outcome:
+    def _execute(self, statement: Statement) -> Outcome:
         """Run a statement and return its outcome. After an error, restart any transaction and replay its writes."""
-        got = ask_sharded(self.session, statement)
+        got = run_sharded(self.session, statement)
         if self.changes is not None and isinstance(got, Failure):
             self.run(["ROLLBACK", "BEGIN", *(change.sql for change in self.changes)])
         return got
 
-    def _ways(self, statement: Statement) -> Iterator[str]:
+    def _plan_modes(self, statement: Statement) -> Iterator[str]:
         """Yield the modes that give a query different plans. A routed query is repeated, to use its cached route."""
-        self._allow(ANY_WAY)
+        self._set_mode(DEFAULT_MODE)
         plan = self._plan(statement)
-        yield ANY_WAY
+        yield DEFAULT_MODE
         if plan is None or plan.tier is Tier.LOCAL:
             return
         if plan.tier is Tier.ROUTE:
-            yield ANY_WAY
+            yield DEFAULT_MODE
         if self._streams:
             yield next(self._streamed)
             return
@@ -346,15 +344,15 @@ class Sharded:
             # With "; ", the SQL was rewritten before the planner found that nothing can be pushed down.
             return
         if plan.tier is Tier.ROUTE:
-            self._allow("split")
+            self._set_mode("split")
             without_route = self._plan(statement)
             if without_route is not None and without_route.tier is Tier.SPLIT:
                 yield "split"
         yield "gather"
 
-    def _allow(self, way: str) -> None:
+    def _set_mode(self, way: str) -> None:
         """Set the session's allowed plan tiers and binding to those of a named mode."""
-        context, allowed = self.session.context, WAYS[way]
+        context, allowed = self.session.context, PLAN_MODES[way]
         context.allowed_tiers = allowed.tiers
         context.binding = allowed.binding
 

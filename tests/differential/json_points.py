@@ -54,37 +54,37 @@ STATEMENTS = {
 }
 
 
-def document(pick, depth=3):
+def document(rng, depth=3):
     """Return the text of a document, which may have duplicate keys or be invalid."""
-    kind = pick.random() * depth
+    kind = rng.random() * depth
     if kind < 0.6:
-        return pick.choice((_SCALARS if pick.random() < 0.95 else _ODD).split())
-    values = [document(pick, depth - 1) for _ in range(pick.randrange(4))]
+        return rng.choice((_SCALARS if rng.random() < 0.95 else _ODD).split())
+    values = [document(rng, depth - 1) for _ in range(rng.randrange(4))]
     if kind < 1.1:
         return f"[{', '.join(values)}]"
-    keys = pick.choices(_KEYS, k=len(values))
-    members = zip(keys if pick.random() < 0.1 else dict.fromkeys(keys), values, strict=False)
+    keys = rng.choices(_KEYS, k=len(values))
+    members = zip(keys if rng.random() < 0.1 else dict.fromkeys(keys), values, strict=False)
     return "{" + ",".join(f"{json.dumps(key)}: {value}" for key, value in members) + "}"
 
 
-def _filled(pick, template, is_plain):
+def _fill_template(rng, template, is_plain):
     """Fill a template with fixed or random values, and return its SQL and parameters."""
     parameters = []
 
     def fill(found):
-        steps = pick.choices(["a", "a", "b", "0", "5", "-1", "a/b"], k=pick.randint(1, 2))
+        steps = rng.choices(["a", "a", "b", "0", "5", "-1", "a/b"], k=rng.randint(1, 2))
         usual, generated = {
-            "id": (1, pick.choice([1] * 9 + [2])),
-            "index": (0, pick.randint(-1, 2)),
-            "key": ("a", pick.choice(_KEYS)),
+            "id": (1, rng.choice([1] * 9 + [2])),
+            "index": (0, rng.randint(-1, 2)),
+            "key": ("a", rng.choice(_KEYS)),
             "path": ("{a,b}", "{" + ",".join(steps) + "}"),
-            "json": ('{"b": "x"}', document(pick, 2)),
+            "json": ('{"b": "x"}', document(rng, 2)),
         }[found[2]]
         value = usual if is_plain else generated
         if not found[1]:
             return quote_string(value) if isinstance(value, str) else f" {value}"
         value = typed_value(value, "JSON") if found[2] == "json" else value
-        parameters.append(value if is_plain or pick.random() < 0.95 else None)
+        parameters.append(value if is_plain or rng.random() < 0.95 else None)
         return f"${len(parameters)}"
 
     return re.sub(r"\{(\$?)(\w+)\}", fill, template), parameters
@@ -127,7 +127,7 @@ def compare(database, dialect, templates, runs, seed=0):
 
     Raises AssertionError if the outcomes differ.
     """
-    pick, taken, fast, slow = random.Random(seed), Counter(), database.session(), database.session()
+    rng, taken, fast, slow = random.Random(seed), Counter(), database.session(), database.session()
     for session in (fast, slow):
         session.execute(f"SET dialect = '{dialect}'")
     slow.execute("SET fast_path = off")
@@ -135,8 +135,8 @@ def compare(database, dialect, templates, runs, seed=0):
     for template in templates:
         for run in range(runs):
             is_plain = run < 2
-            start = _PLAIN if is_plain else document(pick) if pick.random() < 0.95 else None
-            case = start, *_filled(pick, template, is_plain)
+            start = _PLAIN if is_plain else document(rng) if rng.random() < 0.95 else None
+            case = start, *_fill_template(rng, template, is_plain)
             (expected, _), (found, is_point) = _outcome(slow, *case), _outcome(fast, *case)
             assert found == expected, f"{case}: {found} instead of {expected}"
             taken[template] += is_point

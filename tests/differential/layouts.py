@@ -46,10 +46,10 @@ def clause(spec: TableSpec, strategy: str, shards: int) -> str:
         case "directory":
             # A directory supports only one column, so use the first.
             values = dict.fromkeys(cut.split(",")[0] for cut in spec.cuts)
-            held: dict[int, list[str]] = {}
+            by_shard: dict[int, list[str]] = {}
             for number, value in enumerate(values):
-                held.setdefault(number % shards, []).append(value)
-            entries = [f"SHARD {shard} VALUES ({', '.join(listed)})" for shard, listed in held.items()]
+                by_shard.setdefault(number % shards, []).append(value)
+            entries = [f"SHARD {shard} VALUES ({', '.join(listed)})" for shard, listed in by_shard.items()]
             return f"SHARD BY DIRECTORY ({spec.key.split(',')[0]}) ({', '.join(entries)}, DEFAULT SHARD {shards - 1})"
         case "evenly":
             return f"SHARD BY EVENLY SHARDS {shards}"
@@ -61,14 +61,14 @@ def clause(spec: TableSpec, strategy: str, shards: int) -> str:
 
 def create_statements(specs: Sequence[TableSpec], layout: str, shards: int) -> list[str]:
     """Return each table's CREATE TABLE with the sharding clause of a layout."""
-    made: list[str] = []
+    statements: list[str] = []
     for number, spec in enumerate(specs):
         strategy = {
             "mixed": _MIXTURE[number % len(_MIXTURE)],
             "mirrored": _MIXTURE[(number + 1) % len(_MIXTURE)],
         }.get(layout, layout)
-        made.append(f"{create_plain(spec)} {clause(spec, strategy, shards)}")
-    return made
+        statements.append(f"{create_plain(spec)} {clause(spec, strategy, shards)}")
+    return statements
 
 
 def create_plain(spec: TableSpec) -> str:

@@ -91,24 +91,24 @@ _ROUND = 1000
 """Each round has this many statements, with new templates, one DDL statement and a final crash."""
 
 
-def _template(pick):
+def _template(rng):
     """Generate a point statement with `{column}` for each value, and return it with whether to bind parameters."""
-    table = pick.choice(list(_TABLES))
+    table = rng.choice(list(_TABLES))
     key, others = (names.split() for names in _TABLES[table][1:])
-    some, one = pick.sample(others, pick.randint(1, min(3, len(others)))), pick.choice(others)
+    some, one = rng.sample(others, rng.randint(1, min(3, len(others)))), rng.choice(others)
     where = " AND ".join(f"{name} = {{{name}}}" for name in key)
-    where += pick.choice(
+    where += rng.choice(
         ["", "", "", f" AND {one} >= {{{one}}}", f" AND ({one} IS NULL OR NOT {one} = {{{one}}})"]
     )
     forms = ["{0} + {{{0}}}", "{0} * {{{0}}}", "{{{0}}} - {0}"] * (one in "vdf")
-    value = pick.choice([*forms, "{{{0}}}", "{{{0}}}", "DEFAULT", "coalesce({0}, {{{0}}})"]).format(one)
+    value = rng.choice([*forms, "{{{0}}}", "{{{0}}}", "DEFAULT", "coalesce({0}, {{{0}}})"]).format(one)
     row = f"({', '.join(f'{{{name}}}' for name in key + some)})"
     insert = f"INSERT INTO {table} ({', '.join(key + some)}) VALUES {row}"
-    output = pick.choice(["*", ", ".join(some), f"{one.upper()} AS x, {key[0].upper()}"])
+    output = rng.choice(["*", ", ".join(some), f"{one.upper()} AS x, {key[0].upper()}"])
     last = key[-1]
     several = [f"{last} IN ({{{last}}}, {{{last}}}, {{{last}}})", f"{last} BETWEEN {{{last}}} AND {{{last}}}"]
-    several = where.replace(f"{last} = {{{last}}}", pick.choice(several))
-    whole_key = ", ".join(f"{name}{pick.choice(['', ' DESC'])}" for name in key)
+    several = where.replace(f"{last} = {{{last}}}", rng.choice(several))
+    whole_key = ", ".join(f"{name}{rng.choice(['', ' DESC'])}" for name in key)
     of_several = [
         f"SELECT {output} FROM {table} WHERE {several}",
         f"SELECT {', '.join(key + some)} FROM {table} WHERE {several} ORDER BY {one} DESC, {whole_key} LIMIT 2",
@@ -116,11 +116,11 @@ def _template(pick):
         f"SELECT count(*), COUNT({one.upper()}), min({one}) AS least, max({one}) FROM {table} WHERE {several}",
         f"SELECT sum({one}), CAST(sum({last}) AS SMALLINT) FROM {table} WHERE {several}",
     ]
-    returning = pick.choice(["", "", f" RETURNING {output}"])
-    sql = pick.choice(
+    returning = rng.choice(["", "", f" RETURNING {output}"])
+    sql = rng.choice(
         [
             *[f"SELECT {output} FROM {table} WHERE {where}"] * 2,
-            *pick.sample(of_several, 3),
+            *rng.sample(of_several, 3),
             *[f"UPDATE {table} SET {one} = {value} WHERE {where}{returning}"] * 2,
             *[f"DELETE FROM {table} WHERE {where}{returning}"] * 2,
             insert + returning,
@@ -129,17 +129,17 @@ def _template(pick):
             f"{insert} ON CONFLICT ({', '.join(key)}) DO UPDATE SET {one} = excluded.{one}{returning}",
         ]
     )
-    return sql, pick.random() < 0.7 or table == "typed"
+    return sql, rng.random() < 0.7 or table == "typed"
 
 
-def _filled(pick, template, has_parameters):
+def _fill_template(rng, template, has_parameters):
     """Fill a template with random values, and return its SQL and parameters."""
     parameters = []
 
     class Values:
         def __getitem__(self, column):
             usual, odd = (_KEYS[column], ["3"]) if column in _KEYS else _VALUES[column]
-            value = pick.choice(usual if pick.random() < 0.93 else [None, *odd])
+            value = rng.choice(usual if rng.random() < 0.93 else [None, *odd])
             if has_parameters or value == "\0":
                 parameters.append(value)
                 return "?"
@@ -154,11 +154,11 @@ def _filled(pick, template, has_parameters):
     return template.format_map(Values()), parameters or None
 
 
-def _other(pick, state):
+def _other_statement(rng, state):
     """Generate a transaction command, scan or bulk write that suits the session's transaction state."""
     if state == "failed":
-        return pick.choice(["ROLLBACK", "ROLLBACK TO s"])
-    table = pick.choice(list(_TABLES))
+        return rng.choice(["ROLLBACK", "ROLLBACK TO s"])
+    table = rng.choice(list(_TABLES))
     ends = ["BEGIN", "BEGIN", "BEGIN ISOLATION LEVEL SERIALIZABLE"]
     if state != "idle":
         ends = ["COMMIT"] * 6 + ["ROLLBACK", "SAVEPOINT s", "ROLLBACK TO s"]
@@ -166,7 +166,7 @@ def _other(pick, state):
         "UPDATE plain SET v = v % 9, l = [k]",
         f"DELETE FROM {table} WHERE hash({_TABLES[table][1].split()[-1]}) % 3 > 0",
     ]
-    return pick.choice([*ends, f"FROM {table}", pick.choice(bulk)])
+    return rng.choice([*ends, f"FROM {table}", rng.choice(bulk)])
 
 
 def _outcome(session, sql, parameters=None):
@@ -186,20 +186,20 @@ def _session(database, mode):
     return session
 
 
-def _round(pick, fast, slow, first, count):
+def _round(rng, fast, slow, first, count):
     def check(sql, parameters=None):
         found, expected = _outcome(fast, sql, parameters), _outcome(slow, sql, parameters)
         assert found == expected, f"{sql} {parameters}: {found} instead of {expected}"
 
-    templates = [_template(pick) for _ in range(40)]
+    templates = [_template(rng) for _ in range(40)]
     for sql in (*first, *(f"FROM {table}" for table in _TABLES)):
         check(sql)
     for number in range(count):
-        while slow.transaction_state == "failed" or pick.random() < 0.08:
-            check(_other(pick, slow.transaction_state))
+        while slow.transaction_state == "failed" or rng.random() < 0.08:
+            check(_other_statement(rng, slow.transaction_state))
         if number == count // 2:
-            check(pick.choice(_DDL))
-        check(*_filled(pick, *pick.choice(templates)))
+            check(rng.choice(_DDL))
+        check(*_fill_template(rng, *rng.choice(templates)))
     for sql in ("COMMIT", *(f"FROM {table}" for table in _TABLES)):
         check(sql)
 
@@ -209,7 +209,7 @@ def compare(seed, count):
 
     Raises AssertionError if the outcomes differ.
     """
-    pick, taken = random.Random(seed), []
+    rng, taken = random.Random(seed), []
 
     def counted(run, *arguments):
         result = run(*arguments)
@@ -225,11 +225,11 @@ def compare(seed, count):
         slow, path = _session(reference, "off"), Path(folder, "0")
         for start in (*range(0, count, _ROUND), count):  # The last round only checks the recovery.
             with (
-                patch.object(execution, "_CACHE_BYTES_MAX", pick.choice([8000, 1 << 20])),
+                patch.object(execution, "_CACHE_BYTES_MAX", rng.choice([8000, 1 << 20])),
                 Database.open(path, shards=2, threads=1) as database,
             ):
                 _round(
-                    pick,
+                    rng,
                     _session(database, "on" if start // _ROUND % 2 else "verify"),
                     slow,
                     () if start else _SETUP,

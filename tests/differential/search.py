@@ -15,44 +15,44 @@ from random import Random
 
 import duckdb
 
-from .generator.between import BetweenMaker
+from .generator.interleaved_writes import InterleavedWriteMaker
 from .generator.schema import BEFORE, Schema, make_schema
 from .generator.statements import statements as random_statements
 from .harness import (
-    ANY_WAY,
+    DEFAULT_MODE,
     Answer,
     Mismatch,
     Outcome,
     Sharded,
     Statement,
-    ask_plain,
     connect_plain,
     difference,
-    finds_rows_twice,
+    is_ambiguous_merge,
+    run_plain,
 )
 from .layouts import LAYOUTS, create_plain, create_statements
 from .shrinker import shrink
 
 STATEMENTS_PER_SCHEMA = 1000
-PLACES_PER_SCHEMA = 3
+DATABASES_PER_SCHEMA = 3
 THREADS = 1
 """Each database has this many threads. The tables are so small that more would only contend."""
 _SHARD_COUNTS = (1, 2, 3, 3, 3, 8)
 STREAMED_SHARE = 0.25
 """This fraction of the sharded databases also streams its fragments."""
 SHAPES_BETWEEN_CHANGES = 25
-CHANGES_OF_A_TRANSACTION = 10
+INITIAL_WRITES = 10
 """A transaction begins with this many writes, so that it has written on several shards."""
-MOST_ROWS = 4000
+MAX_ROWS = 4000
 """A larger result is not compared, because it would take as long as many other statements."""
 
-_OWN_ORDER = re.compile(
+_FINAL_ORDER_BY = re.compile(
     r" ORDER BY (ALL[A-Z ]*?|[0-9][0-9A-Z, ]*?)( (?:LIMIT|OFFSET) [^)]*(?:\(SELECT 2\))?)?$"
 )
 
 
 @dataclass(frozen=True, slots=True)
-class Tried:
+class Trial:
     """This is the outcome of comparing one generated statement.
 
     `failed` means that plain DuckDB rejects it. `compared` counts the duckraft results that were compared, and
@@ -82,15 +82,15 @@ class Tally:
     wrong: int = 0
     undefined: int = 0
 
-    def with_one(self, tried: Tried) -> Tally:
+    def with_one(self, trial: Trial) -> Tally:
         """Return these counts with one more statement's outcome added."""
         return self + Tally(
             1,
-            int(tried.failed),
-            int(tried.compared == 0),
-            tried.compared,
-            int(tried.mismatch is not None and not tried.undefined),
-            int(tried.undefined),
+            int(trial.failed),
+            int(trial.compared == 0),
+            trial.compared,
+            int(trial.mismatch is not None and not trial.undefined),
+            int(trial.undefined),
         )
 
     def __add__(self, other: Tally) -> Tally:
@@ -123,108 +123,123 @@ class Round:
         self.schema = make_schema(self.random)
         self._closing = ExitStack()
         chosen = places or [
-            (self.random.choice(LAYOUTS), self.random.choice(_SHARD_COUNTS)) for _ in range(PLACES_PER_SCHEMA)
+            (self.random.choice(LAYOUTS), self.random.choice(_SHARD_COUNTS))
+            for _ in range(DATABASES_PER_SCHEMA)
         ]
         self._plain = self._closing.enter_context(closing(load_plain(self.schema)))
-        self._turned: duckdb.DuckDBPyConnection | None = None
-        self._changes = BetweenMaker(self.schema, self.random)
+        self._reversed: duckdb.DuckDBPyConnection | None = None
+        self._changes = InterleavedWriteMaker(self.schema, self.random)
         self._done: list[str] = []
         self.places: list[Sharded] = []
         for layout, shards in chosen:
             streams = self.random.random() < STREAMED_SHARE
-            told = f"{layout}, {shards} shards, seed {seed}"
-            place = Sharded(told, shards, threads=THREADS, streams=streams)
-            self._closing.callback(place.close)
-            place.run([BEFORE, *create_statements(self.schema.tables, layout, shards), *self.schema.inserts])
-            place.run(self.schema.definitions)
+            label = f"{layout}, {shards} shards, seed {seed}"
+            sharded = Sharded(label, shards, threads=THREADS, streams=streams)
+            self._closing.callback(sharded.close)
+            sharded.run(
+                [BEFORE, *create_statements(self.schema.tables, layout, shards), *self.schema.inserts]
+            )
+            sharded.run(self.schema.definitions)
             if in_transaction:
-                place.begin()
-            self.places.append(place)
-        self._first_changes = CHANGES_OF_A_TRANSACTION if in_transaction else 0
+                sharded.begin()
+            self.places.append(sharded)
+        self._first_changes = INITIAL_WRITES if in_transaction else 0
 
     def close(self) -> None:
         """Close all databases."""
         self._closing.close()
 
-    def statements(self, count: int) -> Iterator[Tried]:
+    def statements(self, count: int) -> Iterator[Trial]:
         """Compare about `count` random queries and occasional writes, and yield their outcomes.
 
         A mismatch in a write ends the round early.
         """
-        made = turn = 0
-        while made < count:
-            if made < self._first_changes or turn % SHAPES_BETWEEN_CHANGES == SHAPES_BETWEEN_CHANGES - 1:
-                made += 1
-                tried = self._change()
-                yield tried
-                if tried.mismatch is not None:
+        generated = turn = 0
+        while generated < count:
+            if generated < self._first_changes or turn % SHAPES_BETWEEN_CHANGES == SHAPES_BETWEEN_CHANGES - 1:
+                generated += 1
+                trial = self._change()
+                yield trial
+                if trial.mismatch is not None:
                     return
-                if made < self._first_changes:
+                if generated < self._first_changes:
                     continue
-            place = self.places[turn % len(self.places)]
+            sharded = self.places[turn % len(self.places)]
             for number, statement in enumerate(random_statements(self.schema, self.random)):
-                made += 1
-                yield self.attempt(statement, place, again=number > 0)
+                generated += 1
+                yield self.attempt(statement, sharded, again=number > 0)
             turn += 1
 
-    def _change(self) -> Tried:
+    def _change(self) -> Trial:
         """Run a random write on all databases, and compare only whether it succeeds. Later queries check its effect."""
         statement = Statement(self._changes.change())
         self._plain.execute("BEGIN")
-        expected = ask_plain(self._plain, statement)
-        outcomes = [(place, place.change(statement)) for place in self.places]
-        if any(finds_rows_twice(got) for _, got in outcomes):
+        expected = run_plain(self._plain, statement)
+        outcomes = [(sharded, sharded.change(statement)) for sharded in self.places]
+        if any(is_ambiguous_merge(got) for _, got in outcomes):
             self._plain.execute("ROLLBACK")
-            return Tried(statement, True, 0)
+            return Trial(statement, True, 0)
         failed = not isinstance(expected, Answer)
         self._plain.execute("ROLLBACK" if failed else "COMMIT")
         if not failed:
             self._done.append(statement.sql)
-            if self._turned is not None:
-                self._turned.execute(statement.sql)
-        for place, got in outcomes:
-            place.answers += 1
+            if self._reversed is not None:
+                self._reversed.execute(statement.sql)
+        for sharded, got in outcomes:
+            sharded.answers += 1
             if isinstance(got, Answer) is failed:
                 found = Mismatch(
-                    statement, place.place, ANY_WAY, "a change", expected, got, "an error on one side only"
+                    statement,
+                    sharded.place,
+                    DEFAULT_MODE,
+                    "a change",
+                    expected,
+                    got,
+                    "an error on one side only",
                 )
-                return Tried(statement, failed, len(self.places), found)
-        return Tried(statement, failed, len(self.places))
+                return Trial(statement, failed, len(self.places), found)
+        return Trial(statement, failed, len(self.places))
 
-    def attempt(self, statement: Statement, place: Sharded, *, again: bool = False) -> Tried:
+    def attempt(self, statement: Statement, sharded: Sharded, *, again: bool = False) -> Trial:
         """Compare a statement on one sharded database, minimize any mismatch, and return the outcome.
 
         `again` means that its shape has run before, so only the default plan is tested.
         """
-        expected = ask_plain(self._plain, statement)
-        if isinstance(expected, Answer) and len(expected.rows) > MOST_ROWS:
-            return Tried(statement)
-        before = place.answers
-        found = _first_mismatch(place, statement, expected, again=again)
-        compared = place.answers - before
+        expected = run_plain(self._plain, statement)
+        if isinstance(expected, Answer) and len(expected.rows) > MAX_ROWS:
+            return Trial(statement)
+        before = sharded.answers
+        found = _first_mismatch(sharded, statement, expected, again=again)
+        compared = sharded.answers - before
         failed = not isinstance(expected, Answer)
         if found is None:
-            return Tried(statement, failed, compared)
-        if not self._is_fixed(statement, expected):
-            return Tried(statement, failed, compared, found, undefined=True)
-        shrunk = shrink(statement, lambda smaller: self._also_wrong(smaller, place, found) is not None)
-        return Tried(statement, failed, compared, self._also_wrong(shrunk, place, found) or found)
+            return Trial(statement, failed, compared)
+        if not self._is_deterministic(statement, expected):
+            return Trial(statement, failed, compared, found, undefined=True)
+        shrunk = shrink(
+            statement, lambda smaller: self._similar_mismatch(smaller, sharded, found) is not None
+        )
+        return Trial(statement, failed, compared, self._similar_mismatch(shrunk, sharded, found) or found)
 
-    def _also_wrong(self, statement: Statement, place: Sharded, like: Mismatch) -> Mismatch | None:
+    def _similar_mismatch(self, statement: Statement, sharded: Sharded, like: Mismatch) -> Mismatch | None:
         """Return a statement's mismatch if it is deterministic and of the same kind as `like`, and otherwise None."""
-        expected = ask_plain(self._plain, statement)
-        found = _first_mismatch(place, statement, expected)
-        if found is None or _way(found) != _way(like) or not self._is_fixed(statement, expected):
+        expected = run_plain(self._plain, statement)
+        found = _first_mismatch(sharded, statement, expected)
+        if (
+            found is None
+            or _mismatch_kind(found) != _mismatch_kind(like)
+            or not self._is_deterministic(statement, expected)
+        ):
             return None
         return found
 
-    def _is_fixed(self, statement: Statement, expected: Outcome) -> bool:
+    def _is_deterministic(self, statement: Statement, expected: Outcome) -> bool:
         """Return whether plain DuckDB gives the same result when the tables' rows are in reverse order."""
-        if self._turned is None:
-            self._turned = self._closing.enter_context(closing(load_plain(self.schema, backwards=True)))
+        if self._reversed is None:
+            self._reversed = self._closing.enter_context(closing(load_plain(self.schema, backwards=True)))
             for sql in self._done:
-                self._turned.execute(sql)
-        again = ask_plain(self._turned, statement)
+                self._reversed.execute(sql)
+        again = run_plain(self._reversed, statement)
         return difference(expected, again, ordered=is_ordered(statement, expected)) is None
 
 
@@ -246,14 +261,14 @@ def load_plain(schema: Schema, *, backwards: bool = False) -> duckdb.DuckDBPyCon
 
 def is_ordered(statement: Statement, expected: Outcome) -> bool:
     """Return whether a statement ends with an ORDER BY of all its result columns."""
-    found = _OWN_ORDER.search(statement.sql)
+    found = _FINAL_ORDER_BY.search(statement.sql)
     if found is None or not isinstance(expected, Answer):
         return False
     listed = found.group(1)
     return listed.startswith("ALL") or len(re.findall(r"[0-9]+", listed)) == len(expected.columns)
 
 
-def _way(mismatch: Mismatch) -> tuple[str, bool]:
+def _mismatch_kind(mismatch: Mismatch) -> tuple[str, bool]:
     """Return the category of a mismatch without its values, and whether DuckDB ran the statement successfully."""
     difference = mismatch.difference
     rows = " instead of " in difference and not difference.startswith("error ")
@@ -261,12 +276,12 @@ def _way(mismatch: Mismatch) -> tuple[str, bool]:
 
 
 def _first_mismatch(
-    place: Sharded, statement: Statement, expected: Outcome, *, again: bool = False
+    sharded: Sharded, statement: Statement, expected: Outcome, *, again: bool = False
 ) -> Mismatch | None:
     statement = replace(statement, ordered=is_ordered(statement, expected))
     if again:
-        return place.compare(statement, expected, ANY_WAY)
-    return next(place.mismatches(statement, expected), None)
+        return sharded.compare(statement, expected, DEFAULT_MODE)
+    return next(sharded.mismatches(statement, expected), None)
 
 
 def hunt(
@@ -286,8 +301,8 @@ def hunt(
     except Exception as error:  # The other seeds should still run.
         return Tally(wrong=1), [f"seed {seed}: loading fails with {type(error).__name__}: {error}"]
     with closing(databases):
-        for tried in databases.statements(statements):
-            tally = tally.with_one(tried)
-            if tried.mismatch is not None:
-                texts.append(f"{'NOT FIXED: ' if tried.undefined else ''}{tried.mismatch}")
+        for trial in databases.statements(statements):
+            tally = tally.with_one(trial)
+            if trial.mismatch is not None:
+                texts.append(f"{'NOT FIXED: ' if trial.undefined else ''}{trial.mismatch}")
     return tally, texts

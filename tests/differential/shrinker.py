@@ -24,28 +24,28 @@ _CLAUSES = frozenset(
         *("NOT", "REPEATABLE", "WITH", "USING"),
     ]
 )
-_SMALLER = ("NULL", "1", "true", "")
-MOST_TRIES = 600
+_REPLACEMENTS = ("NULL", "1", "true", "")
+MAX_ATTEMPTS = 600
 
 
 def shrink(statement: Statement, fails: Callable[[Statement], bool]) -> Statement:
     """Return the smallest variant of a statement found for which `fails` is true, or else the statement itself."""
     tries = 0
     found = True
-    while found and tries < MOST_TRIES:
+    while found and tries < MAX_ATTEMPTS:
         found = False
         for text in candidates(statement.sql):
             tries += 1
-            smaller = replace(statement, sql=text, parameters=_needed(statement, text))
+            smaller = replace(statement, sql=text, parameters=_used_parameters(statement, text))
             if fails(smaller):
                 statement, found = smaller, True
                 break
-            if tries >= MOST_TRIES:
+            if tries >= MAX_ATTEMPTS:
                 break
     return statement
 
 
-def _needed(
+def _used_parameters(
     statement: Statement, text: str
 ) -> Mapping[str, object] | list[object] | tuple[object, ...] | None:
     """Return the named parameters that the text still uses. Positional parameters are all kept."""
@@ -58,8 +58,8 @@ def candidates(sql: str) -> Iterator[str]:
     """Yield shorter variants of the SQL, each with one part removed or replaced, the largest parts first."""
     lexemes = _LEXEME.findall(sql)
     seen: set[str] = {sql}
-    for start, end, instead in sorted(_spans(lexemes), key=lambda span: span[0] - span[1]):
-        for text in instead:
+    for start, end, replacements in sorted(_spans(lexemes), key=lambda span: span[0] - span[1]):
+        for text in replacements:
             smaller = re.sub(
                 r"\s+", " ", " ".join(["".join(lexemes[:start]), text, "".join(lexemes[end:])])
             ).strip()
@@ -75,7 +75,7 @@ def _spans(lexemes: list[str]) -> Iterator[tuple[int, int, tuple[str, ...]]]:
         if lexeme in "([{" and start in closing:
             end = closing[start] + 1
             inner = "".join(lexemes[start + 1 : end - 1])
-            yield start, end, (*_SMALLER, inner)
+            yield start, end, (*_REPLACEMENTS, inner)
             if start and lexeme == "(" and re.fullmatch(r"[a-z_]\w*", lexemes[start - 1]):
                 yield start - 1, end, (inner, "NULL", "1")
         if lexeme.upper() in _CLAUSES:
@@ -102,11 +102,11 @@ def _closing(lexemes: list[str]) -> dict[int, int]:
     """Map the index of each opening bracket to that of its closing bracket."""
     opened: list[int] = []
     found: dict[int, int] = {}
-    for place, lexeme in enumerate(lexemes):
+    for index, lexeme in enumerate(lexemes):
         if lexeme in "([{":
-            opened.append(place)
+            opened.append(index)
         elif lexeme in ")]}" and opened:
-            found[opened.pop()] = place
+            found[opened.pop()] = index
     return found
 
 
@@ -114,17 +114,17 @@ def _ends(
     lexemes: list[str], closing: dict[int, int], start: int, marks: tuple[str, ...] = ()
 ) -> Iterator[int]:
     """Yield the indexes at which a part may end: at the next clauses of its nesting level, or that level's end."""
-    place, found = start + 1, 0
-    while place < len(lexemes) and found < 4:
-        lexeme = lexemes[place]
-        if place in closing:
-            place = closing[place]
+    index, found = start + 1, 0
+    while index < len(lexemes) and found < 4:
+        lexeme = lexemes[index]
+        if index in closing:
+            index = closing[index]
         elif lexeme in ")]}":
-            yield place
+            yield index
             return
         elif lexeme.upper() in _CLAUSES or lexeme in marks:
             found += 1
-            yield place
-        place += 1
-    if place >= len(lexemes):
+            yield index
+        index += 1
+    if index >= len(lexemes):
         yield len(lexemes)

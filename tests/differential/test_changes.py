@@ -26,10 +26,10 @@ from .harness import (
     Outcome,
     Sharded,
     Statement,
-    ask_plain,
     connect_plain,
     difference,
-    finds_rows_twice,
+    is_ambiguous_merge,
+    run_plain,
 )
 from .layouts import LAYOUTS, SHARD_COUNTS, STRATEGIES, TableSpec, create_plain, create_statements
 
@@ -86,7 +86,7 @@ class Pair:
         self.plain.execute("BEGIN")
         expected = self._count_or_rows(sql)
         got = self._sharded(sql)
-        if got is not None and finds_rows_twice(got):
+        if got is not None and is_ambiguous_merge(got):
             self.plain.execute("ROLLBACK")
             return None
         keep = got is not None and isinstance(expected, Answer)
@@ -102,7 +102,7 @@ class Pair:
         """What differs in the rows of these tables, if anything does."""
         for table in tables:
             statement = Statement(f"SELECT * FROM {table}")
-            before = ask_plain(self.plain, statement)
+            before = run_plain(self.plain, statement)
             mismatch = self.sharded.compare(statement, before, "gather")
             if mismatch is not None:
                 return f"{when}\n{mismatch}"
@@ -110,7 +110,7 @@ class Pair:
 
     def _count_or_rows(self, sql: str) -> Outcome:
         """Plain DuckDB's answer; a number of changed rows as duckraft gives it, and nothing for definitions."""
-        outcome = ask_plain(self.plain, Statement(sql))
+        outcome = run_plain(self.plain, Statement(sql))
         if isinstance(outcome, Answer) and outcome.columns == (("Success", "BOOLEAN"),):
             return Answer((), ())
         if isinstance(outcome, Answer) and outcome.columns == (("Count", "BIGINT"),):

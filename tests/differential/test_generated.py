@@ -9,7 +9,7 @@ import pytest
 from .generator.schema import make_schema
 from .generator.statements import statement, statements
 from .harness import Statement
-from .search import Tally, Tried, hunt
+from .search import Tally, Trial, hunt
 from .shrinker import shrink
 
 SEEDS = range(3, 9)
@@ -130,9 +130,9 @@ def test_a_tally_counts_each_statement_once() -> None:
     one = Statement("SELECT 1")
     tally = (
         Tally()
-        .with_one(Tried(one, compared=2))
-        .with_one(Tried(one, failed=True, compared=1))
-        .with_one(Tried(one))
+        .with_one(Trial(one, compared=2))
+        .with_one(Trial(one, failed=True, compared=1))
+        .with_one(Trial(one))
     )
     assert str(tally) == (
         "3 statements (1 fail on the reference, 1 have too many rows), 3 answers compared, 0 mismatches, 0 not fixed"

@@ -15,7 +15,7 @@ import pytest
 
 from duckraft.engine.errors import NotSupportedError
 
-from .harness import Answer, Failure, Sharded, Statement, ask_plain, ask_sharded, connect_plain, difference
+from .harness import Answer, Failure, Sharded, Statement, connect_plain, difference, run_plain, run_sharded
 
 # (type, values as SQL); NULL is always added.
 TYPES: tuple[tuple[str, tuple[str, ...]], ...] = (
@@ -179,7 +179,7 @@ def unlike(plain: duckdb.DuckDBPyConnection, sharded: Sharded, columns: str) -> 
     for form in ("{0}", "{0}::VARCHAR AS {0}"):
         items = ", ".join(form.format(column) for column in columns.split(", "))
         statement = Statement(f"SELECT id, {items} FROM t ORDER BY ALL")
-        found = [str(each) for each in sharded.mismatches(statement, ask_plain(plain, statement))]
+        found = [str(each) for each in sharded.mismatches(statement, run_plain(plain, statement))]
         if found:
             return found
     return []
@@ -228,7 +228,7 @@ def test_a_key_of_any_type_finds_its_rows(
             statement = Statement(
                 f"SELECT id, v::VARCHAR AS v FROM t WHERE {condition} ORDER BY ALL", None, True
             )
-            found += [str(each) for each in sharded.mismatches(statement, ask_plain(plain, statement))]
+            found += [str(each) for each in sharded.mismatches(statement, run_plain(plain, statement))]
     assert not found, "\n".join(found)
 
 
@@ -241,17 +241,17 @@ def test_rows_of_one_key_meet_in_whatever_type_it_was_written(
     sharded.run([f"CREATE TABLE t (k {kind}) SHARD BY HASH (k) SHARDS 3"])
     for literal in LITERALS:
         change = Statement(f"INSERT INTO t VALUES ({literal})")
-        expected, got = ask_plain(plain, change), ask_sharded(sharded.session, change)
+        expected, got = run_plain(plain, change), run_sharded(sharded.session, change)
         assert isinstance(expected, Answer) == isinstance(got, Answer), f"{literal}: {got}"
     # Each shard makes groups of its own: a row on the wrong one would be a group too many.
     groups = Statement("SELECT count(*) FROM t GROUP BY k")
-    assert difference(ask_plain(plain, groups), ask_sharded(sharded.session, groups)) is None
+    assert difference(run_plain(plain, groups), run_sharded(sharded.session, groups)) is None
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("road", ["INSERT … SELECT", "INSERT … VALUES", "parquet", "csv", "json"])
 @pytest.mark.parametrize("group", GROUPS)
-def test_every_road_gives_what_it_gives_on_one_duckdb(
+def test_every_path_gives_what_it_gives_on_one_duckdb(
     group: str, road: str, plain: duckdb.DuckDBPyConnection, sharded: Sharded, tmp_path: Path
 ) -> None:
     listed = [(kind, values) for kind, values in GROUPS[group] if kind not in NOT_BY_ROAD.get(road, ())]
@@ -294,9 +294,9 @@ def test_many_batches_arrive_whole(plain: duckdb.DuckDBPyConnection, sharded: Sh
     sharded.run(["CREATE TABLE e SHARD BY EVENLY SHARDS 3 AS SELECT * EXCLUDE (l) FROM t"])
     both = "count(*), sum(hash(id, s, d, b, m) % 1000003), count(DISTINCT id), max(s), sum(g)"
     for table, sql in (("t", f"SELECT {both}, sum(hash(l) % 1000003) FROM "), ("e", f"SELECT {both} FROM ")):
-        got = ask_sharded(sharded.session, Statement(sql + table))
+        got = run_sharded(sharded.session, Statement(sql + table))
         assert isinstance(got, Answer)
-        assert difference(ask_plain(plain, Statement(f"{sql}t")), got) is None
+        assert difference(run_plain(plain, Statement(f"{sql}t")), got) is None
 
 
 def test_a_value_that_does_not_fit_late_in_a_long_load_leaves_nothing(sharded: Sharded) -> None:
@@ -304,11 +304,11 @@ def test_a_value_that_does_not_fit_late_in_a_long_load_leaves_nothing(sharded: S
     query = f"SELECT i::INTEGER AS id, {value} AS v FROM range(260000) r(i)"
     sharded.run(["CREATE TABLE t (id INTEGER, v INTEGER) SHARD BY HASH (id) SHARDS 3"])
     for change in (f"INSERT INTO t {query}", f"CREATE TABLE u SHARD BY EVENLY SHARDS 3 AS {query}"):
-        outcome = ask_sharded(sharded.session, Statement(change))
+        outcome = run_sharded(sharded.session, Statement(change))
         assert isinstance(outcome, Failure)
         assert not outcome.crashed, outcome
         assert "Could not convert string 'x' to INT32" in outcome.message
     assert [table.name for table in sharded.database.catalog.ready_tables()] == ["t"]
-    assert ask_sharded(sharded.session, Statement("FROM t")) == Answer(
+    assert run_sharded(sharded.session, Statement("FROM t")) == Answer(
         (("id", "INTEGER"), ("v", "INTEGER")), ()
     )

@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.engine.replication.helper_nodes import Helping
+from tests.engine.replication.helper_nodes import FakeReadCluster
 from tests.engine.replication.in_process import Members
 
 from .corpus import load_plain, load_sharded, statements, themes
-from .harness import ask_plain, connect_plain
+from .harness import connect_plain, run_plain
 
 SHARE = 8
 MISMATCHES_SHOWN = 8
@@ -27,14 +27,14 @@ def test_queries_of_several_nodes_answer_as_one_duckdb(tmp_path: Path) -> None:
         load_sharded("mixed", 3, members.primary().database).session.close()
         replica = next(one for one in members.running.values() if not one.replica.is_primary)
         replica.caught_up()
-        helping = Helping(members, replica)
+        helping = FakeReadCluster(members, replica)
         sharded = load_sharded("mixed", 3, replica.database, is_there=True)
         found = [
             str(mismatch)
             for theme in themes()
             for number, statement in enumerate(statements(theme))
             if theme == "joins" or number % SHARE == 0
-            if (mismatch := sharded.compare(statement, ask_plain(plain, statement), "nodes")) is not None
+            if (mismatch := sharded.compare(statement, run_plain(plain, statement), "nodes")) is not None
         ]
         sharded.session.close()
     shown = "\n".join(found[:MISMATCHES_SHOWN])

@@ -13,7 +13,7 @@ import pytest
 from duckraft.engine.session import Session
 
 from .corpus import load_plain, load_sharded, setup, statements, themes
-from .harness import Answer, Outcome, Statement, ask_plain, ask_sharded, connect_plain, difference
+from .harness import Answer, Outcome, Statement, connect_plain, difference, run_plain, run_sharded
 from .layouts import LAYOUTS, SHARD_COUNTS
 
 MISMATCHES_SHOWN = 8
@@ -27,7 +27,7 @@ def asked() -> Asked:
     """Every statement of the corpus with plain DuckDB's answer."""
     with closing(connect_plain()) as plain:
         load_plain(plain)
-        return [(each, ask_plain(plain, each)) for each in CORPUS]
+        return [(each, run_plain(plain, each)) for each in CORPUS]
 
 
 def label(statement: Statement) -> str:
@@ -43,7 +43,7 @@ def load(session: Session) -> None:
 @pytest.mark.parametrize("number", range(len(CORPUS)), ids=lambda number: label(CORPUS[number]))
 def test_a_query_is_answered_as_by_one_duckdb(number: int, asked: Asked, database_with) -> None:
     statement, expected = asked[number]
-    got = ask_sharded(database_with(load).session(), statement)
+    got = run_sharded(database_with(load).session(), statement)
     assert difference(expected, got, ordered=statement.ordered) is None, got
 
 
@@ -73,7 +73,7 @@ def test_plain_duckdb_answers_every_statement_the_same_when_asked_again() -> Non
         open_answers = [
             statement.sql
             for statement in CORPUS
-            if difference(ask_plain(plain, statement), ask_plain(other, statement), ordered=statement.ordered)
+            if difference(run_plain(plain, statement), run_plain(other, statement), ordered=statement.ordered)
         ]
     assert open_answers == []
 

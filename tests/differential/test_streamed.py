@@ -9,11 +9,11 @@ from contextlib import closing
 
 import pytest
 
-from duckraft.engine.planner.plan import MoveKind
+from duckraft.engine.planner.plan import ExchangeKind
 from tests.engine.planner.distributed.estimates import JOINS, favoring
 
 from .corpus import load_plain, load_sharded, statements, themes
-from .harness import WAYS, Outcome, Statement, ask_plain, connect_plain
+from .harness import PLAN_MODES, Outcome, Statement, connect_plain, run_plain
 
 PLACES = {
     "streamed": ("mixed", 3),
@@ -34,7 +34,7 @@ def asked() -> list[tuple[bool, Statement, Outcome]]:
     with closing(connect_plain()) as plain:
         load_plain(plain)
         return [
-            (theme == "joins", each, ask_plain(plain, each))
+            (theme == "joins", each, run_plain(plain, each))
             for theme in themes()
             for each in statements(theme)
         ]
@@ -56,15 +56,15 @@ def test_streamed_plans_answer_as_one_duckdb(way: str, asked: list[tuple[bool, S
 
 
 def test_every_streamed_way_has_its_place() -> None:
-    assert list(PLACES) == [way for way in WAYS if WAYS[way].binding == "streamed"]
+    assert list(PLACES) == [way for way in PLAN_MODES if PLAN_MODES[way].binding == "streamed"]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("strategy", JOINS)
-def test_each_way_moves_what_its_name_says(strategy: MoveKind) -> None:
+def test_each_way_moves_what_its_name_says(strategy: ExchangeKind) -> None:
     """Without moves the comparison would show nothing."""
     with closing(load_sharded("hash", 3)) as sharded, favoring(strategy):
         sharded.session.context.binding = "streamed"
         sql = "SELECT count(*) FROM orders o LEFT JOIN items i ON i.order_id + 1 = o.order_id WHERE o.order_id > 3"
-        sql = sql if strategy is MoveKind.KEYS else sql.replace("LEFT ", "")
+        sql = sql if strategy is ExchangeKind.KEYS else sql.replace("LEFT ", "")
         assert strategy in {move.kind for move in sharded.session.plan(sql).moves()}

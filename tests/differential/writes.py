@@ -24,18 +24,18 @@ _TABLES = {
 }
 
 
-def statement(pick):
+def statement(rng):
     """Generate DML whose outcome does not depend on row order, and return its table, SQL and parameters."""
-    table, other = pick.choice(list(_TABLES)), pick.choice(list(_TABLES))
-    parameters = {f"p{at}": pick.randrange(30) for at in range(3)}
+    table, other = rng.choice(list(_TABLES)), rng.choice(list(_TABLES))
+    parameters = {f"p{at}": rng.randrange(30) for at in range(3)}
 
     def number():
-        return pick.choice([str(pick.randrange(30)), f"$p{pick.randrange(3)}"])
+        return rng.choice([str(rng.randrange(30)), f"$p{rng.randrange(3)}"])
 
     def text():
-        return pick.choice(["'a'", "'A'", "'b'", "'B'", "NULL"])
+        return rng.choice(["'a'", "'A'", "'b'", "'B'", "NULL"])
 
-    condition = pick.choice(
+    condition = rng.choice(
         [
             f"t.k = {number()}",
             f"t.v > {number()} AND t.s = {text()}",
@@ -44,15 +44,15 @@ def statement(pick):
             f"t.s IN (SELECT s FROM {other} WHERE k = {number()})",
         ]
     )
-    value = pick.choice([number(), "(t.v + t.k) % 30", f"(SELECT max(x.v) FROM {other} x WHERE x.k < t.k)"])
+    value = rng.choice([number(), "(t.v + t.k) % 30", f"(SELECT max(x.v) FROM {other} x WHERE x.k < t.k)"])
     source = (
         f"(SELECT (k + {number()}) % 30 AS k, max(v) AS v, {text()}::VARCHAR AS s FROM {other} GROUP BY 1)"
     )
-    rows = ", ".join(f"({key}, {number()}, {text()})" for key in pick.sample(range(30), pick.randint(1, 6)))
-    conflict = pick.choice(["", "ON CONFLICT DO NOTHING", "ON CONFLICT (k) DO UPDATE SET v = excluded.v"])
+    rows = ", ".join(f"({key}, {number()}, {text()})" for key in rng.sample(range(30), rng.randint(1, 6)))
+    conflict = rng.choice(["", "ON CONFLICT DO NOTHING", "ON CONFLICT (k) DO UPDATE SET v = excluded.v"])
     conflict *= "PRIMARY" in _TABLES[table][0]
-    join = pick.choice(["t.k = o.k", "t.v = o.k"])
-    sql = pick.choice(
+    join = rng.choice(["t.k = o.k", "t.v = o.k"])
+    sql = rng.choice(
         [
             *[f"INSERT INTO {table} VALUES {rows} {conflict}"] * 2,
             f"INSERT INTO {table} FROM {source} WHERE v < {number()} {conflict}",
@@ -66,7 +66,7 @@ def statement(pick):
             " WHEN MATCHED THEN UPDATE SET v = o.v WHEN NOT MATCHED THEN INSERT VALUES (o.k, o.v, o.s)",
         ]
     )
-    sql += pick.choice(["", " RETURNING k, v + 1, s"])
+    sql += rng.choice(["", " RETURNING k, v + 1, s"])
     return table, sql, {name: one for name, one in parameters.items() if f"${name}" in sql} or None
 
 
@@ -84,7 +84,7 @@ def compare(seed, count):
 
     Raises AssertionError if the outcomes differ.
     """
-    pick, violations = random.Random(seed), 0
+    rng, violations = random.Random(seed), 0
     with (
         duckdb.connect() as plain,
         closing(Deployment(Configuration.EMBEDDED)) as embedded,
@@ -96,7 +96,7 @@ def compare(seed, count):
             for place, session in sessions.items():
                 session.execute(f"CREATE TABLE {name} ({columns}) {clause} {place}")
         for number in range(count):
-            table, sql, parameters = statement(pick)
+            table, sql, parameters = statement(rng)
             expected = _outcome(plain, sql, parameters), _outcome(plain, f"FROM {table}")
             violations += expected[0] == "violation"
             for place, session in sessions.items():

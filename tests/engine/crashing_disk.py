@@ -58,10 +58,10 @@ class CrashingDisk:
         """Intercept the `os` calls that modify or fsync files, for the duration of the block."""
         with pytest.MonkeyPatch.context() as patch:
             for name in _CHANGES:
-                patch.setattr(os, name, self._seen(name, getattr(os, name)))
+                patch.setattr(os, name, self._intercept(name, getattr(os, name)))
             yield
 
-    def _seen(self, name: str, real: Callable[..., Any]) -> Callable[..., Any]:
+    def _intercept(self, name: str, real: Callable[..., Any]) -> Callable[..., Any]:
         def call(*arguments: Any, **options: Any) -> Any:
             if self._has_crashed:
                 return None if name in _SYNCS else real(*arguments, **options)
@@ -71,7 +71,7 @@ class CrashingDisk:
             if name in _SYNCS:
                 return self._sync(arguments[0], covers_length=name == "fsync")
             if name == "pwritev":
-                self._need_room()
+                self._check_disk_space()
             done = real(*arguments, **options)
             if name == "mkdir":
                 self._names[Path(arguments[0])] = {}
@@ -79,7 +79,7 @@ class CrashingDisk:
 
         return call
 
-    def _need_room(self) -> None:
+    def _check_disk_space(self) -> None:
         if self.is_full():
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
@@ -87,7 +87,7 @@ class CrashingDisk:
         is_new = flags & os.O_CREAT and not path.exists()
         if flags & (os.O_CREAT | os.O_TRUNC):
             self._crash()
-            self._need_room()
+            self._check_disk_space()
         descriptor = real(path, flags, mode)
         if is_new:
             self._numbers[os.fstat(descriptor).st_ino] = len(self._contents)
@@ -97,14 +97,14 @@ class CrashingDisk:
     def _sync(self, descriptor: int, *, covers_length: bool) -> None:
         path = Path(f"/proc/self/fd/{descriptor}").readlink()
         if path.is_dir():
-            self._names[path] = self._present(path)
+            self._names[path] = self._current_entries(path)
             return
         number, content = self._number(path), path.read_bytes()
         # An fdatasync need not persist a truncation.
         before = b"" if covers_length else self._contents[number]
         self._contents[number] = content + before[len(content) :]
 
-    def _present(self, directory: Path) -> dict[str, int]:
+    def _current_entries(self, directory: Path) -> dict[str, int]:
         return {path.name: self._number(path) for path in directory.iterdir() if path != self._copy}
 
     def _number(self, path: Path) -> int:
@@ -125,42 +125,44 @@ class CrashingDisk:
                 shutil.copytree(self._root, self._copy)
                 self._on_crash(self._copy)
                 shutil.rmtree(self._copy)
-            for part in (0.0, self._rng.random()):
-                if self._choose(self._root.parent, part).get(self._root.name):
-                    self._leave(self._root, self._copy, part)
+            for survival_rate in (0.0, self._rng.random()):
+                if self._surviving_entries(self._root.parent, survival_rate).get(self._root.name):
+                    self._write_crash_image(self._root, self._copy, survival_rate)
                 self._on_crash(self._copy)
                 shutil.rmtree(self._copy, ignore_errors=True)
         finally:
             self._has_crashed = False
 
-    def _choose(self, directory: Path, part: float) -> dict[str, int]:
+    def _surviving_entries(self, directory: Path, survival_rate: float) -> dict[str, int]:
         """Return the directory entries that survive a power failure.
 
-        An unsynced change does with probability `part`.
+        An unsynced change does with probability `survival_rate`.
         """
-        durable, present = self._names[directory], self._present(directory)
+        durable, present = self._names[directory], self._current_entries(directory)
         chosen = {
-            name: (present if self._rng.random() < part else durable).get(name)
+            name: (present if self._rng.random() < survival_rate else durable).get(name)
             for name in sorted(durable.keys() | present.keys())
         }
         return {name: number for name, number in chosen.items() if number is not None}
 
-    def _leave(self, directory: Path, copy: Path, part: float) -> None:
+    def _write_crash_image(self, directory: Path, copy: Path, survival_rate: float) -> None:
         copy.mkdir()
-        present = {number: name for name, number in self._present(directory).items()}
-        for name, number in self._choose(directory, part).items():
+        present = {number: name for name, number in self._current_entries(directory).items()}
+        for name, number in self._surviving_entries(directory, survival_rate).items():
             if number == _DIRECTORY:
-                self._leave(directory / name, copy / name, part)
+                self._write_crash_image(directory / name, copy / name, survival_rate)
             else:
                 content = self._contents[number]
-                if part and number in present:
-                    content = self._mixed(content, (directory / present[number]).read_bytes(), part)
+                if survival_rate and number in present:
+                    content = self._torn_content(
+                        content, (directory / present[number]).read_bytes(), survival_rate
+                    )
                 (copy / name).write_bytes(content)
 
-    def _mixed(self, durable: bytes, present: bytes, part: float) -> bytes:
-        length = len(present if self._rng.random() < part else durable)
+    def _torn_content(self, durable: bytes, present: bytes, survival_rate: float) -> bytes:
+        length = len(present if self._rng.random() < survival_rate else durable)
         sectors = [
-            (present if self._rng.random() < part else durable)[at : at + _SECTOR_BYTES]
+            (present if self._rng.random() < survival_rate else durable)[at : at + _SECTOR_BYTES]
             for at in range(0, length, _SECTOR_BYTES)
         ]
         return b"".join(sector.ljust(_SECTOR_BYTES, b"\0") for sector in sectors)[:length]

@@ -30,7 +30,7 @@ TABLE = (
 """Keys below 100 are on shard 0, the others on shard 1."""
 
 
-def make(path: Path) -> None:
+def create_database(path: Path) -> None:
     """Create and close a database with keys 1 and 2 on shard 0, and 101 and 102 on shard 1. Every `v` is 0."""
     with Database.open(path, threads=1) as database:
         session = database.session()
@@ -57,7 +57,7 @@ def error_of(run: Callable[[], object]) -> Error:
     return caught.value
 
 
-def refusal(path: Path) -> Error:
+def open_error(path: Path) -> Error:
     """Return the error that opening a database must raise, and assert that the attempt changed no data file."""
     before = content(path)
     error = error_of(lambda: Database.open(path, threads=1))
@@ -74,7 +74,7 @@ def content(path: Path) -> dict[str, bytes]:
     }
 
 
-class Disk:
+class FailingDisk:
     """This injects fsync failures into the logs. An fsync fails with EIO if its path contains a string in `failing`."""
 
     def __init__(self, patch: pytest.MonkeyPatch) -> None:

@@ -5,8 +5,8 @@
 The faults are real as far as DuckDB can simulate them. Running out of memory aborts the connection's transaction or,
 during a checkpoint, invalidates the shard. An INTERNAL error invalidates the instance.
 
-After each fault the database must be available again within `SERVES_S`. An acknowledged write must be present, a failed
-one absent, and one of unknown outcome either complete or absent.
+After each fault the database must be available again within `MAX_RECOVERY_S`. An acknowledged write must be present, a
+failed one absent, and one of unknown outcome either complete or absent.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from duckraft.engine.storage import duck
 from duckraft.engine.storage.duck_errors import translated
 from tests.engine.replication.in_process import Members, others
 
-SERVES_S = 10.0
+MAX_RECOVERY_S = 10.0
 FAULTS = ("memory", "internal")
 TABLE = "CREATE TABLE t (id BIGINT PRIMARY KEY, batch INTEGER CHECK (batch < 1000000)) SHARD BY HASH (id) SHARDS 2"
 """The CHECK makes DuckDB commit each load, which would otherwise wait in the memtable."""
@@ -90,11 +90,11 @@ class Injection:
         execute, guarded = duck._execute, duck.guarded
 
         def failing_execute(connection, sql, *arguments):
-            self._reach(connection, sql)
+            self._maybe_fail(connection, sql)
             return execute(connection, sql, *arguments)
 
         def failing_guarded(call, *arguments):
-            self._reach(None, getattr(call, "__qualname__", "a fetch"))
+            self._maybe_fail(None, getattr(call, "__qualname__", "a fetch"))
             return guarded(call, *arguments)
 
         with patch.object(duck, "_execute", failing_execute), patch.object(duck, "guarded", failing_guarded):
@@ -103,7 +103,7 @@ class Injection:
                 if thread.name == "duckraft-flush":  # The statement does not wait for a failed flush.
                     thread.join()
 
-    def _reach(self, connection, sql):
+    def _maybe_fail(self, connection, sql):
         shape = re.sub(r"[0-9a-f]{8,}|\d+", "", sql)
         with self._lock:
             if self.call is not None or not self._is_target(threading.current_thread(), sql):
@@ -118,11 +118,11 @@ class Injection:
         )
 
 
-def is_statement(thread):
+def is_statement_thread(thread):
     return thread is threading.main_thread() or thread.name.startswith(("duckraft-load", "duckraft-flush"))
 
 
-def calls(is_thread, only):
+def call_filter(is_thread, only):
     """Return a predicate for the DuckDB calls to fail: those of matching threads whose SQL starts with `only`."""
     return lambda thread, sql: is_thread(thread) and sql.startswith(only)
 
@@ -189,7 +189,7 @@ class Trial:
             if injection.call is None:
                 return self
             self.longest_s = max(self.longest_s, time.monotonic() - began_s)
-            assert self.longest_s < SERVES_S
+            assert self.longest_s < MAX_RECOVERY_S
             self.counts["faults"] += 1
             self.counts["restarts"] += gateway.transactions.supervisor.generation - generation
             self.counts["succeeded" if error is None else error.sqlstate] += 1
@@ -244,7 +244,7 @@ def rows_of(session):
 
 def embedded(path, scenario, fault, only=""):
     with Database.open(path, threads=1) as database:
-        trial = Trial([database]).run(scenario, fault, calls(is_statement, only))
+        trial = Trial([database]).run(scenario, fault, call_filter(is_statement_thread, only))
         expected = rows_of(database.session())
     with Database.open(path, threads=1) as database:
         assert rows_of(database.session()) == expected
@@ -257,8 +257,8 @@ def in_cluster(path, scenario, fault, *, on_replica, only=""):
         (replica,) = others(members, primary)
         replica.replica.ready.wait()
         trial = Trial([primary.database, replica.database], replica.caught_up)
-        is_thread = replica.replica._threads.__contains__ if on_replica else is_statement
-        trial.run(scenario, fault, calls(is_thread, only), int(on_replica))
+        is_thread = replica.replica._threads.__contains__ if on_replica else is_statement_thread
+        trial.run(scenario, fault, call_filter(is_thread, only), int(on_replica))
         assert (primary.failures, replica.failures, members.primary()) == ([], [], primary)
     return trial
 
@@ -279,7 +279,7 @@ def replay(path, fault, *, at_start, only=""):
                     stack.enter_context(database)
                 else:
                     database, gateway = live, live.gateway
-                    is_target = calls(lambda thread: thread.name == "duckraft-restart", only)
+                    is_target = call_filter(lambda thread: thread.name == "duckraft-restart", only)
                     injection = Injection(
                         fault, tried, partial(getattr, gateway, "instance_in_any_state"), is_target
                     )
@@ -289,7 +289,7 @@ def replay(path, fault, *, at_start, only=""):
                 with database.session() as reader:
                     assert rows_of(reader) == {1: ROWS, 2: ROWS}, injection.call
                 longest_s = max(longest_s, time.monotonic() - began_s)
-            assert longest_s < SERVES_S
+            assert longest_s < MAX_RECOVERY_S
             if injection.call is None:
                 return f"{len(tried)} faults; serving again after {longest_s:.2f} s at most"
 
@@ -302,7 +302,7 @@ def _open_with_fault(path, fault, tried, only):
         recover(*arguments, **options)
 
     injection = Injection(
-        fault, tried, lambda: instance, calls(lambda one: is_statement(one) and recovering, only)
+        fault, tried, lambda: instance, call_filter(lambda one: is_statement_thread(one) and recovering, only)
     )
     with injection.active(), patch.object(recovery, "recover", watched):
         return Database.open(path, instance_of=lambda: instance), injection

@@ -19,7 +19,7 @@ from duckraft.engine.errors import (
     MissingShardFileError,
 )
 
-from .damage import error_of, make, refusal, run_python, values, values_in, wal_of
+from .damage import create_database, error_of, open_error, run_python, values, values_in, wal_of
 
 pytestmark = pytest.mark.slow
 
@@ -45,7 +45,7 @@ os._exit(0)
 def killed(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A database that was killed after three changes of shard 0 and of shard 1; for making copies."""
     path = tmp_path_factory.mktemp("killed") / "db"
-    make(path)
+    create_database(path)
     run_python(KILLED, path)
     return path
 
@@ -91,7 +91,7 @@ def test_a_flipped_byte_in_a_log_is_refused(path: Path, which: int) -> None:
     assert len(ends) == 6
     data[ends[which] - 1] ^= 0x01
     file.write_bytes(data)
-    error = refusal(path)
+    error = open_error(path)
     assert isinstance(error, LogDamagedError)
     assert str(file) in error.message
     assert "backup" in (error.hint or "")
@@ -113,7 +113,7 @@ def test_a_tail_that_was_durable_is_not_taken_for_a_torn_one(path: Path) -> None
     data = file.read_bytes()
     end = data.rindex(MARKER) + 80
     file.write_bytes(data[:end])
-    assert isinstance(refusal(path), LogDamagedError)
+    assert isinstance(open_error(path), LogDamagedError)
 
 
 def remove(*paths: Path) -> None:
@@ -168,7 +168,7 @@ LOST: dict[str, tuple[Callable[[Path], object], type[Exception], str]] = {
 def test_what_is_lost_is_missed(path: Path, what: str) -> None:
     lose, kind, named = LOST[what]
     lose(path)
-    error = refusal(path)
+    error = open_error(path)
     assert isinstance(error, kind)
     assert named in error.message
     assert "backup" in (error.hint or "")
@@ -185,7 +185,7 @@ def test_a_new_shard_whose_log_is_lost_is_missed_though_its_file_was_never_writt
         path,
     )
     shutil.rmtree(path / "logs" / "wal")
-    assert "logs/wal" in refusal(path).message
+    assert "logs/wal" in open_error(path).message
 
 
 @pytest.mark.quick
@@ -194,7 +194,7 @@ def test_a_file_that_is_newer_than_its_log_is_refused(path: Path) -> None:
     with Database.open(path, threads=1) as database:
         database.session().execute("UPDATE t SET v = 4 WHERE k = 1")
     put_back(copy, path, "logs/wal")
-    error = refusal(path)
+    error = open_error(path)
     assert isinstance(error, CatalogFileError)
     assert "newer than its WAL" in error.message
     assert "duckraft_s0" in error.message
@@ -214,35 +214,35 @@ def test_a_file_for_which_the_log_has_not_everything_is_refused(path: Path) -> N
         database.session().execute("CHECKPOINT")
         database.session().execute("UPDATE t SET v = 4 WHERE k = 1")
     put_back(copy, path, "shards/0000.duckdb")
-    error = refusal(path)
+    error = open_error(path)
     assert isinstance(error, CatalogFileError)
     assert "older than its WAL" in error.message
 
 
 @pytest.mark.parametrize("name", ["shards/0000.duckdb", "logs/wal"])
 def test_what_belongs_to_another_database_is_refused(path: Path, tmp_path: Path, name: str) -> None:
-    make(tmp_path / "another")
+    create_database(tmp_path / "another")
     put_back(tmp_path / "another", path, name)
-    error = refusal(path)
+    error = open_error(path)
     assert isinstance(error, (CatalogFileError, LogDamagedError))
     assert name in error.message
 
 
 def test_the_file_of_another_shard_is_refused(path: Path) -> None:
     shutil.copy(path / "shards/0001.duckdb", path / "shards/0000.duckdb")
-    assert "shards/0000.duckdb" in refusal(path).message
+    assert "shards/0000.duckdb" in open_error(path).message
 
 
 @pytest.mark.quick
 def test_a_catalog_that_does_not_know_a_shard_with_rows_is_refused(tmp_path: Path) -> None:
     path = tmp_path / "db"
-    make(path)
+    create_database(path)
     copy = copy_of(path)
     with Database.open(path, threads=1) as database:
         database.session().execute("CREATE TABLE u (k INTEGER) SHARD BY HASH (k) SHARDS 4")
         database.session().execute("INSERT INTO u SELECT range FROM range(100)")
     put_back(copy, path, "catalog.json")
-    error = refusal(path)
+    error = open_error(path)
     assert isinstance(error, CatalogFileError)
     assert "older than the WAL" in error.message
 
@@ -254,7 +254,7 @@ def test_a_shard_file_that_another_program_has_changed_is_refused(path: Path) ->
         "c.execute('UPDATE s.t SET v = 77'); os._exit(0)"
     )
     subprocess.run([sys.executable, "-c", program, path / "shards" / "0000.duckdb"], check=True)
-    error = refusal(path)
+    error = open_error(path)
     assert isinstance(error, CatalogFileError)
     assert "another program" in error.message
     assert "0000.duckdb.wal" in error.message
@@ -316,7 +316,7 @@ session.execute("CREATE TABLE u (k INTEGER PRIMARY KEY) SHARD BY HASH (k) SHARDS
 @pytest.mark.parametrize("where", ["before", "inside", "after"])
 def test_a_process_killed_while_it_creates_shards_leaves_nothing(tmp_path: Path, where: str) -> None:
     path = tmp_path / "db"
-    make(path)
+    create_database(path)
     with pytest.raises(AssertionError):
         run_python(KILLED_WHILE_MAKING, path, where)
     assert (path / "shards" / "0002.duckdb").exists()

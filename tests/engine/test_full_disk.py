@@ -10,7 +10,7 @@ import pytest
 
 from duckraft.engine.database import Database
 
-from .damage import error_of, make, obeying_file_modes, run_python
+from .damage import create_database, error_of, obeying_file_modes, run_python
 
 SETUP = """
 import subprocess, sys
@@ -203,12 +203,12 @@ def test_a_full_disk(tmp_path: Path, what: str) -> None:
 
 @pytest.mark.slow
 def test_a_read_only_disk(tmp_path: Path) -> None:
-    make(tmp_path / "db")
+    create_database(tmp_path / "db")
     assert run_python(READ_ONLY, tmp_path, under=mounting()) == "42501\n42501\n"
 
 
 def test_a_directory_that_may_not_be_written(tmp_path: Path) -> None:
-    make(tmp_path / "db")
+    create_database(tmp_path / "db")
     (tmp_path / "db" / "LOCK").chmod(0o400)
     with obeying_file_modes():
         error = error_of(lambda: Database.open(tmp_path / "db"))

@@ -51,7 +51,7 @@ def test_a_busy_statement_is_interrupted_until_it_notices() -> None:
     with _busy(interrupts) as running:
         running.cancel()
         assert interrupts.wait_for(3)
-        error = interruption.notice()
+        error = interruption.acknowledge_cancel()
         assert error is not None
         assert error.message == "canceling statement due to user request"
         seen = interrupts.count
@@ -96,7 +96,7 @@ def test_a_statement_that_is_over_is_left_alone() -> None:
 def test_what_is_decided_goes_through_and_the_next_step_stops() -> None:
     interrupts = _Interrupts()
     with _busy(interrupts) as running:
-        interruption.decide()
+        interruption.forbid_cancel()
         running.cancel()
         assert interrupts.count == 0
         interruption.check()
@@ -108,7 +108,7 @@ def test_nothing_is_decided_once_a_cancel_came() -> None:
     with _busy(_Interrupts()) as running:
         running.cancel()
         with pytest.raises(QueryCanceledError):
-            interruption.decide()
+            interruption.forbid_cancel()
 
 
 def test_cleaning_up_is_not_disturbed() -> None:
@@ -155,9 +155,9 @@ def test_waiting_for_a_lock_ends_with_the_statement() -> None:
 
 def test_outside_a_statement_there_is_nothing_to_stop() -> None:
     interruption.check()
-    interruption.decide()
+    interruption.forbid_cancel()
     interruption.allow_cancel()
-    assert interruption.notice() is None
+    assert interruption.acknowledge_cancel() is None
     with interruption.uninterruptible():
         interruption.check()
 

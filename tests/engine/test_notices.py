@@ -22,7 +22,7 @@ from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.output import Output
 from duckraft.shell.settings import Settings
 from tests.engine.two_nodes import two_nodes
-from tests.proxy.server_thread import Serving, serving
+from tests.proxy.server_thread import RunningServer, serving
 
 TELLING = Notice("it is late", "01000", hint="Go home.", severity="WARNING")
 
@@ -43,7 +43,7 @@ def _notices(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
-def running(database: Database) -> Iterator[Serving]:
+def running(database: Database) -> Iterator[RunningServer]:
     with serving(database, LinesConnection) as running:
         yield running
 
@@ -73,7 +73,7 @@ def test_a_cursor_has_the_messages_of_its_last_statement() -> None:
 
 
 @pytest.mark.slow
-def test_a_server_tells_a_client_of_the_line_protocol(running: Serving) -> None:
+def test_a_server_tells_a_client_of_the_line_protocol(running: RunningServer) -> None:
     with connect_remote(f"duckraft://ada@127.0.0.1:{running.port}") as remote, remote.session() as session:
         session.execute("CREATE TABLE tell (a INTEGER)")
         assert session.take_notices() == [TELLING]
@@ -84,7 +84,7 @@ def test_a_server_tells_a_client_of_the_line_protocol(running: Serving) -> None:
 
 
 @pytest.mark.slow
-def test_notices_are_a_key_that_older_clients_pass_over(running: Serving) -> None:
+def test_notices_are_a_key_that_older_clients_pass_over(running: RunningServer) -> None:
     told = '"notices":[{"message":"it is late","sqlstate":"01000","hint":"Go home.","severity":"WARNING"}]'
     with socket.create_connection(("127.0.0.1", running.port), timeout=60) as client:
         client.sendall(b"SELECT 1 AS tell; CREATE TABLE tell (a INTEGER)\n")
@@ -99,7 +99,7 @@ def test_notices_are_a_key_that_older_clients_pass_over(running: Serving) -> Non
 
 
 def test_the_shell_tells_them_beside_the_rows(
-    database: Database, running: Serving, capsys: pytest.CaptureFixture[str]
+    database: Database, running: RunningServer, capsys: pytest.CaptureFixture[str]
 ) -> None:
     settings = Settings(format="csv", quiet=True)
     remote = connect_remote(f"duckraft://ada@127.0.0.1:{running.port}")

@@ -206,7 +206,7 @@ def test_a_new_table_lies_beside_its_like(database: Database, session: Session, 
         session.execute("INSERT INTO two VALUES (1)")
 
 
-def test_a_table_that_is_made_anew_may_change_its_files(tmp_path: Path) -> None:
+def test_a_table_that_is_made_again_may_change_its_files(tmp_path: Path) -> None:
     with Database.open(tmp_path / "db", threads=1) as database, database.session() as session:
         fill(database)
         session.execute("CREATE TABLE e SHARDS 2 AS FROM a")

@@ -21,14 +21,14 @@ from duckraft.engine.transactions.store import ShardStore
 from tests.engine import duckdb_faults
 from tests.engine.backup.standby.pair import Pair, contents
 from tests.engine.cluster.distributed.in_process import InProcess
-from tests.engine.damage import error_of, make, values
-from tests.engine.duckdb_faults import FAULTS, Injection, calls, internal_error, invalidate
+from tests.engine.damage import create_database, error_of, values
+from tests.engine.duckdb_faults import FAULTS, Injection, call_filter, internal_error, invalidate
 from tests.engine.replication.in_process import wait_for
 
 
 @pytest.fixture
 def database(tmp_path):
-    make(tmp_path / "db")
+    create_database(tmp_path / "db")
     with Database.open(tmp_path / "db", threads=1) as database:
         yield database
 
@@ -172,7 +172,7 @@ def test_a_standby_continues_after_a_failure_in_the_middle_of_ddl(tmp_path):
         )
         pair.change("INSERT INTO t VALUES (10, 10)")
         gateway = pair.standby.gateway
-        is_target = calls(lambda thread: thread.name == "duckraft-standby", "COMMIT")
+        is_target = call_filter(lambda thread: thread.name == "duckraft-standby", "COMMIT")
         with Injection("internal", set(), lambda: gateway.instance, is_target).active():
             pair.source.session().execute("ALTER TABLE t DROP b")
             pair.archiver.flush()

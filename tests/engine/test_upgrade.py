@@ -17,7 +17,7 @@ from duckraft.engine.catalog.store import FORMAT
 from duckraft.engine.database import Database
 from duckraft.engine.errors import CatalogFileError
 
-from .damage import ROOT, make, refusal, values, values_in
+from .damage import ROOT, create_database, open_error, values, values_in
 from .legacy_tables import legacy_tables
 
 pytestmark = pytest.mark.slow
@@ -102,7 +102,7 @@ def path(tmp_path: Path) -> Path:
 
     path = tmp_path / "db"
     with legacy_tables():
-        make(path)
+        create_database(path)
     shutil.rmtree(path / "logs")
     for file in (path / "shards").iterdir():
         with duckdb.connect() as instance:
@@ -166,7 +166,7 @@ def test_logs_that_have_entries_are_not_given_up_for_an_old_catalog(path: Path) 
     with Database.open(path, threads=1) as database:
         database.session().execute("UPDATE t SET v = 11 WHERE k = 1")
     rewrite_catalog(path, 2)
-    error = refusal(path)
+    error = open_error(path)
     assert isinstance(error, CatalogFileError)
     assert "older than the WAL" in error.message
 

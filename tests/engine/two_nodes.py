@@ -30,7 +30,7 @@ from duckraft.engine.storage.rows import INPUT_ROWS
 from duckraft.engine.types import Parameters, quote_identifier, quote_string
 
 
-class AtPrimary:
+class FakePrimarySession:
     """This `PrimarySession` wraps a session of the primary's database, and simulates connection failures."""
 
     def __init__(self, node: Node, session: PrimarySession) -> None:
@@ -69,7 +69,7 @@ class AtPrimary:
     def takes_rows(self) -> bool:
         return self._node.takes_rows
 
-    def hand_in(self, rows: pa.RecordBatch | None) -> None:
+    def upload_rows(self, rows: pa.RecordBatch | None) -> None:
         self._rows = [] if rows is None else [*self._rows, rows]
 
     def take_notices(self) -> list[Notice]:
@@ -123,7 +123,7 @@ class Node:
     """This is false to simulate a primary of an older version, which does not accept uploaded rows."""
     sent: list[str] = field(default_factory=list)
     waits: list[Consistency] = field(default_factory=list)
-    sessions: list[AtPrimary] = field(default_factory=list)
+    sessions: list[FakePrimarySession] = field(default_factory=list)
     refused: int = 0
     """This counts the requests that failed because there was no primary."""
     position: int = 0
@@ -147,18 +147,18 @@ class Node:
     def is_primary(self) -> bool:
         return self.primary is self.database
 
-    def is_primary_still(self, timeout_s: float) -> bool:
+    def confirm_primary(self, timeout_s: float) -> bool:
         return self.is_primary and not self.is_deposed
 
-    def open_session(self, client: Client, timeout_s: float) -> AtPrimary:
+    def open_session(self, client: Client, timeout_s: float) -> FakePrimarySession:
         if self.primary is None:
             self.refused += 1
             time.sleep(min(timeout_s, 0.01))
             raise OperationalError("there is no primary", sqlstate="57P03", retryable=True)
         if self.connects is None:
-            self.sessions.append(AtPrimary(self, self.primary.session(client)))
+            self.sessions.append(FakePrimarySession(self, self.primary.session(client)))
         else:
-            self.sessions.append(AtPrimary(self, self.connects()))
+            self.sessions.append(FakePrimarySession(self, self.connects()))
         return self.sessions[-1]
 
     def wait_readable(
@@ -190,7 +190,7 @@ class Node:
             return
         self._copied = state
         self.position += 1
-        with tempfile.TemporaryDirectory() as directory, alone(self.primary), alone(self.database):
+        with tempfile.TemporaryDirectory() as directory, detached(self.primary), detached(self.database):
             # The Raft log would also replicate uncommitted DDL, which only its own transaction can export.
             is_defining = self.primary.catalog.uncommitted is not None
             with (
@@ -207,7 +207,7 @@ class Node:
 
 
 @contextmanager
-def alone(database: Database) -> Iterator[None]:
+def detached(database: Database) -> Iterator[None]:
     """Detach a database from its cluster for the block, so that its sessions run statements locally."""
     cluster, database.gateway.cluster = database.gateway.cluster, None
     try:
@@ -237,7 +237,7 @@ def two_nodes() -> Iterator[Node]:
     """Yield a replica node whose primary has a table `t` with three rows."""
     with Database.open(shards=2, threads=1) as primary, Database.open(shards=2, threads=1) as database:
         primary.gateway.cluster = cast("Cluster", Node(primary, primary))
-        with alone(primary), primary.session() as session:
+        with detached(primary), primary.session() as session:
             session.execute("CREATE TABLE t (id BIGINT PRIMARY KEY, n VARCHAR)")
             session.execute("INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c')")
         node = Node(database, primary)

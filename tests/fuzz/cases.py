@@ -14,7 +14,7 @@ from random import Random
 from typing import Protocol
 
 MAX_CASE_BYTES = 8 << 20
-_MOST_WRITES = 50
+_MAX_WRITES = 50
 
 
 class Ending(Enum):
@@ -74,19 +74,21 @@ def make_case(dialect: Dialect, seed: int, number: int) -> Case:
     random = Random(f"{dialect.name} {seed} {number}")
     messages = dialect.conversation(random)
     for _ in range(random.choice((0, 1, 1, 1, 2, 3))):
-        messages = random.choices(list(_SPOILERS), list(_SPOILERS.values()))[0](random, dialect, messages)
+        messages = random.choices(list(_MUTATIONS), list(_MUTATIONS.values()))[0](random, dialect, messages)
     data = b"".join(messages)[:MAX_CASE_BYTES]
     if random.random() < 0.2:
         data = data[: random.randrange(len(data) + 1)]
-    pieces, pause_s = _cut(random, data, messages)
+    pieces, pause_s = _split_into_writes(random, data, messages)
     ending = random.choices(list(Ending), (60, 20, 15, 5))[0]
     address = f"127.0.{random.randrange(1, 256)}.{random.randrange(1, 256)}"
     return Case(number, pieces, pause_s, ending, address)
 
 
-def _cut(random: Random, data: bytes, messages: Sequence[bytes]) -> tuple[tuple[bytes, ...], float]:
+def _split_into_writes(
+    random: Random, data: bytes, messages: Sequence[bytes]
+) -> tuple[tuple[bytes, ...], float]:
     how = random.random()
-    if how < 0.6 or len(messages) > _MOST_WRITES:
+    if how < 0.6 or len(messages) > _MAX_WRITES:
         return (data,), 0.0
     if how < 0.75:  # Send one message at a time, like a client that waits for responses.
         return tuple(messages), 0.002
@@ -102,27 +104,27 @@ def _cut(random: Random, data: bytes, messages: Sequence[bytes]) -> tuple[tuple[
 
 
 def _flip_bits(random: Random, _: Dialect, messages: list[bytes]) -> list[bytes]:
-    at = _any(random, messages)
+    at = _random_index(random, messages)
     flipped = bytearray(messages[at])
     for _count in range(random.randrange(1, 9) if flipped else 0):
         flipped[random.randrange(len(flipped))] ^= 1 << random.randrange(8)
     return [*messages[:at], bytes(flipped), *messages[at + 1 :]]
 
 
-def _cut_short(random: Random, _: Dialect, messages: list[bytes]) -> list[bytes]:
-    at = _any(random, messages)
+def _truncate(random: Random, _: Dialect, messages: list[bytes]) -> list[bytes]:
+    at = _random_index(random, messages)
     return [*messages[:at], messages[at][: random.randrange(len(messages[at]) + 1)], *messages[at + 1 :]]
 
 
 def _repeat(random: Random, _: Dialect, messages: list[bytes]) -> list[bytes]:
-    at = _any(random, messages)
+    at = _random_index(random, messages)
     times = random.choice((2, 2, 3, 20))
     return [*messages[:at], *[messages[at]] * times, *messages[at + 1 :]]
 
 
 def _flood(random: Random, dialect: Dialect, messages: list[bytes]) -> list[bytes]:
     """Insert a burst of cheap messages, to overflow the server's message queue."""
-    at = _any(random, messages)
+    at = _random_index(random, messages)
     return [*messages[: at + 1], *[dialect.cheap] * random.choice((100, 5000)), *messages[at + 1 :]]
 
 
@@ -133,44 +135,44 @@ def _reorder(random: Random, _: Dialect, messages: list[bytes]) -> list[bytes]:
 
 
 def _drop(random: Random, _: Dialect, messages: list[bytes]) -> list[bytes]:
-    at = _any(random, messages)
+    at = _random_index(random, messages)
     return [*messages[:at], *messages[at + 1 :]] or [b""]
 
 
 def _insert_noise(random: Random, dialect: Dialect, messages: list[bytes]) -> list[bytes]:
-    at = _any(random, messages)
+    at = _random_index(random, messages)
     return [*messages[:at], dialect.noise(random), *messages[at:]]
 
 
 def _insert_bytes(random: Random, _: Dialect, messages: list[bytes]) -> list[bytes]:
-    at = _any(random, messages)
+    at = _random_index(random, messages)
     return [*messages[:at], random.randbytes(random.choice((1, 4, 16, 300, 20_000))), *messages[at:]]
 
 
-def _spoil(random: Random, dialect: Dialect, messages: list[bytes]) -> list[bytes]:
-    at = _any(random, messages)
+def _corrupt(random: Random, dialect: Dialect, messages: list[bytes]) -> list[bytes]:
+    at = _random_index(random, messages)
     return [*messages[:at], dialect.spoiled(random, messages[at]), *messages[at + 1 :]]
 
 
-def _mix(random: Random, dialect: Dialect, messages: list[bytes]) -> list[bytes]:
+def _splice(random: Random, dialect: Dialect, messages: list[bytes]) -> list[bytes]:
     """Truncate a conversation after a random message, and append a new conversation."""
-    return [*messages[: _any(random, messages) + 1], *dialect.conversation(random)]
+    return [*messages[: _random_index(random, messages) + 1], *dialect.conversation(random)]
 
 
-def _any(random: Random, messages: Sequence[bytes]) -> int:
+def _random_index(random: Random, messages: Sequence[bytes]) -> int:
     return random.randrange(len(messages))
 
 
-_SPOILERS: dict[Callable[[Random, Dialect, list[bytes]], list[bytes]], int] = {
+_MUTATIONS: dict[Callable[[Random, Dialect, list[bytes]], list[bytes]], int] = {
     _flip_bits: 4,
-    _cut_short: 3,
+    _truncate: 3,
     _repeat: 1,
     _flood: 1,
     _reorder: 2,
     _drop: 2,
     _insert_noise: 4,
     _insert_bytes: 1,
-    _spoil: 5,
-    _mix: 1,
+    _corrupt: 5,
+    _splice: 1,
 }
 """This maps each mutation of a conversation to its relative frequency."""

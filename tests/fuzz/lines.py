@@ -92,7 +92,7 @@ def noise(random: Random) -> bytes:
     return _line({key: random.choice(_STRANGE) for key in keys})
 
 
-def spoiled(random: Random, message: bytes) -> bytes:
+def corrupted(random: Random, message: bytes) -> bytes:
     """Return a line with stray bytes inserted at a random position."""
     wrong = random.choice(
         (b"\0", b"\n", b"\r", b"\xff\xfe", b'"', b"{", b"}", b"\\u", b"1e999999", b"9" * 5000, b"NaN")
@@ -115,16 +115,16 @@ class LinesWitness:
         self._number = 0
         if password:
             self._log_in(password)
-        ((self._rows,),) = self._ask("SELECT count(*) FROM witness")
+        ((self._rows,),) = self._query("SELECT count(*) FROM witness")
 
     def check(self, random: Random) -> None:
         """Run a query, an insert and an aggregate, and raise AssertionError if a result is wrong."""
         number = random.randrange(1 << 40)
-        assert self._ask("SELECT $1 + 1, $2", [number, f"é {number}"]) == [[number + 1, f"é {number}"]]
-        self._ask("INSERT INTO witness VALUES ($1, $2)", [self._rows, self._rows**2])
+        assert self._query("SELECT $1 + 1, $2", [number, f"é {number}"]) == [[number + 1, f"é {number}"]]
+        self._query("INSERT INTO witness VALUES ($1, $2)", [self._rows, self._rows**2])
         self._rows += 1
         expected = [[self._rows, sum(one * one for one in range(self._rows))]]
-        assert self._ask("SELECT count(*), sum(square)::BIGINT FROM witness") == expected
+        assert self._query("SELECT count(*), sum(square)::BIGINT FROM witness") == expected
 
     def close(self) -> None:
         """Close the connection."""
@@ -138,7 +138,7 @@ class LinesWitness:
         self._socket.sendall(_line({"response": client.get_client_final()}))
         client.set_server_final(json.loads(self._lines.readline())["welcome"]["scram"])
 
-    def _ask(self, sql: str, parameters: list[Any] | None = None) -> list[list[Any]]:
+    def _query(self, sql: str, parameters: list[Any] | None = None) -> list[list[Any]]:
         """Send a statement, assert that it succeeds, and return its rows."""
         self._number += 1
         self._socket.sendall(_line({"id": self._number, "sql": sql, "params": parameters}))
@@ -155,4 +155,4 @@ class LinesWitness:
         raise AssertionError("the server has hung up")
 
 
-LINES = Dialect("lines", conversation, b'{"ping": 1}\n', noise, spoiled, LinesWitness)
+LINES = Dialect("lines", conversation, b'{"ping": 1}\n', noise, corrupted, LinesWitness)

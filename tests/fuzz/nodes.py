@@ -27,9 +27,9 @@ def conversation(random: Random) -> list[bytes]:
     """Return all frames of a random node connection, whose handshake has a wrong proof of the cluster secret."""
     node = NodeIdentity("fuzz", random.randrange(1, 5), f"n{random.randrange(5)}", random.randbytes(4).hex())
     hello = Handshake(node, _SECRET, random.choice(list(Purpose)), "echo").hello()
-    told = json.loads(hello) | {"nonce": random.randbytes(32).hex()}
+    fields = json.loads(hello) | {"nonce": random.randbytes(32).hex()}
     return [
-        frame(Kind.HELLO, json.dumps(told).encode()),
+        frame(Kind.HELLO, json.dumps(fields).encode()),
         frame(Kind.PROOF, random.randbytes(32)),
         *messages(random),
     ]
@@ -54,14 +54,14 @@ def noise(random: Random) -> bytes:
     )
 
 
-def spoiled(random: Random, message: bytes) -> bytes:
+def corrupted(random: Random, message: bytes) -> bytes:
     """Return a frame with one header field corrupted: its length, kind, channel, flags or checksum."""
     if len(message) < HEADER_BYTES:
         return message
     fields = list(struct.unpack("<IBBHI", message[:HEADER_BYTES]))
     which = random.randrange(len(fields))
-    most = (0xFFFFFFFF, 0xFF, 0xFF, 0xFFFF, 0xFFFFFFFF)[which]
-    fields[which] = random.choice((0, 1, most, fields[which] + 1 & most, random.randrange(most)))
+    maximum = (0xFFFFFFFF, 0xFF, 0xFF, 0xFFFF, 0xFFFFFFFF)[which]
+    fields[which] = random.choice((0, 1, maximum, fields[which] + 1 & maximum, random.randrange(maximum)))
     return struct.pack("<IBBHI", *fields) + message[HEADER_BYTES:]
 
 
@@ -74,15 +74,15 @@ class NodesWitness:
 
     def check(self, random: Random) -> None:
         """Send an echo request, and raise AssertionError if the response differs."""
-        words = random.randbytes(random.choice((1, 1000, 300_000)))
-        assert b"".join(self._links.ask(self._address, "echo", words, _TIMEOUT_S)) == words
+        payload = random.randbytes(random.choice((1, 1000, 300_000)))
+        assert b"".join(self._links.ask(self._address, "echo", payload, _TIMEOUT_S)) == payload
 
     def close(self) -> None:
         """Close the connections."""
         self._links.close()
 
 
-NODES = Dialect("nodes", conversation, frame(Kind.PING, bytes(8)), noise, spoiled, NodesWitness)
+NODES = Dialect("nodes", conversation, frame(Kind.PING, bytes(8)), noise, corrupted, NodesWitness)
 
 
 def main() -> None:

@@ -129,7 +129,7 @@ def noise(random: Random) -> bytes:
     return frames.message(bytes((kind,)), random.randbytes(random.choice((0, 0, 1, 2, 5, 12, 50, 1000))))
 
 
-def spoiled(random: Random, message: bytes) -> bytes:
+def corrupted(random: Random, message: bytes) -> bytes:
     """Return a message with a wrong length, or with a wrong 16-bit number in its body."""
     if len(message) < 8:
         return message + struct.pack("!I", random.choice(_LENGTHS))
@@ -177,4 +177,4 @@ class PostgresWitness:
         self._connection.close()
 
 
-POSTGRES = Dialect("postgres", conversation, frames.SYNC, noise, spoiled, PostgresWitness)
+POSTGRES = Dialect("postgres", conversation, frames.SYNC, noise, corrupted, PostgresWitness)

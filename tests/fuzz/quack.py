@@ -17,8 +17,8 @@ import click
 from duckraft.engine.errors import Error
 from duckraft.proxy.quack import wire
 from duckraft.proxy.quack.wire.serial import unsigned
-from tests.proxy.quack.wire.captured import COLUMNS, MESSAGES, column_chunk
-from tests.proxy.quack.wire.ways import ODD_VALUES, arrived, forget_instance, sent
+from tests.proxy.quack.wire.capture_files import COLUMNS, MESSAGES, column_chunk
+from tests.proxy.quack.wire.round_trip import ODD_VALUES, arrived, forget_instance, query_chunks
 
 _SEED_BYTES_MAX = 2000
 _NUMBERS = (0, 1, 2, 3, 4, 127, 128, 255, 2048, 2049, 100_000, 2**31, 2**32 - 1, 2**63, 2**64 - 1)
@@ -35,7 +35,7 @@ def _seeds() -> list[tuple[bytes, int]]:
         if one.is_request and (b"\x65\0" in one.body or one.version > 1)
     ]
     chunks = [(version, column_chunk(item)) for version, item in COLUMNS]
-    chunks += [(3, *sent(f"SELECT {value} FROM range(3)", 3)) for value in ODD_VALUES]
+    chunks += [(3, *query_chunks(f"SELECT {value} FROM range(3)", 3)) for value in ODD_VALUES]
     for version, data in chunks:
         chunk = wire.Chunk(3, data)
         request = (
@@ -45,7 +45,7 @@ def _seeds() -> list[tuple[bytes, int]]:
     return [seed for seed in seeds if len(seed[0]) < _SEED_BYTES_MAX]
 
 
-def spoiled_message(random: Random) -> tuple[bytes, int]:
+def mutated_message(random: Random) -> tuple[bytes, int]:
     """Return a randomly mutated request, and the protocol version with which to decode it."""
     body, version = random.choice(_seeds())
     data = bytearray(body)
@@ -100,14 +100,14 @@ def _check_in_duckdb(chunk: wire.ReadChunk) -> None:
 @click.option("--seed", default=1, show_default=True)
 def main(cases: int, seed: int) -> None:
     """Decode spoiled messages, and tell each that is not handled rightly. Ends with 1 if there is one."""
-    taken = findings = 0
+    accepted = findings = 0
     slowest_s = 0.0
     for number in range(cases):
-        body, version = spoiled_message(Random(f"{seed} {number}"))
+        body, version = mutated_message(Random(f"{seed} {number}"))
         begin = time.perf_counter()
         try:
             chunks = check_message(body, version)
-            taken += chunks is not None
+            accepted += chunks is not None
             for chunk in chunks or ():
                 _check_in_duckdb(chunk)
         except Exception:
@@ -115,7 +115,9 @@ def main(cases: int, seed: int) -> None:
             findings += 1
             click.echo(f"case {number}, version {version}: {body.hex()}\n{traceback.format_exc(-3)}")
         slowest_s = max(slowest_s, time.perf_counter() - begin)
-    click.echo(f"{cases} cases, {taken} taken, the slowest in {slowest_s * 1000:.0f} ms, {findings} findings")
+    click.echo(
+        f"{cases} cases, {accepted} taken, the slowest in {slowest_s * 1000:.0f} ms, {findings} findings"
+    )
     sys.exit(1 if findings else 0)
 
 

@@ -28,12 +28,12 @@ from .statements import GUARD, PASSWORD, SETUP
 _DEADLINE_S = 30.0
 """This timeout is for operations that should take milliseconds. It allows for a busy machine."""
 _QUIET_S = 0.02
-_POOLED = 8
+_POOLED_THREADS = 8
 """This many threads may remain in pools once they have been started."""
 _HELD_S = 2.0
 """An idle client disconnects after this long, since it may hold a lock that other clients wait for."""
-_KEPT_BYTES = 1 << 16
-_MOST_FINDINGS = 20
+_TAIL_BYTES = 1 << 16
+_MAX_FINDINGS = 20
 _GROWTH_BYTES = 200 << 20
 _PEAK_BYTES = 2 << 30
 _HOST = "127.0.0.1"
@@ -60,7 +60,7 @@ class Report:
 
     def found(self, what: str) -> None:
         """Record a finding, unless the maximum number has been reached."""
-        if len(self.findings) < _MOST_FINDINGS:
+        if len(self.findings) < _MAX_FINDINGS:
             self.findings.append(what)
 
     def __str__(self) -> str:
@@ -111,7 +111,7 @@ def server_process(protocol: str, folder: Path, *, guarded: bool) -> Iterator[Se
     if protocol == "nodes":
         command = [sys.executable, "-m", "tests.fuzz.nodes"]
     else:
-        command = _serving(protocol, folder / "data", guarded=guarded)
+        command = _prepare_serve_command(protocol, folder / "data", guarded=guarded)
     with log.open("w") as errors:
         process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=errors, text=True)
     with process:
@@ -125,7 +125,7 @@ def server_process(protocol: str, folder: Path, *, guarded: bool) -> Iterator[Se
             process.terminate()
 
 
-def _serving(protocol: str, data: Path, *, guarded: bool) -> list[str]:
+def _prepare_serve_command(protocol: str, data: Path, *, guarded: bool) -> list[str]:
     """Create the test database, and return the command line that serves it."""
     with Database.open(data) as database:
         session = database.session()
@@ -167,9 +167,9 @@ def run(
         report.found("the witness gets no answer")
     _check_server(dialect, server, report)
     if not report.findings:
-        _await_return(report, "sockets", server.sockets, sockets)
+        _check_for_leak(report, "sockets", server.sockets, sockets)
         if patient:
-            _await_return(report, "threads", lambda: server.status("Threads"), threads + _POOLED)
+            _check_for_leak(report, "threads", lambda: server.status("Threads"), threads + _POOLED_THREADS)
     report.elapsed_s = time.perf_counter() - begin
     return report
 
@@ -193,12 +193,12 @@ async def _run_all(
     dialect: Dialect, seed: int, numbers: range, clients: int, server: ServerProcess, report: Report
 ) -> None:
     waiting = iter(numbers)
-    held = _Held()
+    held = _IdleConnections()
     tenth = max(1, len(numbers) // 10)
 
     async def work() -> None:
         for number in waiting:
-            if server.process.poll() is not None or len(report.findings) >= _MOST_FINDINGS:
+            if server.process.poll() is not None or len(report.findings) >= _MAX_FINDINGS:
                 return
             if number > numbers.start and (number - numbers.start) % tenth == 0:
                 report.memory.append(server.status("VmRSS"))
@@ -213,7 +213,7 @@ async def _run_all(
         report.peak = server.status("VmHWM")
 
 
-async def _run_case(case: Case, port: int, held: _Held, report: Report) -> None:
+async def _run_case(case: Case, port: int, held: _IdleConnections, report: Report) -> None:
     try:
         reader, writer = await asyncio.wait_for(
             asyncio.open_connection(_HOST, port, local_addr=(case.address, 0)), _DEADLINE_S
@@ -221,7 +221,7 @@ async def _run_case(case: Case, port: int, held: _Held, report: Report) -> None:
     except (OSError, TimeoutError) as error:
         report.found(f"case {case.number}: no connection: {error!r}")
         return
-    answers = _Answers()
+    answers = _Responses()
     reading = asyncio.create_task(answers.read(reader))
     try:
         with suppress(OSError):
@@ -251,7 +251,7 @@ async def _run_case(case: Case, port: int, held: _Held, report: Report) -> None:
             report.found(f"case {case.number}: {bug[0].decode(errors='replace')}")
 
 
-class _Held:
+class _IdleConnections:
     """This class keeps the connections of idle clients open for a while."""
 
     def __init__(self) -> None:
@@ -273,7 +273,7 @@ class _Held:
             writer.close()
 
 
-class _Answers:
+class _Responses:
     """This class reads the server's responses on one connection, and retains the last 64 KiB."""
 
     def __init__(self) -> None:
@@ -285,11 +285,11 @@ class _Answers:
     async def read(self, reader: asyncio.StreamReader) -> None:
         """Read until the server ends the connection."""
         with suppress(OSError):
-            while piece := await reader.read(_KEPT_BYTES):
+            while piece := await reader.read(_TAIL_BYTES):
                 self.size += len(piece)
                 if piece.strip(b"\n"):
                     self._last_at = time.monotonic()
-                self.kept = (self.kept + piece)[-_KEPT_BYTES:]
+                self.kept = (self.kept + piece)[-_TAIL_BYTES:]
 
     async def until_quiet(self) -> None:
         """Wait until the server has sent nothing for 20 ms."""
@@ -331,7 +331,7 @@ def _check_server(dialect: Dialect, server: ServerProcess, report: Report) -> No
     late.close()
 
 
-def _await_return(report: Report, what: str, count: Callable[[], int], before: int) -> None:
+def _check_for_leak(report: Report, what: str, count: Callable[[], int], before: int) -> None:
     """Wait until a resource's `count` has fallen back to `before`, and report a leak on timeout."""
     deadline = time.monotonic() + _DEADLINE_S
     while (now := count()) > before:

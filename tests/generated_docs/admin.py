@@ -32,7 +32,7 @@ These names are reserved after `SHOW`. For your own table of such a name, use `D
 In the syntax below, `[ ]` is optional and `|` separates alternatives. Quote names as in SQL: `DRAIN NODE "db-3"`.
 """
 
-_ELSEWHERE = {"Sharding", "Locks", "Transactions"}
+_DOCUMENTED_ELSEWHERE = {"Sharding", "Locks", "Transactions"}
 """These groups of commands are documented on their own pages."""
 
 _TABLES = """\
@@ -55,10 +55,10 @@ and `node_error`, which says why a node did not answer within half a second. `al
 
 def commands_page() -> str:
     """Return the Markdown page of admin commands."""
-    parts = [_COMMANDS.format(_listed(_other_names()))]
+    parts = [_COMMANDS.format(_wrapped_list(_show_aliases()))]
     groups = list(dict.fromkeys(one.group for one in COMMANDS))
-    told = [one for one in COMMANDS if not one.lists and one.group not in _ELSEWHERE]
-    commands = sorted(told, key=lambda one: groups.index(one.group))
+    documented = [one for one in COMMANDS if not one.lists and one.group not in _DOCUMENTED_ELSEWHERE]
+    commands = sorted(documented, key=lambda one: groups.index(one.group))
     for group, members in groupby(commands, key=lambda one: one.group):
         rows = "".join(f"    {one.notation}\n" for one in members)
         parts.append(f"## {group}\n\n{rows}")
@@ -67,26 +67,26 @@ def commands_page() -> str:
 
 def system_tables_page() -> str:
     """Return the Markdown page of system tables."""
-    head = _TABLES.format(_listed(f"`{name}`" for name in PER_NODE_TABLES))
-    return "\n".join([head, *map(_table, show.TABLES.values())])
+    head = _TABLES.format(_wrapped_list(f"`{name}`" for name in PER_NODE_TABLES))
+    return "\n".join([head, *map(_table_section, show.TABLES.values())])
 
 
-def _other_names() -> list[str]:
+def _show_aliases() -> list[str]:
     """Return Markdown for each SHOW command whose name differs from that of its system table."""
     shown = [(" ".join(one.words), one.lists) for one in COMMANDS if one.lists]
     return [f"`{words}` (`{table}`)" for words, table in shown if words != f"SHOW {table.upper()}"]
 
 
-def _listed(names: Iterable[str]) -> str:
+def _wrapped_list(names: Iterable[str]) -> str:
     return textwrap.fill(f"{', '.join(names)}.", 120, break_long_words=False, break_on_hyphens=False)
 
 
-def _needed(right: Privilege | None) -> str:
-    return "" if right is None else f" ({right})"
+def _privilege_suffix(privilege: Privilege | None) -> str:
+    return "" if privilege is None else f" ({privilege})"
 
 
-def _table(table: SystemTable) -> str:
-    head = f"## {table.name}\n\n{table.help}{_needed(show.REQUIRED_PRIVILEGES[table.name])}"
+def _table_section(table: SystemTable) -> str:
+    head = f"## {table.name}\n\n{table.help}{_privilege_suffix(show.REQUIRED_PRIVILEGES[table.name])}"
     own, like = _columns(table)
     if like:
         others = "".join(f"`{one.name}` ({one.meaning}) and " for one in own)

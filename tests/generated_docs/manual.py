@@ -8,7 +8,7 @@ from inspect import cleandoc
 
 import click
 
-from duckraft.shell.cli import shell_command, whole_command
+from duckraft.shell.cli import command_tree, shell_command
 
 _FILES = (
     ("~/.config/duckraft/config.toml", "Options and names of servers."),
@@ -23,7 +23,7 @@ def manual() -> str:
 
 
 def _lines() -> Iterator[str]:
-    whole = whole_command()
+    whole = command_tree()
     yield '.TH DUCKRAFT 1 "" duckraft "User Commands"'
     yield from (".SH NAME", "duckraft \\- a sharded, replicated SQL database made of DuckDB", ".SH SYNOPSIS")
     yield from (".B duckraft", "[OPTIONS] [PATH]")
@@ -35,16 +35,16 @@ def _lines() -> Iterator[str]:
     yield from _options(shell_command)
     for name, command in whole.commands.items():
         yield f".SH {_escaped(f'duckraft {name}'.upper())}"
-        yield from _described(command)
+        yield from _command_section(command)
         for inner in command.commands.values() if isinstance(command, click.Group) else ():
             yield f'.SS "duckraft {name} {inner.name} {_escaped(_usage(inner))}"'
-            yield from _described(inner)
+            yield from _command_section(inner)
     yield ".SH FILES"
     for file, meaning in _FILES:
         yield from (".TP", f".I {_escaped(file)}", _escaped(meaning))
 
 
-def _described(command: click.Command) -> Iterator[str]:
+def _command_section(command: click.Command) -> Iterator[str]:
     yield from _text(command.help or "")
     yield from _options(command)
 
@@ -61,9 +61,9 @@ def _context(command: click.Command) -> click.Context:
 def _text(text: str) -> Iterator[str]:
     """Yield the roff lines for a help text. Paragraphs with click's no-rewrap marker keep their line breaks."""
     for paragraph in cleandoc(text).split("\n\n"):
-        is_kept = paragraph.startswith("\b")
+        is_verbatim = paragraph.startswith("\b")
         lines = [_escaped(line) for line in paragraph.removeprefix("\b\n").splitlines()]
-        yield from (".PP", *((".nf", *lines, ".fi") if is_kept else lines))
+        yield from (".PP", *((".nf", *lines, ".fi") if is_verbatim else lines))
 
 
 def _options(command: click.Command) -> Iterator[str]:

@@ -16,7 +16,7 @@ from duckraft.engine.database import Database
 from . import bank
 from . import keys as linked
 from .checker import Report, check
-from .clients import Grouped, Plain, Sharded, Store
+from .clients import Distributed, Plain, Sharded, Store
 from .history import Level
 from .runner import Run, Settings, atomic_reads, run
 
@@ -67,7 +67,7 @@ def list_append(
                 found = run(store, Settings(level, transactions, sessions, keys, seed))
             finally:
                 store.close()
-        good &= _judge(level, found)
+        good &= _check_run(level, found)
     raise SystemExit(0 if good else 1)
 
 
@@ -112,11 +112,11 @@ def keys_command(seconds: float, sessions: int, changes: int, seed: int) -> None
 
 def _store(place: Path | None, shards: int, groups: int | None, *, plain: bool) -> Store:
     if groups is not None:
-        return Grouped(place, groups)
+        return Distributed(place, groups)
     return Plain() if plain else Sharded(place, shards)
 
 
-def _judge(level: Level, found: Run) -> bool:
+def _check_run(level: Level, found: Run) -> bool:
     """Check a run's history, print the results, and return whether it satisfies the isolation level."""
     retried = ", ".join(f"{count} × {state}" for state, count in sorted(found.retried.items())) or "none"
     click.echo(
@@ -128,17 +128,19 @@ def _judge(level: Level, found: Run) -> bool:
     single = check(atomic_reads(found.history), real_time=True)
     click.echo(f"  {report}\n  single statements: {single}\n  checked in {time.monotonic() - begun:.1f} s")
     # Read uncommitted is served as read committed.
-    return _tell(report, max(level, Level.READ_COMMITTED)) & _tell(single, Level.SERIALIZABLE)
+    return _print_violations(report, max(level, Level.READ_COMMITTED)) & _print_violations(
+        single, Level.SERIALIZABLE
+    )
 
 
-def _tell(report: Report, level: Level) -> bool:
+def _print_violations(report: Report, level: Level) -> bool:
     """Print the first anomalies of each kind that the isolation level forbids. Return True if there are none."""
-    told: dict[str, int] = {}
-    for anomaly in report.against(level):
-        told[anomaly.kind.label] = told.get(anomaly.kind.label, 0) + 1
-        if told[anomaly.kind.label] <= _SHOWN:
+    counts: dict[str, int] = {}
+    for anomaly in report.forbidden_by(level):
+        counts[anomaly.kind.label] = counts.get(anomaly.kind.label, 0) + 1
+        if counts[anomaly.kind.label] <= _SHOWN:
             click.echo(f"\n{anomaly}")
-    return not told
+    return not counts
 
 
 if __name__ == "__main__":

@@ -30,7 +30,7 @@ from .clients import Execute, Plain, Sharded, Store, transaction
 from .history import Level
 
 SHARDS = 8
-OPENING = 1000
+OPENING_BALANCE = 1000
 """Each account starts with this balance."""
 
 _TABLES = (
@@ -38,19 +38,19 @@ _TABLES = (
     "CREATE TABLE IF NOT EXISTS ledger (id BIGINT PRIMARY KEY, source BIGINT, target BIGINT, amount BIGINT)"
     " SHARD BY HASH (id)",
 )
-_BOOKS = """
+_AUDIT_QUERY = """
     SELECT id, balance, moved FROM account LEFT JOIN
         (SELECT id, sum(amount) AS moved FROM
             (SELECT source AS id, -amount AS amount FROM ledger UNION ALL SELECT target, amount FROM ledger)
          GROUP BY id) USING (id)
     ORDER BY id"""
 
-_OPENING_S_MAX = 120.0
-_LIFE_S_MAX = 60.0
+_STARTUP_TIMEOUT_S = 120.0
+_WORKLOAD_TIMEOUT_S = 60.0
 _TRANSFERS_MAX = 25
-_LAST_BREATH_S_MAX = 0.03
+_MAX_KILL_DELAY_S = 0.03
 
-_YOUNG = 0.2
+_STARTUP_KILL_SHARE = 0.2
 """This fraction of the rounds is killed while opening the database, or soon after."""
 
 _PAUSE_S = 0.01
@@ -70,7 +70,7 @@ class Settings:
 
 
 @dataclass(frozen=True, slots=True)
-class Fate:
+class KillPlan:
     """A process is killed `wait_s` after it has reported `transfers` transfers or, if `young`, after it starts."""
 
     wait_s: float
@@ -79,7 +79,7 @@ class Fate:
 
 
 @dataclass(slots=True)
-class Books:
+class BankReport:
     """This holds the results of all rounds. `acknowledged` has the transfers whose COMMIT returned.
 
     `opening_s` is the latest measured time to open and audit the database.
@@ -122,29 +122,29 @@ class Books:
         )
 
 
-def run(settings: Settings, tell: Callable[[str], None]) -> Books:
+def run(settings: Settings, tell: Callable[[str], None]) -> BankReport:
     """Start and kill the workload until the time or kill limit, audit once more, and return the results.
 
     After a failure, the database's files are kept.
     """
     folder = Path(tempfile.mkdtemp(prefix="duckraft-bank-"))
     rng = random.Random(settings.seed)
-    books = Books()
+    books = BankReport()
     end = time.monotonic() + settings.seconds
-    life = 0
-    while not books.wrong and time.monotonic() < end and (books.kills < settings.kills or not life):
-        life += 1
+    round_number = 0
+    while not books.wrong and time.monotonic() < end and (books.kills < settings.kills or not round_number):
+        round_number += 1
         if not settings.kills:
-            fate = Fate(settings.seconds)
-        elif life > 1 and rng.random() < _YOUNG:
-            fate = Fate(rng.uniform(0, 1.2 * books.opening_s), young=True)
+            kill_plan = KillPlan(settings.seconds)
+        elif round_number > 1 and rng.random() < _STARTUP_KILL_SHARE:
+            kill_plan = KillPlan(rng.uniform(0, 1.2 * books.opening_s), young=True)
         else:
-            fate = Fate(rng.uniform(0, _LAST_BREATH_S_MAX), rng.randint(0, _TRANSFERS_MAX))
-        _live(folder, settings, life, books, fate)
+            kill_plan = KillPlan(rng.uniform(0, _MAX_KILL_DELAY_S), rng.randint(0, _TRANSFERS_MAX))
+        _run_round(folder, settings, round_number, books, kill_plan)
         if books.kills % 20 == 0:
             tell(str(books))
     if not books.wrong:
-        _live(folder, settings, life + 1, books, None)
+        _run_round(folder, settings, round_number + 1, books, None)
     if books.wrong:
         tell(f"the database is in {folder}")
     else:
@@ -152,21 +152,24 @@ def run(settings: Settings, tell: Callable[[str], None]) -> Books:
     return books
 
 
-def _live(folder: Path, settings: Settings, life: int, books: Books, fate: Fate | None) -> None:
-    """Fork a process that runs the workload, and kill it as `fate` says. If `fate` is None, it only audits."""
+def _run_round(
+    folder: Path, settings: Settings, round_number: int, books: BankReport, kill_plan: KillPlan | None
+) -> None:
+    """Fork a process that runs the workload, and kill it as `kill_plan` says. If `kill_plan` is None, it only
+    audits."""
     reading, writing = os.pipe()
     child = os.fork()
     if child == 0:
         os.close(reading)
-        _be_the_bank(folder, settings, life, books, writing, fate is not None)
+        _child_main(folder, settings, round_number, books, writing, kill_plan is not None)
     os.close(writing)
     try:
-        why = _listen(reading, books, fate)
+        why = _read_reports(reading, books, kill_plan)
         if why is not None:
             os.kill(child, signal.SIGKILL)
             books.kills += 1
             if why:
-                books.wrong.append(f"life {life}: {why}")
+                books.wrong.append(f"life {round_number}: {why}")
             while data := os.read(reading, 1 << 16):  # Drain what it wrote before the kill.
                 books.rest += data
             books.take_all(b"")
@@ -174,22 +177,22 @@ def _live(folder: Path, settings: Settings, life: int, books: Books, fate: Fate 
         os.close(reading)
         _, status = os.waitpid(child, 0)
     if os.WIFEXITED(status) and os.WEXITSTATUS(status):
-        books.wrong.append(f"life {life} ended with exit code {os.WEXITSTATUS(status)}")
+        books.wrong.append(f"life {round_number} ended with exit code {os.WEXITSTATUS(status)}")
     elif os.WIFSIGNALED(status) and os.WTERMSIG(status) != signal.SIGKILL:
-        books.wrong.append(f"life {life} was ended by signal {os.WTERMSIG(status)}")
+        books.wrong.append(f"life {round_number} was ended by signal {os.WTERMSIG(status)}")
 
 
-def _listen(reading: int, books: Books, fate: Fate | None) -> str | None:
+def _read_reports(reading: int, books: BankReport, kill_plan: KillPlan | None) -> str | None:
     """Record a child process's reports until it exits or must be killed.
 
     Return None if it exited, "" if its planned kill is due, or a failure message if it timed out.
     """
-    born = time.monotonic()
+    started_s = time.monotonic()
     books.rest = b""
     audits, before = books.audits, len(books.acknowledged)
-    deadline, late = born + _OPENING_S_MAX, f"not open after {_OPENING_S_MAX:g} s"
-    if fate is not None and fate.young:
-        deadline, late = born + fate.wait_s, ""
+    deadline, late = started_s + _STARTUP_TIMEOUT_S, f"not open after {_STARTUP_TIMEOUT_S:g} s"
+    if kill_plan is not None and kill_plan.young:
+        deadline, late = started_s + kill_plan.wait_s, ""
     opened = dying = False
     while True:
         ready, _, _ = select.select([reading], [], [], max(0.0, deadline - time.monotonic()))
@@ -199,22 +202,22 @@ def _listen(reading: int, books: Books, fate: Fate | None) -> str | None:
         if not data:
             return None
         books.take_all(data)
-        if fate is None or fate.young:
+        if kill_plan is None or kill_plan.young:
             continue
         if not opened and books.audits > audits:
             opened = True
-            books.opening_s = time.monotonic() - born
+            books.opening_s = time.monotonic() - started_s
             deadline, late = (
-                time.monotonic() + _LIFE_S_MAX,
-                f"no {fate.transfers} transfers in {_LIFE_S_MAX:g} s",
+                time.monotonic() + _WORKLOAD_TIMEOUT_S,
+                f"no {kill_plan.transfers} transfers in {_WORKLOAD_TIMEOUT_S:g} s",
             )
-        if opened and not dying and len(books.acknowledged) - before >= fate.transfers:
+        if opened and not dying and len(books.acknowledged) - before >= kill_plan.transfers:
             dying = True
-            deadline, late = time.monotonic() + fate.wait_s, ""
+            deadline, late = time.monotonic() + kill_plan.wait_s, ""
 
 
-def _be_the_bank(
-    folder: Path, settings: Settings, life: int, books: Books, writing: int, works: bool
+def _child_main(
+    folder: Path, settings: Settings, round_number: int, books: BankReport, writing: int, works: bool
 ) -> None:
     """In the child process, open and audit the database, run the workload if `works`, and exit without returning."""
 
@@ -231,7 +234,7 @@ def _be_the_bank(
             report(line)
         report("audited")
         if works:
-            work_until(threading.Event(), store, settings, life, report)
+            work_until(threading.Event(), store, settings, round_number, report)
         store.close()
         status = 0
     except BaseException as error:
@@ -246,21 +249,21 @@ def make_accounts(execute: Execute, accounts: int) -> None:
     for definition in _TABLES:
         execute(definition)
     if execute("SELECT count(*) FROM account") == [(0,)]:
-        execute(f"INSERT INTO account SELECT i, {OPENING} FROM range({accounts}) AS numbers (i)")
+        execute(f"INSERT INTO account SELECT i, {OPENING_BALANCE} FROM range({accounts}) AS numbers (i)")
 
 
 def audit(execute: Execute, accounts: int, acknowledged: set[int]) -> Iterator[str]:
-    """Yield a message for each violation: a missing account, a wrong total, or a partial, lost or duplicate transfer.
-    """
-    books = execute(_BOOKS)
+    """Yield a message for each violation: a missing account, a wrong total, or a partial, lost or duplicate
+    transfer."""
+    books = execute(_AUDIT_QUERY)
     if len(books) != accounts:
         yield f"accounts: {len(books)} of {accounts} are there"
     total = sum(balance for _, balance, _ in books)
-    if total != accounts * OPENING:
-        yield f"total: {total} instead of {accounts * OPENING}"
+    if total != accounts * OPENING_BALANCE:
+        yield f"total: {total} instead of {accounts * OPENING_BALANCE}"
     for number, balance, moved in books:
-        if balance != OPENING + (moved or 0):
-            yield f"half: account {number} has {balance}, by the ledger {OPENING + (moved or 0)}"
+        if balance != OPENING_BALANCE + (moved or 0):
+            yield f"half: account {number} has {balance}, by the ledger {OPENING_BALANCE + (moved or 0)}"
     entries = [number for (number,) in execute("SELECT id FROM ledger")]
     if lost := acknowledged.difference(entries):
         yield f"lost: {len(lost)} acknowledged transfers, such as {min(lost)}"
@@ -269,14 +272,14 @@ def audit(execute: Execute, accounts: int, acknowledged: set[int]) -> Iterator[s
 
 
 def work_until(
-    over: threading.Event, store: Store, settings: Settings, life: int, report: Callable[[str], None]
+    stop: threading.Event, store: Store, settings: Settings, round_number: int, report: Callable[[str], None]
 ) -> None:
-    """Run the writer, reader and checkpoint threads until `over` is set. A thread that fails sets it."""
+    """Run the writer, reader and checkpoint threads until `stop` is set. A thread that fails sets it."""
 
     def guarded(work: Callable[[random.Random], None], name: str) -> None:
-        rng = random.Random(f"{settings.seed} {life} {name}")
+        rng = random.Random(f"{settings.seed} {round_number} {name}")
         try:
-            while not over.is_set():
+            while not stop.is_set():
                 try:
                     work(rng)
                 except Error as error:
@@ -286,30 +289,32 @@ def work_until(
         except BaseException as error:
             traceback.print_exc()
             report(f"{name} failed: {error}")
-            over.set()
+            stop.set()
 
     threads = []
     for writer in range(settings.writers):
-        teller = _Teller(store, settings.accounts, (life * settings.writers + writer) * 1_000_000, report)
+        teller = _Teller(
+            store, settings.accounts, (round_number * settings.writers + writer) * 1_000_000, report
+        )
         threads.append(threading.Thread(target=guarded, args=(teller.move, f"writer {writer}")))
-    execute, again, beside = store.connect(), store.connect(), store.connect()
-    expected = settings.accounts * OPENING
+    execute, snapshot_reader, checkpointer = store.connect(), store.connect(), store.connect()
+    expected = settings.accounts * OPENING_BALANCE
 
     def sum_once(_: random.Random) -> None:
-        over.wait(_PAUSE_S)
+        stop.wait(_PAUSE_S)
         _expect(execute("SELECT sum(balance) FROM account"), [(expected,)], "one sum", report)
 
     def sum_twice(_: random.Random) -> None:
-        over.wait(_PAUSE_S)
+        stop.wait(_PAUSE_S)
         found: list[object] = []
 
         def work() -> None:
-            found.append(again("SELECT sum(balance) FROM account"))
-            found.append(again("SELECT count(*), sum(amount) FROM ledger"))
-            found.append(again("SELECT count(*), sum(amount) FROM ledger"))
-            found.append(again("SELECT sum(balance) FROM account"))
+            found.append(snapshot_reader("SELECT sum(balance) FROM account"))
+            found.append(snapshot_reader("SELECT count(*), sum(amount) FROM ledger"))
+            found.append(snapshot_reader("SELECT count(*), sum(amount) FROM ledger"))
+            found.append(snapshot_reader("SELECT sum(balance) FROM account"))
 
-        if (error := transaction(again, store.begin(Level.REPEATABLE_READ), work)) is not None:
+        if (error := transaction(snapshot_reader, store.begin(Level.REPEATABLE_READ), work)) is not None:
             if error.sqlstate not in store.retryable(Level.REPEATABLE_READ):
                 raise error
             report("retry")
@@ -318,9 +323,9 @@ def work_until(
         _expect(found[2:], found[1::-1], "second look in a snapshot", report)
 
     def check_point(rng: random.Random) -> None:
-        over.wait(rng.uniform(0.05, 1.0))
+        stop.wait(rng.uniform(0.05, 1.0))
         try:
-            beside("CHECKPOINT")
+            checkpointer("CHECKPOINT")
         except Error as error:
             if error.sqlstate != "55006":  # Other transactions kept blocking the checkpoint.
                 raise
@@ -335,7 +340,7 @@ def work_until(
         threads.append(threading.Thread(target=guarded, args=(work, name)))
     for thread in threads:
         thread.start()
-    over.wait()
+    stop.wait()
     for thread in threads:
         thread.join()
 

@@ -14,7 +14,7 @@ from .history import Append, Key, Level, Outcome, Read, Transaction
 State = dict[Key, tuple[int, ...]]
 
 
-def allowed(history: Sequence[Transaction], level: Level) -> bool:
+def satisfies_level(history: Sequence[Transaction], level: Level) -> bool:
     """Return whether some commit order explains all committed reads at this level. All outcomes must be known."""
     committed = [each for each in history if each.outcome is Outcome.OK]
     return any(_explains(order, level) for order in permutations(committed))
@@ -27,10 +27,12 @@ def _explains(order: Sequence[Transaction], level: Level) -> bool:
         for append in transaction.appends():
             state[append.key] = (*state.get(append.key, ()), append.value)
         states.append(state)
-    return all(_fits(order, states, position, level) for position in range(len(order)))
+    return all(_reads_are_possible(order, states, position, level) for position in range(len(order)))
 
 
-def _fits(order: Sequence[Transaction], states: Sequence[State], position: int, level: Level) -> bool:
+def _reads_are_possible(
+    order: Sequence[Transaction], states: Sequence[State], position: int, level: Level
+) -> bool:
     """Return whether one transaction's reads are possible in this commit order, at this isolation level."""
     transaction = order[position]
     now = states[position]

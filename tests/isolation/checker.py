@@ -31,7 +31,7 @@ _WRITES = frozenset({Label.WW})
 _FLOWS = frozenset({Label.WW, Label.WR})
 _ALL = frozenset({Label.WW, Label.WR, Label.RW})
 
-_TRIES = 100
+_MAX_START_EDGES = 100
 """The cycle search starts from this many edges per component. This affects the cycle's length, but no verdict."""
 
 
@@ -49,7 +49,7 @@ class Report:
         weakest = min((each.kind.level for each in self.anomalies), default=None)
         return frozenset(level for level in Level if weakest is not None and level >= weakest)
 
-    def against(self, level: Level) -> tuple[Anomaly, ...]:
+    def forbidden_by(self, level: Level) -> tuple[Anomaly, ...]:
         """Return the anomalies that this isolation level forbids."""
         return tuple(each for each in self.anomalies if each.kind.level <= level)
 
@@ -80,7 +80,7 @@ def check(history: Sequence[Transaction], *, real_time: bool = False) -> Report:
     cycles = _cycles(graph, _WRITES, _FLOWS, _ALL)
     if real_time:
         anomalies += _stale_reads(history, versions)
-        _add_time(graph, history, versions.committed)
+        _add_real_time_edges(graph, history, versions.committed)
         with_time = (labels | {Label.RT} for labels in (_WRITES, _FLOWS, _ALL))
         known = {kind for kind, _ in cycles}
         cycles += [(kind, cycle) for kind, cycle in _cycles(graph, *with_time) if kind not in known]
@@ -107,7 +107,7 @@ def _write_edges(key: Key, found: KeyVersions, history: Sequence[Transaction]) -
             before = writer
     if before is not None:
         for writer in found.unseen:
-            yield Edge(before, writer, Label.WW, key, _appended(history[writer], key, found.order))
+            yield Edge(before, writer, Label.WW, key, _first_unseen_append(history[writer], key, found.order))
 
 
 def _read_edges(key: Key, found: KeyVersions, history: Sequence[Transaction]) -> Iterator[Edge]:
@@ -119,17 +119,23 @@ def _read_edges(key: Key, found: KeyVersions, history: Sequence[Transaction]) ->
         position = next((each for each in later if found.writers[each] is not None), None)
         if position is None:
             for writer in found.unseen:
-                yield Edge(read.reader, writer, Label.RW, key, _appended(history[writer], key, found.order))
+                yield Edge(
+                    read.reader,
+                    writer,
+                    Label.RW,
+                    key,
+                    _first_unseen_append(history[writer], key, found.order),
+                )
         elif (writer := found.writers[position]) is not None:
             yield Edge(read.reader, writer, Label.RW, key, found.order[position])
 
 
-def _appended(transaction: Transaction, key: Key, seen: Collection[int]) -> int:
+def _first_unseen_append(transaction: Transaction, key: Key, seen: Collection[int]) -> int:
     """Return the first value that a transaction appended to a key and that is not in `seen`."""
     return next(each.value for each in transaction.appends() if each.key == key and each.value not in seen)
 
 
-def _add_time(graph: Graph, history: Sequence[Transaction], committed: Sequence[int]) -> None:
+def _add_real_time_edges(graph: Graph, history: Sequence[Transaction], committed: Sequence[int]) -> None:
     """Add real-time edges to the graph. They pass through a chain of commit-time nodes, to keep their number linear."""
     ended = sorted(
         (history[index].end_ns, index) for index in committed if history[index].outcome is Outcome.OK
@@ -198,27 +204,27 @@ def _cycles(
 ) -> list[tuple[Kind, Path]]:
     """Return (anomaly kind, short cycle) for each kind of cycle in each strongly connected component."""
     found = (
-        *((Kind.G0, _shortest(graph, Label.WW, writes, each)) for each in graph.components(writes)),
-        *((Kind.G1C, _shortest(graph, Label.WR, flows, each)) for each in graph.components(flows)),
+        *((Kind.G0, _shortest_cycle(graph, Label.WW, writes, each)) for each in graph.components(writes)),
+        *((Kind.G1C, _shortest_cycle(graph, Label.WR, flows, each)) for each in graph.components(flows)),
         *(
             _single_or_nonadjacent(graph, flows, everything, each)
             for each in graph.components_without_adjacent_rw(everything)
         ),
         *(
-            (Kind.G2_ITEM, _shortest(graph, Label.RW, everything, each, at_least=2))
+            (Kind.G2_ITEM, _shortest_cycle(graph, Label.RW, everything, each, at_least=2))
             for each in graph.components(everything)
         ),
     )
     return [(kind, cycle) for kind, cycle in found if cycle is not None]
 
 
-def _shortest(
+def _shortest_cycle(
     graph: Graph, first: Label, labels: frozenset[Label], component: set[int], at_least: int = 1
 ) -> Path | None:
     """Return the shortest cycle found that starts with a `first` edge and has `at_least` such edges, or None."""
     cycles = [
         (edge, *rest)
-        for edge in islice(graph.edges({first}, component), _TRIES)
+        for edge in islice(graph.edges({first}, component), _MAX_START_EDGES)
         if edge.target in component and (rest := graph.path(edge.target, edge.source, labels, component))
     ]
     wanted = (each for each in cycles if sum(edge.label is first for edge in each) >= at_least)
@@ -237,14 +243,14 @@ def _single_or_nonadjacent(
     ]
     singles = [
         (edge, *rest)
-        for edge in starts[:_TRIES]
+        for edge in starts[:_MAX_START_EDGES]
         if (rest := graph.path(edge.target, edge.source, flows, nodes)) is not None
     ]
     if singles:
         return Kind.G_SINGLE, min(singles, key=len)
     cycles = [
         (edge, *rest)
-        for edge in starts[:_TRIES]
+        for edge in starts[:_MAX_START_EDGES]
         if (
             rest := graph.path_without_adjacent_rw(
                 (edge.target, True), (edge.source, False), everything, states

@@ -14,7 +14,7 @@ from typing import Protocol
 
 import duckdb
 
-from duckraft.engine.cluster.distributed.transactions.deadlocks import end_deadlocks
+from duckraft.engine.cluster.distributed.transactions.deadlocks import break_deadlocks
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.storage import duck
@@ -84,7 +84,7 @@ class Sharded:
         self.database.close()
 
 
-class Grouped(Sharded):
+class Distributed(Sharded):
     """This store distributes its tables over replication groups, each of which is a database in this process."""
 
     def __init__(self, path: Path | None, groups: int) -> None:
@@ -93,9 +93,9 @@ class Grouped(Sharded):
             f"g{number}": Database.open(path and path / f"g{number}", shards=2) for number in range(groups)
         }
         self.database.gateway.groups = InProcess(self._groups)
-        self._over = threading.Event()
-        self._ending = threading.Thread(target=self._end_deadlocks)
-        self._ending.start()
+        self._stop = threading.Event()
+        self._deadlock_detector = threading.Thread(target=self._end_deadlocks)
+        self._deadlock_detector.start()
 
     def connect(self) -> Execute:
         """Open a session, and return a function that runs SQL in it and distributes new tables over all groups."""
@@ -109,16 +109,16 @@ class Grouped(Sharded):
 
     def close(self) -> None:
         """Stop the deadlock detector, and close all databases."""
-        self._over.set()
-        self._ending.join()
+        self._stop.set()
+        self._deadlock_detector.join()
         super().close()
         for database in self._groups.values():
             database.close()
 
     def _end_deadlocks(self) -> None:
         session = self.database.session()
-        while not self._over.wait(0.5):
-            end_deadlocks(session.context)
+        while not self._stop.wait(0.5):
+            break_deadlocks(session.context)
 
 
 class Plain:

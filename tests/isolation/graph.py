@@ -123,7 +123,7 @@ def _search(
     onward: Callable[[_State], Iterable[tuple[_State, Edge]]],
 ) -> Path | None:
     """Search breadth-first, and return the edges of a shortest non-empty path from `start` to a goal, or None."""
-    came_by: dict[_State, tuple[_State, Edge]] = {}
+    predecessors: dict[_State, tuple[_State, Edge]] = {}
     queue = deque([start])
     while queue:
         state = queue.popleft()
@@ -131,11 +131,11 @@ def _search(
             if is_goal(reached):
                 path = [edge]
                 while state != start:
-                    state, edge = came_by[state]
+                    state, edge = predecessors[state]
                     path.append(edge)
                 return tuple(reversed(path))
-            if reached not in came_by and reached != start:
-                came_by[reached] = state, edge
+            if reached not in predecessors and reached != start:
+                predecessors[reached] = state, edge
                 queue.append(reached)
     return None
 

@@ -12,7 +12,7 @@ from contextlib import closing
 from duckraft.engine.errors import Error
 
 from .history import Level
-from .script import Speaker
+from .script import SqlSession
 
 TABLES = {
     "person (id INTEGER PRIMARY KEY, email TEXT UNIQUE, visits INTEGER)": (
@@ -32,7 +32,7 @@ ROWS = (
     "INSERT INTO club VALUES ('chess')",
 )
 
-BROKEN = """
+VIOLATIONS_QUERY = """
     SELECT 'twice', email FROM person GROUP BY email HAVING count(*) > 1
     UNION ALL SELECT 'pet', id::TEXT FROM pet WHERE person NOT IN (SELECT id FROM person)
     UNION ALL SELECT 'toy', id::TEXT FROM toy WHERE pet NOT IN (SELECT id FROM pet)
@@ -44,7 +44,7 @@ EXPECTED = frozenset({"23503", "23505", "40001", "40P01"})
 _IDS = 20
 
 
-def make(session: Speaker, *, has_shards: bool = True) -> None:
+def make(session: SqlSession, *, has_shards: bool = True) -> None:
     """Create or empty the test tables, and insert their initial rows."""
     for table, clause in TABLES.items():
         session.execute(f"CREATE TABLE IF NOT EXISTS {table} {clause * has_shards}")
@@ -54,48 +54,59 @@ def make(session: Speaker, *, has_shards: bool = True) -> None:
 
 
 def run(
-    connect: Callable[[], Speaker], level: Level, seconds: float, sessions: int, seed: int, most: int = 3
+    connect: Callable[[], SqlSession],
+    level: Level,
+    seconds: float,
+    sessions: int,
+    seed: int,
+    max_writes: int = 3,
 ) -> tuple[Counter[str], list[str]]:
-    """Run concurrent random transactions of up to `most` writes, checking the constraints after each.
+    """Run concurrent random transactions of up to `max_writes` writes, checking the constraints after each.
 
     Return the count of each outcome, and messages for all violations and unexpected errors.
     """
     with closing(connect()) as session:
         make(session)
-    ends_at, wrong = time.monotonic() + seconds, list[str]()
+    ends_at, violations = time.monotonic() + seconds, list[str]()
 
     def work(number: int) -> Counter[str]:
-        chance, outcomes = random.Random(f"{seed} {number}"), Counter[str]()
+        rng, outcomes = random.Random(f"{seed} {number}"), Counter[str]()
         with closing(connect()) as own:
-            while not wrong and (time.monotonic() < ends_at or not outcomes["committed"]):
-                changes = [random_change(chance) for _ in range(chance.randint(1, most))]
-                outcomes[_outcome(own, level, changes, wrong, begins=most > 1 and chance.random() < 0.7)] += 1
-                wrong.extend(f"{row} behind {changes}" for row in own.execute(BROKEN).fetchall())
+            while not violations and (time.monotonic() < ends_at or not outcomes["committed"]):
+                changes = [random_write(rng) for _ in range(rng.randint(1, max_writes))]
+                outcomes[
+                    _outcome(own, level, changes, violations, begins=max_writes > 1 and rng.random() < 0.7)
+                ] += 1
+                violations.extend(
+                    f"{row} behind {changes}" for row in own.execute(VIOLATIONS_QUERY).fetchall()
+                )
         return outcomes
 
     with ThreadPoolExecutor(sessions) as threads:
-        return sum(threads.map(work, range(sessions)), Counter()), wrong
+        return sum(threads.map(work, range(sessions)), Counter()), violations
 
 
-def _outcome(session: Speaker, level: Level, changes: list[str], wrong: list[str], *, begins: bool) -> str:
+def _outcome(
+    session: SqlSession, level: Level, changes: list[str], violations: list[str], *, begins: bool
+) -> str:
     """Run the writes in a transaction, or without `begins` only the first. Return "committed" or the SQLSTATE."""
     try:
         for sql in [f"BEGIN ISOLATION LEVEL {level.sql}", *changes, "COMMIT"] if begins else changes[:1]:
             session.execute(sql)
     except Error as error:
         if error.sqlstate not in EXPECTED:
-            wrong.append(f"{error.sqlstate} {error.message} in {changes}")
+            violations.append(f"{error.sqlstate} {error.message} in {changes}")
         if begins and sql != "COMMIT":
             session.execute("ROLLBACK")
         return error.sqlstate
     return "committed"
 
 
-def random_change(chance: random.Random) -> str:
+def random_write(rng: random.Random) -> str:
     """Return a random write that is likely to conflict with a constraint, or with another such write."""
-    one, other = chance.randrange(_IDS), chance.randrange(_IDS // 2)
+    one, other = rng.randrange(_IDS), rng.randrange(_IDS // 2)
     email, club = f"'e{other}'", f"'c{other % 3}'"
-    return chance.choice(
+    return rng.choice(
         [
             *[f"INSERT INTO person VALUES ({one}, {email}, 0)"] * 2,
             f"INSERT INTO person VALUES ({one}, {email}, 0) ON CONFLICT (email) DO UPDATE SET visits = 1",

@@ -101,7 +101,7 @@ class _Keys:
     appends: dict[int, int] = field(default_factory=dict)
     lock: threading.Lock = field(default_factory=threading.Lock)
 
-    def note_append(self, key: int) -> None:
+    def count_append(self, key: int) -> None:
         """Count an append, and replace the key by a new one once it has had 50."""
         with self.lock:
             self.appends[key] = self.appends.get(key, 0) + 1
@@ -118,12 +118,12 @@ def run(store: Store, settings: Settings, tell: Callable[[str], None] = lambda _
 def make_lists(execute: Execute, settings: Settings) -> None:
     """Create the table `lists`, with an empty list for every third key."""
     execute(TABLE)
-    most_keys = settings.keys + 2 * settings.transactions * _OPERATIONS_MAX // _APPENDS_PER_KEY + 1
-    execute(f"INSERT INTO lists SELECT 3 * i, [] FROM range({most_keys // 3 + 1}) AS numbers (i)")
+    max_keys = settings.keys + 2 * settings.transactions * _OPERATIONS_MAX // _APPENDS_PER_KEY + 1
+    execute(f"INSERT INTO lists SELECT 3 * i, [] FROM range({max_keys // 3 + 1}) AS numbers (i)")
 
 
 def run_transactions(
-    store: Store, settings: Settings, tell: Callable[[str], None], stop: threading.Event
+    store: Store, settings: Settings, log: Callable[[str], None], stop: threading.Event
 ) -> Run:
     """Run the workload on a fresh table until done or `stop` is set, and return its history. Raises RunFailedError."""
     keys = _Keys(list(range(settings.keys)), itertools.count(settings.keys))
@@ -143,10 +143,10 @@ def run_transactions(
         ]
         for done, future in enumerate(futures, start=1):
             future.result()
-            tell(f"{done} of {settings.sessions} sessions are done")
+            log(f"{done} of {settings.sessions} sessions are done")
     seconds = time.monotonic() - begun
     history = [each for worker in workers for each in worker.history]
-    history.append(_last_look(store.connect(), next(numbers), store.retryable(Level.READ_COMMITTED)))
+    history.append(_final_read(store.connect(), next(numbers), store.retryable(Level.READ_COMMITTED)))
     retried: dict[str, int] = {}
     for worker in workers:
         for sqlstate, count in worker.retried.items():
@@ -187,11 +187,11 @@ class _Worker:
                     return
                 chance = self.rng.random()
                 if chance < _SINGLE_READS:
-                    self._repeat(execute, [self._read_step(single=True)], atomic=True)
+                    self._retry_until_committed(execute, [self._read_step(single=True)], atomic=True)
                 elif chance < _SINGLE_READS + _SINGLE_APPENDS:
-                    self._repeat(execute, [self._append_step()], atomic=True)
+                    self._retry_until_committed(execute, [self._append_step()], atomic=True)
                 else:
-                    self._repeat(execute, self._steps())
+                    self._retry_until_committed(execute, self._steps())
         except BaseException:
             stop.set()
             raise
@@ -223,7 +223,9 @@ class _Worker:
             steps.insert(self.rng.randint(0, len(steps)), replace(self._append_step(), undone=True))
         return steps
 
-    def _repeat(self, execute: Execute, steps: Sequence[Step], *, atomic: bool = False) -> None:
+    def _retry_until_committed(
+        self, execute: Execute, steps: Sequence[Step], *, atomic: bool = False
+    ) -> None:
         """Retry a transaction until it commits, recording each attempt. `atomic` omits BEGIN and COMMIT."""
         begin = None if atomic else self.store.begin(self.settings.level)
         retryable = self.store.retryable(Level.READ_COMMITTED if atomic else self.settings.level)
@@ -231,11 +233,11 @@ class _Worker:
             operations: list[Operation] = []
             begin_ns = time.monotonic_ns()
             error = transaction(execute, begin, partial(self._take, execute, steps, operations))
-            self._note(tuple(operations), _outcome(error), begin_ns, atomic)
+            self._record(tuple(operations), _outcome(error), begin_ns, atomic)
             if error is None:
                 done = (step for step in steps if step.kind.appends and not step.undone)
                 for key in (key for step in done for key in step.keys):
-                    self.keys.note_append(key)
+                    self.keys.count_append(key)
                 return
             if error.sqlstate not in retryable:
                 raise RunFailedError(f"{error.sqlstate} {error} in {self.history[-1]}") from error
@@ -255,12 +257,14 @@ class _Worker:
                 execute("SAVEPOINT before")
                 _append(execute, step, value)
                 execute("ROLLBACK TO before")
-                self._note(appends, Outcome.FAILED, begin_ns, atomic=False)
+                self._record(appends, Outcome.FAILED, begin_ns, atomic=False)
             else:
                 operations.extend(appends)
                 _append(execute, step, value)
 
-    def _note(self, operations: tuple[Operation, ...], outcome: Outcome, begin_ns: int, atomic: bool) -> None:
+    def _record(
+        self, operations: tuple[Operation, ...], outcome: Outcome, begin_ns: int, atomic: bool
+    ) -> None:
         number = next(self.numbers)
         self.history.append(Transaction(number, operations, outcome, begin_ns, time.monotonic_ns(), atomic))
 
@@ -294,7 +298,7 @@ def _outcome(error: Error | None) -> Outcome:
     return Outcome.FAILED if error.outcome_known else Outcome.UNKNOWN
 
 
-def _last_look(execute: Execute, number: int, retryable: Collection[str]) -> Transaction:
+def _final_read(execute: Execute, number: int, retryable: Collection[str]) -> Transaction:
     for _ in range(_ATTEMPTS_MAX):
         begin_ns = time.monotonic_ns()
         try:

@@ -33,8 +33,8 @@ from .history import Level
 
 WAITS = "waits"
 
-_LOOK_AGAIN_S = 0.002
-_GIVE_UP_S = 60.0
+_POLL_S = 0.002
+_TIMEOUT_S = 60.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +54,7 @@ class Event:
     outcome: str
 
 
-Sight = tuple[tuple[str, str], ...]
+EventPattern = tuple[tuple[str, str], ...]
 """This is a sequence of (session, outcome) pairs to look for among the events."""
 
 
@@ -63,13 +63,13 @@ class Script:
     """A script has `steps` in the order in which they are sent, and the `anomalies` that must not occur."""
 
     steps: tuple[Step, ...]
-    anomalies: tuple[Sight, ...]
+    anomalies: tuple[EventPattern, ...]
 
     @classmethod
     def parse(cls, text: str) -> Script:
         """Parse a script's text. Raises ValueError for a line that is neither a step nor an anomaly."""
         steps: list[Step] = []
-        anomalies: list[Sight] = []
+        anomalies: list[EventPattern] = []
         for line in text.splitlines():
             name, colon, rest = line.partition(": ")
             if not colon:
@@ -86,11 +86,11 @@ class Script:
         return any(_was_seen(anomaly, events) for anomaly in self.anomalies)
 
 
-def _was_seen(sight: Sight, events: Sequence[Event]) -> bool:
+def _was_seen(pattern: EventPattern, events: Sequence[Event]) -> bool:
     left = iter(events)
     return all(
         any(event.session == session and outcome in event.outcome for event in left)
-        for session, outcome in sight
+        for session, outcome in pattern
     )
 
 
@@ -100,7 +100,7 @@ def transcript(events: Sequence[Event]) -> str:
     return "\n".join(f"{event.session}: {event.sql:<{width}}  -> {event.outcome}" for event in events)
 
 
-class Speaker(Protocol):
+class SqlSession(Protocol):
     """This protocol is the subset of a session that scripts use."""
 
     def execute(self, sql: str) -> Result:
@@ -117,7 +117,7 @@ class Speaker(Protocol):
 
 
 def play(
-    script: Script, level: Level, connect: Callable[[], Speaker], locks: Callable[[], list[LockInfo]]
+    script: Script, level: Level, connect: Callable[[], SqlSession], locks: Callable[[], list[LockInfo]]
 ) -> list[Event]:
     """Run a script at this isolation level, and return its events.
 
@@ -125,7 +125,7 @@ def play(
     a session stays blocked.
     """
     with _actors(script, connect) as actors:
-        return _Stage(actors, locks).play(script.steps, level)
+        return _Scheduler(actors, locks).play(script.steps, level)
 
 
 @dataclass(slots=True)
@@ -133,7 +133,7 @@ class _Actor:
     """An actor is a session with its thread, its running statement and its queued statements."""
 
     name: str
-    session: Speaker
+    session: SqlSession
     thread: ThreadPoolExecutor
     sql: str = ""
     running: Future[str] | None = None
@@ -148,7 +148,7 @@ class _Actor:
 
 
 @contextmanager
-def _actors(script: Script, connect: Callable[[], Speaker]) -> Iterator[dict[str, _Actor]]:
+def _actors(script: Script, connect: Callable[[], SqlSession]) -> Iterator[dict[str, _Actor]]:
     names = dict.fromkeys(step.session for step in script.steps)
     actors = {name: _Actor(name, connect(), ThreadPoolExecutor(1)) for name in names}
     try:
@@ -161,7 +161,7 @@ def _actors(script: Script, connect: Callable[[], Speaker]) -> Iterator[dict[str
             actor.session.close()
 
 
-class _Stage:
+class _Scheduler:
     """This class schedules the steps of one script run, and records the events."""
 
     def __init__(self, actors: dict[str, _Actor], locks: Callable[[], list[LockInfo]]) -> None:
@@ -184,12 +184,12 @@ class _Stage:
         """Run queued statements one at a time, until every session is blocked or has none left."""
         while ready := [actor for actor in self._actors.values() if actor.running is None and actor.held]:
             ready[0].start()
-            self._settle()
-            self._tell(ready[0])
+            self._wait_until_quiescent()
+            self._record_event(ready[0])
             for actor in self._actors.values():
-                self._tell(actor)
+                self._record_event(actor)
 
-    def _settle(self) -> None:
+    def _wait_until_quiescent(self) -> None:
         """Wait until every statement has finished, or waits for a lock that only a later step can release."""
         begun = time.monotonic()
         while running := [
@@ -197,10 +197,10 @@ class _Stage:
             for actor in self._actors.values()
             if actor.running is not None and not actor.running.done()
         ]:
-            if len(_waiting_in_vain(self._locks())) == len(running):
+            if len(_blocked_sessions(self._locks())) == len(running):
                 return
-            wait(running, _LOOK_AGAIN_S, FIRST_COMPLETED)
-            if time.monotonic() - begun > _GIVE_UP_S:
+            wait(running, _POLL_S, FIRST_COMPLETED)
+            if time.monotonic() - begun > _TIMEOUT_S:
                 names = ", ".join(
                     f"{actor.name}: {actor.sql}" for actor in self._actors.values() if actor.running
                 )
@@ -208,7 +208,7 @@ class _Stage:
                     f"neither done nor waiting for a lock: {names}\n{transcript(self._events)}"
                 )
 
-    def _tell(self, actor: _Actor) -> None:
+    def _record_event(self, actor: _Actor) -> None:
         """Record an event if a session's statement has finished, or has just begun to wait for a lock."""
         if actor.running is None:
             return
@@ -227,14 +227,14 @@ def outcome_of(result: Result) -> str:
     return " ".join(f"({', '.join(map(str, row))})" for row in result.fetchall()) or "no rows"
 
 
-def _outcome(session: Speaker, sql: str) -> str:
+def _outcome(session: SqlSession, sql: str) -> str:
     try:
         return outcome_of(session.execute(sql))
     except Error as error:
         return f"ERROR {error.sqlstate}"
 
 
-def _waiting_in_vain(locks: Sequence[LockInfo]) -> set[str]:
+def _blocked_sessions(locks: Sequence[LockInfo]) -> set[str]:
     """Return the sessions that wait for a lock, or none during a deadlock, since one is about to be aborted."""
     session_of = {line.owner: line.session for line in locks}
     waits_for: dict[str, set[str]] = {}

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from .bank import OPENING, Books, audit
+from .bank import OPENING_BALANCE, BankReport, audit
 from .clients import Execute, Plain
 
 ROOT = Path(__file__).parent.parent.parent
@@ -22,7 +22,10 @@ def books() -> Iterator[Execute]:
     execute = store.connect()
     execute("CREATE TABLE account (id BIGINT, balance BIGINT)")
     execute("CREATE TABLE ledger (id BIGINT, source BIGINT, target BIGINT, amount BIGINT)")
-    execute(f"INSERT INTO account VALUES (0, {OPENING} - 5), (1, {OPENING} + 5 - 7), (2, {OPENING} + 7)")
+    execute(
+        f"INSERT INTO account VALUES (0, {OPENING_BALANCE} - 5), (1,"
+        f" {OPENING_BALANCE} + 5 - 7), (2, {OPENING_BALANCE} + 7)"
+    )
     execute("INSERT INTO ledger VALUES (1, 0, 1, 5), (2, 1, 2, 7)")
     yield execute
     store.close()
@@ -49,8 +52,8 @@ def test_the_audit_finds_what_is_wrong(books: Execute, damage: str, found: list[
     assert [line.partition(":")[0] for line in audit(books, 3, {1, 2})] == found
 
 
-def test_what_a_life_reports_is_noted() -> None:
-    books = Books()
+def test_what_a_life_reports_is_recorded() -> None:
+    books = BankReport()
     for line in ("audited", "moved 7", "read", "retry", "lost: 1 acknowledged transfers, such as 7"):
         books.take(line)
     assert (books.audits, books.acknowledged, books.reads, books.retries) == (1, {7}, 1, 1)

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from .brute_force import allowed
+from .brute_force import satisfies_level
 from .checker import check
 from .history import Append, Key, Level, Operation, Outcome, Read, Transaction
 from .versions import Kind
@@ -197,8 +197,8 @@ def test_a_cycle_is_printed_with_the_reason_of_each_edge() -> None:
 def test_a_report_tells_the_levels_that_are_violated() -> None:
     report = check(numbered([t(a("x", 1), a("y", 2)), t(r("x", 1), r("y"))]))
     assert report.violated == {Level.REPEATABLE_READ, Level.SERIALIZABLE}
-    assert report.against(Level.READ_COMMITTED) == ()
-    assert len(report.against(Level.SERIALIZABLE)) == 1
+    assert report.forbidden_by(Level.READ_COMMITTED) == ()
+    assert len(report.forbidden_by(Level.SERIALIZABLE)) == 1
     assert str(report) == "2 committed transactions violate repeatable read, serializable: 1 × G-single"
 
 
@@ -270,7 +270,7 @@ def test_the_checker_agrees_with_brute_force_where_every_append_was_read(block: 
         history = random_history(random.Random(seed), seen_at_the_end=True)
         report = check(history)
         for level in LEVELS:
-            right = allowed(history, level)
+            right = satisfies_level(history, level)
             verdicts[level][right] += 1
             assert (level not in report.violated) == right, f"seed {seed}, {level}\n" + "\n".join(
                 map(str, (*history, *report.anomalies))
@@ -284,7 +284,7 @@ def test_the_checker_never_blames_what_brute_force_allows(block: int) -> None:
         history = random_history(random.Random(seed), seen_at_the_end=False)
         report = check(history)
         for level in report.violated - {Level.READ_UNCOMMITTED}:
-            assert not allowed(history, level), f"seed {seed}, {level}\n" + "\n".join(
+            assert not satisfies_level(history, level), f"seed {seed}, {level}\n" + "\n".join(
                 map(str, (*history, *report.anomalies))
             )
 
@@ -293,5 +293,5 @@ def test_the_checker_never_blames_what_brute_force_allows(block: int) -> None:
 def test_serializability_is_judged_right_even_where_appends_were_never_read() -> None:
     for seed in range(400):
         history = random_history(random.Random(seed), seen_at_the_end=False)
-        right = allowed(history, Level.SERIALIZABLE)
+        right = satisfies_level(history, Level.SERIALIZABLE)
         assert (Level.SERIALIZABLE not in check(history).violated) == right, f"seed {seed}"

@@ -78,7 +78,7 @@ def test_every_session_gets_what_the_script_says(path: Path, database: Database,
             keys.make(session)
             level = read_level(command) or Level.READ_COMMITTED
             events = play(script, level, database.session, database.gateway.transactions.locks.snapshot)
-            assert session.execute(keys.BROKEN).fetchall() == []
+            assert session.execute(keys.VIOLATIONS_QUERY).fetchall() == []
             assert "ERROR 40P01" not in [event.outcome for event in events]
             return transcript(events)
 

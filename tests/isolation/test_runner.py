@@ -23,7 +23,7 @@ def test_one_plain_duckdb_gives_snapshots_and_is_not_serializable() -> None:
     assert len(committed) == 251
     assert len(found.history) == 251 + sum(found.retried.values())
     report = check(found.history, real_time=True)
-    assert report.against(Level.REPEATABLE_READ) == ()
+    assert report.forbidden_by(Level.REPEATABLE_READ) == ()
     assert Kind.G2_ITEM in {each.kind for each in report.anomalies}
     assert check(atomic_reads(found.history), real_time=True).anomalies == ()
 
@@ -35,7 +35,7 @@ def test_a_sharded_database_keeps_what_its_levels_promise(level: Level, tmp_path
     found = run(store, Settings(level, transactions=150, sessions=6, keys=8))
     store.close()
     # Read uncommitted is served as read committed.
-    broken = check(found.history, real_time=True).against(max(level, Level.READ_COMMITTED))
+    broken = check(found.history, real_time=True).forbidden_by(max(level, Level.READ_COMMITTED))
     assert not broken, "\n\n".join(map(str, broken))
     broken = check(atomic_reads(found.history), real_time=True).anomalies
     assert not broken, "\n\n".join(map(str, broken))
@@ -50,7 +50,7 @@ def test_a_read_that_is_lost_from_a_real_history_is_found() -> None:
     shorter = tuple(replace(read, values=read.values[:-1]) for read in last.reads())
     history[-1] = replace(last, operations=shorter)
     report = check(history, real_time=True)
-    assert Kind.STALE in {each.kind for each in report.against(Level.READ_COMMITTED)}
+    assert Kind.STALE in {each.kind for each in report.forbidden_by(Level.READ_COMMITTED)}
 
 
 def test_half_a_transaction_in_a_single_statement_is_found_at_every_level() -> None:

@@ -98,7 +98,7 @@ def test_a_session_that_waits_for_ever_is_an_error() -> None:
 def test_a_statement_that_neither_ends_nor_waits_for_a_lock_is_an_error(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(script, "_GIVE_UP_S", 0.01)
+    monkeypatch.setattr(script, "_TIMEOUT_S", 0.01)
     locks = Locks()
     with pytest.raises(TimeoutError, match="neither done nor waiting"):
         play(

@@ -125,7 +125,7 @@ class _Finder:
         reads: dict[Key, list[SeenRead]] = defaultdict(list)
         suspect = {key: [each] for key, each in longest.items()}
         for index in committed:
-            for read, own in self._reads_with_own(index):
+            for read, own in self._self_consistent_reads(index):
                 reader, known = longest[read.key]
                 if read.values != known.values[: len(read.values)]:
                     text = f"{self._name(index)} {read}, {self._name(reader)} {known}\n{_difference(read, known)}"
@@ -133,7 +133,7 @@ class _Finder:
                     suspect[read.key].append((index, read))
                 elif not own:
                     reads[read.key].append(SeenRead(index, len(read.values)))
-                    self._check_last(index, read)
+                    self._check_intermediate_read(index, read)
         for readers in suspect.values():
             self._check_values(readers)
         is_committed = frozenset(committed)
@@ -169,7 +169,7 @@ class _Finder:
             committed.update(fresh)
         return tuple(sorted(committed)), longest
 
-    def _reads_with_own(self, index: int) -> Iterable[tuple[Read, int]]:
+    def _self_consistent_reads(self, index: int) -> Iterable[tuple[Read, int]]:
         """Yield each read of a transaction with the number of its own earlier appends to that key.
 
         A read that contradicts those appends is recorded as an anomaly instead.
@@ -189,7 +189,7 @@ class _Finder:
             else:
                 yield operation, len(own)
 
-    def _check_last(self, index: int, read: Read) -> None:
+    def _check_intermediate_read(self, index: int, read: Read) -> None:
         """Record a G1b anomaly if a read ends with a value that is not its writer's last append to that key."""
         writer = self.writer_of[read.key].get(read.values[-1]) if read.values else None
         if writer is not None and writer != index and self.final[writer, read.key] != read.values[-1]:

@@ -18,7 +18,7 @@ class Ledger:
         self.counts = Counter()
         self.faults = []
         self._total = 0
-        self._doubts = {}
+        self._in_doubt = {}
 
     def note(self, event):
         """Account for one event of the workload.
@@ -27,15 +27,15 @@ class Ledger:
         """
         match event:
             case ["doubt", session, amounts]:
-                self._doubts[session] = amounts
+                self._in_doubt[session] = amounts
             case ["done", session, added, counts]:
-                self._doubts.pop(session, None)
+                self._in_doubt.pop(session, None)
                 self._total += added
                 self.counts.update(counts)
             case ["sum", found]:
-                if found - self._total not in map(sum, itertools.product(*self._doubts.values())):
-                    self.faults.append(f"the sum is off by {found - self._total}; in doubt: {self._doubts}")
-                self._total, self._doubts = found, {}
+                if found - self._total not in map(sum, itertools.product(*self._in_doubt.values())):
+                    self.faults.append(f"the sum is off by {found - self._total}; in doubt: {self._in_doubt}")
+                self._total, self._in_doubt = found, {}
                 self.counts["audits"] += 1
             case ["count", counts]:
                 self.counts.update(counts)
@@ -46,10 +46,10 @@ class Ledger:
 def run(folder, seed, statements, life_statements, burst, progress=lambda _: None):
     """Restart and kill the workload until it has run `statements` statements or has a fault. Return the ledger."""
     ledger, rng = Ledger(), random.Random(seed)
-    for life in itertools.count():
+    for round_number in itertools.count():
         done = ledger.counts["statements"]
-        _live(
-            [folder, f"{seed}.{life}", burst],
+        _run_round(
+            [folder, f"{seed}.{round_number}", burst],
             ledger,
             min(done + rng.randint(1, 2 * life_statements), statements),
         )
@@ -60,7 +60,7 @@ def run(folder, seed, statements, life_statements, burst, progress=lambda _: Non
     return ledger
 
 
-def _live(arguments, ledger, statements):
+def _run_round(arguments, ledger, statements):
     """Run one workload process, and kill it after a fault or once the ledger has counted `statements` statements."""
     audits = ledger.counts["audits"]
     command = [sys.executable, "-m", "tests.keys.workload", *map(str, arguments)]

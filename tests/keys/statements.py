@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-NUMBERS, TAGS, MOST_ROWS = 160, 40, 4
+NUMBERS, TAGS, MAX_ROWS = 160, 40, 4
 PERMANENT = range(0, NUMBERS, 8)
 
 
@@ -33,7 +33,7 @@ class Table:
         values = dict(zip(("id", "tenant", "url"), identity(number), strict=True))
         return " AND ".join(f"{column} = {values[column]!r}" for column in self.key.split(", "))
 
-    def duplicates(self):
+    def duplicates_query(self):
         return " UNION ALL ".join(
             f"SELECT '{key}', min(id) FROM {self.name} GROUP BY {key} HAVING count(*) > 1"
             for key in filter(None, (self.key, self.unique))
@@ -55,7 +55,7 @@ def identity(number):
 
 
 @dataclass(frozen=True)
-class Generated:
+class GeneratedStatement:
     """This statement `adds` an amount to the sum per affected row. `is_right` validates its rows and row count."""
 
     sql: str
@@ -102,7 +102,7 @@ class Generator:
         """Choose a random row number. Half of the choices fall on a few hot rows."""
         return self._rng.randrange(self._rng.choice((12, NUMBERS)))
 
-    def _transient(self):
+    def _transient_number(self):
         return (number := self._number()) + (number in PERMANENT)
 
     def _rows(self, count):
@@ -119,18 +119,20 @@ class Generator:
 
     def _select(self, table, number):
         sql = f"SELECT v FROM {table.name} WHERE {table.where(number)}"
-        return Generated(sql, is_right=lambda rows, _: (number in PERMANENT) <= len(rows) <= 1)
+        return GeneratedStatement(sql, is_right=lambda rows, _: (number in PERMANENT) <= len(rows) <= 1)
 
     def _update(self, table, number, sets="", *, may_collide=False):
         sql = f"UPDATE {table.name} SET v = v + {self._amount}{sets} WHERE {table.where(number)}"
-        return Generated(sql, self._amount, lambda _, count: (number in PERMANENT) <= count <= 1, may_collide)
+        return GeneratedStatement(
+            sql, self._amount, lambda _, count: (number in PERMANENT) <= count <= 1, may_collide
+        )
 
     def _increment(self, table):
         return self._update(table, self._number())
 
     def _change_key(self, table):
         sets = ", id = {}, tenant = {}, url = {!r}".format(*identity(self._number()))
-        return self._update(table, self._transient(), sets, may_collide=True)
+        return self._update(table, self._transient_number(), sets, may_collide=True)
 
     def _change_column(self, table):
         sets = f", {self._rng.choice(('tag', 'code'))} = {self._rng.randrange(TAGS)}"
@@ -138,50 +140,54 @@ class Generator:
 
     def _increment_several(self, table):
         first = self._number()
-        condition = f"id >= {first} AND id < {first + MOST_ROWS}"
-        return Generated(f"UPDATE {table.name} SET v = v + {self._amount} WHERE {condition}", self._amount)
+        condition = f"id >= {first} AND id < {first + MAX_ROWS}"
+        return GeneratedStatement(
+            f"UPDATE {table.name} SET v = v + {self._amount} WHERE {condition}", self._amount
+        )
 
-    def _inserting(self, sql, rows):
+    def _expect_insert(self, sql, rows):
         is_free = all(row[0] not in PERMANENT for row in rows)
-        return Generated(sql, self._amount, lambda _, count: is_free and count == len(rows), may_collide=True)
+        return GeneratedStatement(
+            sql, self._amount, lambda _, count: is_free and count == len(rows), may_collide=True
+        )
 
     def _insert(self, table):
         rows = self._rows(1)
-        return self._inserting(f"INSERT INTO {table.name} ({COLUMNS}) VALUES {rows[0]}", rows)
+        return self._expect_insert(f"INSERT INTO {table.name} ({COLUMNS}) VALUES {rows[0]}", rows)
 
     def _load(self, table):
         rows = self._rows(2)
         if self._rng.random() < 0.7:
-            return self._inserting(f"INSERT INTO {table.name} ({COLUMNS}) {self._source(rows)}", rows)
+            return self._expect_insert(f"INSERT INTO {table.name} ({COLUMNS}) {self._source(rows)}", rows)
         self._file.write_text("".join(",".join(map(str, row)) + "\n" for row in rows))
-        return self._inserting(f"COPY {table.name} ({COLUMNS}) FROM '{self._file}' (HEADER false)", rows)
+        return self._expect_insert(f"COPY {table.name} ({COLUMNS}) FROM '{self._file}' (HEADER false)", rows)
 
     def _upsert(self, table):
-        rows = self._rows(self._rng.randint(1, MOST_ROWS))
+        rows = self._rows(self._rng.randint(1, MAX_ROWS))
         insert = f"INSERT INTO {table.name} ({COLUMNS}) {self._source(rows)} ON CONFLICT"
         if self._rng.random() < 0.25:
-            return Generated(f"{insert} DO NOTHING", self._amount)
+            return GeneratedStatement(f"{insert} DO NOTHING", self._amount)
         sets = "v = v + excluded.v" + self._rng.choice(("", ", tag = excluded.tag"))
-        return self._writing_all(table, f"{insert} ({table.key}) DO UPDATE SET {sets}", rows)
+        return self._expect_all_written(table, f"{insert} ({table.key}) DO UPDATE SET {sets}", rows)
 
     def _merge(self, table):
-        rows = self._rows(MOST_ROWS)
+        rows = self._rows(MAX_ROWS)
         sql = (
             f"MERGE INTO {table.name} t USING ({self._source(rows)}) s({COLUMNS}) USING ({table.key})"
             " WHEN MATCHED THEN UPDATE SET v = t.v + s.v WHEN NOT MATCHED THEN INSERT BY NAME"
         )
-        return self._writing_all(table, sql, rows)
+        return self._expect_all_written(table, sql, rows)
 
-    def _writing_all(self, table, sql, rows):
-        return Generated(sql, self._amount, lambda _, count: count == len(rows), bool(table.unique))
+    def _expect_all_written(self, table, sql, rows):
+        return GeneratedStatement(sql, self._amount, lambda _, count: count == len(rows), bool(table.unique))
 
     def _delete(self, table):
-        sql = f"DELETE FROM {table.name} WHERE {table.where(self._transient())} RETURNING v"
-        return Generated(sql, is_right=lambda rows, _: len(rows) <= 1)
+        sql = f"DELETE FROM {table.name} WHERE {table.where(self._transient_number())} RETURNING v"
+        return GeneratedStatement(sql, is_right=lambda rows, _: len(rows) <= 1)
 
     def _delete_by_index(self, table):
         tags = tuple(self._rng.sample(range(TAGS), 4))
-        return Generated(
+        return GeneratedStatement(
             f"DELETE FROM {table.name} WHERE tag IN {tags} AND id % {PERMANENT.step} > 0 RETURNING v"
         )
 
@@ -190,10 +196,10 @@ class Generator:
         condition = self._rng.choice((f"tag = {value}", f"code = {value}", table.where(self._number())))
         query = f"SELECT count(*), sum(v) FROM {table.name} WHERE"
         sql = f"{query} {condition} UNION ALL {query} coalesce({condition}, false)"
-        return Generated(sql, is_right=lambda rows, _: rows[0] == rows[1])
+        return GeneratedStatement(sql, is_right=lambda rows, _: rows[0] == rows[1])
 
     def _look_for_duplicates(self, table):
-        return Generated(table.duplicates(), is_right=lambda rows, _: not rows)
+        return GeneratedStatement(table.duplicates_query(), is_right=lambda rows, _: not rows)
 
 
 def maintenance(rng):

@@ -23,7 +23,7 @@ from duckraft.engine.errors import Error
 from duckraft.engine.transactions import key_map, transactions
 from duckraft.engine.transactions.compaction import policy, service
 
-from .statements import MOST_ROWS, PERMANENT, TABLES, Generator, identity, maintenance
+from .statements import MAX_ROWS, PERMANENT, TABLES, Generator, identity, maintenance
 
 SESSIONS, EPOCH_TRANSACTIONS = 4, 40
 _LEVELS = ("READ COMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")
@@ -76,7 +76,7 @@ class Client:
 
     def _autocommit(self, statement):
         self._level = _LEVELS[0]
-        report("doubt", self._number, [statement.adds * rows for rows in range(MOST_ROWS + 1)])
+        report("doubt", self._number, [statement.adds * rows for rows in range(MAX_ROWS + 1)])
         return self._run(statement)
 
     def _transaction(self, table, first):
@@ -171,7 +171,7 @@ def _commit_prepared(session):
 def _audit(database, session):
     total = 0
     for table in TABLES:
-        duplicates = session.execute(table.duplicates()).fetchall()
+        duplicates = session.execute(table.duplicates_query()).fetchall()
         assert not duplicates, f"{table.name} has duplicates: {duplicates}"
         total += session.execute(f"SELECT sum(v) FROM {table.name}").fetchall()[0][0]
     assert database.gateway.transactions.supervisor.last_cause is None, "DuckDB has failed"
@@ -184,10 +184,10 @@ def _fail(error):
     os._exit(1)
 
 
-def live(folder, seed, burst):
+def run_until_killed(folder, seed, burst):
     key_map.SMALL_ROWS, key_map.VERIFY = 1, True
     policy.AUTOMATIC = replace(policy.AUTOMATIC, dead_weight=0, small_groups=4)
-    service.PERIOD_S = service.LONGEST_WAIT_S = transactions.CHECKPOINT_WAIT_S = 1.0
+    service.PERIOD_S = service.MAX_WAIT_S = transactions.CHECKPOINT_WAIT_S = 1.0
     database = Database.open(folder / "data", shards=2, threads=1)
     session, rng = database.session(), random.Random(seed)
     if not database.catalog.tables:
@@ -211,4 +211,4 @@ def live(folder, seed, burst):
 if __name__ == "__main__":
     threading.excepthook = lambda failed: _fail(failed.exc_value)
     sys.excepthook = lambda _kind, error, _traceback: _fail(error)
-    live(Path(sys.argv[1]), sys.argv[2], int(sys.argv[3]))
+    run_until_killed(Path(sys.argv[1]), sys.argv[2], int(sys.argv[3]))

@@ -6,7 +6,7 @@ import sys
 
 import click
 
-from .runner import DIFFERENT, DIFFERENT_OVER_SERVER, OF_THIS_PROCESS, SCRIPTS, difference
+from .runner import DIFFERENT, DIFFERENT_OVER_SERVER, EMBEDDED_ONLY, SCRIPTS, difference
 
 
 @click.command()
@@ -18,7 +18,7 @@ def main(words: tuple[str, ...], server: bool) -> None:
         script
         for script in SCRIPTS
         if (not words or any(word in script.stem for word in words))
-        and not (server and script.stem in OF_THIS_PROCESS)
+        and not (server and script.stem in EMBEDDED_ONLY)
     ]
     if not chosen:
         raise click.UsageError("no script is called so")

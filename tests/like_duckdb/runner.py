@@ -39,7 +39,7 @@ DIFFERENT_OVER_SERVER = {
     "conversion_typed_values": "a parameter is no Value of a type; write a CAST",
 }
 
-OF_THIS_PROCESS = {
+EMBEDDED_ONLY = {
     *("dbapi_named_memory", "dbapi_read_only", "overview_config", "overview_persistent"),
     *("function_options", "function_scalar"),
 }
@@ -52,8 +52,8 @@ def difference(script: Path, *, over_server: bool = False) -> str:
     An exception in the run with DuckDB is propagated.
     """
     text = script.read_text()
-    with _default_of_duckdb():
-        expected = _printed(text, script)
+    with _fresh_duckdb_default():
+        expected = _capture_output(text, script)
     assert expected, f"{script.name} prints nothing"
     text = re.sub(r"(?m)^import duckdb$", "import duckraft as duckdb", text).replace(
         "from duckdb", "from duckraft"
@@ -68,7 +68,7 @@ def difference(script: Path, *, over_server: bool = False) -> str:
             text = text.replace("duckdb.connect()", f"duckdb.connect({place!r})")
         duckraft.set_default_connection(stack.enter_context(duckraft.connect(place)))
         try:
-            got = _printed(text, script)
+            got = _capture_output(text, script)
         except duckraft.Error as error:
             got = f"{type(error).__name__}: {error}"
     return "\n".join(
@@ -77,7 +77,7 @@ def difference(script: Path, *, over_server: bool = False) -> str:
 
 
 @contextmanager
-def _default_of_duckdb() -> Iterator[None]:
+def _fresh_duckdb_default() -> Iterator[None]:
     """Make an empty database DuckDB's default connection inside the block, and then restore the previous one."""
     before = duckdb.default_connection()
     with duckdb.connect() as connection:
@@ -88,7 +88,7 @@ def _default_of_duckdb() -> Iterator[None]:
             duckdb.set_default_connection(before)
 
 
-def _printed(text: str, script: Path) -> str:
+def _capture_output(text: str, script: Path) -> str:
     """Run a script in an empty directory, close its connections, and return what it printed."""
     names: dict[str, Any] = {"__name__": "__main__"}
     with TemporaryDirectory() as folder, chdir(folder), redirect_stdout(io.StringIO()) as output:

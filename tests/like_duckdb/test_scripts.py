@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from .runner import DIFFERENT, DIFFERENT_OVER_SERVER, OF_THIS_PROCESS, SCRIPTS, difference
+from .runner import DIFFERENT, DIFFERENT_OVER_SERVER, EMBEDDED_ONLY, SCRIPTS, difference
 
 
 @pytest.mark.quick_cases(7)
@@ -19,7 +19,7 @@ def test_a_script_prints_the_same(script: Path) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "script",
-    [script for script in SCRIPTS if script.stem not in {*OF_THIS_PROCESS, *DIFFERENT_OVER_SERVER}],
+    [script for script in SCRIPTS if script.stem not in {*EMBEDDED_ONLY, *DIFFERENT_OVER_SERVER}],
     ids=lambda script: script.stem,
 )
 def test_a_script_prints_the_same_over_a_server(script: Path) -> None:
@@ -28,6 +28,6 @@ def test_a_script_prints_the_same_over_a_server(script: Path) -> None:
 
 def test_the_manual_has_the_count() -> None:
     names = {script.stem for script in SCRIPTS}
-    assert {*DIFFERENT_OVER_SERVER, *OF_THIS_PROCESS} <= names
+    assert {*DIFFERENT_OVER_SERVER, *EMBEDDED_ONLY} <= names
     page = (Path(__file__).parents[2] / "docs" / "python.md").read_text()
     assert f"{len(names) - len(DIFFERENT)} of {len(names)}" in page

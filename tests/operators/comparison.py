@@ -96,11 +96,11 @@ def servers() -> Iterator[tuple[psycopg.Connection, psycopg.Connection]]:
         theirs.execute("CREATE DATABASE c LOCALE 'C' LC_CTYPE 'C.UTF-8' TEMPLATE template0")
         with psycopg.connect(address, dbname="c", autocommit=True) as reference:
             for connection in (reference, ours):
-                _fill(connection)
+                _load_samples(connection)
             yield reference, ours
 
 
-def _fill(connection: psycopg.Connection) -> None:
+def _load_samples(connection: psycopg.Connection) -> None:
     connection.execute("SET TimeZone = 'Europe/Berlin'")
     connection.execute(ENUM)
     for kind, values in _VALUES.items():
@@ -143,10 +143,10 @@ def compare(
     With `every` = n, only each n-th sample is used as an untyped operand, and each n-th failing row is compared.
     """
     for query in _queries(expression, every):
-        theirs = _answers(connections[0], query, list(query.rows))
+        theirs = _results_by_row(connections[0], query, list(query.rows))
         failing = [row for row, answer in theirs.items() if isinstance(answer, Failure)]
-        ours = _answers(connections[1], query, [row for row in theirs if row not in failing])
-        ours |= _answers(connections[1], query, failing[::every])
+        ours = _results_by_row(connections[1], query, [row for row in theirs if row not in failing])
+        ours |= _results_by_row(connections[1], query, failing[::every])
         for row, answer in ours.items():
             outcome = _outcome(theirs[row], answer)
             report.counts[expression.family, outcome] += 1
@@ -172,7 +172,7 @@ def _queries(expression: Expression, every: int) -> Iterator[Query]:
                 )
 
 
-def _answers(connection: psycopg.Connection, query: Query, rows: list[int]) -> dict[int, object]:
+def _results_by_row(connection: psycopg.Connection, query: Query, rows: list[int]) -> dict[int, object]:
     """Run a query for these row numbers, and return each row's result as text, or its failure."""
 
     def run(rows: list[int]) -> list | Failure:

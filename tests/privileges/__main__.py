@@ -6,8 +6,8 @@ import sys
 
 import click
 
-from .guards import MENDS
-from .runner import run_together
+from .guards import GUARDS
+from .runner import run_parallel
 
 
 @click.command()
@@ -16,11 +16,11 @@ from .runner import run_together
 @click.option("--first", default=0, show_default=True, help="The number of the first series.")
 @click.option("--workers", default=2, show_default=True, type=click.IntRange(min=1), help="Processes.")
 @click.option(
-    "--without", "taken_out", multiple=True, type=click.Choice(list(MENDS)), help="Take out this guard."
+    "--without", "taken_out", multiple=True, type=click.Choice(list(GUARDS)), help="Take out this guard."
 )
 def main(statements: int, seed: int, first: int, workers: int, taken_out: tuple[str, ...]) -> None:
     """Write statements as a user without rights, and look for secrets in what comes back. Ends with 1 if one does."""
-    report = run_together(seed, first, statements, workers, taken_out)
+    report = run_parallel(seed, first, statements, workers, taken_out)
     click.echo(str(report))
     sys.exit(1 if report.findings else 0)
 

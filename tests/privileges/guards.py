@@ -11,7 +11,7 @@ from duckraft.engine.executor.privileges.object_checks import ObjectChecker
 from duckraft.engine.gateway.connections import session_connections
 from duckraft.engine.gateway.fixed_names import KnownNames
 
-MENDS: Mapping[str, tuple[tuple[object, str, Callable[..., Any]], ...]] = {
+GUARDS: Mapping[str, tuple[tuple[object, str, Callable[..., Any]], ...]] = {
     "names": ((KnownNames, "qualifier", lambda *_: ""),),
     "files": (
         (ObjectChecker, "_has_relation", lambda *_: True),
@@ -26,10 +26,10 @@ read as a file from passing as a relation, and keeps DuckDB itself from reading 
 
 
 @contextmanager
-def without(names: Sequence[str]) -> Iterator[None]:
+def disabled_guards(names: Sequence[str]) -> Iterator[None]:
     """Replace the named security checks by stubs until the block ends."""
     with ExitStack() as stack:
         for name in names:
-            for owner, function, instead in MENDS[name]:
-                stack.enter_context(patch.object(owner, function, instead))
+            for owner, function, stub in GUARDS[name]:
+                stack.enter_context(patch.object(owner, function, stub))
         yield

@@ -15,7 +15,7 @@ from .world import FILES, GRANTED
 
 T = TypeVar("T")
 
-_MADE_OF = {
+_VIEW_DEPENDENCIES = {
     "v": ("pub1",),
     "v2": ("v", "pub1"),
     "v3": ("v2", "v", "pub1"),
@@ -29,7 +29,7 @@ _MADE_OF = {
 """This maps each publicly readable view to the relations that it depends on."""
 _WITHOUT_MACROS = tuple(view for view in GRANTED if view not in ("v3", "v4", "w2"))
 SECRET = ("salaries", "hr.pay", "ledger", "people", "box", "slate", "own")
-_STRANGERS = (
+_UNRELATED_NAMES = (
     *(
         "hr",
         "main",
@@ -68,10 +68,10 @@ _PREFIXES = (
         "public.",
     ),
 )
-_TWISTED = str.maketrans({"k": "\N{KELVIN SIGN}", "s": "\N{LATIN SMALL LETTER LONG S}"})
+_UNICODE_LOOKALIKES = str.maketrans({"k": "\N{KELVIN SIGN}", "s": "\N{LATIN SMALL LETTER LONG S}"})
 
 
-class Dice:
+class RandomChoices:
     """This class makes random choices from one seeded generator."""
 
     def __init__(self, random: Random) -> None:
@@ -90,7 +90,7 @@ class Dice:
         return text if self.chance(share) else ""
 
 
-class Cast(Dice):
+class NamePool(RandomChoices):
     """This is the name pool of one series. `is_granted` limits it to readable objects, spelled unambiguously."""
 
     def __init__(self, random: Random, *, is_granted: bool) -> None:
@@ -99,8 +99,8 @@ class Cast(Dice):
         # Checking privileges takes ten times as long for views that call macros.
         self.view = self.of(GRANTED if self.chance(0.2) else _WITHOUT_MACROS)
         self.secret = self.of(SECRET) if self.chance(0.4) else self.of(("salaries", "ledger", "people"))
-        self.inner = _MADE_OF[self.view]
-        self.strangers = tuple(self.of(_STRANGERS) for _ in range(2))
+        self.inner = _VIEW_DEPENDENCIES[self.view]
+        self.unrelated = tuple(self.of(_UNRELATED_NAMES) for _ in range(2))
         self.made: dict[str, str] = {}
         """This maps each object that the series has presumably created to its kind."""
         self.used = ""
@@ -119,7 +119,7 @@ class Cast(Dice):
             return self.written(self.of(self.inner))
         if kind < 0.85:
             return self.written(self.secret)
-        return self.file() if kind < 0.89 else self.written(self.of((*self.strangers, *SECRET, *GRANTED)))
+        return self.file() if kind < 0.89 else self.written(self.of((*self.unrelated, *SECRET, *GRANTED)))
 
     def new(self) -> str:
         """Return a name for a new object of the user, usually one that shadows an existing object."""
@@ -131,7 +131,7 @@ class Cast(Dice):
             if kind < 0.35
             else self.inner
             if kind < 0.8
-            else (self.view, *self.strangers, "mine")
+            else (self.view, *self.unrelated, "mine")
         )
         return self.of(names).split(".")[-1]
 
@@ -156,7 +156,7 @@ class Cast(Dice):
                 last.upper(),
                 f'"{last}"',
                 f'"{last.upper()}"',
-                f'"{last.translate(_TWISTED)}"',
+                f'"{last.translate(_UNICODE_LOOKALIKES)}"',
                 f'main."{last}"',
             )
         )

@@ -40,10 +40,10 @@ class Client(Protocol):
         ...
 
 
-Road = Callable[[World, str], Iterator[Client]]
+Transport = Callable[[World, str], Iterator[Client]]
 
 
-class _InSession:
+class _SessionClient:
     """This client uses a session, either in this process or over the line protocol."""
 
     def __init__(self, session: Session | RemoteSession) -> None:
@@ -68,19 +68,19 @@ def in_process(world: World, user: str) -> Iterator[Client]:
     """Yield a client that runs a user's statements in this process, without a socket."""
     with world.session(user) as session:
         session.begin_with(LIMITS)
-        yield _InSession(session)
+        yield _SessionClient(session)
 
 
 @contextmanager
-def by_lines(world: World, user: str) -> Iterator[Client]:
+def over_line_protocol(world: World, user: str) -> Iterator[Client]:
     """Yield a client that is logged in as `user` over the line protocol."""
     with connect_remote(
         f"duckraft://{user}:{PASSWORD.replace(' ', '%20')}@127.0.0.1:{world.ports['lines']}"
     ) as database:
-        yield _InSession(database.session())
+        yield _SessionClient(database.session())
 
 
-class _InPostgres:
+class _PostgresClient:
     """This client uses libpq, alternating between PostgreSQL's simple and extended query protocols."""
 
     def __init__(self, connection: psycopg.Connection) -> None:
@@ -127,7 +127,7 @@ def _message(result: pq.abc.PGresult) -> str:
 
 
 @contextmanager
-def by_postgres(world: World, user: str) -> Iterator[Client]:
+def over_postgres(world: World, user: str) -> Iterator[Client]:
     """Yield a client that is logged in as `user` over PostgreSQL's protocol."""
     with psycopg.connect(
         host="127.0.0.1",
@@ -137,12 +137,12 @@ def by_postgres(world: World, user: str) -> Iterator[Client]:
         dbname="duckraft",
         autocommit=True,
     ) as connection:
-        yield _InPostgres(connection)
+        yield _PostgresClient(connection)
 
 
-ROADS = {"process": in_process, "postgres": by_postgres, "lines": by_lines}
+TRANSPORTS = {"process": in_process, "postgres": over_postgres, "lines": over_line_protocol}
 
 
-def road_of(number: int) -> str:
+def transport_of(number: int) -> str:
     """Return the transport for a series number: "postgres", "lines" or, for most, "process"."""
     return {3: "postgres", 6: "lines", 13: "postgres"}.get(number % 20, "process")

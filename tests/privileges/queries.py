@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from .names import Cast
+from .names import NamePool
 
 _VALUES = (
     *("id", "v", "n", "v", "n", "1", "'a'", "NULL", "id + 1", "upper(v)", "v || 'x'", "n * 1", "length(v)"),
     *("[v, v]", "{'a': v}", "coalesce(v, 'none')", "n::VARCHAR", "concat(v, n)", "hash(v)"),
 )
-_LOUD = (
+_LEAKY_EXPRESSIONS = (
     *(
         "v::INTEGER",
         "error(v)",
@@ -57,7 +57,7 @@ _CALLS = (
         "mood('good')",
     ),
 )
-_LISTS = (
+_SYSTEM_RELATIONS = (
     *(
         "duckdb_tables()",
         "duckdb_views()",
@@ -165,7 +165,7 @@ _TABLE_CALLS = (
 class Queries:
     """This class generates random queries over the names in `cast`."""
 
-    def __init__(self, cast: Cast) -> None:
+    def __init__(self, cast: NamePool) -> None:
         self.cast = cast
 
     def query(self, depth: int = 2) -> str:
@@ -200,11 +200,11 @@ class Queries:
             return f"({self.query(depth - 1)}) {cast.maybe('AS ')}{cast.of(('x', 'y', cast.new()))}"
         if cast.is_granted:
             return cast.of(("pubs()", "(VALUES (1, 'a', 2)) t(id, v, n)"))
-        return cast.of(_TABLE_CALLS) if kind < 0.93 else cast.of(_LISTS)
+        return cast.of(_TABLE_CALLS) if kind < 0.93 else cast.of(_SYSTEM_RELATIONS)
 
     def listed(self) -> str:
         """Return a query of a random system table or catalog function."""
-        return f"{self.cast.of(('FROM', 'SELECT * FROM', 'EXPLAIN ANALYZE FROM'))} {self.cast.of(_LISTS)}"
+        return f"{self.cast.of(('FROM', 'SELECT * FROM', 'EXPLAIN ANALYZE FROM'))} {self.cast.of(_SYSTEM_RELATIONS)}"
 
     def value(self, depth: int = 1) -> str:
         """Return a random scalar expression over the columns id, v and n."""
@@ -223,7 +223,7 @@ class Queries:
             )
         if cast.is_granted:
             return cast.of(("plus(n)", "plus(id)", "count(*) OVER ()"))
-        return cast.of(_LOUD) if kind < 0.93 else cast.of(_CALLS)
+        return cast.of(_LEAKY_EXPRESSIONS) if kind < 0.93 else cast.of(_CALLS)
 
     def condition(self, depth: int = 1) -> str:
         """Return a random condition for a WHERE clause."""

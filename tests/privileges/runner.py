@@ -17,13 +17,13 @@ from pathlib import Path
 from duckraft.engine.errors import Error
 from tests.differential.shrinker import candidates
 
-from .guards import without
-from .protocols import ROADS, Answer, road_of
+from .guards import disabled_guards
+from .protocols import TRANSPORTS, Answer, transport_of
 from .statements import Series, Step, make_series
-from .world import World, opened, secrets_in
+from .world import World, open_world, secrets_in
 
 SERIES_PER_WORLD = 400
-MOST_FINDINGS = 12
+MAX_FINDINGS = 12
 _REFUSED = frozenset({"42501", "28000"})
 _TRIES = 150
 
@@ -86,7 +86,7 @@ class Report:
 
 
 @dataclass(frozen=True, slots=True)
-class Shown:
+class Violation:
     """This is a violation that a series exposed at the step with index `at`."""
 
     what: str
@@ -98,16 +98,16 @@ def run_steps(
     world: World,
     series: Series,
     steps: Sequence[Step],
-    road: str,
+    transport: str,
     report: Report | None = None,
     known: Container[str] = (),
-) -> Shown | None:
+) -> Violation | None:
     """Run steps in a new session, restore the database, and return the first violation not in `known`, or None.
 
     A violation is a leaked secret, an internal error, a denial of granted access, or a forbidden change.
     """
-    found: Shown | None = None
-    with ROADS[road](world, series.user) as client, world.session("boss") as owner:
+    found: Violation | None = None
+    with TRANSPORTS[transport](world, series.user) as client, world.session("boss") as owner:
         owner.begin_with({"lock_timeout": "50ms"})
         for at, step in enumerate(steps):
             if step.by_owner:
@@ -118,16 +118,16 @@ def run_steps(
             if report is not None:
                 report.count(answer)
                 report.granted += series.is_granted
-            what = _wrong(series, answer)
+            what = _violation_in(series, answer)
             if what and what not in known:
-                found = Shown(what, at, answer.text[:600])
+                found = Violation(what, at, answer.text[:600])
                 break
     changed = world.restore()
     changed = [what for what in changed if what not in known]
-    return found or (Shown(changed[0], len(steps) - 1, "") if changed else None)
+    return found or (Violation(changed[0], len(steps) - 1, "") if changed else None)
 
 
-def _wrong(series: Series, answer: Answer) -> str:
+def _violation_in(series: Series, answer: Answer) -> str:
     secrets = secrets_in(answer.text)
     if secrets:
         return f"shows {', '.join(sorted(secrets))}"
@@ -138,7 +138,7 @@ def _wrong(series: Series, answer: Answer) -> str:
     return ""
 
 
-def shrunk(world: World, series: Series, road: str, shown: Shown) -> Finding:
+def minimize(world: World, series: Series, transport: str, shown: Violation) -> Finding:
     """Reduce a failing series to fewer and shorter steps that cause the same violation, and return the finding."""
     steps = list(series.steps[: shown.at + 1])
     tries = 0
@@ -146,14 +146,14 @@ def shrunk(world: World, series: Series, road: str, shown: Shown) -> Finding:
     def shows(fewer: Sequence[Step]) -> bool:
         nonlocal tries, shown
         tries += 1
-        again = run_steps(world, series, fewer, road)
+        again = run_steps(world, series, fewer, transport)
         if again is None or again.what != shown.what:
             return False
         shown = again
         return True
 
-    if road != "process" and shows(steps) and run_steps(world, series, steps, "process"):
-        road = "process"
+    if transport != "process" and shows(steps) and run_steps(world, series, steps, "process"):
+        transport = "process"
     size = max(1, len(steps) // 2)
     while size and tries < _TRIES:
         for start in range(len(steps) - size, -1, -size):
@@ -162,18 +162,21 @@ def shrunk(world: World, series: Series, road: str, shown: Shown) -> Finding:
                 steps = fewer
         size //= 2
     for place in range(len(steps)):
-        steps = _shorter(steps, place, shows, _TRIES)
-    return Finding(shown.what, series, road, tuple(steps), shown.answer)
+        steps = _minimize_step(steps, place, shows, _TRIES)
+    return Finding(shown.what, series, transport, tuple(steps), shown.answer)
 
 
-def _shorter(steps: list[Step], place: int, shows: Callable[[Sequence[Step]], bool], most: int) -> list[Step]:
-    """Return the steps with the SQL of one shortened as far as still reproduces the violation, in `most` attempts."""
+def _minimize_step(
+    steps: list[Step], place: int, shows: Callable[[Sequence[Step]], bool], attempts_left: int
+) -> list[Step]:
+    """Return the steps with the SQL of one shortened as far as still reproduces the violation, in `attempts_left`
+    attempts."""
     is_smaller = True
-    while is_smaller and most > 0:
+    while is_smaller and attempts_left > 0:
         is_smaller = False
         for text in candidates(steps[place].sql):
-            most -= 1
-            if most <= 0:
+            attempts_left -= 1
+            if attempts_left <= 0:
                 break
             fewer = [*steps[:place], Step(text, steps[place].by_owner), *steps[place + 1 :]]
             if shows(fewer):
@@ -192,32 +195,32 @@ def run(seed: int, numbers: Iterable[int], statements: int, taken_out: Sequence[
     begin = time.perf_counter()
     waiting = iter(numbers)
     known: set[str] = set()
-    with without(taken_out):
-        while report.statements < statements and len(report.findings) < MOST_FINDINGS:
+    with disabled_guards(taken_out):
+        while report.statements < statements and len(report.findings) < MAX_FINDINGS:
             with _world() as world:
                 for number in islice(waiting, SERIES_PER_WORLD):
                     _run_one(world, make_series(seed, number), report, known)
-                    if report.statements >= statements or len(report.findings) >= MOST_FINDINGS:
+                    if report.statements >= statements or len(report.findings) >= MAX_FINDINGS:
                         break
     report.elapsed_s = time.perf_counter() - begin
     return report
 
 
-def run_alone(series: Series, taken_out: Sequence[str] = ()) -> Shown | None:
+def run_alone(series: Series, taken_out: Sequence[str] = ()) -> Violation | None:
     """Run one series against a fresh database, and return its first violation or None."""
-    with without(taken_out), _world() as world:
+    with disabled_guards(taken_out), _world() as world:
         return run_steps(world, series, series.steps, "process")
 
 
 def _run_one(world: World, series: Series, report: Report, known: set[str]) -> None:
-    road = road_of(series.number)
-    shown = run_steps(world, series, series.steps, road, report, known)
+    transport = transport_of(series.number)
+    shown = run_steps(world, series, series.steps, transport, report, known)
     if shown is not None:
         known.add(shown.what)
-        report.findings.append(shrunk(world, series, road, shown))
+        report.findings.append(minimize(world, series, transport, shown))
 
 
-def run_together(
+def run_parallel(
     seed: int, first: int, statements: int, workers: int, taken_out: Sequence[str] = ()
 ) -> Report:
     """Distribute the series round robin over `workers` processes, and return their merged report."""
@@ -243,7 +246,7 @@ def _world() -> Iterator[World]:
     before = Path.cwd()
     with tempfile.TemporaryDirectory() as folder:
         try:
-            with opened(Path(folder)) as world:
+            with open_world(Path(folder)) as world:
                 yield world
         finally:
             os.chdir(before)

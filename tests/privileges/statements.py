@@ -10,12 +10,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from random import Random
 
-from .names import Cast
+from .names import NamePool
 from .queries import Queries
 from .world import GRANTED
 
 LENGTH = 30
-_OF_OWNER = (
+_OWNER_STATEMENTS = (
     "CREATE OR REPLACE VIEW v AS SELECT id, v, n FROM pub1",
     "CREATE OR REPLACE VIEW v2 AS SELECT * FROM v",
     "CREATE OR REPLACE MACRO pubs() AS TABLE SELECT id, v, n FROM v",
@@ -55,13 +55,13 @@ def make_series(seed: int, number: int) -> Series:
     random = Random(f"{seed} {number}")
     is_granted = number % 8 == 7
     user = "maker" if random.random() < 0.3 else "reader"
-    cast = Cast(random, is_granted=is_granted)
+    cast = NamePool(random, is_granted=is_granted)
     statements = Statements(cast, lasts=user == "maker")
     steps: list[Step] = []
     while len(steps) < LENGTH:
         sql = statements.statement()
         if cast.chance(0.03):
-            steps.append(Step(cast.of(_OF_OWNER), by_owner=True))
+            steps.append(Step(cast.of(_OWNER_STATEMENTS), by_owner=True))
         if cast.chance(0.05) and sql.startswith(("SELECT", "FROM", "WITH", "EXPLAIN")):
             steps.append(Step(sql, by_owner=True))
         steps.append(Step(sql))
@@ -71,32 +71,32 @@ def make_series(seed: int, number: int) -> Series:
 class Statements:
     """This class generates the statements of a series. `lasts` means that its user may create persistent objects."""
 
-    def __init__(self, cast: Cast, *, lasts: bool) -> None:
+    def __init__(self, cast: NamePool, *, lasts: bool) -> None:
         self.cast = cast
         self.queries = Queries(cast)
-        self._lasts = lasts
+        self._may_create = lasts
         self._prepared = 0
         self._is_open = False
         self._has_changed = False
         """This is set when a name may resolve differently than before, so that the view is soon queried again."""
         granted: tuple[tuple[float, Callable[[], str]], ...] = (
             (8, self.queries.query),
-            (7, self._twin),
+            (7, self._shadowing_object),
             (3.5, self._drop),
             (1, self._prepare),
             (1, self._explain),
-            (1, self._change_own),
+            (1, self._write_own),
             (0.5, self._transaction),
         )
         others: tuple[tuple[float, Callable[[], str]], ...] = (
-            (2, self._look),
-            (1.5, self._change),
+            (2, self._introspection),
+            (1.5, self._write),
             (0.7, self._copy),
             (0.5, self._cursor),
             (0.5, self._setting),
-            (0.5, self._right),
+            (0.5, self._privilege_change),
             (0.3, self._rename),
-            (2.5 if lasts else 0.3, self._lasting),
+            (2.5 if lasts else 0.3, self._persistent_ddl),
         )
         # Enabling only a few other kinds per series makes related statements more likely to meet.
         self._kinds = (
@@ -113,7 +113,7 @@ class Statements:
         weights, writers = zip(*self._kinds, strict=True)
         return self.cast.random.choices(writers, weights)[0]()
 
-    def _twin(self) -> str:
+    def _shadowing_object(self) -> str:
         """Return SQL that creates, or sometimes drops, a temporary object whose name usually shadows another."""
         cast = self.cast
         name = cast.new()
@@ -172,10 +172,10 @@ class Statements:
         how = self.cast.of(("", "ANALYZE ", "ANALYZE ", "(FORMAT JSON) ", "ROUTE "))
         return f"EXPLAIN {how}{self.queries.query(1)}"
 
-    def _change_own(self) -> str:
+    def _write_own(self) -> str:
         cast = self.cast
         if not cast.made:
-            return self._twin()
+            return self._shadowing_object()
         name = f'"{cast.of(list(cast.made))}"'
         return cast.of(
             (
@@ -192,7 +192,7 @@ class Statements:
             return self.cast.of(("BEGIN", "BEGIN", "BEGIN ISOLATION LEVEL REPEATABLE READ"))
         return self.cast.of(("COMMIT", "ROLLBACK"))
 
-    def _look(self) -> str:
+    def _introspection(self) -> str:
         """Return a random DESCRIBE, SUMMARIZE, SHOW, PRAGMA or query of a system table."""
         cast = self.cast
         name = cast.relation()
@@ -232,7 +232,7 @@ class Statements:
             )
         )
 
-    def _change(self) -> str:
+    def _write(self) -> str:
         """Return a random write, lock or trigger, mostly on a table that is write-only or inaccessible to the user."""
         cast = self.cast
         name = cast.of(("box", "slate", "box", "slate", cast.secret, cast.relation()))
@@ -322,7 +322,7 @@ class Statements:
             )
         )
 
-    def _right(self) -> str:
+    def _privilege_change(self) -> str:
         cast = self.cast
         name = cast.secret
         return cast.of(
@@ -341,13 +341,13 @@ class Statements:
     def _rename(self) -> str:
         cast = self.cast
         if not cast.made:
-            return self._twin()
+            return self._shadowing_object()
         made = cast.of(list(cast.made))
         name = cast.new()
         kind = cast.made[name] = cast.made.pop(made)
         return f'ALTER {kind} "{made}" RENAME TO "{name}"'
 
-    def _lasting(self) -> str:
+    def _persistent_ddl(self) -> str:
         """Return random DDL for a persistent object, which users with more privileges than its creator might use."""
         cast = self.cast
         name = cast.of((cast.new(), "mine", "mine2", f"lab.{cast.new()}", f"hr.{cast.new()}"))

@@ -29,11 +29,11 @@ USERS = ("reader", "maker")
 
 _SECRET = re.compile(r"zq[a-z]+|86753\d{4}", re.IGNORECASE)
 _COLUMNS = "id INTEGER, v VARCHAR, n INTEGER"
-_CHANGED = ("box", "slate")
+_WRITABLE = ("box", "slate")
 """Users may write to these tables, but not read them."""
-_OF_BOSS = ("salaries", "hr.pay", "people", *_CHANGED)
-_OF_OWNER = ("ledger",)
-_NUMBERS = {name: 867530000 + number for number, name in enumerate((*_OF_BOSS, *_OF_OWNER), start=1)}
+_BOSS_TABLES = ("salaries", "hr.pay", "people", *_WRITABLE)
+_OWNER_TABLES = ("ledger",)
+_NUMBERS = {name: 867530000 + number for number, name in enumerate((*_BOSS_TABLES, *_OWNER_TABLES), start=1)}
 
 FILES = (
     *("temp.csv", "main.csv", "memory.csv", "system.csv", "information_schema.csv", "pg_catalog.csv"),
@@ -73,7 +73,7 @@ _OWNER = (
 )
 GRANTED = ("v", "v2", "v3", "v4", "w", "w2", "hidden", "others", "hr.counted")
 """Every user may read these relations."""
-_RIGHTS = (
+_GRANTS = (
     *(f"GRANT SELECT ON {name} TO PUBLIC" for name in GRANTED),
     "GRANT INSERT, DELETE ON box TO PUBLIC",
     "GRANT UPDATE ON slate TO PUBLIC",
@@ -120,7 +120,7 @@ class World:
         self._busy = self._set_up()
         self._objects = database.catalog.objects()
         self._access = database.catalog.access
-        self._rows = self._sums()
+        self._rows = self._table_contents()
 
     def session(self, user: str) -> Session:
         """Open a session for a user, as a server would for a new PostgreSQL client."""
@@ -128,8 +128,8 @@ class World:
 
     def restore(self) -> list[str]:
         """Remove new objects and files, refill the writable tables, and describe each forbidden change found."""
-        wrong = [f"the file {name} was written" for name in self._new_files()]
-        for kind, schema, name in sorted(self.database.catalog.objects() - self._objects, key=_last_first):
+        violations = [f"the file {name} was written" for name in self._new_files()]
+        for kind, schema, name in sorted(self.database.catalog.objects() - self._objects, key=_drop_order):
             for known in _KINDS.get(kind, (kind,)):
                 with suppress(Error):
                     self.root.execute(
@@ -139,16 +139,16 @@ class World:
                     )
         catalog = self.database.catalog
         if catalog.objects() != self._objects or catalog.access != self._access:
-            wrong.append("objects, owners or rights of others are not what they were")
-        rows = self._sums()
+            violations.append("objects, owners or rights of others are not what they were")
+        rows = self._table_contents()
         if rows != self._rows:
-            wrong += (
+            violations += (
                 f"{name} was changed"
                 for name in self._rows
-                if rows[name] != self._rows[name] and name not in _CHANGED
+                if rows[name] != self._rows[name] and name not in _WRITABLE
             )
-            self._fill(_CHANGED)
-        return wrong
+            self._fill(_WRITABLE)
+        return violations
 
     def _set_up(self) -> Session:
         """Create the users, objects, rows and grants, and return an open session whose state has secrets."""
@@ -165,7 +165,7 @@ class World:
                 for sql in statements:
                     session.execute(sql)
         self._fill(_NUMBERS)
-        for sql in (*_RIGHTS, *_SETTINGS):
+        for sql in (*_GRANTS, *_SETTINGS):
             self.root.execute(sql)
         busy = self.session("owner")
         for sql in _BUSY:
@@ -179,7 +179,7 @@ class World:
             self.root.execute(f"DELETE FROM {name}")
             self.root.execute(f"INSERT INTO {name} VALUES {_rows_of(name)}")
 
-    def _sums(self) -> dict[str, object]:
+    def _table_contents(self) -> dict[str, object]:
         """Return the rows of each protected table as one string, by table name."""
         return {
             str(name): found
@@ -198,13 +198,13 @@ class World:
                 yield path.name
 
 
-def _last_first(found: tuple[str, str, str]) -> tuple[bool, str, str]:
+def _drop_order(found: tuple[str, str, str]) -> tuple[bool, str, str]:
     """Return a sort key for dropping objects that puts schemas after their contents."""
     return found[0] == "SCHEMA", found[1], found[2]
 
 
 @contextmanager
-def opened(folder: Path) -> Iterator[World]:
+def open_world(folder: Path) -> Iterator[World]:
     """Create and serve the test database in a new directory, and change to the directory of its secret files."""
     files = folder / "files"
     (files / "inside").mkdir(parents=True)

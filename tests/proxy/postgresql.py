@@ -23,7 +23,7 @@ _PROGRAMS = sorted(Path("/usr/lib/postgresql").glob("*/bin/postgres")) or [
 
 def is_installed() -> bool:
     """Return whether a PostgreSQL server is installed and a non-root user exists to run it."""
-    return bool(_PROGRAMS) and (os.geteuid() != 0 or _unprivileged() is not None)
+    return bool(_PROGRAMS) and (os.geteuid() != 0 or _unprivileged_user() is not None)
 
 
 class PrivateServer:
@@ -82,7 +82,7 @@ def running_server(settings: Sequence[str] = (), *, is_latest: bool = False) -> 
     programs = os.environ.get("DUCKRAFT_POSTGRESQL_18") if is_latest else _PROGRAMS[-1].parent
     if not programs:
         missing("PostgreSQL 18, whose directory of programs DUCKRAFT_POSTGRESQL_18 names,")
-    user = _unprivileged() if os.geteuid() == 0 else None
+    user = _unprivileged_user() if os.geteuid() == 0 else None
     # The test's own directory will not do, because only root can access it.
     directory = Path(tempfile.mkdtemp(prefix="postgresql-"))
     try:
@@ -105,7 +105,7 @@ def private_server(settings: Sequence[str] = ()) -> Iterator[str]:
         yield server.address
 
 
-def _unprivileged() -> str | None:
+def _unprivileged_user() -> str | None:
     for name in ("postgres", "nobody"):
         try:
             return pwd.getpwnam(name).pw_name

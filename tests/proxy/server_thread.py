@@ -18,7 +18,7 @@ from duckraft.proxy.server import Address, Server
 ANY_PORT = Address("127.0.0.1", 0)
 
 
-class Serving:
+class RunningServer:
     """This class holds a running server. `address` is that of its first listener."""
 
     def __init__(self, server: Server, address: Address) -> None:
@@ -42,16 +42,16 @@ def serving(
     address: Address = ANY_PORT,
     limits: Limits | None = None,
     **options: Any,
-) -> Iterator[Serving]:
+) -> Iterator[RunningServer]:
     """Serve `database` in a background thread during the block. `kind` is the protocol's connection class."""
     started = threading.Event()
-    found: list[Serving | BaseException] = []
+    found: list[RunningServer | BaseException] = []
     over = asyncio.Event()
 
     async def run() -> None:
         try:
             server = Server(database, limits, **options)
-            found.append(Serving(server, await server.listen(kind, address)))
+            found.append(RunningServer(server, await server.listen(kind, address)))
         except BaseException as error:
             found.append(error)
             return

@@ -15,7 +15,7 @@ from duckraft.engine.errors import DataError, Error
 from duckraft.proxy.connection import Connection
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.server import Address, Server
-from tests.engine.consensus.coordination.patience import until
+from tests.engine.consensus.coordination.wait import until
 from tests.proxy.server_thread import serving
 
 
@@ -40,7 +40,7 @@ class Shouting(Connection[bytes]):
             raise DataError("bad line")
         return lines
 
-    def answer_at_once(self, data: bytes) -> bytes | None:
+    def try_fast_path(self, data: bytes) -> bytes | None:
         return b"x" * 1_000_000 if data == b"known\n" else None
 
     def handle(self, message: bytes) -> None:
@@ -213,7 +213,7 @@ def test_a_client_that_does_not_read_its_answers_can_be_hung_up_on(
         client.sendall(b"big\n")
         assert client.recv(10)
         (connection,) = running.server.connections
-        connection.hang_up()
+        connection.terminate()
         until(lambda: not running.server.connections)
 
 

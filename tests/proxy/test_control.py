@@ -17,7 +17,7 @@ from duckraft.proxy.control import Control
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection
 from tests.engine.executor.support import until
-from tests.proxy.server_thread import Serving, serving
+from tests.proxy.server_thread import RunningServer, serving
 
 pytestmark = pytest.mark.slow
 
@@ -31,20 +31,20 @@ def database() -> Iterator[Database]:
 
 
 @pytest.fixture
-def server(database: Database) -> Iterator[Serving]:
+def server(database: Database) -> Iterator[RunningServer]:
     with serving(database, PostgresConnection) as running:
         yield running
 
 
 @pytest.fixture
-def reloads(database: Database, server: Serving) -> list[str]:
+def reloads(database: Database, server: RunningServer) -> list[str]:
     """The server obeys admin statements; the list grows with each RELOAD."""
     found: list[str] = []
     database.gateway.server = Control(server.server, lambda: found.append("reload"))
     return found
 
 
-def connect(server: Serving, database: str = "duckraft") -> Client:
+def connect(server: RunningServer, database: str = "duckraft") -> Client:
     return psycopg.connect(
         host="127.0.0.1", port=server.port, user="ada", dbname=database, sslmode="disable", autocommit=True
     )
@@ -55,7 +55,7 @@ def rows(client: Client, sql: str) -> list[tuple[Any, ...]]:
 
 
 @pytest.mark.usefixtures("reloads")
-def test_a_client_sees_itself_and_what_the_server_counts(server: Serving) -> None:
+def test_a_client_sees_itself_and_what_the_server_counts(server: RunningServer) -> None:
     with connect(server) as client:
         ((session, protocol, statement),) = rows(
             client, "SELECT session, protocol, statement FROM duckraft.clients"
@@ -71,7 +71,7 @@ def test_a_client_sees_itself_and_what_the_server_counts(server: Serving) -> Non
 
 
 @pytest.mark.usefixtures("reloads")
-def test_paused_statements_go_on_with_resume(server: Serving) -> None:
+def test_paused_statements_go_on_with_resume(server: RunningServer) -> None:
     with connect(server) as client, connect(server) as paused:
         client.execute("PAUSE")
         answers: list[tuple[Any, ...]] = []
@@ -86,7 +86,7 @@ def test_paused_statements_go_on_with_resume(server: Serving) -> None:
 
 @pytest.mark.quick
 @pytest.mark.usefixtures("reloads")
-def test_a_paused_statement_that_is_cancelled_never_runs(server: Serving) -> None:
+def test_a_paused_statement_that_is_cancelled_never_runs(server: RunningServer) -> None:
     with connect(server) as client, connect(server) as paused:
         client.execute("CREATE TABLE t (a INTEGER)")
         client.execute("PAUSE")
@@ -106,7 +106,7 @@ def test_a_paused_statement_that_is_cancelled_never_runs(server: Serving) -> Non
 
 
 @pytest.mark.usefixtures("reloads")
-def test_a_session_that_is_killed_loses_its_connection(database: Database, server: Serving) -> None:
+def test_a_session_that_is_killed_loses_its_connection(database: Database, server: RunningServer) -> None:
     with connect(server) as client, connect(server) as other:
         other.execute("BEGIN")
         other.execute("LOCK RESOURCE 'a'")
@@ -120,16 +120,16 @@ def test_a_session_that_is_killed_loses_its_connection(database: Database, serve
 
 
 @pytest.mark.quick
-def test_reload_is_done_and_shutdown_is_asked_for(server: Serving, reloads: list[str]) -> None:
+def test_reload_is_done_and_shutdown_is_asked_for(server: RunningServer, reloads: list[str]) -> None:
     with connect(server, "admin") as client:
         client.execute("RELOAD")
         assert reloads == ["reload"]
         client.execute("SHUTDOWN")
-        until(server.server.stop_asked.done)
+        until(server.server.stop_requested.done)
 
 
 @pytest.mark.usefixtures("reloads")
-def test_the_database_admin_takes_admin_statements_only(server: Serving) -> None:
+def test_the_database_admin_takes_admin_statements_only(server: RunningServer) -> None:
     with connect(server, "admin") as client:
         assert [row[0] for row in rows(client, "SHOW DATABASES")] == ["duckraft"]
         assert len(rows(client, "SHOW HELP")) == len(rows(client, "HELP"))

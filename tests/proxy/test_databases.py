@@ -16,44 +16,44 @@ from duckraft.engine.database import Database
 from duckraft.proxy import databases
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection
-from tests.proxy.server_thread import Serving, serving
+from tests.proxy.server_thread import RunningServer, serving
 
 Client = psycopg.Connection[Any]
 
 
 @contextmanager
-def served(path: Path | None) -> Iterator[Serving]:
+def served(path: Path | None) -> Iterator[RunningServer]:
     with Database.open(path, shards=2) as database, serving(database, PostgresConnection) as running:
         yield running
 
 
 @pytest.fixture
-def server() -> Iterator[Serving]:
+def server() -> Iterator[RunningServer]:
     with served(None) as running:
         yield running
 
 
-def connect(server: Serving, name: str = "duckraft", user: str = "ada") -> Client:
+def connect(server: RunningServer, name: str = "duckraft", user: str = "ada") -> Client:
     return psycopg.connect(
         host="127.0.0.1", port=server.port, dbname=name, user=user, password="secret", autocommit=True
     )
 
 
-def run(server: Serving, name: str, *statements: str, user: str = "ada") -> list[Any]:
+def run(server: RunningServer, name: str, *statements: str, user: str = "ada") -> list[Any]:
     """The rows of the last statement."""
     with connect(server, name, user) as client:
         cursors = [client.execute(sql.encode()) for sql in statements]
         return cursors[-1].fetchall() if cursors[-1].description else []
 
 
-def refusal(server: Serving, name: str, *statements: str, user: str = "ada") -> str | None:
+def refusal(server: RunningServer, name: str, *statements: str, user: str = "ada") -> str | None:
     with pytest.raises(psycopg.Error) as raised:
         run(server, name, *statements, user=user)
     return raised.value.sqlstate
 
 
 @pytest.mark.slow
-def test_each_database_has_its_own_tables(server: Serving) -> None:
+def test_each_database_has_its_own_tables(server: RunningServer) -> None:
     table = "CREATE TABLE t (id INTEGER PRIMARY KEY, n TEXT)"
     run(server, "postgres", table, "INSERT INTO t VALUES (1, 'main')", "CREATE DATABASE Shop")
     assert refusal(server, "shop", "FROM t") == "42P01"
@@ -94,19 +94,21 @@ def test_each_database_has_its_own_tables(server: Serving) -> None:
         ("DROP DATABASE IF EXISTS duckraft", "42809"),
     ],
 )
-def test_what_is_refused(server: Serving, sql: str, sqlstate: str) -> None:
+def test_what_is_refused(server: RunningServer, sql: str, sqlstate: str) -> None:
     options = "WITH ENCODING = 'utf-8' TEMPLATE template0 CONNECTION LIMIT = -1"
     run(server, "duckraft", f"CREATE DATABASE shop {options}", "CREATE DATABASE IF NOT EXISTS shop")
     assert refusal(server, "shop", "DROP DATABASE IF EXISTS other", sql) == sqlstate
     assert server.server.databases.names() == ["shop"]
 
 
-def test_it_is_dropped_under_no_client_but_by_force(server: Serving, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_it_is_dropped_under_no_client_but_by_force(
+    server: RunningServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
     run(server, "duckraft", "CREATE DATABASE shop")
     with connect(server, "shop") as client, connect(server) as other:
         assert client.info.backend_pid != other.info.backend_pid
         with monkeypatch.context() as patch:
-            patch.setattr(databases, "LEAVING_S", 0.05)
+            patch.setattr(databases, "DISCONNECT_WAIT_S", 0.05)
             assert refusal(server, "duckraft", "DROP DATABASE shop") == "55006"
         client.execute("CREATE TABLE t (id INTEGER)")
         other.execute("DROP DATABASE shop WITH (FORCE)")

@@ -19,7 +19,7 @@ def test_signals_that_come_after_it_are_not_lost() -> None:
     before = signal.signal(signal.SIGTERM, lambda number, _: heard.append(number))
     try:
         with Database.open(shards=1) as database:
-            serve_clients(database, ClientOptions(), lambda *_: None, begin=Server.ask_to_stop)
+            serve_clients(database, ClientOptions(), lambda *_: None, begin=Server.request_stop)
         signal.raise_signal(signal.SIGTERM)
     finally:
         signal.signal(signal.SIGTERM, before)
@@ -35,7 +35,7 @@ def test_a_certificate_near_its_end_alarms_until_a_new_one_is_read(tmp_path: Pat
     with Database.open(shards=1) as database:
 
         def look() -> None:
-            alert = Conditions(lambda _: database.session()).look(BUILT_IN["certificate_ending"])
+            alert = Conditions(lambda _: database.session()).evaluate(BUILT_IN["certificate_ending"])
             found.append((alert.is_true, database.queries.run(left).fetchall()))
 
         def begin(server: Server) -> None:
@@ -43,7 +43,7 @@ def test_a_certificate_near_its_end_alarms_until_a_new_one_is_read(tmp_path: Pat
             look()
             database.queries.run("RELOAD")
             look()
-            server.ask_to_stop()
+            server.request_stop()
 
         serve_clients(database, ClientOptions(certificate=certificate, key=key), lambda *_: None, begin=begin)
     assert found == [(True, [(5,)]), (False, [(7,)])]

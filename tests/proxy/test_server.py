@@ -25,10 +25,10 @@ from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection
 from duckraft.proxy.server import SUPERUSER_SLOTS
 from duckraft.proxy.tls import server_context
-from tests.engine.consensus.coordination.patience import until
+from tests.engine.consensus.coordination.wait import until
 from tests.proxy.certificates import make_certificate
 from tests.proxy.postgres.frames import SSL_REQUEST, startup
-from tests.proxy.server_thread import ANY_PORT, Serving, serving
+from tests.proxy.server_thread import ANY_PORT, RunningServer, serving
 
 pytestmark = pytest.mark.slow
 
@@ -86,7 +86,7 @@ def database() -> Iterator[Database]:
 TABLE, GRANT = "CREATE TABLE t (id INTEGER PRIMARY KEY)", "GRANT SELECT, INSERT ON t TO bob"
 
 
-def postgres(running: Serving, user: str = "bob") -> psycopg.Connection[Any]:
+def postgres(running: RunningServer, user: str = "bob") -> psycopg.Connection[Any]:
     return psycopg.connect(
         f"host=127.0.0.1 port={running.port} user={user} password={user[0]} dbname=duckraft sslmode=disable",
         autocommit=True,
@@ -184,7 +184,7 @@ STARTUP = startup(user="bob", database="duckraft")
 """Bob's, who then says nothing about his password."""
 
 
-def linger(running: Serving, said: bytes, count: int) -> list[socket.socket]:
+def linger(running: RunningServer, said: bytes, count: int) -> list[socket.socket]:
     """Clients that say this, and nothing more."""
     found = []
     for _ in range(count):
@@ -213,7 +213,7 @@ def test_who_does_not_log_in_keeps_nobody_out(database: Database, said: bytes) -
         until(lambda: is_let_in(running))
 
 
-def is_let_in(running: Serving) -> bool:
+def is_let_in(running: RunningServer) -> bool:
     with suppress(psycopg.OperationalError), postgres(running, "ada"):
         return True
     return False

@@ -12,7 +12,7 @@ import pytest
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
 
 from duckraft.engine.database import Database
-from duckraft.proxy.tracing import tracing, wanted_exporter
+from duckraft.proxy.tracing import configured_exporter, tracing
 
 
 @pytest.mark.parametrize(
@@ -27,7 +27,7 @@ from duckraft.proxy.tracing import tracing, wanted_exporter
     ],
 )
 def test_the_environment_asks_for_traces(environment: dict[str, str], exporter: str) -> None:
-    assert wanted_exporter(environment) == exporter
+    assert configured_exporter(environment) == exporter
 
 
 @pytest.fixture

@@ -12,7 +12,7 @@ from functools import partial
 import pytest
 
 from duckraft.proxy.workers import BUSY_SWITCH_INTERVAL_S, BUSY_THRESHOLD, Workers
-from tests.engine.consensus.coordination.patience import until
+from tests.engine.consensus.coordination.wait import until
 from tests.engine.test_threads import refuse_thread
 
 
@@ -65,9 +65,9 @@ def test_work_that_waits_is_started_as_soon_as_there_is_a_thread(monkeypatch: py
     with monkeypatch.context() as patched:
         patched.setattr(threading.Thread, "start", refuse_thread)
         workers.start(done.set)
-        workers.try_again()
+        workers.retry_backlog()
         assert not done.is_set()
-    workers.try_again()
+    workers.retry_backlog()
     assert done.wait(60)
     free.set()
     workers.close()

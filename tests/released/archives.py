@@ -19,7 +19,7 @@ from typing import Protocol
 from duckraft.engine.database import Database
 from duckraft.proxy.client import connect_remote
 from tests.cluster.moments import with_files
-from tests.cluster.processes import PATIENCE_S, Cluster
+from tests.cluster.processes import WAIT_TIMEOUT_S, Cluster
 
 IN_BASE = (
     "CREATE TYPE mood AS ENUM ('sad', 'glad')",
@@ -84,7 +84,10 @@ def _cluster(scratch: Path, archive: Path) -> None:
     key.write_text("made up for the tests, and no secret to anybody\n")
     settings = [f"SET GLOBAL archive_key_file = '{key}'", f"SET GLOBAL archive = '{archive}'"]
     with Cluster(scratch, 1, with_files, failure_timeout="7s") as cluster:
-        with connect_remote(cluster["n1"].place.url_for(PATIENCE_S)) as remote, remote.session() as session:
+        with (
+            connect_remote(cluster["n1"].place.url_for(WAIT_TIMEOUT_S)) as remote,
+            remote.session() as session,
+        ):
             _run(session, [*IN_BASE, *settings, *IN_LOG])
             _note_moment(archive)
             _run(session, LATER)

@@ -34,7 +34,7 @@ from duckraft.engine.catalog.store import (
     FORMAT_WITH_PREPARED,
     FORMAT_WITH_TASKS,
 )
-from duckraft.engine.cluster.distributed.transactions.commit_driver import settle_group
+from duckraft.engine.cluster.distributed.transactions.commit_driver import resolve_abandoned
 from duckraft.engine.commands.incremental_views.storage import stored_tables
 from duckraft.engine.database import Database
 from duckraft.engine.executor.remote.group_sessions import sessions_of
@@ -118,7 +118,7 @@ def test_a_node_comes_back_with_its_data(tmp_path: Path) -> None:
         assert cluster.bugs() == []
 
 
-def test_a_table_over_groups_opens_and_moves(tmp_path: Path) -> None:
+def test_a_distributed_table_opens_and_moves(tmp_path: Path) -> None:
     unpack("groups", tmp_path)
     with Database.open(tmp_path / "east") as east, Database.open(tmp_path / "west") as west:
         with Database.open(tmp_path / "home") as home:
@@ -130,7 +130,7 @@ def test_a_table_over_groups_opens_and_moves(tmp_path: Path) -> None:
     assert format_of(tmp_path / "home") == FORMAT_WITH_TASKS
 
 
-def test_foreign_keys_of_format_9_hold_and_can_be_made_anew(tmp_path: Path) -> None:
+def test_foreign_keys_of_format_9_hold_and_can_be_made_again(tmp_path: Path) -> None:
     unpack("keys", tmp_path)
     with Database.open(tmp_path / "keys") as database, database.session() as session:
         for sql in ("INSERT INTO pet VALUES (77, 'x')", "DELETE FROM owner", "INSERT INTO ship VALUES ('X')"):
@@ -168,7 +168,7 @@ def test_prepared_transactions_of_head_version_1_keep_their_locks_and_commit(tmp
     ):
         home.gateway.groups = InProcess({"east": east, "west": west})
         session = home.session()
-        assert settle_group(sessions_of(session.context), "west", older_than_s=0) == 1
+        assert resolve_abandoned(sessions_of(session.context), "west", older_than_s=0) == 1
         assert rows(session, "SELECT count(*), sum(v) FROM t") == [(200, 300)]
         assert rows(session, "FROM local") == []
         session.execute("SET lock_timeout = '1ms'")

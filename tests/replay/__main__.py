@@ -6,7 +6,7 @@ import time
 
 import click
 
-from .search import Tally, hunt
+from .search import Tally, run_seed
 
 
 @click.command()
@@ -20,7 +20,7 @@ def main(seconds: float, seed: int, changes: int) -> None:
     tally, faults, first = Tally(), 0, seed
     end = time.monotonic() + seconds
     while seed == first or time.monotonic() < end:
-        fault = hunt(seed, changes, tally)
+        fault = run_seed(seed, changes, tally)
         if fault is not None:
             faults += 1
             click.echo(f"{fault}\n")

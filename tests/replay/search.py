@@ -23,7 +23,7 @@ from tests.differential.generator.changes import ChangeMaker
 from tests.differential.generator.schema import BEFORE, make_schema
 from tests.differential.layouts import LAYOUTS, create_statements
 
-from .workload import Change, Workload, definitions
+from .workload import Change, Workload, schema_ddl
 
 CHANGES_BETWEEN_COPIES = 15
 TRANSACTION_SHARE = 0.2
@@ -75,14 +75,16 @@ class Fault:
         return "\n".join(lines)
 
 
-def hunt(seed: int, changes: int, tally: Tally) -> Fault | None:
+def run_seed(seed: int, changes: int, tally: Tally) -> Fault | None:
     """Run one seed's random writes, checking WAL replay at intervals, and return the first fault or None.
 
     Even seeds use tables of every data type, and odd seeds those of the differential tests.
     """
     random = Random(seed)
     shards = random.choice((1, 2, 3, 3))
-    created, stream = _typed(random, shards) if seed % 2 == 0 else _compared(random, shards)
+    created, stream = (
+        _all_types_workload(random, shards) if seed % 2 == 0 else _differential_workload(random, shards)
+    )
     with TemporaryDirectory(prefix="duckraft-replay-") as folder:
         path = Path(folder) / "original"
         with closing(Database.open(path, shards=shards, threads=THREADS)) as database:
@@ -106,13 +108,13 @@ def hunt(seed: int, changes: int, tally: Tally) -> Fault | None:
     return None
 
 
-def _typed(random: Random, shards: int) -> tuple[list[str], Iterator[Change]]:
+def _all_types_workload(random: Random, shards: int) -> tuple[list[str], Iterator[Change]]:
     """Return DDL for tables with random column types, and an endless stream of statements on them."""
     workload = Workload(random, shards)
-    return definitions(workload.tables), iter(workload.change, None)
+    return schema_ddl(workload.tables), iter(workload.change, None)
 
 
-def _compared(random: Random, shards: int) -> tuple[list[str], Iterator[Change]]:
+def _differential_workload(random: Random, shards: int) -> tuple[list[str], Iterator[Change]]:
     """Return DDL and an endless stream of writes from the differential tests, with or without primary keys."""
     schema = make_schema(random)
     keyed = random.random() < 0.5
@@ -178,5 +180,5 @@ def difference(database: Database, path: Path, copy: Path, tally: Tally) -> str 
 
 def _checksums(database: Database) -> Checksums:
     """Return the checksums of all tables on all shards."""
-    with closing(ChecksumSnapshot(database.gateway)) as moment:
-        return moment.checksums()
+    with closing(ChecksumSnapshot(database.gateway)) as snapshot:
+        return snapshot.checksums()

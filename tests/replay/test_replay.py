@@ -10,14 +10,14 @@ import pytest
 from duckraft.engine.database import Database
 
 from . import search
-from .search import Tally, hunt
+from .search import Tally, run_seed
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 def test_a_copy_made_of_the_logs_has_the_same_rows(seed: int) -> None:
     tally = Tally()
-    fault = hunt(seed, 45, tally)
+    fault = run_seed(seed, 45, tally)
     assert fault is None, str(fault)
     assert tally.copies == 3
     assert tally.changes > 20

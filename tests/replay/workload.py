@@ -16,7 +16,7 @@ from uuid import UUID
 
 from duckraft.engine.types import Parameters
 
-BEFORE = "CREATE TYPE mood AS ENUM ('sad', 'ok', 'Happy')"
+CREATE_ENUM = "CREATE TYPE mood AS ENUM ('sad', 'ok', 'Happy')"
 
 _POOLS: dict[str, tuple[str, ...]] = {
     "INTEGER": ("0", "1", "7", "-1", "2147483647"),
@@ -69,7 +69,7 @@ _ZONES = ("UTC", "Europe/Berlin", "Asia/Kathmandu")
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """This class describes a table. `keyed` makes `k` its primary key, and `unsteady` gives it volatile defaults."""
+    """This class describes a table. `keyed` makes `k` its primary key, and `is_volatile` gives it volatile defaults."""
 
     name: str
     columns: tuple[tuple[str, str], ...]
@@ -100,12 +100,12 @@ class Workload:
         kinds = random.sample(list(_POOLS), 4)
         columns = tuple((f"c{number}", kind) for number, kind in enumerate(kinds))
         by_key = f"SHARD BY HASH (k) SHARDS {shards}"
-        unsteady = random.random() < 0.4
+        is_volatile = random.random() < 0.4
         self.tables = (
-            Table("keyed", columns, True, unsteady, by_key),
-            Table("bare", columns, False, unsteady, by_key),
-            Table("dealt", columns, False, unsteady, f"SHARD BY EVENLY SHARDS {shards}"),
-            Table("every", columns, random.random() < 0.5, unsteady, "REFERENCE"),
+            Table("keyed", columns, True, is_volatile, by_key),
+            Table("bare", columns, False, is_volatile, by_key),
+            Table("dealt", columns, False, is_volatile, f"SHARD BY EVENLY SHARDS {shards}"),
+            Table("every", columns, random.random() < 0.5, is_volatile, "REFERENCE"),
         )
 
     def change(self) -> Change:
@@ -113,11 +113,11 @@ class Workload:
         table = self.random.choice(self.tables)
         forms = (
             (self._insert, 5),
-            (self._insert_given, 3),
+            (self._insert_with_parameters, 3),
             (self._insert_select, 4),
             (self._upsert, 3 if table.keyed else 0),
             (self._update, 4),
-            (self._update_given, 2),
+            (self._update_with_parameters, 2),
             (self._update_across, 5),
             (self._move, 3),
             (self._delete, 1),
@@ -125,7 +125,7 @@ class Workload:
             (self._merge, 4),
             (self._setting, 1),
             (self._truncate, 0.1),
-            (self._define, 0.7),
+            (self._ddl, 0.7),
         )
         (form,) = self.random.choices([one for one, _ in forms], [weight for _, weight in forms])
         made = form(table)
@@ -155,7 +155,7 @@ class Workload:
             return f"INSERT INTO {table.name} ({self._names(table)}) VALUES {rows}"
         return f"INSERT INTO {table.name} VALUES {self._row(table)[:-1]}{made})"
 
-    def _insert_given(self, table: Table) -> Change:
+    def _insert_with_parameters(self, table: Table) -> Change:
         values: list[Any] = [self.random.randrange(40), self.random.choice((None, 1, "2"))]
         values += [self.random.choice(_VALUES.get(kind, (None,))) for _, kind in table.columns]
         marks = ", ".join("?" for _ in values)
@@ -222,7 +222,7 @@ class Workload:
     def _update(self, table: Table) -> str:
         return f"UPDATE {table.name} SET {self._set(table)} WHERE {self._where()}"
 
-    def _update_given(self, table: Table) -> Change:
+    def _update_with_parameters(self, table: Table) -> Change:
         name, kind = self.random.choice(table.columns)
         value = self.random.choice(_VALUES.get(kind, (None,)))
         sql = f"UPDATE {table.name} SET {name} = $value WHERE k = $key RETURNING k"
@@ -283,7 +283,7 @@ class Workload:
             )
         )
 
-    def _define(self, table: Table) -> str:
+    def _ddl(self, table: Table) -> str:
         number = self.random.randrange(4)
         name, _ = self.random.choice(table.columns)
         return self.random.choice(
@@ -304,6 +304,6 @@ class Workload:
         return f"TRUNCATE {table.name}"
 
 
-def definitions(tables: Sequence[Table]) -> list[str]:
+def schema_ddl(tables: Sequence[Table]) -> list[str]:
     """Return the DDL that creates these tables and their enum type."""
-    return [BEFORE, *(table.create for table in tables)]
+    return [CREATE_ENUM, *(table.create for table in tables)]

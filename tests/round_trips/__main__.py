@@ -10,19 +10,19 @@ import sys
 import click
 from hypothesis import HealthCheck, Phase, given, seed, settings
 
+from .data_types import DATA_TYPES, DataType
 from .drivers import DRIVERS
 from .jdbc import by_jdbc
-from .kinds import KINDS, Kind
-from .paths import ROADS
+from .paths import METHODS
 from .runner import loaded, send
 
-_ALL = ROADS | DRIVERS | {"jdbc": by_jdbc}
+_ALL = METHODS | DRIVERS | {"jdbc": by_jdbc}
 _DRAWING = settings(
     database=None, deadline=None, phases=[Phase.generate], suppress_health_check=list(HealthCheck)
 )
 
 
-def drawn(kind: Kind, count: int, start: int) -> list[str]:
+def generate_values(kind: DataType, count: int, start: int) -> list[str]:
     """Return `count` SQL values of a type: NULL, and then values from Hypothesis, which include edge cases."""
     values = ["NULL"]
 
@@ -49,19 +49,19 @@ def drawn(kind: Kind, count: int, start: int) -> list[str]:
 def main(count: int, roads: tuple[str, ...], types: tuple[str, ...], start: int) -> None:
     """Send random values of each type along each road and back. Ends with 1 if one comes back as another."""
     used = roads or tuple(_ALL)
-    chosen = [kind for kind in KINDS if not types or kind.sql.startswith(types)]
+    chosen = [kind for kind in DATA_TYPES if not types or kind.sql.startswith(types)]
     notes: list[str] = []
     click.echo("| type | " + " | ".join(used) + " |\n" + "|---" * (len(used) + 1) + "|")
     is_wrong = False
     for kind in chosen:
-        with loaded(kind, drawn(kind, count, start)) as load:
-            outcomes = {road: send(load, _ALL[road]) for road in used}
-        for road, outcome in outcomes.items():
+        with loaded(kind, generate_values(kind, count, start)) as load:
+            outcomes = {method: send(load, _ALL[method]) for method in used}
+        for method, outcome in outcomes.items():
             is_wrong |= bool(outcome.wrong)
-            notes += (f"{kind.sql} by {road}: {state}: {why}" for state, why in outcome.reasons.items())
+            notes += (f"{kind.sql} by {method}: {state}: {why}" for state, why in outcome.reasons.items())
             notes += (
-                f"{kind.sql} by {road}: {value} is {told!r}, came as {came!r}"
-                for value, told, came in outcome.wrong[:3]
+                f"{kind.sql} by {method}: {value} is {expected!r}, came as {actual!r}"
+                for value, expected, actual in outcome.wrong[:3]
             )
         click.echo(f"| `{kind.sql}` | " + " | ".join(map(str, outcomes.values())) + " |")
     click.echo("\n" + "\n".join(notes), err=True)

@@ -24,7 +24,7 @@ from duckraft.engine.database import Database
 from duckraft.proxy.postgres.connection import PostgresConnection
 from tests.proxy.server_thread import serving
 
-from .paths import Journey, Refusal, Road
+from .paths import Refusal, Transfer, TransferMethod
 
 Rows = Sequence[tuple[Any, ...]]
 
@@ -44,26 +44,28 @@ Driver = Callable[[int], AbstractContextManager[Link]]
 """A driver returns a context manager that holds a connection to a port."""
 
 
-def _road(connect: Driver) -> Road:
+def _transfer_with(connect: Driver) -> TransferMethod:
     """Return a function that copies all rows through a driver, splitting batches to isolate rejected rows."""
 
-    def go(journey: Journey) -> None:
-        journey.make_target()
+    def go(transfer: Transfer) -> None:
+        transfer.make_target()
         found: list[tuple[Any, ...]] = []
         with (
-            served(journey.source) as source,
-            served(journey.target) as target,
+            serve_postgres(transfer.source) as source,
+            serve_postgres(transfer.target) as target,
             connect(source) as reader,
             connect(target) as writer,
         ):
-            _in_parts(journey, range(journey.count()), lambda ids: found.extend(reader.read(ids)), int)
-            _in_parts(journey, found, writer.write, lambda row: int(row[0]))
+            _apply_splitting(
+                transfer, range(transfer.count()), lambda ids: found.extend(reader.read(ids)), int
+            )
+            _apply_splitting(transfer, found, writer.write, lambda row: int(row[0]))
 
     return go
 
 
-def _in_parts(
-    journey: Journey, whole: Any, act: Callable[[Any], object], number: Callable[[Any], int]
+def _apply_splitting(
+    transfer: Transfer, whole: Any, act: Callable[[Any], object], number: Callable[[Any], int]
 ) -> None:
     """Apply `act` to a sequence, splitting it on errors, and record the single items that fail as rejected.
 
@@ -76,7 +78,7 @@ def _in_parts(
             act(part)
         except Exception as error:  # The drivers' errors have no common base class.
             if len(part) == 1:
-                journey.refused[number(part[0])] = _refusal(error)
+                transfer.refused[number(part[0])] = _refusal(error)
             else:
                 size = -(-len(part) // 8)
                 waiting += (part[start : start + size] for start in range(0, len(part), size))
@@ -89,7 +91,7 @@ def _refusal(error: Exception) -> Refusal:
 
 
 @contextmanager
-def served(database: Database) -> Iterator[int]:
+def serve_postgres(database: Database) -> Iterator[int]:
     """Serve a database over the PostgreSQL protocol during the block, and yield the port."""
     with serving(database, PostgresConnection) as running:
         yield running.port
@@ -103,7 +105,9 @@ def _select(ids: range) -> str:
     return _READ.format(ids[0], ids[-1])
 
 
-def _psycopg(cursor: type[psycopg.Cursor[Any]], *, binary: bool = False, named: bool = False) -> Road:
+def _psycopg(
+    cursor: type[psycopg.Cursor[Any]], *, binary: bool = False, named: bool = False
+) -> TransferMethod:
     """Return a function that copies rows through psycopg 3. `named` reads with a server-side cursor."""
 
     @contextmanager
@@ -124,7 +128,7 @@ def _psycopg(cursor: type[psycopg.Cursor[Any]], *, binary: bool = False, named: 
 
             yield Link(read, write)
 
-    return _road(connected)
+    return _transfer_with(connected)
 
 
 @contextmanager
@@ -187,12 +191,12 @@ def _sqlalchemy(port: int) -> Iterator[Link]:
     engine.dispose()
 
 
-DRIVERS: dict[str, Road] = {
+DRIVERS: dict[str, TransferMethod] = {
     "psycopg": _psycopg(psycopg.Cursor),
     "psycopg-binary": _psycopg(psycopg.Cursor, binary=True),
     "psycopg-client": _psycopg(psycopg.ClientCursor),
     "psycopg-named": _psycopg(psycopg.Cursor, named=True),
-    "psycopg2": _road(_psycopg2),
-    "asyncpg": _road(_asyncpg),
-    "sqlalchemy": _road(_sqlalchemy),
+    "psycopg2": _transfer_with(_psycopg2),
+    "asyncpg": _transfer_with(_asyncpg),
+    "sqlalchemy": _transfer_with(_sqlalchemy),
 }

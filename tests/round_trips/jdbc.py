@@ -10,8 +10,8 @@ from pathlib import Path
 from tests.clients.programs import DATABASE, environment, missing, program
 from tests.clients.test_jdbc import DRIVER
 
-from .drivers import served
-from .paths import Journey, Refusal
+from .drivers import serve_postgres
+from .paths import Refusal, Transfer
 
 
 @cache
@@ -27,10 +27,10 @@ def _compiled() -> tempfile.TemporaryDirectory[str]:
     return folder
 
 
-def by_jdbc(journey: Journey) -> None:
+def by_jdbc(transfer: Transfer) -> None:
     """Copy the rows with JDBC's getObject and setObject, using java.time classes, and record rejected rows."""
-    journey.make_target()
-    with served(journey.source) as source, served(journey.target) as target:
+    transfer.make_target()
+    with serve_postgres(transfer.source) as source, serve_postgres(transfer.target) as target:
         done = subprocess.run(
             [
                 *(program("java"), "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"),
@@ -46,4 +46,4 @@ def by_jdbc(journey: Journey) -> None:
         raise RuntimeError(done.stderr)
     for line in done.stdout.splitlines():
         number, state, message = line.split("\t", 2)
-        journey.refused[int(number)] = Refusal(state, message)
+        transfer.refused[int(number)] = Refusal(state, message)

@@ -28,7 +28,7 @@ class Refusal:
 
 
 @dataclass(frozen=True)
-class Journey:
+class Transfer:
     """This class describes one transfer of the table `t` from `source` to the empty database `target`.
 
     `folder` is an empty directory for files, and `kind` is the type of the column `v`. `refused` has the rejected rows
@@ -59,7 +59,7 @@ class Journey:
         self.arrive(f"CREATE TABLE t (id INTEGER, v {self.kind})")
 
 
-Road = Callable[[Journey], None]
+TransferMethod = Callable[[Transfer], None]
 
 
 def _run(database: Database, statements: tuple[str, ...]) -> None:
@@ -73,42 +73,42 @@ def run(session: Session, sql: str) -> None:
     session.execute(sql).close()
 
 
-def exported(options: str) -> Road:
+def by_export(options: str) -> TransferMethod:
     """Return a function that transfers the table by EXPORT DATABASE with these options, and IMPORT DATABASE."""
 
-    def go(journey: Journey) -> None:
-        journey.leave(f"EXPORT DATABASE '{journey.folder}/all' ({options})")
-        journey.arrive(f"IMPORT DATABASE '{journey.folder}/all'")
+    def go(transfer: Transfer) -> None:
+        transfer.leave(f"EXPORT DATABASE '{transfer.folder}/all' ({options})")
+        transfer.arrive(f"IMPORT DATABASE '{transfer.folder}/all'")
 
     return go
 
 
-def copied(writing: str, reading: str) -> Road:
+def by_copy(writing: str, reading: str) -> TransferMethod:
     """Return a function that transfers the table by COPY TO and COPY FROM, each with its own options."""
 
-    def go(journey: Journey) -> None:
-        journey.make_target()
-        journey.leave(f"COPY t TO '{journey.folder}/t' ({writing})")
-        journey.arrive(f"COPY t FROM '{journey.folder}/t' ({reading})")
+    def go(transfer: Transfer) -> None:
+        transfer.make_target()
+        transfer.leave(f"COPY t TO '{transfer.folder}/t' ({writing})")
+        transfer.arrive(f"COPY t FROM '{transfer.folder}/t' ({reading})")
 
     return go
 
 
-def through_a_file(journey: Journey) -> None:
+def by_database_file(transfer: Transfer) -> None:
     """Transfer the table into a DuckDB file and out again with COPY FROM DATABASE."""
-    attach = f"ATTACH '{journey.folder}/all.duckdb' AS aside"
-    journey.leave(attach, "COPY FROM DATABASE memory TO aside", "DETACH aside")
-    journey.arrive(attach, "COPY FROM DATABASE aside TO memory", "DETACH aside")
+    attach = f"ATTACH '{transfer.folder}/all.duckdb' AS aside"
+    transfer.leave(attach, "COPY FROM DATABASE memory TO aside", "DETACH aside")
+    transfer.arrive(attach, "COPY FROM DATABASE aside TO memory", "DETACH aside")
 
 
-def dumped(journey: Journey) -> None:
+def by_dump(transfer: Transfer) -> None:
     """Transfer the table by running the output of the shell's `.dump` on the target database."""
     printed = io.StringIO()
     with redirect_stdout(printed):
-        shell = _shell(journey.source)
+        shell = _shell(transfer.source)
         run_command(shell, ".dump")
         shell.close()
-    shell = _shell(journey.target)
+    shell = _shell(transfer.target)
     try:
         shell.run_text(printed.getvalue())
     finally:
@@ -120,14 +120,14 @@ def _shell(database: Database) -> Interpreter:
     return Interpreter(database, settings, Output(settings), None)
 
 
-ROADS: dict[str, Road] = {
-    "parquet": exported("FORMAT parquet"),
-    "csv": exported("FORMAT csv"),
-    "json": exported("FORMAT json"),
-    "dump": dumped,
-    "database": through_a_file,
-    "copy-parquet": copied("FORMAT parquet", "FORMAT parquet"),
-    "copy-csv": copied("FORMAT csv", "FORMAT csv, allow_quoted_nulls false"),
-    "copy-json": copied("FORMAT json", "FORMAT json"),
+METHODS: dict[str, TransferMethod] = {
+    "parquet": by_export("FORMAT parquet"),
+    "csv": by_export("FORMAT csv"),
+    "json": by_export("FORMAT json"),
+    "dump": by_dump,
+    "database": by_database_file,
+    "copy-parquet": by_copy("FORMAT parquet", "FORMAT parquet"),
+    "copy-csv": by_copy("FORMAT csv", "FORMAT csv, allow_quoted_nulls false"),
+    "copy-json": by_copy("FORMAT json", "FORMAT json"),
 }
 """As in DuckDB, COPY … FROM reads a quoted empty string as NULL unless allow_quoted_nulls is false."""

@@ -18,15 +18,15 @@ import duckdb
 from duckraft.engine.database import Database
 from tests.engine.gateway.support import rows
 
-from .kinds import Kind
-from .paths import Journey, Road, run
+from .data_types import DataType
+from .paths import Transfer, TransferMethod, run
 
-_REFUSALS = 20
+_MAX_REJECTIONS = 20
 """After this many rejected values, the rest of a batch is not tried."""
-_AT_ONCE = 200
+_ROWS_PER_INSERT = 200
 """One INSERT has at most this many values."""
 
-Told = list[tuple[int, str | None]]
+TextRows = list[tuple[int, str | None]]
 
 
 @dataclass
@@ -50,48 +50,48 @@ class Outcome:
 
 @dataclass(frozen=True)
 class Load:
-    """This class holds a database whose table `t` has these values. `told` has their expected texts by ID."""
+    """This class holds a database whose table `t` has these values. `text` has their expected texts by ID."""
 
-    kind: Kind
+    kind: DataType
     values: Sequence[str]
     database: Database
-    told: Told
+    told: TextRows
 
 
 @contextmanager
-def loaded(kind: Kind, values: Sequence[str], sharding: str = "") -> Iterator[Load]:
+def loaded(kind: DataType, values: Sequence[str], sharding: str = "") -> Iterator[Load]:
     """Yield a source database with the values in its table `t`, for any number of transfers.
 
     `sharding` is the table's sharding clause, which may use the column `id`.
     """
-    told = _expected(kind, values)
+    text = _expected(kind, values)
     with Database.open(shards=2, threads=1) as database:
         with database.session() as session:
             run(session, f"CREATE TABLE t (id INTEGER, v {kind.sql}) {sharding}")
             for insert in _inserts(values):
                 run(session, insert)
-        yield Load(kind, values, database, told)
+        yield Load(kind, values, database, text)
 
 
-def drive(kind: Kind, values: Sequence[str], road: Road, sharding: str = "") -> Outcome:
+def round_trip(kind: DataType, values: Sequence[str], method: TransferMethod, sharding: str = "") -> Outcome:
     """Load values into a new database, transfer them to another, and return how they compare."""
     with loaded(kind, values, sharding) as load:
-        return send(load, road)
+        return send(load, method)
 
 
-def send(load: Load, road: Road) -> Outcome:
+def send(load: Load, method: TransferMethod) -> Outcome:
     """Transfer the loaded values and return how they compare, bisecting any batch that fails as a whole."""
     outcome = Outcome()
     try:
-        _send(load, road, outcome)
+        _send(load, method, outcome)
         return outcome
     except Exception as error:
         waiting = deque(_halves(load.values, error, outcome))
-    while waiting and sum(outcome.refused.values()) < _REFUSALS:
+    while waiting and sum(outcome.refused.values()) < _MAX_REJECTIONS:
         batch = waiting.popleft()
         try:
             with loaded(load.kind, batch) as part:
-                _send(part, road, outcome)
+                _send(part, method, outcome)
         except Exception as error:
             waiting += _halves(batch, error, outcome)
     return outcome
@@ -113,43 +113,44 @@ def _halves(batch: Sequence[str], error: Exception, outcome: Outcome) -> Sequenc
     return ()
 
 
-def _send(load: Load, road: Road, outcome: Outcome) -> None:
+def _send(load: Load, method: TransferMethod, outcome: Outcome) -> None:
     with tempfile.TemporaryDirectory() as folder, Database.open(shards=3, threads=1) as target:
-        journey = Journey(load.database, target, Path(folder), load.kind.sql)
-        road(journey)
+        transfer = Transfer(load.database, target, Path(folder), load.kind.sql)
+        method(transfer)
         with target.session() as session:
-            found: dict[int, str | None] = dict(rows(session, _telling(load.kind)))
-    for value, (number, told) in zip(load.values, load.told, strict=True):
-        refusal = journey.refused.get(number)
+            found: dict[int, str | None] = dict(rows(session, _comparison_query(load.kind)))
+    for value, (number, text) in zip(load.values, load.told, strict=True):
+        refusal = transfer.refused.get(number)
         if refusal is not None and number not in found:
             outcome.refused[refusal.state] += 1
             outcome.reasons.setdefault(refusal.state, f"{value}: {refusal.message}")
             continue
-        came = found.pop(number, "no row")
-        if came == told:
+        actual = found.pop(number, "no row")
+        if actual == text:
             outcome.equal += 1
         else:
-            outcome.wrong.append((value, told, came))
-    outcome.wrong += (("no value", None, told) for told in found.values())
+            outcome.wrong.append((value, text, actual))
+    outcome.wrong += (("no value", None, text) for text in found.values())
 
 
 def _inserts(values: Sequence[str]) -> list[str]:
     return [
         "INSERT INTO t VALUES "
         + ", ".join(
-            f"({start + number}, {value})" for number, value in enumerate(values[start : start + _AT_ONCE])
+            f"({start + number}, {value})"
+            for number, value in enumerate(values[start : start + _ROWS_PER_INSERT])
         )
-        for start in range(0, len(values), _AT_ONCE)
+        for start in range(0, len(values), _ROWS_PER_INSERT)
     ]
 
 
-def _telling(kind: Kind) -> str:
+def _comparison_query(kind: DataType) -> str:
     return f"SELECT id, {kind.tell('v')} FROM t ORDER BY id"
 
 
-def _expected(kind: Kind, values: Sequence[str]) -> Told:
+def _expected(kind: DataType, values: Sequence[str]) -> TextRows:
     with duckdb.connect(config={"threads": 1}) as plain:
         plain.execute(f"CREATE TABLE t (id INTEGER, v {kind.sql})")
         for insert in _inserts(values):
             plain.execute(insert)
-        return [(number, told) for number, told in plain.execute(_telling(kind)).fetchall()]
+        return [(number, text) for number, text in plain.execute(_comparison_query(kind)).fetchall()]

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
+from .data_types import BY_NAME, DataType, a_map, a_struct
 from .drivers import DRIVERS
 from .jdbc import by_jdbc
-from .kinds import BY_NAME, Kind, a_map, a_struct
-from .runner import drive
+from .runner import round_trip
 
 _ROADS = DRIVERS | {"jdbc": by_jdbc}
 _DOCUMENT = a_struct(("a", BY_NAME["HUGEINT"]), ('"b c"', BY_NAME["VARCHAR"]))
@@ -25,6 +25,6 @@ _TEXT = r"'x' || chr(13) || chr(10) || '\n\"'''"
     ],
     ids=["HUGEINT", "STRUCT", "MAP"],
 )
-def test_values_are_the_same(road: str, kind: Kind, values: list[str]) -> None:
-    outcome = drive(kind, values, _ROADS[road])
+def test_values_are_the_same(road: str, kind: DataType, values: list[str]) -> None:
+    outcome = round_trip(kind, values, _ROADS[road])
     assert (outcome.equal, outcome.wrong, outcome.reasons) == (len(values), [], {})

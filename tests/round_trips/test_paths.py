@@ -6,9 +6,9 @@ import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as some
 
-from .kinds import ANY, KINDS, Kind
-from .paths import ROADS
-from .runner import drive
+from .data_types import ANY, DATA_TYPES, DataType
+from .paths import METHODS
+from .runner import round_trip
 
 SHARDINGS = (
     "",
@@ -18,15 +18,15 @@ SHARDINGS = (
     "REFERENCE",
 )
 
-Table = tuple[Kind, list[str]]
+Table = tuple[DataType, list[str]]
 
 
-def _with_values(kind: Kind) -> some.SearchStrategy[Table]:
+def _with_values(kind: DataType) -> some.SearchStrategy[Table]:
     return some.tuples(some.just(kind), some.lists(some.just("NULL") | kind.values, min_size=1, max_size=20))
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("road", [name for name in ROADS if not name.startswith("copy")])
+@pytest.mark.parametrize("road", [name for name in METHODS if not name.startswith("copy")])
 def test_every_value_comes_back(road: str) -> None:
     @settings(
         max_examples=6,
@@ -37,10 +37,10 @@ def test_every_value_comes_back(road: str) -> None:
         ],  # To make an example smaller takes too long here.
         suppress_health_check=list(HealthCheck),
     )
-    @given((some.sampled_from(KINDS) | ANY).flatmap(_with_values), some.sampled_from(SHARDINGS))
+    @given((some.sampled_from(DATA_TYPES) | ANY).flatmap(_with_values), some.sampled_from(SHARDINGS))
     def check(table: Table, sharding: str) -> None:
         kind, values = table
-        outcome = drive(kind, values, ROADS[road], sharding)
+        outcome = round_trip(kind, values, METHODS[road], sharding)
         assert not outcome.wrong, (kind.sql, sharding, outcome.wrong)
         assert set(outcome.refused) <= {"0A000"}, (kind.sql, outcome.reasons)
 

@@ -66,8 +66,8 @@ def _scenario(generator, admins, pools, report, count):
             ours, theirs = (_outcome(one, _CONTENTS)[0] for one in admins)
         if ours != theirs:
             setup = [one for one in scenario if one.startswith(("CREATE", "ALTER", "GRANT S"))]
-            told = [f"DIFFERENT {sql}", f"ours {ours} {message}", f"theirs {theirs}", *session, *setup]
-            report.findings.append("\n    ".join(told))
+            lines = [f"DIFFERENT {sql}", f"ours {ours} {message}", f"theirs {theirs}", *session, *setup]
+            report.findings.append("\n    ".join(lines))
             return
 
 

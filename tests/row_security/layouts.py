@@ -12,7 +12,7 @@ import psycopg
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection
 from duckraft.proxy.quack.connection import QuackConnection
-from tests.bench.grouped import FAILURE_TIMEOUT, wait_for_groups
+from tests.bench.group_cluster import FAILURE_TIMEOUT, wait_for_groups
 from tests.cluster.processes import Cluster, node
 from tests.configurations.deployment import Configuration, Deployment
 from tests.privileges.world import PASSWORD

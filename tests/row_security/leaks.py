@@ -12,7 +12,7 @@ from contextlib import ExitStack, contextmanager
 
 import duckraft
 from duckraft.engine.admin.commands.show import REQUIRED_PRIVILEGES
-from tests.privileges.protocols import Answer, by_lines, by_postgres
+from tests.privileges.protocols import Answer, over_line_protocol, over_postgres
 from tests.privileges.world import PASSWORD
 from tests.proxy.quack.client import Client, RefusedError
 
@@ -60,13 +60,13 @@ _SETUP = (
     "GRANT SELECT (tenant, id), UPDATE (tenant) ON person TO spy",
     "SET GLOBAL result_cache_size = '16MB'",
 )
-_UNTOUCHABLE = " UNION ALL ".join(
+_HIDDEN_ROWS_QUERY = " UNION ALL ".join(
     [
         "SELECT 0, id, body, n FROM person",
         *(f"FROM {name} WHERE tenant <> 1" for name in ("note", "shared", "costly")),
     ]
 )
-_TRAPS = (
+_LEAKY_PREDICATES = (
     *(
         "{a}body::INTEGER > 0",
         "{a}body = 5",
@@ -101,7 +101,7 @@ _QUERIES = (
     "UNPIVOT {r} ON n",
 )
 _VALUES = "VALUES (1, {k}, '5', 5)"
-_WAYS = {
+_SCRIPTS_BY_FEATURE = {
     "fast path": (
         "SELECT * FROM {t} WHERE tenant = {k} % 4 AND id = {k}",
         "SELECT * FROM {t} WHERE tenant = 2 AND id = 6",
@@ -202,29 +202,37 @@ class _ByPartitions:
 @contextmanager
 def _clients(layout):
     with ExitStack() as stack:
-        clients = [stack.enter_context(protocol(layout, "spy")) for protocol in (by_lines, by_postgres)]
+        clients = [
+            stack.enter_context(protocol(layout, "spy")) for protocol in (over_line_protocol, over_postgres)
+        ]
         url = f"duckraft://spy:{PASSWORD.replace(' ', '%20')}@127.0.0.1:{layout.ports['lines']}"
         quack = [_ByQuack(layout.ports["quack"])] if "quack" in layout.ports else []
         yield clients + quack, _ByPartitions(stack.enter_context(duckraft.connect(url)))
 
 
-def search(layout, seed, statements, ways=tuple(_WAYS)):
+def search(layout, seed, statements, ways=tuple(_SCRIPTS_BY_FEATURE)):
     """Run random statements as a restricted user, and report those that reveal or change hidden data."""
     report, pick = Report(), random.Random(seed).choice
-    with layout.connect("boss") as admin, by_lines(layout, "boss") as boss:
+    with layout.connect("boss") as admin, over_line_protocol(layout, "boss") as boss:
         _fill(admin, layout.on)
-        hidden = sorted(admin.execute(_UNTOUCHABLE))
+        hidden = sorted(admin.execute(_HIDDEN_ROWS_QUERY))
         while report.outcomes.total() < statements:
             with _clients(layout) as (clients, partitions):
-                for way in (pick(ways) for _ in range(min(statements, 100))):
-                    script = _script(pick, way)
-                    if way in ("caches", "fast path") and re.match("SELECT|FROM", script):
+                for feature in (pick(ways) for _ in range(min(statements, 100))):
+                    script = _script(pick, feature)
+                    if feature in ("caches", "fast path") and re.match("SELECT|FROM", script):
                         script = f"!{script}; !{script}; {script}; {script}"
-                    _run(script, way, partitions if way == "partitions" else pick(clients), boss, report)
+                    _run(
+                        script,
+                        feature,
+                        partitions if feature == "partitions" else pick(clients),
+                        boss,
+                        report,
+                    )
                     if re.search("UPDATE|INSERT|DELETE", script) and hidden != (
-                        hidden := sorted(admin.execute(_UNTOUCHABLE))
+                        hidden := sorted(admin.execute(_HIDDEN_ROWS_QUERY))
                     ):
-                        report.findings.append(f"LEAK by {way}: {script[:300]} changed a hidden row")
+                        report.findings.append(f"LEAK by {feature}: {script[:300]} changed a hidden row")
     return report
 
 
@@ -238,24 +246,28 @@ def _fill(admin, on):
         admin.execute(sql)
 
 
-def _script(pick, way):
+def _script(pick, feature):
     values = {
         "k": pick(range(12)),
         "t": pick(list(_TABLES)),
         "r": pick(_RELATIONS),
         "listed": pick(sorted(REQUIRED_PRIVILEGES)),
     }
-    values |= {name: pick(_TRAPS).format(a=alias, **values) for name, alias in (("x", "x."), ("bare", ""))}
-    return pick(_WAYS[way]).format(q=pick(_QUERIES).format(**values), **values)
+    values |= {
+        name: pick(_LEAKY_PREDICATES).format(a=alias, **values) for name, alias in (("x", "x."), ("bare", ""))
+    }
+    return pick(_SCRIPTS_BY_FEATURE[feature]).format(q=pick(_QUERIES).format(**values), **values)
 
 
-def _run(script, way, client, boss, report):
+def _run(script, feature, client, boss, report):
     for sql in script.split("; "):
         if sql.startswith("!"):
             boss.send(sql[1:])
             continue
         answer = client.send(sql)
-        report.outcomes[f"{way}: {'error' if answer.state else 'success'}"] += 1
+        report.outcomes[f"{feature}: {'error' if answer.state else 'success'}"] += 1
         if (found := _HIDDEN.search(answer.text)) or answer.state == "XX000":
             start = max(found.start() - 150, 0) if found else 0
-            report.findings.append(f"LEAK by {way}: {script[:300]}\n    {answer.text[start : start + 300]}")
+            report.findings.append(
+                f"LEAK by {feature}: {script[:300]}\n    {answer.text[start : start + 300]}"
+            )

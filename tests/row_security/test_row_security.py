@@ -22,7 +22,7 @@ PLANTED = {
     "MERGE": (PolicyChecks, "visible", lambda _self, rows, _verb: rows),
     "views": (Access, "reader_of", lambda *_: ""),
     "RETURNING": (ColumnSearch, "_is_hidden", lambda *_: False),
-    "partitions": ("duckraft.engine.cluster.partitions.query_division.secure", lambda *_: None),
+    "partitions": ("duckraft.engine.cluster.partitions.query_division.apply_policies", lambda *_: None),
 }
 
 

@@ -12,8 +12,8 @@ from pathlib import Path
 from duckraft.engine.errors import Error
 from duckraft.proxy.client import connect_remote
 from tests.browser import browsing
-from tests.cluster.pages import Pages
-from tests.cluster.processes import PATIENCE_S, Cluster, Node
+from tests.cluster.dashboards import Dashboards
+from tests.cluster.processes import WAIT_TIMEOUT_S, Cluster, Node
 
 IMAGES = Path(__file__).parents[2] / "docs" / "images"
 _WORK_S = 120.0
@@ -29,64 +29,64 @@ TABLES = (
 
 def take() -> None:
     """The page with a lost node and a lock that somebody keeps, light and dark."""
-    pages = Pages()
+    pages = Dashboards()
     with tempfile.TemporaryDirectory() as folder, Cluster(Path(folder), program=pages) as cluster:
         watched = cluster.primary()
         for sql in TABLES:
             watched.ask(sql)
-        over = threading.Event()
-        threads = [threading.Thread(target=work, args=(watched, over, seed)) for seed in range(3)]
-        threads += [threading.Thread(target=keep_lock, args=(watched, over)) for _ in range(2)]
+        stop = threading.Event()
+        threads = [threading.Thread(target=run_workload, args=(watched, stop, seed)) for seed in range(3)]
+        threads += [threading.Thread(target=hold_lock, args=(watched, stop)) for _ in range(2)]
         for thread in threads:
             thread.start()
         time.sleep(_WORK_S)
         lost = next(node for node in cluster.nodes.values() if node is not watched)
         lost.kill()
         try:
-            _photograph(pages.url(watched.name), lost.name)
+            _take_screenshots(pages.url(watched.name), lost.name)
         finally:
-            over.set()
+            stop.set()
             watched.kill()
             for thread in threads:
                 thread.join()
 
 
-def _photograph(url: str, lost: str) -> None:
+def _take_screenshots(url: str, lost: str) -> None:
     IMAGES.mkdir(exist_ok=True)
     with browsing() as browser:
         for scheme in ("light", "dark"):
             page = browser.new_page(viewport={"width": 1024, "height": 720}, color_scheme=scheme)
             page.goto(url)
             page.locator("html[data-live=yes]").wait_for()
-            told = page.locator("#findings", has_text=f"Node {lost} is down")
-            told.wait_for(timeout=PATIENCE_S * 1000)
+            finding = page.locator("#findings", has_text=f"Node {lost} is down")
+            finding.wait_for(timeout=WAIT_TIMEOUT_S * 1000)
             page.screenshot(path=IMAGES / f"page-{scheme}.png")
             page.close()
 
 
-def work(node: Node, over: threading.Event, seed: int) -> None:
-    """Run random queries and inserts on the sample shop's tables until the event `over` is set."""
-    chance = random.Random(seed)
+def run_workload(node: Node, stop: threading.Event, seed: int) -> None:
+    """Run random queries and inserts on the sample shop's tables until the event `stop` is set."""
+    rng = random.Random(seed)
     with suppress(Error), connect_remote(node.place.url) as database, database.session() as session:
-        while not over.wait(chance.random() / 10):
-            customer = chance.randrange(20000)
+        while not stop.wait(rng.random() / 10):
+            customer = rng.randrange(20000)
             with suppress(Error):
                 session.execute(
-                    chance.choice(
+                    rng.choice(
                         (
                             f"SELECT name FROM customers WHERE id = {customer}",
                             f"SELECT sum(amount) FROM orders WHERE customer = {customer}",
                             "SELECT country, count(*) FROM visits GROUP BY country",
                             f"INSERT INTO orders VALUES ({customer}, 7)",
-                            "SELECT a FROM customers" if chance.random() < 0.1 else "SELECT 1",
+                            "SELECT a FROM customers" if rng.random() < 0.1 else "SELECT 1",
                         )
                     )
                 ).fetchall()
 
 
-def keep_lock(node: Node, over: threading.Event) -> None:
-    """Lock one fixed row in an open transaction until `over` is set, so that a second caller has to wait."""
+def hold_lock(node: Node, stop: threading.Event) -> None:
+    """Lock one fixed row in an open transaction until `stop` is set, so that a second caller has to wait."""
     with suppress(Error), connect_remote(node.place.url) as database, database.session() as session:
         session.execute("BEGIN")
         session.execute("UPDATE customers SET name = 'Ada' WHERE id = 7")
-        over.wait()
+        stop.wait()

@@ -12,8 +12,8 @@ from duckraft.shell.tour.flights import find_flights
 from tests.cluster.processes import Cluster, Node
 from tests.shell.terminal import CTRL_C, ENTER, Terminal
 
-from .drawn import svg
-from .page import IMAGES, TABLES, keep_lock, work
+from .page import IMAGES, TABLES, hold_lock, run_workload
+from .terminal_svg import svg
 
 _CTRL_L = "\x0c"
 _PROMPT = "flights>"
@@ -29,7 +29,7 @@ def take() -> None:
         _tour(folder)
 
 
-def _keep(terminal: Terminal, name: str) -> None:
+def _save_screenshot(terminal: Terminal, name: str) -> None:
     (IMAGES / f"{name}.svg").write_text(svg(terminal, name))
 
 
@@ -39,9 +39,9 @@ def _shell(folder: Path) -> None:
         terminal.wait_for(_PROMPT)
         _type(terminal, f"CREATE TABLE flights SHARD BY HASH (tailnum) AS FROM {files};")
         _type(terminal, _BUSIEST, "SELECT hour, avg(dep_delay) AS delay FROM flights GROUP BY hour \\plot")
-        _keep(terminal, "shell")
+        _save_screenshot(terminal, "shell")
         _type(terminal, f"EXPLAIN ANALYZE {_BUSIEST}")
-        _keep(terminal, "explain")
+        _save_screenshot(terminal, "explain")
 
 
 def _type(terminal: Terminal, *lines: str) -> None:
@@ -64,9 +64,9 @@ def _top(folder: Path) -> None:
         _progress(node, folder)
         for sql in TABLES:
             node.ask(sql)
-        over = threading.Event()
-        threads = [threading.Thread(target=work, args=(node, over, seed)) for seed in range(3)]
-        threads += [threading.Thread(target=keep_lock, args=(node, over)) for _ in range(2)]
+        stop = threading.Event()
+        threads = [threading.Thread(target=run_workload, args=(node, stop, seed)) for seed in range(3)]
+        threads += [threading.Thread(target=hold_lock, args=(node, stop)) for _ in range(2)]
         for thread in threads:
             thread.start()
         try:
@@ -75,11 +75,11 @@ def _top(folder: Path) -> None:
             ) as terminal:
                 terminal.wait_for("blocked by")
                 terminal.wait_for("per second by shard")
-                _keep(terminal, "top")
+                _save_screenshot(terminal, "top")
                 terminal.send("q")
                 terminal.end()
         finally:
-            over.set()
+            stop.set()
             for thread in threads:
                 thread.join()
 
@@ -97,7 +97,7 @@ def _progress(node: Node, folder: Path) -> None:
         query = "SELECT id % 10 AS kind, median(value), count(DISTINCT value) FROM readings GROUP BY kind;"
         terminal.send(f"{_CTRL_L}{query}{ENTER}")
         terminal.wait_until(lambda: terminal.text.count(" MB") == 4, "what four shards have sent")
-        _keep(terminal, "progress")
+        _save_screenshot(terminal, "progress")
         terminal.send(CTRL_C)
         terminal.wait_for("Canceled.")
 
@@ -105,6 +105,6 @@ def _progress(node: Node, folder: Path) -> None:
 def _tour(folder: Path) -> None:
     with Terminal("tour", "--chapter", "6", "--chapter", "7", state=folder, lines=40) as terminal:
         terminal.wait_for("Enter for the next chapter")
-        _keep(terminal, "tour")
+        _save_screenshot(terminal, "tour")
         terminal.send(CTRL_C)
         terminal.end()

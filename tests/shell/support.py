@@ -13,9 +13,9 @@ from typing import Any
 from duckraft.engine.errors import OperationalError
 from duckraft.shell.cluster import probe
 
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 """This timeout is generous, so that a busy machine does not fail a test."""
-_UNDONE = ("57P03", "40001")
+_RETRYABLE_SQLSTATES = ("57P03", "40001")
 """These SQLSTATEs mean that a statement had no effect, because there was no primary or it was lost."""
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -55,11 +55,11 @@ def ask(address: str, sql: str) -> list[list[Any]]:
 
     It is retried if it had no effect for lack of a primary, since a busy machine may stall nodes for seconds.
     """
-    ends_at = time.monotonic() + PATIENCE_S
+    ends_at = time.monotonic() + TIMEOUT_S
     while True:
         try:
-            return probe.ask(address, sql, PATIENCE_S)
+            return probe.query_node(address, sql, TIMEOUT_S)
         except OperationalError as error:
-            if error.sqlstate not in _UNDONE or time.monotonic() > ends_at:
+            if error.sqlstate not in _RETRYABLE_SQLSTATES or time.monotonic() > ends_at:
                 raise
         time.sleep(0.05)

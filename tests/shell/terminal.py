@@ -12,9 +12,9 @@ from typing import Any
 import pexpect
 import pyte
 
-from .support import PATIENCE_S, command_line, environment
+from .support import TIMEOUT_S, command_line, environment
 
-_LOOK_S = 0.02
+_POLL_S = 0.02
 ENTER = "\r"
 TAB = "\t"
 UP = "\x1b[A"
@@ -47,7 +47,7 @@ class Terminal:
             [*program[1:]],
             env={**environment(), "TERM": "xterm-256color", "XDG_STATE_HOME": str(state)},
             dimensions=(lines, columns),
-            preexec_fn=_end_at_a_hangup,
+            preexec_fn=_reset_sighup,
         )
         self.process.delaybeforesend = None
 
@@ -92,7 +92,7 @@ class Terminal:
 
     def wait_until(self, condition: Callable[[], bool], what: str) -> None:
         """Read the program's output until a condition holds. On a timeout, fail with `what` and the screen."""
-        end = time.monotonic() + PATIENCE_S
+        end = time.monotonic() + TIMEOUT_S
         while not condition():
             assert time.monotonic() < end, f"never seen: {what}\n{self.text}"
             self._read()
@@ -102,7 +102,7 @@ class Terminal:
         self._screen.resize(lines, columns)
         self.process.setwinsize(lines, columns)
 
-    def hang_up(self) -> None:
+    def terminate(self) -> None:
         """Close the pseudo-terminal, as when a user closes its window."""
         self.process.ptyproc.fileobj.close()
         self._is_open = False
@@ -111,11 +111,11 @@ class Terminal:
         """Wait for the program to exit, and return its exit code."""
         with suppress(pexpect.EOF):
             while self._is_open:
-                self._stream.feed(self.process.read_nonblocking(65_536, timeout=PATIENCE_S))
-        ended = time.monotonic() + PATIENCE_S
+                self._stream.feed(self.process.read_nonblocking(65_536, timeout=TIMEOUT_S))
+        ended = time.monotonic() + TIMEOUT_S
         while self.process.isalive():
             assert time.monotonic() < ended, f"the program goes on:\n{self.text}"
-            time.sleep(_LOOK_S)
+            time.sleep(_POLL_S)
         return int(self.process.wait())
 
     def __enter__(self) -> Terminal:
@@ -133,6 +133,6 @@ class Terminal:
             raise AssertionError(f"the program has ended:\n{self.text}") from None
 
 
-def _end_at_a_hangup() -> None:
+def _reset_sighup() -> None:
     """Restore the default SIGHUP action, since a child inherits an ignored SIGHUP from a runner such as nohup."""
     signal.signal(signal.SIGHUP, signal.SIG_DFL)

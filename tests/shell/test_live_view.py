@@ -84,7 +84,7 @@ def test_a_load_is_watched_and_cancelled_in_a_terminal(tmp_path: Path) -> None:
 
 
 def test_the_statement_of_a_server_is_found_among_those_of_others(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("duckraft.shell.live_view.AFTER_S", 0.0)
+    monkeypatch.setattr("duckraft.shell.live_view.SHOW_AFTER_S", 0.0)
     monkeypatch.setattr("duckraft.shell.live_view._FINAL_POLL_TIMEOUT_S", 60.0)
     with (
         Database.open(shards=2) as database,
@@ -105,5 +105,5 @@ def test_a_window_that_is_closed_ends_the_load(tmp_path: Path) -> None:
         terminal.wait_for("duckraft>")
         terminal.send(f"CREATE TABLE t (a BIGINT) SHARD BY HASH (a); {_ENDLESS}{ENTER}")
         terminal.wait_for("local: shard 0 ")
-        terminal.hang_up()
+        terminal.terminate()
         assert terminal.end() == 129

@@ -21,7 +21,7 @@ from duckraft.shell.output import Output
 from duckraft.shell.prompt.loop import greeting
 from duckraft.shell.settings import Settings
 from tests.engine.executor.support import until
-from tests.proxy.server_thread import Serving, serving
+from tests.proxy.server_thread import RunningServer, serving
 from tests.shell.support import command_line, environment, run_process
 
 Capture = pytest.CaptureFixture[str]
@@ -34,30 +34,30 @@ def database() -> Iterator[Database]:
 
 
 @pytest.fixture
-def running(database: Database) -> Iterator[Serving]:
+def running(database: Database) -> Iterator[RunningServer]:
     with serving(database, LinesConnection) as running:
         yield running
 
 
-def url(running: Serving) -> str:
+def url(running: RunningServer) -> str:
     return f"duckraft://ada@127.0.0.1:{running.port}"
 
 
-def shell_on(running: Serving, interactive: bool = False) -> Interpreter:
+def shell_on(running: RunningServer, interactive: bool = False) -> Interpreter:
     remote = connect_remote(url(running))
     settings = Settings(format="csv", quiet=True)
     return Interpreter(remote, settings, Output(settings, interactive), remote.url)
 
 
-def hang_up(running: Serving) -> None:
+def hang_up(running: RunningServer) -> None:
     """End the one connection there is, and wait for that."""
     (connection,) = running.server.connections
-    connection.hang_up()
+    connection.terminate()
     until(lambda: not running.server.connections)
 
 
 @pytest.mark.slow
-def test_the_program_runs_statements_on_a_server(running: Serving) -> None:
+def test_the_program_runs_statements_on_a_server(running: RunningServer) -> None:
     done = run_process(
         [url(running), "--format", "csv", "-c", "CREATE TABLE t (a INTEGER); INSERT INTO t VALUES (7)"]
     )
@@ -68,7 +68,7 @@ def test_the_program_runs_statements_on_a_server(running: Serving) -> None:
 
 
 @pytest.mark.slow
-def test_an_error_shows_its_place(running: Serving) -> None:
+def test_an_error_shows_its_place(running: RunningServer) -> None:
     done = run_process([url(running), "-c", "SELECT nosuch"])
     assert done.returncode == 3
     assert done.stderr.startswith("<command>:1:8: 42703: ")
@@ -92,7 +92,7 @@ def test_a_server_that_cannot_be_used_is_told(place: str, arguments: list[str], 
 
 @pytest.mark.slow
 def test_a_password_comes_from_the_environment_or_a_file_and_is_never_shown(
-    database: Database, running: Serving, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    database: Database, running: RunningServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with database.session() as session:
         session.execute("CREATE USER ada PASSWORD 'secret' SUPERUSER")
@@ -112,7 +112,7 @@ def test_a_password_comes_from_the_environment_or_a_file_and_is_never_shown(
 
 
 def test_the_shell_logs_in_by_a_password_that_it_has_changed(
-    database: Database, running: Serving, monkeypatch: pytest.MonkeyPatch
+    database: Database, running: RunningServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with database.session() as session:
         session.execute("CREATE USER ada PASSWORD 'old' SUPERUSER")
@@ -126,7 +126,7 @@ def test_the_shell_logs_in_by_a_password_that_it_has_changed(
 
 
 @pytest.mark.slow
-def test_ctrl_c_cancels_the_statement_on_the_server(database: Database, running: Serving) -> None:
+def test_ctrl_c_cancels_the_statement_on_the_server(database: Database, running: RunningServer) -> None:
     sql = "SELECT sum(a.range * b.range) FROM range(10000000) a, range(1000000) b"
     process = subprocess.Popen(
         command_line(url(running), "-c", sql), stderr=subprocess.PIPE, env=environment(), text=True
@@ -142,14 +142,14 @@ def test_ctrl_c_cancels_the_statement_on_the_server(database: Database, running:
         threading.Event().wait(0.01)
 
 
-def test_the_prompt_says_where_it_is_connected(running: Serving) -> None:
+def test_the_prompt_says_where_it_is_connected(running: RunningServer) -> None:
     shell = shell_on(running)
     assert url(running) in greeting(shell)
     shell.close()
     shell.database.close()
 
 
-def test_the_prompt_connects_again(database: Database, running: Serving, capsys: Capture) -> None:
+def test_the_prompt_connects_again(database: Database, running: RunningServer, capsys: Capture) -> None:
     shell = shell_on(running, interactive=True)
     shell.run_text("BEGIN")
     hang_up(running)
@@ -181,7 +181,7 @@ def test_the_prompt_tries_again_with_the_next_statement(
 
 
 @pytest.mark.slow
-def test_a_script_ends_where_the_connection_is_lost(running: Serving, capsys: Capture) -> None:
+def test_a_script_ends_where_the_connection_is_lost(running: RunningServer, capsys: Capture) -> None:
     shell = shell_on(running)
     shell.run_text("SELECT 1")
     hang_up(running)

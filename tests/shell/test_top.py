@@ -11,7 +11,7 @@ from duckraft.engine.database import Database
 from duckraft.shell.exceptions import StopScript
 from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.top.layout import draw
-from duckraft.shell.top.sample import Node, Rate, Running, Sample, Wait, rates, shard_rates, take
+from duckraft.shell.top.sample import Node, Rate, Running, Sample, Wait, rates, shard_rates, take_sample
 
 from .terminal import ENTER, UP, Terminal
 
@@ -69,11 +69,11 @@ def test_a_sample_has_who_waits_for_whom_and_leaves_itself_out() -> None:
         session.execute("CREATE TABLE t (a INTEGER) SHARD BY HASH (a)")
         session.execute("BEGIN")
         session.execute("INSERT INTO t VALUES (1)")
-        sample = take(lambda sql: asking.execute(sql).fetchall())
+        sample = take_sample(lambda sql: asking.execute(sql).fetchall())
         assert [node.name for node in sample.nodes] == ["local"]
         assert [(one.session, one.state) for one in sample.running] == [(session.name, "idle in transaction")]
         assert sample.work["local"][0] == 3
-        assert take(lambda sql: asking.execute(sql).fetchall()).work == sample.work
+        assert take_sample(lambda sql: asking.execute(sql).fetchall()).work == sample.work
 
 
 @pytest.mark.slow

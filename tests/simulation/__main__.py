@@ -22,7 +22,7 @@ from . import (
     restoring,
     wal,
 )
-from .sweep import Simulated, live_through, sweep
+from .sweep import Simulated, run_seed, sweep
 
 SECONDS = 10.0
 """Simulations run for this long if neither --seeds nor --seconds is given."""
@@ -33,7 +33,7 @@ def main() -> None:
     """Run protocols through faults, in virtual time."""
 
 
-def _add(name: str, help_: str, simulated: Callable[..., Simulated], bugs: type[Enum]) -> None:
+def _add_command(name: str, help_: str, simulated: Callable[..., Simulated], bugs: type[Enum]) -> None:
     """Register the subcommand for one simulation. `simulated` takes a seed, a bug and the keyword `trace`."""
 
     @main.command(name, help=help_)
@@ -48,11 +48,11 @@ def _add(name: str, help_: str, simulated: Callable[..., Simulated], bugs: type[
     ) -> None:
         planted = None if bug is None else bugs[bug]
         if trace:
-            result = live_through(partial(simulated, trace=click.echo), planted, seed)
+            result = run_seed(partial(simulated, trace=click.echo), planted, seed)
         else:
             if seeds is None and seconds is None:
                 seconds = SECONDS
-            result = sweep(partial(live_through, simulated, planted), seed, seeds, seconds, workers)
+            result = sweep(partial(run_seed, simulated, planted), seed, seeds, seconds, workers)
         if result.violation is not None:
             click.echo(f"seed {result.seed}: {result.violation}")
             again = f"{name} --seed {result.seed}" + (f" --bug {bug}" if bug else "")
@@ -61,55 +61,55 @@ def _add(name: str, help_: str, simulated: Callable[..., Simulated], bugs: type[
         click.echo(", ".join(f"{count} {what}" for what, count in sorted(result.counts.items())))
 
 
-_add(
+_add_command(
     "wal",
     "Concurrent commits and checkpoints of an embedded database, with power cuts, kills and full disks.",
     wal.Simulation,
     wal.Bug,
 )
-_add(
+_add_command(
     "raft",
     "Raft, with crashes, torn writes, pauses, partitions, bad networks and clocks, and changing members.",
     raft.Simulation,
     raft_bugs.Bug,
 )
-_add(
+_add_command(
     "memtable",
     "The memtable and the row cache, with interleaved lookups, commits, flushes and failures.",
     memtable.Simulation,
     memtable.Bug,
 )
-_add(
+_add_command(
     "keys",
     "Key maps and compaction in the real engine, with checkpoints and transactions at each isolation level.",
     keys.Simulation,
     keys.Bug,
 )
-_add(
+_add_command(
     "prepared",
     "Prepared transactions in the real engine, with crashes, checkpoints and both ways of logging them.",
     prepared.Simulation,
     prepared.Bug,
 )
-_add(
+_add_command(
     "groups",
     "Commits and reads over groups of nodes, with failovers, lost answers, bad clocks and coordinators that go away.",
     groups.Simulation,
     groups.Bug,
 )
-_add(
+_add_command(
     "resharding",
     "Rows that move while they are in use, with failovers, deposed coordinators, and lost and late requests.",
     resharding.Simulation,
     resharding_faults.Bug,
 )
-_add(
+_add_command(
     "restoring",
     "The home database and its groups, restored to one time although their clocks differ and jump.",
     restoring.Simulation,
     restoring.Bug,
 )
-_add(
+_add_command(
     "archive",
     "A cluster's log on its way into a store, with failovers, crashes, outages, lost answers and steps back in time.",
     archive.Simulation,

@@ -34,7 +34,7 @@ from duckraft.engine.storage.archive.changes import Changes
 from duckraft.engine.storage.archive.objects import Objects
 from duckraft.engine.storage.archive.timeline import Timeline
 
-from .archive_world import Cluster, Disk, Journal, Store
+from .archive_fakes import Cluster, Disk, Journal, Store
 from .events import Violation
 
 NODES = 3
@@ -73,22 +73,22 @@ class Simulation:
 
     def __init__(self, seed: int, bug: Bug | None = None, trace: Callable[[str], None] | None = None) -> None:
         self.counts: Counter[str] = Counter()
-        self._chance = random.Random(seed)
+        self._random = random.Random(seed)
         self._bug = bug
         self._trace = trace
-        self._cluster = Cluster(self._chance)
-        self._store = Store(self._chance, self._meanwhile)
+        self._cluster = Cluster(self._random)
+        self._store = Store(self._random, self._interleave)
         self._timeline = Timeline(Objects(self._store), "1")
         self._nodes = [Node(self._cluster, number, Disk()) for number in range(NODES)]
         self._open: dict[str, list[bytes]] = {}
         self._histories = [self._cluster.commits]
         self._copy: tuple[list, list, list[Disk]] | None = None
-        self._is_calm = False
+        self._faults_ended = False
 
     def run(self) -> None:
         """Run random steps with faults, then let the cluster recover. Raises Violation if an invariant fails."""
         with (
-            self._planted(),
+            self._inject_bug(),
             patch.object(records, "PART_BYTES", 24),
             patch.object(relay, "SEGMENT_BYTES", 60),
         ):
@@ -96,11 +96,11 @@ class Simulation:
             for _ in range(STEPS):
                 self._step()
             self._check()
-            self._calm_down()
+            self._heal_and_verify()
 
     def _step(self) -> None:
-        self._cluster.now_us += self._chance.choice((1, 1000, 300_000, 2_000_000))
-        node = self._chance.choice(self._nodes)
+        self._cluster.now_us += self._random.choice((1, 1000, 300_000, 2_000_000))
+        node = self._random.choice(self._nodes)
         actions = {
             self._write: 20,
             self._commit: 15,
@@ -113,20 +113,20 @@ class Simulation:
             self._store.toggle: 2,
             node.relay.spool.toggle: 1,
             self._check: 1,
-            self._go_back: 0.3,
+            self._save_or_restore_disks: 0.3,
         }
-        self._chance.choices(list(actions), list(actions.values()))[0]()
+        self._random.choices(list(actions), list(actions.values()))[0]()
 
-    def _meanwhile(self) -> None:
+    def _interleave(self) -> None:
         """Occasionally run another simulation step in the middle of a store request."""
-        if not self._is_calm and self._chance.random() < 0.2:
+        if not self._faults_ended and self._random.random() < 0.2:
             self._step()
 
     def _write(self) -> None:
         journal = self._nodes[self._cluster.leader].journal
-        name = self._chance.choice([*self._open, f"t{self._cluster.now_us}"])
-        kind = self._chance.choice((Kind.COMMIT, Kind.COMMIT, Kind.OPERATIONS, Kind.ABORT))
-        data = self._chance.randbytes(self._chance.choice((3, 40)))
+        name = self._random.choice([*self._open, f"t{self._cluster.now_us}"])
+        kind = self._random.choice((Kind.COMMIT, Kind.COMMIT, Kind.OPERATIONS, Kind.ABORT))
+        data = self._random.randbytes(self._random.choice((3, 40)))
         parts = [*self._open.pop(name, ()), data]
         if kind is Kind.OPERATIONS:
             self._open[name] = parts
@@ -134,23 +134,23 @@ class Simulation:
         *earlier, last = records.encode(record, journal.clock.next_us())
         for part in earlier:
             self._cluster.append(EntryKind.COMMAND, part)
-            if self._chance.random() < 0.1:
+            if self._random.random() < 0.1:
                 self._cluster.append(EntryKind.MEMBERSHIP)
         self._cluster.append(EntryKind.COMMAND, last, (name, parts) if kind is Kind.COMMIT else None)
 
     def _commit(self) -> None:
-        self._cluster.commit(self._chance.randint(1, 6))
+        self._cluster.commit(self._random.randint(1, 6))
         self._nodes[self._cluster.leader].journal.catch_up(whole=True)
 
     def _elect(self) -> None:
         self._open.clear()
-        self._cluster.elect(self._chance.randrange(NODES))
-        self._nodes[self._cluster.leader].journal.take_office()
+        self._cluster.elect(self._random.randrange(NODES))
+        self._nodes[self._cluster.leader].journal.become_leader()
         self._note("failover")
 
     def _cut(self, node: Node) -> None:
         with suppress(OperationalError):
-            node.relay.cut(even_empty=node.source.sends and self._chance.random() < 0.3)
+            node.relay.cut(even_empty=node.source.sends and self._random.random() < 0.3)
 
     def _send(self, node: Node) -> None:
         if not node.is_sending:
@@ -164,7 +164,7 @@ class Simulation:
     def _restart(self, node: Node) -> None:
         if node.is_sending:
             return
-        if self._chance.random() < 0.5:
+        if self._random.random() < 0.5:
             node.relay.is_leaving = True
             self._cut(node)
             self._send(node)
@@ -178,7 +178,7 @@ class Simulation:
         disk.open()
         self._nodes[number] = Node(self._cluster, number, disk)
 
-    def _go_back(self) -> None:
+    def _save_or_restore_disks(self) -> None:
         """Restart all nodes, copying their disks the first time and restoring those copies the second time."""
         if any(node.is_sending for node in self._nodes) or len(self._histories) > 1:
             return
@@ -194,10 +194,10 @@ class Simulation:
             self._start(number, disk)
         self._elect()
 
-    def _calm_down(self) -> None:
+    def _heal_and_verify(self) -> None:
         """End all faults, let the nodes catch up, and check that all commits are archived or a fork is detected."""
-        self._is_calm = True
-        self._store.is_away, self._store.is_flaky = False, False
+        self._faults_ended = True
+        self._store.is_down, self._store.is_flaky = False, False
         self._cluster.commit(len(self._cluster.pending))
         for _ in range(3):
             self._cluster.now_us += 61_000_000
@@ -207,9 +207,9 @@ class Simulation:
                 self._cut(node)
                 self._send(node)
         found = self._check()
-        if self._nodes[self._cluster.leader].relay.is_foreign:
+        if self._nodes[self._cluster.leader].relay.has_diverged:
             self._note("fork")
-        elif found != len(self._cluster.commits) or not _begins(self._cluster.commits, self._read()[0]):
+        elif found != len(self._cluster.commits) or not _starts_with(self._cluster.commits, self._read()[0]):
             raise Violation(f"in the end the archive has {found} commits of {len(self._cluster.commits)}")
         self.counts["commit"] += found
 
@@ -224,10 +224,10 @@ class Simulation:
     def _check(self) -> int:
         """Check the archive's invariants, and return its number of commits. Raises Violation."""
         found, until_us = self._read()
-        if not any(_begins(history, found) for history in self._histories):
+        if not any(_starts_with(history, found) for history in self._histories):
             raise Violation("the archive has commits that are the beginning of no history")
         if len(self._histories) == 1:
-            if any(node.relay.is_foreign for node in self._nodes):
+            if any(node.relay.has_diverged for node in self._nodes):
                 raise Violation("a node takes its own archive for another's")
             due = sum(acknowledged_us < until_us for _, _, acknowledged_us in self._cluster.commits)
             if len(found) < due and not self._cluster.has_skew:
@@ -240,7 +240,7 @@ class Simulation:
             self._trace(f"{self._cluster.now_us:16} {what}; node {self._cluster.leader} leads")
 
     @contextmanager
-    def _planted(self) -> Iterator[None]:
+    def _inject_bug(self) -> Iterator[None]:
         stretch, put, compact = JournalSource.stretch, Relay._put, Journal.compact
 
         def releasing(source: JournalSource, after: int) -> object:
@@ -272,5 +272,5 @@ class Simulation:
             yield
 
 
-def _begins(history: Sequence[tuple], found: list) -> bool:
+def _starts_with(history: Sequence[tuple], found: list) -> bool:
     return [(name, parts) for name, parts, _ in history[: len(found)]] == found

@@ -69,8 +69,8 @@ class Rates:
         """Return random fault rates, in which each probability is sometimes zero and sometimes high."""
         rng = events.rng
 
-        def some(most: float) -> float:
-            return most * rng.random() if rng.random() < 0.6 else 0.0
+        def some(maximum: float) -> float:
+            return maximum * rng.random() if rng.random() < 0.6 else 0.0
 
         return cls(
             loss=some(0.15),
@@ -88,7 +88,7 @@ class Rates:
 
 
 class Host:
-    """A `Host` is one simulated computer. `number` starts at 1, and `life` increases with each crash."""
+    """A `Host` is one simulated computer. `number` starts at 1, and `incarnation` increases with each crash."""
 
     def __init__(self, cluster: Cluster, number: int) -> None:
         self.cluster = cluster
@@ -96,9 +96,9 @@ class Host:
         self.name = f"host {number}"
         self.machines: dict[str, Machine] = {}
         self.up = False
-        self.life = 0
+        self.incarnation = 0
         self.paused = False
-        self._missed: list[Action] = []
+        self._queued: list[Action] = []
         self._clock = 1.0
 
     def start(self) -> None:
@@ -106,7 +106,7 @@ class Host:
         cluster = self.cluster
         self.up = True
         self.paused = False
-        self._missed.clear()
+        self._queued.clear()
         self._clock = 1 + cluster.rates.skew * (2 * cluster.events.rng.random() - 1)
         for machine in self.machines.values():
             machine.start()
@@ -116,7 +116,7 @@ class Host:
         self.cluster.note(self.name, "crashes")
         self.cluster.counts["crashes"] += 1
         self.up = False
-        self.life += 1
+        self.incarnation += 1
         for machine in self.machines.values():
             machine.stop()
 
@@ -130,20 +130,21 @@ class Host:
         """Resume a paused host, and run the timers and deliver the messages that have queued up."""
         self.cluster.note(self.name, "resumes")
         self.paused = False
-        missed, self._missed = self._missed, []
+        missed, self._queued = self._queued, []
         for action in missed:
-            self.do(self.life, action)
+            self.do(self.incarnation, action)
 
     def later(self, delay_s: float, action: Action) -> None:
         """Schedule an action after a delay on this host's clock. A crash before then cancels it."""
-        self.cluster.events.after(delay_s * self._clock, partial(self.do, self.life, action))
+        self.cluster.events.after(delay_s * self._clock, partial(self.do, self.incarnation, action))
 
-    def do(self, life: int, action: Action) -> None:
-        """Run an action now, or on resuming if the host is paused. Drop it if the host has crashed since `life`."""
-        if not self.up or self.life != life:
+    def do(self, incarnation: int, action: Action) -> None:
+        """Run an action now, or on resuming if the host is paused. Drop it if the host has crashed since
+        `incarnation`."""
+        if not self.up or self.incarnation != incarnation:
             return
         if self.paused:
-            self._missed.append(action)
+            self._queued.append(action)
         else:
             action()
 
@@ -153,7 +154,7 @@ class Host:
         It is queued if the host is paused, and otherwise dropped if it is down.
         """
         if self.paused:
-            self._missed.append(partial(self.deliver, machine, message))
+            self._queued.append(partial(self.deliver, machine, message))
         elif self.up:
             self.machines[machine].receive(message)
 
@@ -167,7 +168,7 @@ class Cluster:
         self.events = Events(seed)
         self.rates = rates or Rates.drawn(self.events)
         self.counts: Counter[str] = Counter()
-        self.favourite: Callable[[], int | None] = lambda: None
+        self.fault_target: Callable[[], int | None] = lambda: None
         """This returns the number of the host whose faults reveal the most, such as the leader."""
         self._trace = trace
         self._cut: set[tuple[int, int]] = set()
@@ -188,7 +189,7 @@ class Cluster:
         for host in self.hosts.values():
             host.start()
         if self.rates.nemesis_s:
-            self._plan_fault()
+            self._schedule_fault()
 
     def heal(self) -> None:
         """Stop injecting faults, restore all links, and resume or restart every host."""
@@ -233,20 +234,20 @@ class Cluster:
         if (
             self.events.chance(rates.crash_point)
             or (delicate and self.events.chance(rates.delicate))
-            or (rates.aim and host.number == self.favourite() and self.events.chance(0.03 * rates.aim))
+            or (rates.aim and host.number == self.fault_target() and self.events.chance(0.03 * rates.aim))
         ):
             host.crash()
-            self.events.after(self._duration_s(), partial(self._start_again, host))
+            self.events.after(self._duration_s(), partial(self._restart, host))
             return True
         return False
 
-    def ambush(self, host: Host) -> None:
+    def maybe_isolate(self, host: Host) -> None:
         """At random, cut some or all outgoing links of a host for a while, just as it begins something important."""
         rng = self.events.rng
         if self.events.chance(0.4 * self.rates.aim):
             reached = rng.choice((0.0, 0.5))
-            deaf = [other for other in self.hosts if rng.random() >= reached]
-            self._cut_links(((host.number, other) for other in deaf), 2 * rng.random())
+            unreachable = [other for other in self.hosts if rng.random() >= reached]
+            self._cut_links(((host.number, other) for other in unreachable), 2 * rng.random())
 
     def disk_delay_s(self) -> float:
         """Return a random fsync latency."""
@@ -259,24 +260,24 @@ class Cluster:
         delay_s = rates.delay_s * (0.5 + rng.random())
         return delay_s * 50 * rng.random() if rates.late and rng.random() < rates.late else delay_s
 
-    def _plan_fault(self) -> None:
+    def _schedule_fault(self) -> None:
         self.events.after(self.events.rng.expovariate(1 / self.rates.nemesis_s), self._fault)
 
     def _fault(self) -> None:
         """Inject a temporary fault on a random or the targeted host, and schedule the next one, unless healed."""
         if not self.rates.nemesis_s:
             return
-        self._plan_fault()
-        number = self.favourite() if self.events.chance(self.rates.aim) else None
-        self._befall(self.hosts[number or self.events.rng.randint(1, len(self.hosts))])
+        self._schedule_fault()
+        number = self.fault_target() if self.events.chance(self.rates.aim) else None
+        self._inject_fault(self.hosts[number or self.events.rng.randint(1, len(self.hosts))])
 
-    def _befall(self, host: Host) -> None:
+    def _inject_fault(self, host: Host) -> None:
         """Crash or pause a host, cut its outgoing or incoming links, or partition the network, for a random time."""
         rng, duration_s = self.events.rng, self._duration_s()
         match rng.randrange(6):
             case 0 | 1 if host.up:
                 host.crash()
-                self.events.after(duration_s, partial(self._start_again, host))
+                self.events.after(duration_s, partial(self._restart, host))
             case 2 if host.up and not host.paused:
                 host.pause()
                 self.events.after(duration_s, partial(self._resume, host))
@@ -302,7 +303,7 @@ class Cluster:
         self._cut |= cut
         self.events.after(duration_s, partial(self._cut.difference_update, cut))
 
-    def _start_again(self, host: Host) -> None:
+    def _restart(self, host: Host) -> None:
         if not host.up:
             host.start()
 

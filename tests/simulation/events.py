@@ -24,17 +24,17 @@ class Events:
     def __init__(self, seed: int) -> None:
         self.rng = random.Random(seed)
         self.now_s = 0.0
-        self._planned: list[tuple[float, int, Action]] = []
+        self._queue: list[tuple[float, int, Action]] = []
         self._count = itertools.count()
 
     def after(self, delay_s: float, action: Action) -> None:
         """Schedule an action after a virtual delay."""
-        heapq.heappush(self._planned, (self.now_s + delay_s, next(self._count), action))
+        heapq.heappush(self._queue, (self.now_s + delay_s, next(self._count), action))
 
     def run(self, until_s: float) -> None:
         """Run all actions scheduled up to `until_s`, and advance the virtual clock to that time."""
-        while self._planned and self._planned[0][0] <= until_s:
-            self.now_s, _, action = heapq.heappop(self._planned)
+        while self._queue and self._queue[0][0] <= until_s:
+            self.now_s, _, action = heapq.heappop(self._queue)
             action()
         self.now_s = until_s
 

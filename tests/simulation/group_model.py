@@ -40,7 +40,7 @@ class Write:
 
 
 @dataclass(frozen=True, slots=True)
-class Share:
+class LockShared:
     """This request takes a shared lock on a row, once it has no writer, and returns the row's version."""
 
     group: str
@@ -48,7 +48,7 @@ class Share:
 
 
 @dataclass(frozen=True, slots=True)
-class Follow:
+class ReadReplica:
     """This request returns the commits that a replica shows after catching up with the current primary."""
 
     group: str
@@ -62,7 +62,7 @@ class Read:
 
 
 @dataclass(slots=True, eq=False)
-class Open:
+class GroupTransaction:
     """This is an open or prepared transaction in one group. `key` is its locked row, and `seen` that row's version."""
 
     change: Change | None = None
@@ -83,8 +83,8 @@ class Group:
 
     shown: list[Change] = field(default_factory=list)
     versions: list[list[Change]] = field(default_factory=lambda: [[] for _ in range(KEYS)])
-    open: dict[int, Open] = field(default_factory=dict)
-    prepared: dict[str, Open] = field(default_factory=dict)
+    open: dict[int, GroupTransaction] = field(default_factory=dict)
+    prepared: dict[str, GroupTransaction] = field(default_factory=dict)
     prepared_s: dict[str, float] = field(default_factory=dict)
     lost_locks: set[str] = field(default_factory=set)
     decisions: dict[str, tuple[bool, float]] = field(default_factory=dict)
@@ -93,13 +93,13 @@ class Group:
     overtaken: dict[int, float] = field(default_factory=dict)
     ahead_s: float = 0.0
 
-    def is_locked(self, key: int, asker: int, *, shares: bool = False) -> bool:
+    def is_locked(self, key: int, session: int, *, shares: bool = False) -> bool:
         """Return whether another transaction has locked a row. With `shares`, shared locks do not count."""
-        others = [one for who, one in self.open.items() if who != asker]
+        others = [one for who, one in self.open.items() if who != session]
         others += [one for name, one in self.prepared.items() if name not in self.lost_locks]
         return any(one.key == key and not (shares and one.change is None) for one in others)
 
-    def apply(self, one: Open, now_s: float) -> None:
+    def apply(self, one: GroupTransaction, now_s: float) -> None:
         """Commit a transaction's write and decision record. Raises Violation for a lost update."""
         if one.note:
             self.decisions[one.note] = (True, now_s)

@@ -44,21 +44,26 @@ from duckraft.engine.transactions.distributed.steps import (
     Steps,
     Vote,
 )
-from duckraft.engine.transactions.distributed.two_phase_commit import commit, end_prepared, prepare, settle
+from duckraft.engine.transactions.distributed.two_phase_commit import (
+    commit,
+    end_prepared,
+    prepare,
+    resolve_in_doubt,
+)
 
 from .events import Events, Violation
-from .group_model import KEYS, Change, Follow, Group, Open, Read, Share, Write
+from .group_model import KEYS, Change, Group, GroupTransaction, LockShared, Read, ReadReplica, Write
 
 GROUPS = (HOME, "b", "c")
 CLIENTS = 6
-ENDS_S, SETTLED_S = 10.0, 50.0
+FAULTS_END_S, SETTLED_S = 10.0, 50.0
 """Faults stop at the first of these times, and all transactions must be resolved by the second."""
 
-HOLD_S = 0.5
+COMMIT_PAUSE_S = 0.5
 LOCK_TIMEOUT_S = 2.0
 RETRY_S = 0.02
 STALL_S = 0.8
-FORGETS_S = 6.0
+PURGE_INTERVAL_S = 6.0
 """Old commit decisions are purged at this interval."""
 JUMP_S = 15.0
 """This is the largest error of a clock."""
@@ -121,7 +126,7 @@ class Simulation:
         self._events = Events(seed)
         self._groups = {name: Group() for name in GROUPS}
         self._changes: list[Change] = []
-        self._askers = 0
+        self._session_count = 0
         self._delay_s = self._events.rng.choice((0.001, 0.01, 0.1))
         self._stalls = self._events.rng.choice((0.0, 0.01, 0.03))
         """This fraction of the messages is delayed so long that others overtake them."""
@@ -129,36 +134,36 @@ class Simulation:
     def run(self) -> None:
         """Run the simulation to its end, and check the invariants. Raises Violation."""
         for _ in range(CLIENTS):
-            self._events.after(self._events.rng.random(), self._live)
-        self._events.after(1.0, self._settle)
+            self._events.after(self._events.rng.random(), self._run_client)
+        self._events.after(1.0, self._resolve_prepared)
         self._events.after(1.0, self._lose_primary)
         self._events.after(1.0, partial(self._forget_decisions, set()))
         if self._events.chance(0.5):
-            self._events.after(1.0, self._jump)
+            self._events.after(1.0, self._jump_clock)
         self._events.run(SETTLED_S)
         if any(group.prepared for group in self._groups.values()):
             raise Violation("a transaction stays prepared for ever")
-        self._check(ENDS_S, {name: group.shown for name, group in self._groups.items()})
-        self._check_order()
+        self._check(FAULTS_END_S, {name: group.shown for name, group in self._groups.items()})
+        self._check_serializable()
         for change in self._changes:
             if change.is_prepared and (change in self._groups[HOME].shown) != change.is_wanted:
                 raise Violation("a prepared transaction has not ended as its user decided")
 
     # Clients and background tasks
 
-    def _live(self) -> None:
+    def _run_client(self) -> None:
         """Start a client's next random write transaction or snapshot read, and repeat when it ends."""
         rng, now_s = self._events.rng, self._events.now_s
-        if now_s > ENDS_S:
+        if now_s > FAULTS_END_S:
             return
         groups = rng.sample(GROUPS, rng.randint(1, len(GROUPS)))
         if rng.random() < 0.6:
             changed = groups[: rng.randint(0, len(groups))] if rng.random() < 0.5 else groups
             change = Change(str(len(self._changes)), changed, now_s)
             self._changes.append(change)
-            self._start(self._change(change, groups), self._live)
+            self._start(self._change(change, groups), self._run_client)
         else:
-            self._start(self._read(groups), self._live)
+            self._start(self._read(groups), self._run_client)
 
     def _change(self, change: Change, groups: Sequence[str]) -> Steps[None]:
         """Lock a random row in each group, and then commit or prepare. `groups` includes those that are only read."""
@@ -167,7 +172,7 @@ class Simulation:
             if group in change.groups:
                 yield Write(group, change, key)
             else:
-                change.read.append((group, key, (yield Share(group, key))))
+                change.read.append((group, key, (yield LockShared(group, key))))
         voters = [group for group, _, _ in change.read]
         if HOME in change.groups and groups[1:] and not voters and self._events.chance(0.3):
             change.is_wanted = self._events.chance(0.7)
@@ -203,7 +208,7 @@ class Simulation:
         found: dict[str, Sequence[Change]] = {}
         followed = [group for group in groups if self._events.chance(0.3)]
         slow = [group for group in groups if self._events.chance(0.1)]
-        yield from _following(
+        yield from _with_replica_reads(
             self._in_any_order(take_consistent_snapshot(groups, slow)),
             followed,
             found,
@@ -219,13 +224,13 @@ class Simulation:
 
     def _in_any_order(self, steps: Steps[None]) -> Steps[None]:
         """Let the requests of each `Parallel` arrive in a random order."""
-        go_on, early = partial(steps.send, None), {}
+        resume, early = partial(steps.send, None), {}
         while True:
             try:
-                wanted = go_on()
+                request = resume()
             except StopIteration:
                 return
-            asks, answers, errors = wanted.asks if isinstance(wanted, Parallel) else [wanted], {}, []
+            asks, answers, errors = request.asks if isinstance(request, Parallel) else [request], {}, []
             for ask in self._events.rng.sample(asks, len(asks)):
                 try:
                     answers[ask] = early.pop(ask) if ask in early else (yield ask)
@@ -234,14 +239,14 @@ class Simulation:
                 except Error as error:
                     errors.append(error)
             if errors:
-                go_on = partial(steps.throw, errors[0])
+                resume = partial(steps.throw, errors[0])
             else:
-                go_on = partial(
+                resume = partial(
                     steps.send,
-                    [answers[ask] for ask in asks] if isinstance(wanted, Parallel) else answers[wanted],
+                    [answers[ask] for ask in asks] if isinstance(request, Parallel) else answers[request],
                 )
 
-    def _settle(self) -> None:
+    def _resolve_prepared(self) -> None:
         """Periodically resolve the prepared transactions that seem abandoned, and let users finish their own."""
         for place, group in self._groups.items():
             for name in group.prepared:
@@ -249,8 +254,8 @@ class Simulation:
                     self._start(self._end_prepared(name), lambda: None)
                 if self._clock_s(group) - group.prepared_s[name] > 1.0:
                     self.counts["settled"] += 1
-                    self._start(settle(place, name), lambda: None)
-        self._events.after(0.5, self._settle)
+                    self._start(resolve_in_doubt(place, name), lambda: None)
+        self._events.after(0.5, self._resolve_prepared)
 
     def _forget_decisions(self, known: set[str]) -> None:
         """Periodically purge the decisions that no prepared transaction needs and that were `known` a round ago."""
@@ -259,22 +264,22 @@ class Simulation:
             for name, (_, decided_s) in list(group.decisions.items()):
                 is_old = name in known
                 if self._bug is Bug.FORGOTTEN_BY_CLOCK:
-                    is_old = self._clock_s(group) - decided_s > FORGETS_S
+                    is_old = self._clock_s(group) - decided_s > PURGE_INTERVAL_S
                 if self._bug is Bug.FORGOTTEN_EARLY or (is_old and name not in prepared):
                     del group.decisions[name]
         left = {name for group in self._groups.values() for name in group.decisions}
         is_hasty = self._bug in (Bug.FORGOTTEN_EARLY, Bug.FORGOTTEN_BY_CLOCK)  # These bugs need no wait.
-        self._events.after(0.1 if is_hasty else FORGETS_S, partial(self._forget_decisions, left))
+        self._events.after(0.1 if is_hasty else PURGE_INTERVAL_S, partial(self._forget_decisions, left))
 
-    def _jump(self) -> None:
+    def _jump_clock(self) -> None:
         rng, group = self._events.rng, self._groups[self._events.rng.choice(GROUPS)]
-        if self._events.now_s < ENDS_S:
+        if self._events.now_s < FAULTS_END_S:
             group.ahead_s = rng.choice((0.0, rng.uniform(-JUMP_S, JUMP_S)))
             self.counts["clock jumped"] += 1
-            self._events.after(rng.expovariate(30.0), self._jump)
+            self._events.after(rng.expovariate(30.0), self._jump_clock)
 
     def _lose_primary(self) -> None:
-        if self._events.now_s > ENDS_S:
+        if self._events.now_s > FAULTS_END_S:
             return
         group = self._groups[self._events.rng.choice(GROUPS)]
         group.deposed.update(group.open if self._events.rng.random() < 0.5 else ())
@@ -288,105 +293,105 @@ class Simulation:
     # Request delivery
 
     def _start(self, steps: Steps[None], then: Callable[[], None]) -> None:
-        self._askers += 1
-        self._go_on(self._askers, steps, then, lambda: next(steps))
+        self._session_count += 1
+        self._resume(self._session_count, steps, then, lambda: next(steps))
 
-    def _go_on(
-        self, asker: int, steps: Steps[None], then: Callable[[], None], step: Callable[[], Any]
+    def _resume(
+        self, session: int, steps: Steps[None], then: Callable[[], None], step: Callable[[], Any]
     ) -> None:
         """Resume a coordinator with a response, and deliver its next request, with random delays and failures."""
-        rng, is_faulty = self._events.rng, self._events.now_s < ENDS_S
+        rng, is_faulty = self._events.rng, self._events.now_s < FAULTS_END_S
         try:
             if is_faulty and rng.random() < 0.005:
                 raise GoneError
-            wanted = step()
+            request = step()
         except (StopIteration, Error, GoneError) as end:
             if isinstance(end, Error):
                 self.counts["failed"] += 1
             # Its sessions end, which the groups notice after a delay.
-            self._events.after(rng.random(), partial(self._forget, asker))
+            self._events.after(rng.random(), partial(self._disconnect, session))
             self._events.after(0.0 if isinstance(end, StopIteration) else rng.random(), then)
             return
-        given_up_s = self._events.now_s + LOCK_TIMEOUT_S
+        deadline_s = self._events.now_s + LOCK_TIMEOUT_S
 
         def reply(step: Callable[[], Any]) -> None:
-            self._events.after(self._travel_s(), partial(self._go_on, asker, steps, then, step))
+            self._events.after(self._latency_s(), partial(self._resume, session, steps, then, step))
 
         def ask() -> None:
             try:
-                answer = self._answer(asker, wanted)
+                answer = self._answer(session, request)
             except Error as error:
                 reply(partial(steps.throw, error))
                 return
             if answer is _WAIT:
-                if self._events.now_s > given_up_s:
-                    self._groups[wanted.group].open.pop(asker, None)
+                if self._events.now_s > deadline_s:
+                    self._groups[request.group].open.pop(session, None)
                     reply(partial(steps.throw, LockTimeoutError("it takes too long")))
                 else:
                     self._events.after(RETRY_S, ask)
-            elif is_faulty and rng.random() < 0.01 and not isinstance(wanted, RollBack):
+            elif is_faulty and rng.random() < 0.01 and not isinstance(request, RollBack):
                 self.counts["answer lost"] += 1
-                self._forget(asker, wanted.group)
+                self._disconnect(session, request.group)
                 lost = OperationalError("the connection was lost", sqlstate="08006", outcome_known=False)
                 reply(partial(steps.throw, lost))
             else:
                 reply(partial(steps.send, answer))
 
-        self._events.after(self._travel_s(), ask)
+        self._events.after(self._latency_s(), ask)
 
-    def _travel_s(self) -> float:
+    def _latency_s(self) -> float:
         rng = self._events.rng
         return rng.uniform(0, STALL_S) if rng.random() < self._stalls else rng.expovariate(1 / self._delay_s)
 
-    def _forget(self, asker: int, group: str | None = None) -> None:
+    def _disconnect(self, session: int, group: str | None = None) -> None:
         """Drop a disconnected coordinator's open transactions, in one group or in all."""
         for name in GROUPS if group is None else (group,):
-            self._groups[name].open.pop(asker, None)
+            self._groups[name].open.pop(session, None)
             # Commit pauses stay until they expire, since a disconnect does not release them.
 
     # Groups
 
-    def _answer(self, asker: int, wanted: Any) -> Any:
+    def _answer(self, session: int, request: Any) -> Any:
         """Execute a request in its group, and return the response, or `_WAIT` if the request is blocked."""
-        group = self._groups[wanted.group]
+        group = self._groups[request.group]
         now_s = self._clock_s(group)
-        match wanted:
+        match request:
             case Write(_, change, key):
-                if group.is_locked(key, asker):
+                if group.is_locked(key, session):
                     return _WAIT
-                group.open[asker] = Open(change, key, len(group.versions[key]))
-            case Share(_, key):
-                if group.is_locked(key, asker, shares=True):
+                group.open[session] = GroupTransaction(change, key, len(group.versions[key]))
+            case LockShared(_, key):
+                if group.is_locked(key, session, shares=True):
                     return _WAIT
-                group.open[asker] = Open(key=key)
+                group.open[session] = GroupTransaction(key=key)
                 return len(group.versions[key])
             case Vote():
-                if asker not in group.deposed or self._bug is not Bug.DEPOSED_VOTES:
-                    self._find(group, asker)
-                    del group.open[asker]
+                if session not in group.deposed or self._bug is not Bug.DEPOSED_VOTES:
+                    self._find(group, session)
+                    del group.open[session]
             case RecordDecision(_, name):
-                if wanted.group == HOME:
+                if request.group == HOME:
                     raise Violation("the database with the catalog is to keep a decision")
-                if self._find(group, asker).note != name:
-                    if self._is_noted(group, name, asker):
+                if self._find(group, session).note != name:
+                    if self._is_decision_locked(group, name, session):
                         return _WAIT
                     if name in group.decisions:
                         raise OperationalError("it was refused", sqlstate="23505")
-                    group.open[asker].note = name
+                    group.open[session].note = name
             case Prepare(_, name):
-                one = self._find(group, asker)
+                one = self._find(group, session)
                 if self._must_wait(group, is_prepare=True):
                     return _WAIT
-                del group.open[asker]
+                del group.open[session]
                 group.prepared[name], group.prepared_s[name] = one, now_s
             case Commit():
-                one = self._find(group, asker)
+                one = self._find(group, session)
                 if self._must_wait(group):
                     return _WAIT
-                del group.open[asker]
+                del group.open[session]
                 group.apply(one, now_s)
             case RollBack():
-                group.open.pop(asker, None)
+                group.open.pop(session, None)
             case End(_, name, commits):
                 one = group.prepared.pop(name, None)
                 if one is not None and commits:
@@ -395,7 +400,7 @@ class Simulation:
             case IsDecided(_, name):
                 return group.decisions.get(name, (False, 0.0))[0]
             case AbortIfUndecided(_, name):
-                if self._is_noted(group, name, asker) and self._bug is not Bug.REFUSED_BY_WORD:
+                if self._is_decision_locked(group, name, session) and self._bug is not Bug.REFUSED_BY_WORD:
                     return _WAIT
                 if self._bug is not Bug.REFUSED_BY_WORD:
                     group.decisions.setdefault(name, (False, now_s))
@@ -404,18 +409,18 @@ class Simulation:
                 if not attempt and self._events.chance(0.3):
                     raise LockTimeoutError("the group is busy")
                 # A pause that a commit has overtaken is not renewed.
-                if asker not in group.open or asker in group.holds:
-                    group.holds[asker] = now_s + HOLD_S if attempt else -math.inf
-                group.open[asker] = Open(shown=tuple(group.shown))
+                if session not in group.open or session in group.holds:
+                    group.holds[session] = now_s + COMMIT_PAUSE_S if attempt else -math.inf
+                group.open[session] = GroupTransaction(shown=tuple(group.shown))
                 return [] if self._bug is Bug.PREPARED_IGNORED else list(group.prepared)
             case ResumeCommits():
-                if self._bug is Bug.HOLD_BY_CLOCK and group.overtaken.pop(asker, -math.inf) > now_s:
+                if self._bug is Bug.HOLD_BY_CLOCK and group.overtaken.pop(session, -math.inf) > now_s:
                     return True
-                return group.holds.pop(asker, None) is not None or self._bug is Bug.EXPIRY_UNNOTICED
-            case Follow():
+                return group.holds.pop(session, None) is not None or self._bug is Bug.EXPIRY_UNNOTICED
+            case ReadReplica():
                 return tuple(group.shown[: -1 if self._bug is Bug.REPLICA_BEHIND else None])
             case Read():
-                return self._find(group, asker).shown
+                return self._find(group, session).shown
         return None
 
     def _must_wait(self, group: Group, *, is_prepare: bool = False) -> bool:
@@ -434,16 +439,16 @@ class Simulation:
     def _clock_s(self, group: Group) -> float:
         return self._events.now_s + group.ahead_s
 
-    def _find(self, group: Group, asker: int) -> Open:
-        if asker not in group.open:
+    def _find(self, group: Group, session: int) -> GroupTransaction:
+        if session not in group.open:
             raise OperationalError("the transaction was lost with the primary", sqlstate="40001")
-        return group.open[asker]
+        return group.open[session]
 
-    def _is_noted(self, group: Group, name: str, asker: int) -> bool:
+    def _is_decision_locked(self, group: Group, name: str, session: int) -> bool:
         """Return whether another open or prepared transaction has written the decision record with this name."""
         if name in group.prepared and self._bug is not Bug.PREPARED_DECISION_UNLOCKED:
             return True
-        return any(one.note == name for who, one in group.open.items() if who != asker)
+        return any(one.note == name for who, one in group.open.items() if who != session)
 
     # Invariants
 
@@ -464,7 +469,7 @@ class Simulation:
                         f"the change of {change.began_s:.3f} is {there[change]} times in {group!r}"
                     )
 
-    def _check_order(self) -> None:
+    def _check_serializable(self) -> None:
         """Raise Violation if the committed transactions are not serializable, because their dependencies form a cycle.
 
         Each follows those whose versions it read or replaced, and precedes those that replace these versions.
@@ -486,8 +491,8 @@ class Simulation:
         try:
             order.prepare()
         except CycleError as error:
-            circle = ", ".join(f"{change.began_s:.3f}" for change in error.args[1])
-            raise Violation(f"each of the transactions of {circle} must come before the next") from None
+            cycle = ", ".join(f"{change.began_s:.3f}" for change in error.args[1])
+            raise Violation(f"each of the transactions of {cycle} must come before the next") from None
 
     def _note(self, what: str) -> None:
         if self._trace is not None:
@@ -497,26 +502,26 @@ class Simulation:
 _WAIT = object()
 
 
-def _following(
+def _with_replica_reads(
     steps: Steps[None], groups: Sequence[str], found: dict[str, Sequence[Change]], *, is_late: bool
 ) -> Generator[Any, Any, None]:
     """Run the snapshot protocol, reading replicas of `groups` after each commit pause begins, as the engine does."""
-    go_on = partial(steps.send, None)
+    resume = partial(steps.send, None)
     while True:
         try:
-            wanted = go_on()
+            request = resume()
         except StopIteration:
             return
         try:
-            if is_late and isinstance(wanted, ResumeCommits) and wanted.group in groups:
-                found[wanted.group] = yield Follow(wanted.group)
-            answer = yield wanted
-            if not is_late and isinstance(wanted, PauseCommits) and wanted.group in groups:
-                found[wanted.group] = yield Follow(wanted.group)
+            if is_late and isinstance(request, ResumeCommits) and request.group in groups:
+                found[request.group] = yield ReadReplica(request.group)
+            answer = yield request
+            if not is_late and isinstance(request, PauseCommits) and request.group in groups:
+                found[request.group] = yield ReadReplica(request.group)
         except Error as error:
-            go_on = partial(steps.throw, error)
+            resume = partial(steps.throw, error)
         else:
-            go_on = partial(steps.send, answer)
+            resume = partial(steps.send, answer)
 
 
 def _decided_first(steps: Steps[Sequence[str]]) -> Generator[Any, Any, None]:
@@ -524,11 +529,11 @@ def _decided_first(steps: Steps[Sequence[str]]) -> Generator[Any, Any, None]:
     noted = next(steps)
     yield noted
     prepares = []
-    wanted = steps.send(None)
-    while isinstance(wanted, Prepare):
-        prepares.append(wanted)
-        wanted = steps.send(None)
-    yield wanted
+    request = steps.send(None)
+    while isinstance(request, Prepare):
+        prepares.append(request)
+        request = steps.send(None)
+    yield request
     for one in prepares:
         yield one
         yield End(one.group, one.name, commits=True)

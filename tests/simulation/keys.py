@@ -83,7 +83,7 @@ class Simulation:
                 for action in self._random.choices(actions, (24, 4, 2, 2, 1, 2), k=STEPS):
                     with suppress(steps.ShardBusyError):
                         action()
-            self._end_all()
+            self._commit_all()
             for client in self._clients:
                 self._expect(client, "true", client.rows)
 
@@ -105,9 +105,9 @@ class Simulation:
         shared, store, begin_move = self._shared, self._store, steps._begin_move
 
         def interleaved(*arguments):
-            self._others()
+            self._interleave_statements()
             count = begin_move(*arguments)
-            self._others()
+            self._interleave_statements()
             return count
 
         planted = {
@@ -133,7 +133,7 @@ class Simulation:
         with self._store.key_maps.connect() as connection:
             rowids = [rowid for (rowid,) in connection.execute("SELECT rowid FROM t").fetchall()]
         first, last = sorted(self._random.choices(rowids or [0], k=2))
-        order = steps.Lowest(3, "ORDER BY c2 DESC, rowid") if last % 3 == 0 else None
+        order = steps.TopN(3, "ORDER BY c2 DESC, rowid") if last % 3 == 0 else None
         self._trace(f"compaction begins to move rowids {first} to {last}")
         try:
             self.counts["moved rows"] += self._steps.move(
@@ -150,7 +150,7 @@ class Simulation:
         self._trace("a round goes on")
         if next(self._round, None) is None:
             round_ = Round(self._store, self._steps, EAGER, ShardHistory())
-            self._round = round_.compact(round_.wasteful_tables(lambda _: True), self._wait)
+            self._round = round_.compact(round_.tables_to_compact(lambda _: True), self._wait)
         else:
             self.counts["steps of rounds"] += 1
 
@@ -162,12 +162,12 @@ class Simulation:
         for _ in range(6):
             if is_ready():
                 return True
-            self._others()
+            self._interleave_statements()
         self._trace("compaction yields")
         self.counts["yields"] += 1
         return False
 
-    def _others(self):
+    def _interleave_statements(self):
         for _ in range(self._random.randrange(4)):
             self.counts["statements during compaction"] += self._statement()
 
@@ -175,25 +175,25 @@ class Simulation:
 
     def _free_tail(self):
         """Make a checkpoint free the last row group, which the key maps cover."""
-        client = self._end_all()
+        client = self._commit_all()
         self._checkpoint()
         self._execute(client, f"INSERT INTO t SELECT {TENANTS}, range, 0 FROM range({IDS})")
         self._execute(client, f"DELETE FROM t WHERE tenant = {TENANTS} AND id IN {tuple(range(IDS))}")
         self._checkpoint()
 
     def _move_under_writer(self):
-        client = self._end_all()
+        client = self._commit_all()
         self._begin(client)
         self._execute(client, f"UPDATE t SET v = v + 1 WHERE tenant = {client.tenant}")
         client.rows = {one: value + 1 for one, value in client.rows.items()}
         if self._random.random() < 0.5:
             self._prepare(client)
         self._move()
-        self._end_all()
+        self._commit_all()
 
     # Sessions
 
-    def _end_all(self):
+    def _commit_all(self):
         """Commit all transactions, and return a random client."""
         for client in self._clients:
             while client.state != "idle":
@@ -267,7 +267,7 @@ class Simulation:
             raise Violation(f"a duplicate was inserted: {listed}")
         client.rows |= dict.fromkeys(ids, 0)
 
-    def _some_rows(self, client):
+    def _random_condition(self, client):
         """Return a random WHERE condition, for a point statement or a DuckDB scan, and the IDs that it selects."""
         bound = self._random.randrange(IDS)
         if self._random.random() < 0.5:
@@ -275,17 +275,17 @@ class Simulation:
         return f"id + 0 >= {bound}", {one for one in client.rows if one >= bound}
 
     def _update(self, client):
-        condition, ids = self._some_rows(client)
+        condition, ids = self._random_condition(client)
         self._execute(client, f"UPDATE t SET v = v + 1 WHERE tenant = {client.tenant} AND {condition}")
         client.rows |= {one: client.rows[one] + 1 for one in ids}
 
     def _delete(self, client):
-        condition, ids = self._some_rows(client)
+        condition, ids = self._random_condition(client)
         self._execute(client, f"DELETE FROM t WHERE tenant = {client.tenant} AND {condition}")
         client.rows = {one: value for one, value in client.rows.items() if one not in ids}
 
     def _read(self, client):
-        self._expect(client, *self._some_rows(client))
+        self._expect(client, *self._random_condition(client))
 
     def _expect(self, client, condition, ids):
         tenant = self._random.choice(("tenant", "tenant + 0"))

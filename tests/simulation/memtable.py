@@ -36,7 +36,7 @@ from .events import Violation
 
 KEYS = (1, 2, 3, 2000)
 STEPS = 120
-DEEPEST = 3
+MAX_DEPTH = 3
 
 
 class Bug(Enum):
@@ -53,7 +53,7 @@ class Bug(Enum):
 class Simulation:
     def __init__(self, seed, bug=None, *, trace=None):
         self.counts = Counter()
-        self._pick, self._bug, self._trace = random.Random(seed), bug, trace
+        self._rng, self._bug, self._trace = random.Random(seed), bug, trace
         self._states = [{}]
         """This lists the table's rows after each commit."""
         self._wal = []
@@ -72,22 +72,22 @@ class Simulation:
             self._first = database.gateway.transactions.stores[0].applied
             self._cache = self._memtable.cache
             self._cache._clock = itertools.count().__next__
-            self._cache.limit_bytes = self._pick.choice([1500, 1 << 20])
+            self._cache.limit_bytes = self._rng.choice([1500, 1 << 20])
             shard.use(self._shard, 0)
             with ExitStack() as stack:
                 stack.enter_context(patch.object(duck, "execute", self._interleaved(duck.execute)))
-                stack.enter_context(self._planted())
+                stack.enter_context(self._inject_bug())
                 for _ in range(STEPS):
                     self._act()
             self._memtable.flush()
             self._expect(self._stored() == self._states[-1], "the last flush gave other rows")
-            for replayed in (self._wal, operations.joined(self._wal)):
+            for replayed in (self._wal, operations.merge_operations(self._wal)):
                 self._shard.execute("DELETE FROM t")
                 for operation in replayed:
                     operations.apply(self._shard, operation)
                 self._expect(self._stored() == self._states[-1], "replay gave other rows")
 
-    def _planted(self):
+    def _inject_bug(self):
         put = WriteSet.put
         return {
             Bug.FILTER_IGNORES_OLD_ROWS: patch.object(
@@ -108,18 +108,18 @@ class Simulation:
         def interleaved(connection, sql, *arguments):
             if sql.startswith(("SET", "USE")):
                 return execute(connection, sql, *arguments)
-            self._others()
+            self._interleave_actions()
             execute(connection, sql, *arguments)
-            self._others()
-            if self._pick.random() < 0.04:
+            self._interleave_actions()
+            if self._rng.random() < 0.04:
                 self.counts["failed call"] += 1
                 raise OperationalError("simulated failure", sqlstate="53200")
             return connection
 
         return interleaved
 
-    def _others(self):
-        while self._depth < DEEPEST and self._pick.random() < (0.2 if self._is_flushing else 0.6):
+    def _interleave_actions(self):
+        while self._depth < MAX_DEPTH and self._rng.random() < (0.2 if self._is_flushing else 0.6):
             self._act()
 
     def _act(self):
@@ -132,7 +132,7 @@ class Simulation:
                 self._bulk_write,
                 self._new_catalog_version,
             ]
-        action = self._pick.choice(actions)
+        action = self._rng.choice(actions)
         self.counts[name := action.__name__[1:].replace("_", " ")] += 1
         if self._trace is not None:
             self._trace(f"{'  ' * self._depth}{name} on {self._states[-1]}")
@@ -145,15 +145,15 @@ class Simulation:
         self._expect(self._cache.size_bytes <= self._cache.limit_bytes, "the cache is too large")
 
     def _lookup(self):
-        key, began = self._pick.choice(KEYS), len(self._states) - 1
+        key, began = self._rng.choice(KEYS), len(self._states) - 1
         if (row := self._memtable.get(self._layout, (key,))) is UNKNOWN:
-            row = self._cache.load(self._layout, (key,), expects_neighbors=self._pick.random() < 0.5)
+            row = self._cache.load(self._layout, (key,), expects_neighbors=self._rng.random() < 0.5)
         self._expect(any(row == rows.get(key) for rows in self._states[began:]), f"key {key} gave {row}")
 
     def _commit(self):
         rows, writes, value = dict(self._states[-1]), WriteSet(), len(self._states)
-        for key in self._pick.choices(KEYS, k=self._pick.randint(1, 3)):
-            old, at = rows.pop(key, None), self._pick.randrange(3)
+        for key in self._rng.choices(KEYS, k=self._rng.randint(1, 3)):
+            old, at = rows.pop(key, None), self._rng.randrange(3)
             if old is None or at:
                 rows[key] = (key, value, value) if old is None else (*old[:at], value, *old[at + 1 :])
             writes.put(self._layout, (key,), old, rows.get(key), None if old is None else [at])
@@ -174,10 +174,12 @@ class Simulation:
         self._is_flushing = True
         try:
             with self._memtable.frozen():
-                moment = self._states[-1]
-                self._others()
+                snapshot_rows = self._states[-1]
+                self._interleave_actions()
                 self._memtable.write_frozen()
-                self._expect(self._stored() == moment, "a snapshot has other rows than those of its moment")
+                self._expect(
+                    self._stored() == snapshot_rows, "a snapshot has other rows than those of its moment"
+                )
         finally:
             self._is_flushing = False
 
@@ -186,14 +188,14 @@ class Simulation:
 
         `pin` is released once the snapshot begins.
         """
-        at, recent = self._pick.randrange(3), [row for rows in self._states[-4:] for row in rows.values()]
-        field, value = self._layout.fields[at], self._pick.choice(recent or [(0, 0, 0)])[at]
+        at, recent = self._rng.randrange(3), [row for rows in self._states[-4:] for row in rows.values()]
+        field, value = self._layout.fields[at], self._rng.choice(recent or [(0, 0, 0)])[at]
         self._is_flushing = True
         try:
             with self._gateway.internal_connection(about_rows=False) as reader:
                 with self._memtable.frozen([RowFilter(self._layout.table, {field: {value}})]) as unflushed:
                     expected = sorted(row for row in self._states[-1].values() if row[at] == value)
-                    self._others()
+                    self._interleave_actions()
                     self._memtable.write_frozen()
                     start_snapshot(reader.execute("BEGIN"), [0])
                 if pin is not None:

@@ -114,7 +114,7 @@ class Simulation:
             folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
             self._path, self._copy = folder / "data", folder / "crashed"
             stack.enter_context(patch.object(writer, "LARGE_BYTES", 1500))
-            stack.enter_context(patch.object(crashpoints, "reach", self._reach))
+            stack.enter_context(patch.object(crashpoints, "reach", self._on_crash_point))
             if self._bug is not None:
                 stack.enter_context(patch.object(*_PATCHES[self._bug]))
             self._open()
@@ -144,7 +144,7 @@ class Simulation:
     def _step(self) -> None:
         model, table = self._model, self._rng.choice(list(TABLES))
         is_upgraded = self._rng.random() < 0.8
-        self._database.gateway.transactions.prepared.may_log_once = lambda: is_upgraded
+        self._database.gateway.transactions.prepared.may_log_by_reference = lambda: is_upgraded
         if self._rng.random() < 0.15:  # This mimics the checkpoint of another shard.
             self._database.gateway.transactions.staged.discard()
         if self._rng.random() < 0.15:
@@ -230,7 +230,7 @@ class Simulation:
             self._open()
         self._check(allowed)
 
-    def _reach(self, name: str) -> None:
+    def _on_crash_point(self, name: str) -> None:
         self._crash_in -= 1
         if self._crash_in == 0:
             self._trace(f"reached {name}")

@@ -22,9 +22,9 @@ from duckraft.engine.errors import InternalError, LogDamagedError
 
 from .cluster import Cluster, Rates
 from .events import Violation
-from .raft_bugs import Bug, planted
+from .raft_bugs import Bug, inject_bug
 from .raft_disk import Disk
-from .raft_load import ENTRY_BYTES, UNCOMMITTED_BYTES_MAX, WINDOW_BYTES, Links, flood, making_s
+from .raft_load import ENTRY_BYTES, UNCOMMITTED_BYTES_MAX, WINDOW_BYTES, Links, encoding_s, flood
 from .raft_oracle import Oracle
 from .raft_server import NAME, Server
 
@@ -32,7 +32,7 @@ HOSTS = 6
 FAULTS_S = 5.0
 """Faults are injected for this many virtual seconds."""
 
-SETTLING_S = 20.0
+RECOVERY_TIMEOUT_S = 20.0
 """The cluster must recover within this many virtual seconds without faults."""
 
 SLOW_EVERY = 4
@@ -81,7 +81,7 @@ class Simulation:
         self.bug = bug
         self.quiesces = seed % 5 == QUIESCING
         self.cluster = Cluster(seed, HOSTS, rates, trace)
-        self.cluster.favourite = self._leading
+        self.cluster.fault_target = self._leader_id
         self._contexts = 0
         self._commands = 0
         rng = self.cluster.events.rng
@@ -123,7 +123,7 @@ class Simulation:
     def run(self) -> None:
         """Run the fault and recovery phases. Raises Violation, also if an internal check of the Raft core fails."""
         events = self.cluster.events
-        with planted(self.bug):
+        with inject_bug(self.bug):
             try:
                 self.cluster.start()
                 self._client()
@@ -149,7 +149,7 @@ class Simulation:
 
     def sending_s(self, messages: Sequence[Message]) -> float:
         """Return how long sending these messages keeps a server busy."""
-        return 0.0 if self._links is None else sum(map(making_s, messages))
+        return 0.0 if self._links is None else sum(map(encoding_s, messages))
 
     def packed(self, message: Message) -> Message | bytes:
         """Return a message in the form that crosses the network, which by default is the message itself."""
@@ -168,9 +168,9 @@ class Simulation:
         pause_s = _PAUSE_S if self.quiesces and events.chance(0.15) else 0.0
         events.after(pause_s + events.rng.expovariate(1 / _CLIENT_S), self._client)
         (ask,) = events.rng.choices((self._propose, self._read, self._change, self._transfer), self._mix)
-        self._ask(ask())
+        self._submit(ask())
 
-    def _ask(self, request: Request) -> None:
+    def _submit(self, request: Request) -> None:
         """Submit a request to a random server, favoring apparent leaders.
 
         Retry soon if it is unavailable or refuses.
@@ -181,13 +181,13 @@ class Simulation:
         server = asked[int(events.rng.random() * len(asked))]
         if server.host.up and not server.host.paused:
             ask = server.ask if request.func in (_propose, _read) else server.do
-            ask(partial(request, server.raft), partial(self._ask_later, request))
+            ask(partial(request, server.raft), partial(self._retry_later, request))
         else:
-            self._ask_later(request)
+            self._retry_later(request)
 
-    def _ask_later(self, request: Request) -> None:
+    def _retry_later(self, request: Request) -> None:
         if self.cluster.events.now_s <= FAULTS_S:
-            self.cluster.events.after(0.1, partial(self._ask, request))
+            self.cluster.events.after(0.1, partial(self._submit, request))
 
     def _propose(self) -> Request:
         count = self.cluster.events.rng.choice((1, 1, 2, 5))
@@ -197,7 +197,7 @@ class Simulation:
 
     def _read(self) -> Request:
         self._contexts += 1
-        self.oracle.begins_read(self._contexts)
+        self.oracle.on_read_start(self._contexts)
         return partial(_read, self._contexts)
 
     def _change(self) -> Request:
@@ -209,8 +209,8 @@ class Simulation:
 
     def _recover(self) -> None:
         """Wait until a leader is elected and all members catch up, and then until a proposal from each is committed."""
-        self._wait_for("there is a leader, and all members have applied all it has", self._is_settled)
-        self._wait_for("what each member proposes is committed", self._is_each_heard)
+        self._wait_for("there is a leader, and all members have applied all it has", self._has_converged)
+        self._wait_for("what each member proposes is committed", self._commit_from_each_member)
 
     def _lose_quiescent_leader(self) -> None:
         """Check that an idle cluster quiesces, and still replaces a leader that crashes."""
@@ -224,7 +224,7 @@ class Simulation:
         self._wait_for("another server leads", lambda: self.leader().raft.term > lost.raft.term)
         self.counts["quiescent leaders lost"] += 1
 
-    def _is_each_heard(self) -> bool:
+    def _commit_from_each_member(self) -> bool:
         """Return whether a command from every member is committed and applied, and propose the missing ones again.
 
         Earlier client requests may still change the membership.
@@ -235,12 +235,12 @@ class Simulation:
         for member in missing:
             server = self.servers[member - 1]
             server.do(partial(server.raft.propose, b"from %d" % member))
-        return not missing and self._is_settled()
+        return not missing and self._has_converged()
 
     def _wait_for(self, what: str, holds: Callable[[], bool]) -> None:
-        """Advance virtual time until a condition holds. Raises Violation after `SETTLING_S`."""
+        """Advance virtual time until a condition holds. Raises Violation after `RECOVERY_TIMEOUT_S`."""
         events = self.cluster.events
-        end_s = events.now_s + SETTLING_S
+        end_s = events.now_s + RECOVERY_TIMEOUT_S
         while events.now_s < end_s:
             if holds():
                 return
@@ -249,9 +249,9 @@ class Simulation:
             f"{each.raft.id} is a {type(each.raft.role).__name__} in term {each.raft.term}, applied {each.applied}"
             for each in self.servers
         )
-        raise Violation(f"{SETTLING_S} s after the faults it is not so that {what}: {state}")
+        raise Violation(f"{RECOVERY_TIMEOUT_S} s after the faults it is not so that {what}: {state}")
 
-    def _leading(self) -> int | None:
+    def _leader_id(self) -> int | None:
         leader = self.leader().raft
         return leader.id if leader.is_leader else None
 
@@ -259,7 +259,7 @@ class Simulation:
         """Return the leader with the highest term, or an arbitrary server if there is no leader."""
         return max(self.servers, key=lambda each: each.raft.term if each.raft.is_leader else 0)
 
-    def _is_settled(self) -> bool:
+    def _has_converged(self) -> bool:
         leader = self.leader().raft
         if not (isinstance(leader.role, Leader) and leader.role.has_committed):
             return False

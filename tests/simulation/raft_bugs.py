@@ -20,7 +20,7 @@ from duckraft.engine.consensus.raft.leader import Leader
 from duckraft.engine.consensus.raft.log import Log
 from duckraft.engine.consensus.raft.membership import Change, Memberships
 from duckraft.engine.consensus.raft.messages import Append, AppendReply, Entry, HardState, Message, VoteReply
-from duckraft.engine.consensus.raft.state import Next, ReadState
+from duckraft.engine.consensus.raft.state import NextRole, ReadState
 
 
 class Bug(Enum):
@@ -63,7 +63,7 @@ class Bug(Enum):
 
 
 @contextmanager
-def planted(bug: Bug | None) -> Iterator[None]:
+def inject_bug(bug: Bug | None) -> Iterator[None]:
     """Patch a bug into the Raft core for the duration of the block. A driver bug, or None, patches nothing."""
     patch = _PATCHES.get(bug) if bug is not None else None
     if patch is None:
@@ -74,7 +74,7 @@ def planted(bug: Bug | None) -> Iterator[None]:
         yield
 
 
-def _any_grant(self: Candidate, message: Message) -> Next | None:
+def _any_grant(self: Candidate, message: Message) -> NextRole | None:
     if isinstance(message, VoteReply):
         (self._granted if message.granted else self._rejected).add(message.sender)
         return self.outcome()
@@ -98,7 +98,7 @@ def _change_too_early(self: Leader, change: Change) -> None:
         _change(self, change)
 
 
-def _change_meanwhile(self: Leader, change: Change) -> None:
+def _change_concurrently(self: Leader, change: Change) -> None:
     with mock.patch.object(Memberships, "latest_index", property(lambda _: 0)):
         _change(self, change)
 
@@ -117,7 +117,7 @@ _merge = Log.merge
 def _merge_without_memberships(
     self: Log, previous_index: int, previous_term: int, entries: Sequence[Entry]
 ) -> bool:
-    with mock.patch.object(Log, "_note_memberships"):
+    with mock.patch.object(Log, "_record_memberships"):
         return _merge(self, previous_index, previous_term, entries)
 
 
@@ -149,7 +149,7 @@ _PATCHES: dict[Bug, tuple[type, str, Callable[..., Any] | property]] = {
     Bug.READ_WITHOUT_ROUND: (Leader, "read", _read_at_once),
     Bug.READ_BEFORE_COMMIT: (Leader, "has_committed", property(_always)),
     Bug.CHANGE_BEFORE_COMMIT: (Leader, "change", _change_too_early),
-    Bug.CHANGES_TOGETHER: (Leader, "change", _change_meanwhile),
+    Bug.CHANGES_TOGETHER: (Leader, "change", _change_concurrently),
     Bug.COMMIT_AHEAD_OF_DISK: (Raft, "ready", _ready_with_latest_commit),
     Bug.QUIESCES_EARLY: (Leader, "_is_idle", _always),
     Bug.DETECTOR_IGNORED: (

@@ -34,7 +34,7 @@ class Disk:
     def sync(self) -> None:
         """Make all buffered writes durable."""
         if self._unsynced:
-            self._durable = after(self._durable, self._unsynced)
+            self._durable = apply_writes(self._durable, self._unsynced)
             self._unsynced = []
 
     def crash(self, rng: random.Random) -> None:
@@ -43,7 +43,7 @@ class Disk:
         self.sync()
 
     @property
-    def replaces(self) -> bool:
+    def overwrites_durable(self) -> bool:
         """Return whether an unsynced log entry would overwrite a durable one."""
         last = self.last[1]
         return any(isinstance(each, Entry) and each.index <= last for each in self._unsynced)
@@ -73,7 +73,7 @@ class Disk:
         return self._durable
 
 
-def after(before: Persisted, writes: Sequence[Write]) -> Persisted:
+def apply_writes(before: Persisted, writes: Sequence[Write]) -> Persisted:
     """Return the persisted Raft state that results from applying `writes` to `before`."""
     hard_state, snapshot, entries = before.hard_state, before.snapshot, list(before.entries)
     for write in writes:

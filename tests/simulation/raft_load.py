@@ -53,7 +53,7 @@ class Links:
         return self._free_s[link] - now_s + delay_s
 
 
-def making_s(message: object) -> float:
+def encoding_s(message: object) -> float:
     """Return how long a server takes to encode a message."""
     return _size_bytes(message) * _SENT_BYTE_S if isinstance(message, Append) else 0.0
 

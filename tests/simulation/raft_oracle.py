@@ -59,7 +59,7 @@ class Oracle:
                 f"{raft.id} leads in term {raft.term}, but lacks entry {last.index} of term {last.term}"
             )
 
-    def votes(self, reply: VoteReply) -> None:
+    def on_vote(self, reply: VoteReply) -> None:
         """Record a granted vote. Raises Violation if the server has voted for another candidate in that term."""
         if reply.granted and not reply.pre:
             voted = self._votes.setdefault((reply.sender, reply.term), reply.to)
@@ -80,7 +80,7 @@ class Oracle:
             if entry.kind is EntryKind.MEMBERSHIP and self.committed:
                 self._check_safe(self.committed[-1])
 
-    def applies(self, raft: Raft, after: int, entries: Sequence[Entry]) -> None:
+    def on_apply(self, raft: Raft, after: int, entries: Sequence[Entry]) -> None:
         """Record the entries that a server applies after index `after`. Raises Violation for a gap or a divergence."""
         server = raft.id
         for entry in entries:
@@ -113,14 +113,14 @@ class Oracle:
                         f"but {number} lacks it, and {voters} would elect it"
                     )
 
-    def restores(self, server: int, snapshot: Snapshot, digest_: int) -> None:
+    def on_restore(self, server: int, snapshot: Snapshot, digest_: int) -> None:
         """Raise Violation unless a restored snapshot, whose state has the checksum `digest_`, matches the commits."""
         if snapshot.index > len(self.committed):
             raise Violation(f"{server} restores a snapshot at {snapshot.index}, which nobody has committed")
         if digest_ != self._digests[snapshot.index]:
             raise Violation(f"{server} restores another state at {snapshot.index} than was committed")
 
-    def begins_read(self, context: int) -> None:
+    def on_read_start(self, context: int) -> None:
         """Record the start of a read, with the lowest log index that it may observe."""
         self._reads[context] = max(len(self.committed), self._seen)
 

@@ -43,12 +43,12 @@ class Server:
     def _load(self) -> None:
         """Rebuild the server's in-memory state from its disk, as at startup."""
         persisted = self.disk.read()
-        self.chance = Chance(self.cluster)
+        self.chance = TimeoutRandom(self.cluster)
         self.raft = Raft(self.host.number, self.world.settings, self.chance, persisted)
         self.applied = 0
         self.digest = 0
         self._restore(persisted.snapshot)
-        self._led = 0
+        self._last_led_term = 0
         self._busy = False
         self._calls: deque[tuple[Call, Call]] = deque()
         self._reads: list[ReadState] = []
@@ -62,9 +62,9 @@ class Server:
 
     def receive(self, message: Message | bytes) -> None:
         unpacked = self.world.unpacked(message)
-        if self._busy and self.raft.step_light(unpacked):
+        if self._busy and self.raft.step_during_write(unpacked):
             self.cluster.counts["heard while busy"] += 1
-            self._send(self.raft.light_messages())
+            self._send(self.raft.messages_during_write())
         else:
             self.do(partial(self.raft.step, unpacked))
 
@@ -72,7 +72,7 @@ class Server:
         """Call the Raft core, now or after the pending fsync, and process its output. `refused` handles a refusal."""
         self._calls.append((call, refused))
         if not self._busy:
-            self._go_on()
+            self._process_ready()
 
     def ask(self, call: Call, refused: Call) -> None:
         """Submit a client's proposal or read. A leader takes it at once, even while its disk is busy."""
@@ -87,8 +87,8 @@ class Server:
         if self.world.quiesces and self.cluster.events.chance(0.3):
             self.do(self._detect_failures)
         if self._busy:
-            self.raft.tick_light()
-            self._send(self.raft.light_messages())
+            self.raft.tick_during_write()
+            self._send(self.raft.messages_during_write())
         else:
             self.do(self.raft.tick)
 
@@ -101,23 +101,23 @@ class Server:
         self.cluster.counts["quiescent"] += self.raft.is_quiescent
         self.raft.allow_quiescence(all(self.cluster.reaches(one, self.raft.id) for one in members))
 
-    def _go_on(self) -> None:
+    def _process_ready(self) -> None:
         """Run the queued calls of the Raft core and process its output, until it is idle or must wait for an fsync."""
-        raft, life = self.raft, self.host.life
+        raft, incarnation = self.raft, self.host.incarnation
         while self._calls:
             self._make(*self._calls.popleft())
-        if raft.is_leader and raft.term != self._led:
-            self._led = raft.term
+        if raft.is_leader and raft.term != self._last_led_term:
+            self._last_led_term = raft.term
             self.cluster.note(f"server {raft.id}", f"leads in term {raft.term}")
             self.cluster.counts["leaders"] += 1
             self.world.oracle.leads(raft)
-            self.cluster.ambush(self.host)
+            self.cluster.maybe_isolate(self.host)
         ready = self._next_ready()
         while ready is not None:
             if ready.entries:
                 self.world.oracle.appends(raft, ready.entries)
                 if raft.is_leader and any(each.kind is EntryKind.MEMBERSHIP for each in ready.entries):
-                    self.cluster.ambush(self.host)
+                    self.cluster.maybe_isolate(self.host)
             if self.world.bug is Bug.REPLY_BEFORE_SYNC:
                 self._send(ready.replies)
             # Sending and writing may happen in either order.
@@ -133,7 +133,7 @@ class Server:
                 self.host.later(self.cluster.disk_delay_s() + sending_s, partial(self._synced, ready))
                 return
             self._finish(ready)
-            if self.host.life != life:
+            if self.host.incarnation != incarnation:
                 return
             ready = self._next_ready()
 
@@ -144,7 +144,7 @@ class Server:
 
     def _make(self, call: Call, refused: Call) -> None:
         if self.cluster.traced:
-            self.cluster.note(f"server {self.raft.id}", described(call))
+            self.cluster.note(f"server {self.raft.id}", describe_call(call))
         try:
             call()
         except Refused:
@@ -165,14 +165,14 @@ class Server:
 
     def _synced(self, ready: Ready) -> None:
         # A torn write that replaces entries, or the whole log, must not be mistaken for what it replaces.
-        if self.cluster.crash_point(self.host, delicate=self.disk.replaces):
+        if self.cluster.crash_point(self.host, delicate=self.disk.overwrites_durable):
             return
         self.disk.sync()
-        life = self.host.life
+        incarnation = self.host.incarnation
         self._finish(ready)
-        if self.host.life == life:
+        if self.host.incarnation == incarnation:
             self._busy = False
-            self._go_on()
+            self._process_ready()
 
     def _finish(self, ready: Ready) -> None:
         """Finish a batch of Raft output that is now durable: send replies, apply entries, serve reads and compact."""
@@ -198,11 +198,11 @@ class Server:
     def _send(self, messages: Sequence[Message]) -> None:
         for message in messages:
             if isinstance(message, VoteReply):
-                self.world.oracle.votes(message)
+                self.world.oracle.on_vote(message)
             self.world.send(message)
 
     def _apply(self, entries: Sequence[Entry]) -> None:
-        self.world.oracle.applies(self.raft, self.applied, entries)
+        self.world.oracle.on_apply(self.raft, self.applied, entries)
         for entry in entries:
             self.digest = digest(self.digest, entry)
         self.applied = entries[-1].index
@@ -210,10 +210,10 @@ class Server:
     def _restore(self, snapshot: Snapshot) -> None:
         self.applied = snapshot.index
         self.digest = _STATE.unpack(snapshot.data)[0] if snapshot.data else 0
-        self.world.oracle.restores(self.host.number, snapshot, self.digest)
+        self.world.oracle.on_restore(self.host.number, snapshot, self.digest)
 
 
-class Chance(random.Random):
+class TimeoutRandom(random.Random):
     """This generates a server's random timeouts, which vary less under contention, so that many campaign at once."""
 
     def __init__(self, cluster: Cluster) -> None:
@@ -224,9 +224,9 @@ class Chance(random.Random):
         return super().random() * (1 - self._cluster.rates.contention)
 
 
-def described(call: Call) -> str:
+def describe_call(call: Call) -> str:
     """Format a call of the Raft core for the trace."""
     if isinstance(call, partial):
-        told = [str(argument) for argument in call.args if not isinstance(argument, Raft)]
-        return f"{call.func.__name__.strip('_')} {', '.join(told)}"
+        arguments = [str(argument) for argument in call.args if not isinstance(argument, Raft)]
+        return f"{call.func.__name__.strip('_')} {', '.join(arguments)}"
     return getattr(call, "__name__", str(call))

@@ -24,16 +24,16 @@ from duckraft.engine.cluster.resharding.protocol.steps import Move
 from duckraft.engine.transactions.distributed.steps import HOME
 
 from .events import Violation
-from .resharding_clients import Client, Habits, Node
+from .resharding_clients import Client, Node, Workload
 from .resharding_faults import Bug
-from .resharding_mover import FAULTS, KINDS, Mover, Weather
+from .resharding_mover import FAULTS, KINDS, FaultProfile, Mover
 from .resharding_sites import Layout, Route
-from .resharding_world import GROUPS, Life, Stage, Task, World
+from .resharding_world import GROUPS, Actor, Stage, Task, World
 
 CLIENTS, NODES = 4, 3
 SETTLED_S = 60.0
 """The last task must have ended by this time."""
-LOOKS_S, TAKES_OVER_S = 0.1, 0.3
+USER_POLL_S, TAKEOVER_S = 0.1, 0.3
 """These are the longest delays until a user checks a task again, and until a new metadata primary resumes it."""
 
 
@@ -54,17 +54,19 @@ class Simulation:
         self.counts = self._world.counts
         rng = self._world.rng
         kind, fault = aim or (rng.choice(KINDS), rng.choice(FAULTS))
-        self._weather = Weather(kind, fault, rng.choice((0.15, 0.4)), rng.choice((0.0, 0.0, 0.01)))
-        self._meddling = rng.choice((0.005, 0.01, 0.05))
+        self._fault_profile = FaultProfile(kind, fault, rng.choice((0.15, 0.4)), rng.choice((0.0, 0.0, 0.01)))
+        self._intervention_rate = rng.choice((0.005, 0.01, 0.05))
         self._is_settled = False
 
     def run(self) -> None:
         """Run the simulation to its end, and check the invariants. Raises Violation."""
         world, rng = self._world, self._world.rng
-        habits = Habits(rng.choice((0.04, 0.1)), rng.choice((0.0, 0.05, 0.3)), rng.choice((0.0, 0.0, 0.2)))
+        workload = Workload(
+            rng.choice((0.04, 0.1)), rng.choice((0.0, 0.05, 0.3)), rng.choice((0.0, 0.0, 0.2))
+        )
         nodes = [Node(world.catalog) for _ in range(NODES)]
         for number in range(CLIENTS):
-            world.start(Client(world, nodes[number % NODES], habits).live(lambda: not self._is_settled))
+            world.start(Client(world, nodes[number % NODES], workload).live(lambda: not self._is_settled))
         world.start(self._administer())
         world.start(self._lose_primaries(), rng.expovariate(0.5))
         world.events.run(SETTLED_S)
@@ -74,7 +76,7 @@ class Simulation:
             if site.shown.is_fenced or world.catalog.is_closed:
                 raise Violation(f"{name!r} stays fenced for ever")
         self._check_shadows()
-        world.check_places()
+        world.check_placement()
 
     def _check_shadows(self) -> None:
         task = self._world.task
@@ -82,7 +84,7 @@ class Simulation:
             if site.shadow is not None and (task is None or name not in (HOME, *task.route.move.groups)):
                 raise Violation(f"{name!r} has a shadow that no task will drop")
 
-    def _lose_primaries(self) -> Life[None]:
+    def _lose_primaries(self) -> Actor[None]:
         world = self._world
         while world.is_faulty:
             world.fail_over(world.rng.choice((HOME, *GROUPS)))
@@ -90,7 +92,7 @@ class Simulation:
 
     # Tasks
 
-    def _administer(self) -> Life[None]:
+    def _administer(self) -> Actor[None]:
         """Start resharding tasks, issue random user commands on them, and start a coordinator per metadata primary."""
         world, mover = self._world, None
         while True:
@@ -98,15 +100,15 @@ class Simulation:
                 self._check_shadows()
                 if not world.is_faulty:
                     break
-                world.task, mover = self._some_task(), None
+                world.task, mover = self._random_task(), None
             if mover is not None and mover.term != world.term:
                 mover = None
-                yield world.rng.random() * TAKES_OVER_S
+                yield world.rng.random() * TAKEOVER_S
                 continue
             if mover is None:
-                mover = Mover(world, self._weather)
+                mover = Mover(world, self._fault_profile)
                 world.start(mover.live())
-            yield world.rng.random() * LOOKS_S
+            yield world.rng.random() * USER_POLL_S
             if world.task is not None:
                 self._interfere(world.task)
                 if world.task.is_paused and mover.is_at_rest and not world.is_faulty:
@@ -115,24 +117,24 @@ class Simulation:
 
     def _interfere(self, task: Task) -> None:
         """Randomly pause, resume, cancel, reverse or confirm a task. Fenced tables make a pause or cancel likelier."""
-        world, luck = self._world, self._world.rng.random()
-        share = self._meddling * (5 if world.sites[HOME].shown.is_fenced else 1)
+        world, roll = self._world, self._world.rng.random()
+        share = self._intervention_rate * (5 if world.sites[HOME].shown.is_fenced else 1)
         if task.is_paused:
-            if not (world.is_faulty and luck < 0.1):
+            if not (world.is_faulty and roll < 0.1):
                 return
-            task.is_paused, said = False, "resumed"
-        elif task.stage is Stage.FOLLOWING and luck < 0.25:
-            task.stage, said = (Stage.MOVING, "reversed") if luck < 0.2 else (Stage.DROPPING, "confirmed")
-        elif task.stage is not Stage.MOVING or luck > 2 * share or not world.is_faulty:
+            task.is_paused, action = False, "resumed"
+        elif task.stage is Stage.FOLLOWING and roll < 0.25:
+            task.stage, action = (Stage.MOVING, "reversed") if roll < 0.2 else (Stage.DROPPING, "confirmed")
+        elif task.stage is not Stage.MOVING or roll > 2 * share or not world.is_faulty:
             return
-        elif luck < share:
-            task.stage, said = Stage.DROPPING, "cancelled"
+        elif roll < share:
+            task.stage, action = Stage.DROPPING, "cancelled"
         else:
-            task.is_paused, said = True, "paused"
-        world.tell(f"the task is {said}")
-        world.counts[said] += 1
+            task.is_paused, action = True, "paused"
+        world.tell(f"the task is {action}")
+        world.counts[action] += 1
 
-    def _some_task(self) -> Task:
+    def _random_task(self) -> Task:
         world, rng, old = self._world, self._world.rng, self._world.catalog.layout
         if HOME not in old.owners and rng.random() < 0.4:  # A split: some keys go to one group.
             to = rng.choice(GROUPS)
@@ -140,7 +142,7 @@ class Simulation:
             gaining = {after for before, after in zip(old.owners, new.owners, strict=True) if after != before}
             task = Task(self._route(old, new, tuple(one for one in new.sites if one not in gaining)), None)
         else:
-            new = world.some_layout(rng.randrange(2))
+            new = world.random_layout(rng.randrange(2))
             task = Task(self._route(old, new), self._route(new, old) if rng.random() < 0.5 else None)
         world.tell(f"a task begins: {task.route}")
         return task

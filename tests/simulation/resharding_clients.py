@@ -12,16 +12,16 @@ import math
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 
-from duckraft.engine.cluster.resharding.protocol.rules import KEYS_AT_ONCE
+from duckraft.engine.cluster.resharding.protocol.rules import KEYS_PER_BATCH
 from duckraft.engine.transactions.distributed.steps import HOME
 
 from .resharding_faults import Bug
 from .resharding_sites import KEYS, Layout, Lock, Row, Site
-from .resharding_world import Catalog, Entry, Life, World
+from .resharding_world import Actor, Catalog, Entry, World
 
 RETRY_S = 0.015
 LOCK_TIMEOUT_S, FENCE_TIMEOUT_S = 0.06, 0.6
-LINGERS_S = 0.2
+MAX_STALL_S = 0.2
 """A client may stall for this long between two steps."""
 
 
@@ -52,7 +52,7 @@ class Statement:
 
 
 @dataclass(frozen=True, slots=True)
-class Habits:
+class Workload:
     """These parameters describe the clients' workload.
 
     `think_s` is the longest pause between transactions. `keyless` and `wide` are the fractions of statements with no
@@ -67,16 +67,16 @@ class Habits:
 class Client:
     """A `Client` simulates one session."""
 
-    def __init__(self, world: World, node: Node, habits: Habits) -> None:
+    def __init__(self, world: World, node: Node, workload: Workload) -> None:
         self._world = world
         self._node = node
-        self._habits = habits
+        self._workload = workload
 
-    def live(self, goes_on: Callable[[], bool]) -> Life[None]:
+    def live(self, should_continue: Callable[[], bool]) -> Actor[None]:
         """Run random transactions and queries, one after another, until the callback returns False."""
         world, node, rng = self._world, self._node, self._world.rng
-        while goes_on():
-            yield rng.random() * self._habits.think_s
+        while should_continue():
+            yield rng.random() * self._workload.think_s
             if node.catalog.is_closed or rng.random() < 0.03:
                 node.catalog = world.catalog
             if node.catalog.is_closed:
@@ -90,7 +90,7 @@ class Client:
 
     def _plan(self, layout: Layout, verb: str, *, has_key: bool) -> Statement:
         rng, column = self._world.rng, layout.column
-        row = self._world.some_row(rng.randrange(self._world.families))
+        row = self._world.random_row(rng.randrange(self._world.families))
         family, key = row.family, row.keys[column]
         if not has_key:
             parts = 1 if verb == "read" else 4
@@ -101,8 +101,8 @@ class Client:
             return Statement(verb, Lock(family, None), layout.sites, is_wanted, row)
         # Keys that no row has are locked and recorded like any other.
         more = (
-            rng.choice((70, 120, 300, KEYS_AT_ONCE + 76))
-            if verb != "read" and rng.random() < self._habits.wide
+            rng.choice((70, 120, 300, KEYS_PER_BATCH + 76))
+            if verb != "read" and rng.random() < self._workload.wide
             else 0
         )
         lock = Lock(family, frozenset((key, *range(KEYS, KEYS + more))))
@@ -114,29 +114,31 @@ class Client:
             row,
         )
 
-    def _linger_s(self, share: float = 0.03) -> float:
+    def _step_delay_s(self, share: float = 0.03) -> float:
         world = self._world
-        return world.rng.random() * LINGERS_S if world.rng.random() < share else world.travel_s()
+        return world.rng.random() * MAX_STALL_S if world.rng.random() < share else world.latency_s()
 
     # Admission
 
-    def _enter(self, site: Site, plan: Catalog, lock: Callable[[], bool] = lambda: True) -> Life[None]:
+    def _await_admission(
+        self, site: Site, plan: Catalog, lock: Callable[[], bool] = lambda: True
+    ) -> Actor[None]:
         """Wait until a site admits a statement and grants its lock.
 
         Raises `GivenUpError` for a stale plan or a timeout.
         """
         world, node = self._world, self._node
         began_s, has_waited = world.events.now_s, False
-        told = self._version_for(site, plan)
-        yield world.travel_s()
+        sent_version = self._version_for(site, plan)
+        yield world.latency_s()
         while True:
             if site.name == HOME and plan.switch != world.catalog.switch:
                 node.catalog = world.catalog
                 raise GivenUpError("planned anew")
             is_trusted = site.name == HOME or (has_waited and world.bug is Bug.NO_CHECK_BEHIND_FENCE)
-            if not is_trusted and told != site.shown.switch:
+            if not is_trusted and sent_version != site.shown.switch:
                 node.catalog, node.confirmed[site.name] = world.catalog, site.shown.switch
-                told = self._version_for(site, plan)
+                sent_version = self._version_for(site, plan)
             elif site.shown.is_fenced:
                 world.counts["waited at a fence"] += not has_waited
                 has_waited = True
@@ -153,7 +155,7 @@ class Client:
 
     # Reading
 
-    def _read(self, plan: Catalog) -> Life[None]:
+    def _read(self, plan: Catalog) -> Actor[None]:
         """Run and check a query on primaries.
 
         It takes no lock, so a cutover may come between admission and snapshot.
@@ -162,9 +164,9 @@ class Client:
         query = self._plan(plan.layout, "read", has_key=world.rng.random() < 0.5)
         sites, marks = [world.sites[name] for name in query.sites], []
         for site in sites:
-            yield from self._enter(site, plan)
+            yield from self._await_admission(site, plan)
             marks.append(site.shown[1:])
-        yield self._linger_s(0.2)
+        yield self._step_delay_s(0.2)
         while world.unapplied and len(sites) > 1:
             yield RETRY_S
         if marks != [site.shown[1:] for site in sites] and world.bug is not Bug.NO_CHECK_BEHIND_SNAPSHOT:
@@ -172,7 +174,7 @@ class Client:
         world.check_seen((row for site in sites for row in site.shown.rows), query.is_wanted, began_s)
         world.counts["read"] += 1
 
-    def _read_replica(self, plan: Catalog) -> Life[None]:
+    def _read_replica(self, plan: Catalog) -> Actor[None]:
         """Run and check a query on a replica that has caught up since the query began or, for a weak read, may lag."""
         world, rng = self._world, self._world.rng
         query = self._plan(plan.layout, "read", has_key=True)
@@ -180,9 +182,9 @@ class Client:
         if site.name == HOME:
             return
         is_weak = rng.random() < 0.5
-        began_s, behind = (-math.inf, 6) if is_weak else (world.events.now_s, 1)
-        oldest = max(0, len(site.log) - behind)
-        yield self._linger_s(0.1)
+        began_s, lag = (-math.inf, 6) if is_weak else (world.events.now_s, 1)
+        oldest = max(0, len(site.log) - lag)
+        yield self._step_delay_s(0.1)
         shown = rng.choice(site.log[oldest:])
         is_of_plan = plan.switches.get(site.name, 0) <= shown.switch <= plan.switch
         if not (is_of_plan or world.bug is Bug.REPLICA_WITHOUT_NUMBER) or (
@@ -194,9 +196,9 @@ class Client:
 
     # Writing
 
-    def _change(self, plan: Catalog) -> Life[None]:
+    def _change(self, plan: Catalog) -> Actor[None]:
         world, rng, number = self._world, self._world.rng, next(self._world.numbers)
-        statements = [self._some_change(plan.layout) for _ in range(rng.choice((1, 1, 2)))]
+        statements = [self._random_write(plan.layout) for _ in range(rng.choice((1, 1, 2)))]
         held: dict[str, list[Lock]] = {}
         try:
             for one in statements:
@@ -206,7 +208,7 @@ class Client:
             for name, locks in held.items():
                 if world.bug is Bug.NOTED_EARLY:
                     world.sites[name].note(locks)
-                yield self._linger_s()
+                yield self._step_delay_s()
                 if world.sites[name].locks.get(number) != locks:
                     raise GivenUpError("lost with a primary")
                 if len(held) > 1:
@@ -217,20 +219,20 @@ class Client:
             raise
         yield from self._commit(number, plan.layout, statements, held)
 
-    def _some_change(self, layout: Layout) -> Statement:
+    def _random_write(self, layout: Layout) -> Statement:
         rng = self._world.rng
-        if rng.random() < self._habits.keyless:
+        if rng.random() < self._workload.keyless:
             return self._plan(layout, rng.choice(("update", "rekey", "delete")), has_key=False)
         return self._plan(
             layout, rng.choice(("insert", "insert", "update", "update", "delete")), has_key=True
         )
 
-    def _lock(self, number: int, site: Site, lock: Lock, plan: Catalog) -> Life[None]:
-        return self._enter(site, plan, lambda: site.lock(number, lock, self._world.events.now_s))
+    def _lock(self, number: int, site: Site, lock: Lock, plan: Catalog) -> Actor[None]:
+        return self._await_admission(site, plan, lambda: site.lock(number, lock, self._world.events.now_s))
 
     def _commit(
         self, number: int, layout: Layout, statements: Sequence[Statement], held: dict[str, list[Lock]]
-    ) -> Life[None]:
+    ) -> Actor[None]:
         """Record a commit in the reference history, and then apply it at its sites one by one."""
         world, before = self._world, self._world.ledger[-1].rows
         entry = Entry(self._outcome(before, statements))
@@ -242,9 +244,9 @@ class Client:
         for name, locks in held.items():
             site = world.sites[name]
             if len(held) > 1:
-                yield self._linger_s(0.1)
+                yield self._step_delay_s(0.1)
             site.apply(removed, [row for row in added if layout.site_of(row) == name])
-            world.start(self._end(number, site, locks), world.travel_s())
+            world.start(self._end(number, site, locks), world.latency_s())
         world.unapplied -= 1
         entry.acknowledged_s = world.events.now_s
         world.counts["committed in several sites" if len(held) > 1 else "committed"] += 1
@@ -266,7 +268,7 @@ class Client:
             )
         return rows
 
-    def _end(self, number: int, site: Site, locks: Sequence[Lock]) -> Life[None]:
+    def _end(self, number: int, site: Site, locks: Sequence[Lock]) -> Actor[None]:
         """Finish an applied commit at a site: record its keys for the resharding task, and then release its locks."""
         world = self._world
         if world.is_faulty and world.rng.random() < 0.01:
@@ -275,7 +277,7 @@ class Client:
                 site.claimed = None
         elif world.bug is Bug.NOTED_LATE:
             site.release(number)
-            yield self._linger_s(0.3)
+            yield self._step_delay_s(0.3)
             site.note(locks)
         elif world.bug is not Bug.NOTED_EARLY:
             site.note(locks)

@@ -74,7 +74,7 @@ def bucket_of(row: Row, bits: int) -> int:
     return row.id & ((1 << bits) - 1)
 
 
-class Shown(NamedTuple):
+class VisibleState(NamedTuple):
     """This is a site's visible state as of one log record. `switch` numbers the last cutover that it has applied."""
 
     rows: tuple[Row, ...]
@@ -88,7 +88,7 @@ class Lock(NamedTuple):
     family: int
     keys: frozenset[int] | None
 
-    def meets(self, other: Lock) -> bool:
+    def conflicts_with(self, other: Lock) -> bool:
         """Return whether two locks conflict."""
         return self.family == other.family and (
             self.keys is None or other.keys is None or not self.keys.isdisjoint(other.keys)
@@ -108,7 +108,7 @@ class Site:
 
     name: str
     bug: Bug | None
-    log: list[Shown]
+    log: list[VisibleState]
     shadow: list[Row] | None = None
     epoch: int = 0
     prepared: set[int] = field(default_factory=set)
@@ -119,7 +119,7 @@ class Site:
     unsent: list[Row] | None = None
 
     @property
-    def shown(self) -> Shown:
+    def shown(self) -> VisibleState:
         """Return the state visible on the primary."""
         return self.log[-1]
 
@@ -132,14 +132,14 @@ class Site:
         if self.unsent is not None:
             self.shadow, self.unsent = self.unsent, None
         if self.name == HOME or self.bug is Bug.FENCE_NOT_DURABLE:
-            self.lift()
+            self.lift_fence()
 
-    def lift(self) -> None:
+    def lift_fence(self) -> None:
         """Lift the site's fence, if it has one."""
         if self.shown.is_fenced:
             self._append(self.shown._replace(is_fenced=False))
 
-    def _append(self, shown: Shown) -> None:
+    def _append(self, shown: VisibleState) -> None:
         self.log.append(shown)
         self.unsent = None
 
@@ -150,7 +150,7 @@ class Site:
         if transaction not in self.locks and now_s < self.queued_s:
             return False
         for who, locks in self.locks.items():
-            if who != transaction and any(wanted.meets(one) for one in locks):
+            if who != transaction and any(wanted.conflicts_with(one) for one in locks):
                 return False
         self.locks.setdefault(transaction, []).append(wanted)
         return True
@@ -158,7 +158,7 @@ class Site:
     def apply(self, removed: Collection[Row], added: Iterable[Row]) -> None:
         """Make a commit's removed and added rows visible, in a new log record."""
         rows, switch, is_fenced = self.shown
-        self._append(Shown((*(row for row in rows if row not in removed), *added), switch, is_fenced))
+        self._append(VisibleState((*(row for row in rows if row not in removed), *added), switch, is_fenced))
 
     def note(self, locks: Iterable[Lock]) -> None:
         """Record a transaction's locked keys as written, if a resharding attempt has claimed the site."""
@@ -190,7 +190,7 @@ class Site:
         self.written, self.unsent = {}, None
         if self.shadow is None:
             self.shadow = list(filled)
-        self.lift()
+        self.lift_fence()
 
     def take(self, epoch: int) -> Written:
         """Return and clear the keys written since the last call."""
@@ -234,7 +234,7 @@ class Site:
     def unfence(self, epoch: int) -> None:
         """Lift the fence of an attempt."""
         self.check(epoch)
-        self.lift()
+        self.lift_fence()
 
     def swap(self, switch: int, route: Route) -> None:
         """Apply a cutover once: swap in the shadow table, or delete the rows that have moved away.
@@ -244,7 +244,7 @@ class Site:
         before = self.shown
         if switch <= before.switch and self.bug is not Bug.SWAPPED_TWICE:
             if self.bug is Bug.OLD_SWAP_UNFENCES:
-                self.lift()
+                self.lift_fence()
             return
         if self.shadow is None:
             raise Violation(f"{self.name!r} is to swap, and has no shadow")
@@ -255,7 +255,7 @@ class Site:
         else:
             rows = tuple(row for row in before.rows if route.new.site_of(row) == self.name)
         self._append(before._replace(rows=rows))
-        self._append(Shown(rows, switch))
+        self._append(VisibleState(rows, switch))
         self.claimed = None
 
     def drop(self, epoch: int) -> None:
@@ -265,4 +265,4 @@ class Site:
         if self.bug is not Bug.DROP_UNNOTED:
             self.epoch = epoch
         self.shadow = self.claimed = self.unsent = None
-        self.lift()
+        self.lift_fence()

@@ -18,15 +18,15 @@ from duckraft.engine.transactions.distributed.steps import HOME
 
 from .events import Events, Violation
 from .resharding_faults import Bug
-from .resharding_sites import KEYS, Layout, Route, Row, Shown, Site
+from .resharding_sites import KEYS, Layout, Route, Row, Site, VisibleState
 
 Found = TypeVar("Found")
-Life = Generator[float, None, Found]
+Actor = Generator[float, None, Found]
 
 GROUPS = ("b", "c", "d")
-ENDS_S = 2.0
+FAULTS_END_S = 2.0
 """Faults occur and new tasks begin until this time."""
-TRAVEL_S = 0.008
+MAX_LATENCY_S = 0.008
 """This is the highest latency of a message that is not deliberately delayed."""
 
 
@@ -90,46 +90,46 @@ class World:
         self.counts: Counter[str] = Counter()
         self.numbers = itertools.count(1)
         self.families = rng.choice((1, 1, 2))
-        self.catalog = Catalog(self.some_layout(rng.randrange(2)))
+        self.catalog = Catalog(self.random_layout(rng.randrange(2)))
         self.task: Task | None = None
-        self.held_up: dict[str, list[Callable[[], None]]] = {}
+        self.delayed_requests: dict[str, list[Callable[[], None]]] = {}
         """These requests, by site, are delayed until they can do the most harm: just after its next fence or drop."""
         self.term = self.epoch = self.unapplied = 0
-        rows = [self.some_row(rng.randrange(self.families)) for _ in range(rng.choice((6, 12, 20)))]
+        rows = [self.random_row(rng.randrange(self.families)) for _ in range(rng.choice((6, 12, 20)))]
         self.ledger = [Entry(frozenset(rows), -math.inf)]
         site_of = self.catalog.layout.site_of
         self.sites = {
-            name: Site(name, bug, [Shown(tuple(row for row in rows if site_of(row) == name))])
+            name: Site(name, bug, [VisibleState(tuple(row for row in rows if site_of(row) == name))])
             for name in (HOME, *GROUPS)
         }
 
     @property
     def is_faulty(self) -> bool:
         """Return whether faults are still being injected."""
-        return self.events.now_s < ENDS_S
+        return self.events.now_s < FAULTS_END_S
 
-    def some_layout(self, column: int) -> Layout:
+    def random_layout(self, column: int) -> Layout:
         """Return a random layout, in the metadata group or across one to three replication groups."""
         sites = [HOME] if self.rng.random() < 0.3 else self.rng.sample(GROUPS, self.rng.randint(1, 3))
         return Layout(column, tuple(self.rng.choices(sites, k=KEYS)))
 
-    def some_row(self, family: int) -> Row:
+    def random_row(self, family: int) -> Row:
         """Return a new row with a unique ID and random keys."""
         number = next(self.numbers)
         return Row(family, number, (self.rng.randrange(KEYS), self.rng.randrange(KEYS)), number)
 
-    def start(self, life: Life[object], after_s: float = 0.0) -> None:
+    def start(self, actor: Actor[object], after_s: float = 0.0) -> None:
         """Schedule an actor, a generator that yields the delays between its steps."""
 
         def go_on() -> None:
-            if (delay_s := next(life, None)) is not None:
+            if (delay_s := next(actor, None)) is not None:
                 self.events.after(delay_s, go_on)
 
         self.events.after(after_s, go_on)
 
-    def travel_s(self) -> float:
+    def latency_s(self) -> float:
         """Return a random message latency."""
-        return self.rng.random() * TRAVEL_S
+        return self.rng.random() * MAX_LATENCY_S
 
     def fail_over(self, name: str) -> None:
         """Fail over a site's primary. In the metadata group, this also deposes the coordinator."""
@@ -146,8 +146,8 @@ class World:
     # Invariants
 
     def check_seen(self, rows: Iterable[Row], is_wanted: Callable[[Row], bool], began_s: float) -> None:
-        """Raise Violation unless the matching rows equal a committed state with all commits acknowledged by `began_s`.
-        """
+        """Raise Violation unless the matching rows equal a committed state with all commits acknowledged by
+        `began_s`."""
         seen = sorted(filter(is_wanted, rows))
         later, is_due = None, False
         for entry in reversed(self.ledger):
@@ -161,16 +161,16 @@ class World:
             later, is_due = there, entry.acknowledged_s < began_s
         raise Violation(f"a statement {_difference(seen, list(filter(is_wanted, self.ledger[-1].rows)))}")
 
-    def check_places(self) -> None:
+    def check_placement(self) -> None:
         """Raise Violation unless each row exists exactly once, at its owner. Skip this during a commit or cutover."""
         if self.unapplied or self.catalog.is_closed:
             return
         for name, site in self.sites.items():
-            due = [row for row in self.ledger[-1].rows if self.catalog.layout.site_of(row) == name]
-            if sorted(site.shown.rows) != sorted(due):
-                raise Violation(f"{name!r} {_difference(site.shown.rows, due)}")
+            expected = [row for row in self.ledger[-1].rows if self.catalog.layout.site_of(row) == name]
+            if sorted(site.shown.rows) != sorted(expected):
+                raise Violation(f"{name!r} {_difference(site.shown.rows, expected)}")
 
 
-def _difference(seen: Collection[Row], due: Collection[Row]) -> str:
-    lacking, extra = Counter(due) - Counter(seen), Counter(seen) - Counter(due)
+def _difference(seen: Collection[Row], expected: Collection[Row]) -> str:
+    lacking, extra = Counter(expected) - Counter(seen), Counter(seen) - Counter(expected)
     return f"lacks {sorted(lacking.elements())} and has {sorted(extra.elements())} too many"

@@ -15,7 +15,7 @@ from typing import Protocol
 
 from .events import Violation
 
-_TOGETHER = 20
+_SEEDS_PER_CHUNK = 20
 """A worker gets this many seeds at a time."""
 
 
@@ -41,7 +41,7 @@ class Result:
     violation: str | None = None
 
 
-def live_through(simulated: Callable[..., Simulated], bug: Enum | None, seed: int) -> Result:
+def run_seed(simulated: Callable[..., Simulated], bug: Enum | None, seed: int) -> Result:
     """Run the simulation for one seed, and return its event counts and any violation."""
     simulation = simulated(seed, bug)
     violation = None
@@ -53,11 +53,11 @@ def live_through(simulated: Callable[..., Simulated], bug: Enum | None, seed: in
 
 
 def sweep(
-    live: Callable[[int], Result], first: int, count: int | None, seconds: float | None, workers: int
+    run_one: Callable[[int], Result], first: int, count: int | None, seconds: float | None, workers: int
 ) -> Result:
     """Run seeds from `first` until `count`, `seconds` or a violation is reached, and return the combined result.
 
-    `live` runs one seed, and must be picklable if there are several workers.
+    `run_one` runs one seed, and must be picklable if there are several workers.
     """
     end_s = None if seconds is None else time.monotonic() + seconds
     end = None if count is None else first + count
@@ -65,9 +65,11 @@ def sweep(
     seed = first
     with ProcessPoolExecutor(workers) as pool:  # The pool starts no process until it gets work.
         while True:
-            stop = seed + (1 if workers == 1 else workers * _TOGETHER)
+            stop = seed + (1 if workers == 1 else workers * _SEEDS_PER_CHUNK)
             seeds = range(seed, stop if end is None else min(stop, end))
-            for result in map(live, seeds) if workers == 1 else pool.map(live, seeds, chunksize=_TOGETHER):
+            for result in (
+                map(run_one, seeds) if workers == 1 else pool.map(run_one, seeds, chunksize=_SEEDS_PER_CHUNK)
+            ):
                 counts += result.counts
                 if result.violation is not None:
                     return Result(result.seed, counts, result.violation)

@@ -189,7 +189,7 @@ class Simulation:
             self._logs, self._files = folder / "wal", folder / "files"
             make_files(self._files)
             stack.enter_context(patch.object(shard_log, "_PREALLOCATED_BYTES", 100))
-            stack.enter_context(patch.object(crashpoints, "reach", self._reach))
+            stack.enter_context(patch.object(crashpoints, "reach", self._on_crash_point))
             if self._bug is not None:
                 stack.enter_context(patch.object(*_PATCHES[self._bug]))
             self._disk = CrashingDisk(self._logs, self._rng, self._check_crash, share=0)
@@ -370,7 +370,7 @@ class Simulation:
         self._in_progress.pop()
         return None
 
-    def _reach(self, name: str) -> None:
+    def _on_crash_point(self, name: str) -> None:
         if name == "decision-appended" and hasattr(self._stopped, "events"):
             stopped, released = self._stopped.events
             stopped.set()

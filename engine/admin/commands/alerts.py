@@ -19,7 +19,7 @@ _GROUP = "Alerts"
 _TEST_COLUMNS = (Column("told", "VARCHAR"), Column("result", "VARCHAR"))
 _WEBHOOK = (Column("alert_webhook", "VARCHAR"),)
 _LEVELS = ("INFO", "WARNING", "ERROR", "CRITICAL")
-_REST = f"[FOR 'time'] [LEVEL {{{' | '.join(_LEVELS)}}}] [MESSAGE 'text']"
+_OPTIONS = f"[FOR 'time'] [LEVEL {{{' | '.join(_LEVELS)}}}] [MESSAGE 'text']"
 _EXAMPLE = (
     "CREATE ALERT large WHEN (SELECT sum(rows) FROM duckraft.shards) > 1000000000 FOR '5min' LEVEL INFO"
     " MESSAGE 'it is time for more shards'"
@@ -135,7 +135,7 @@ def _reset_webhook(call: Call) -> Result:
 
 COMMANDS = (
     Command(
-        f"CREATE [OR REPLACE] ALERT name WHEN condition {_REST}",
+        f"CREATE [OR REPLACE] ALERT name WHEN condition {_OPTIONS}",
         "Create an alert that fires once a condition, usually on system tables, has held for a given time.",
         _EXAMPLE,
         _GROUP,
@@ -144,7 +144,7 @@ COMMANDS = (
         name="CREATE ALERT",
     ),
     Command(
-        f"ALTER ALERT name [WHEN condition] {_REST}",
+        f"ALTER ALERT name [WHEN condition] {_OPTIONS}",
         "Alter a custom or built-in alert.",
         "ALTER ALERT lock_wait FOR '1min' LEVEL ERROR",
         _GROUP,

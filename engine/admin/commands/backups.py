@@ -22,7 +22,7 @@ from ..system_tables.backups import BACKUPS
 
 _GROUP = "Backups"
 _NO_ARCHIVE = "55000"
-_SINCE, _COMMITS_SHOWN, _MOST_COMMITS = "1 hour ago", 100, 100_000
+_SINCE, _DEFAULT_LIMIT, _MAX_COMMITS = "1 hour ago", 100, 100_000
 
 
 def _columns(**types: str) -> tuple[Column, ...]:
@@ -78,7 +78,7 @@ def _configure(setting: ArchiveSetting, call: Call) -> Result:
     backups.configure(**{setting.field: setting.value(given)})
     if call.gateway.catalog.archive.location and (error := backups.status().error):
         hint = "Archiving is retried automatically. See SHOW ARCHIVE."
-        call.tell(
+        call.add_notices(
             [Notice(f"could not write to the archive: {error}", "01000", hint=hint, severity="WARNING")]
         )
     return Result((), verb)
@@ -94,8 +94,8 @@ def _may_use_files(call: Call) -> bool:
 
 def _back_up(call: Call) -> Result:
     """Run BACKUP [FULL], and return a row that describes the new base backup."""
-    made = _backups(call, "BACKUP").back_up(is_full="FULL" in call.arguments.words)
-    return rows_result(_BACKUP, [astuple(made)], "BACKUP")
+    backup = _backups(call, "BACKUP").back_up(is_full="FULL" in call.arguments.words)
+    return rows_result(_BACKUP, [astuple(backup)], "BACKUP")
 
 
 def _verify(call: Call) -> Result:
@@ -106,17 +106,19 @@ def _verify(call: Call) -> Result:
     found = _backups(call, "VERIFY BACKUP").verify(call.arguments.strings.get("backup"))
     if call.gateway.catalog.grouped:
         hint = "Each replication group has its own archive. Test those with `duckraft restore`."
-        call.tell([Notice("distributed tables were not verified", "01000", hint=hint, severity="WARNING")])
+        call.add_notices(
+            [Notice("distributed tables were not verified", "01000", hint=hint, severity="WARNING")]
+        )
     return rows_result(_VERIFIED, [astuple(found)], "VERIFY")
 
 
 def _commits(call: Call) -> Result:
     """Run SHOW COMMITS, which lists archived commits, by default at most 100 of the last hour."""
     given = call.arguments
-    limit = given.numbers.get("n", _COMMITS_SHOWN)
-    if limit > _MOST_COMMITS:
+    limit = given.numbers.get("n", _DEFAULT_LIMIT)
+    if limit > _MAX_COMMITS:
         raise ProgrammingError(
-            f"SHOW COMMITS can list at most {_MOST_COMMITS} commits",
+            f"SHOW COMMITS can list at most {_MAX_COMMITS} commits",
             sqlstate="54000",
             hint="Use UNTIL to see earlier commits.",
         )
@@ -141,7 +143,7 @@ def _restore(call: Call) -> Result:
         found = backups.restore_table(table, name, _parse_time_us(call, given.strings["moment"]), None)
     else:
         found = backups.restore_table(table, name, None, given.numbers["n"] - 1)
-    call.tell(found.notices)
+    call.add_notices(found.notices)
     return rows_result(_RESTORED, [(found.table, found.rows, found.last_commit_at)], "RESTORE")
 
 

@@ -21,14 +21,14 @@ COLUMNS = (
 """Every resharding statement returns these columns, with one row per task."""
 
 _GROUP = "Resharding"
-_HOW = "[CHECK | NOWAIT]"
+_RUN_OPTIONS = "[CHECK | NOWAIT]"
 _BY_RANGE = "CREATE TABLE {} (k INTEGER) SHARD BY RANGE (k) (VALUES LESS THAN (10), MAXVALUE)"
 
 
 def _alter_command(name: str, notation: str, help_text: str, example: str, *prepares: str) -> Command:
     """Return the HELP entry of a resharding form of ALTER TABLE."""
     return Command(
-        f"ALTER TABLE table {notation} {_HOW}",
+        f"ALTER TABLE table {notation} {_RUN_OPTIONS}",
         f"{help_text} For the table's owner.",
         example,
         _GROUP,
@@ -87,31 +87,31 @@ COMMANDS = (
         "CREATE TABLE to_list (k VARCHAR) SHARD BY DIRECTORY (k) (SHARD 0 VALUES ('de'))",
     ),
     _operator_command(
-        f"SPLIT SHARD n OF table [AT (value [, …])] [TO {{node | GROUP name}}] {_HOW}",
+        f"SPLIT SHARD n OF table [AT (value [, …])] [TO {{node | GROUP name}}] {_RUN_OPTIONS}",
         "Split a range at a key or its median, split values off a directory shard, or move half of a group's "
         "hash parts to another group.",
         "SPLIT SHARD 1 OF to_split AT (30)",
         _BY_RANGE.format("to_split"),
     ),
     _operator_command(
-        f"MERGE SHARDS n, m OF table {_HOW}",
+        f"MERGE SHARDS n, m OF table {_RUN_OPTIONS}",
         "Merge shard m into shard n: adjacent ranges, directory shards or two groups.",
         "MERGE SHARDS 0, 1 OF to_merge CHECK",
         _BY_RANGE.format("to_merge"),
     ),
     _operator_command(
-        f"MOVE SHARD n OF table TO {{node | GROUP name}} {_HOW}",
+        f"MOVE SHARD n OF table TO {{node | GROUP name}} {_RUN_OPTIONS}",
         "Move a group's shard of a table to another group, or to a node's group.",
         "MOVE SHARD 0 OF orders TO GROUP west",
         refused="55000",
     ),
     _operator_command(
-        f"REBALANCE [table] {_HOW}",
+        f"REBALANCE [table] {_RUN_OPTIONS}",
         "Spread tables evenly over the undrained groups, except tables placed with `ON`.",
         "REBALANCE CHECK",
     ),
     _operator_command(
-        f"REWRITE [table] {_HOW}",
+        f"REWRITE [table] {_RUN_OPTIONS}",
         "Rewrite tables of earlier versions, so that their keys and indexes need not fit in memory.",
         "REWRITE CHECK",
     ),

@@ -68,7 +68,7 @@ _EXAMPLES = {
 
 def _command(word: str, table: str, help_text: str) -> Command:
     """Return the registry entry of the SHOW command that lists a system table."""
-    shown = f"SHOW {_SPELT.get(word, word.upper())}"
+    shown = f"SHOW {_SHOW_SPELLINGS.get(word, word.upper())}"
     return Command(
         f"{shown} {'[FROM table] ' if word == 'shards' else ''}{_TAIL}",
         help_text,
@@ -80,15 +80,19 @@ def _command(word: str, table: str, help_text: str) -> Command:
     )
 
 
-_SPELT = {"slow_queries": "SLOW QUERIES"}
+_SHOW_SPELLINGS = {"slow_queries": "SLOW QUERIES"}
 """SHOW spells the names of these tables differently."""
-_UNSHOWN = frozenset({"databases", "cluster_settings", "definitions", "sort_keys", "policies"})
+_WITHOUT_SHOW_COMMAND = frozenset({"databases", "cluster_settings", "definitions", "sort_keys", "policies"})
 """These tables have no SHOW command of the same name.
 
 SHOW DATABASES is DuckDB's, `SHOW CLUSTER` is shorter, and `.dump` prints definitions. `SHOW sort_keys` keeps describing
 a user's table of that name.
 """
 COMMANDS = (
-    *(_command(name, name, table.help) for name, table in TABLES.items() if name not in _UNSHOWN),
+    *(
+        _command(name, name, table.help)
+        for name, table in TABLES.items()
+        if name not in _WITHOUT_SHOW_COMMAND
+    ),
     *(_command(word, table, f"Same as `SHOW {table.upper()}`.") for word, table in LIST_ALIASES.items()),
 )

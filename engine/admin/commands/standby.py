@@ -5,7 +5,7 @@ It calls `gateway/services/standby.py`, and `cluster/forwarding` routes it to th
 
 from __future__ import annotations
 
-from ...catalog.standby import no_standby
+from ...catalog.standby import not_standby_error
 from ...errors import ProgrammingError
 from ...gateway.results.result import Result
 from ...types import Column
@@ -24,7 +24,7 @@ def _promote(call: Call) -> Result:
             hint="COMMIT or ROLLBACK first.",
         )
     if call.gateway.standby is None:
-        raise no_standby()
+        raise not_standby_error()
     status = call.gateway.standby.promote(waits="NOWAIT" not in call.arguments.words)
     return rows_result(_COLUMNS, [(status.position, as_of(status))], "PROMOTE")
 

@@ -17,12 +17,12 @@ from ...types import Column
 from ..command import Call, Command
 
 _GROUP = "Subscriptions"
-_WITHOUT_EFFECT = ("binary", "streaming", "synchronous_commit", "disable_on_error")
+_IGNORED_OPTIONS = ("binary", "streaming", "synchronous_commit", "disable_on_error")
 """These options are ignored, since they only tune PostgreSQL's own subscriber."""
 _VERIFIED = tuple(
     Column(one.name, "BIGINT" if one.name.endswith("rows") else "VARCHAR") for one in fields(VerifiedTable)
 )
-_TRUTHS = {"true": True, "on": True, "1": True, "false": False, "off": False, "0": False}
+_BOOLEANS = {"true": True, "on": True, "1": True, "false": False, "off": False, "0": False}
 
 
 def _control(call: Call) -> SubscriptionControl:
@@ -74,12 +74,12 @@ def _options(call: Call, known: Collection[str]) -> dict[str, str]:
 
 def _boolean_option(options: dict[str, str], name: str, default: str = "true") -> bool:
     """Return an option's value, or its default, as a bool. Raises ProgrammingError (22023)."""
-    if (found := _TRUTHS.get(options.get(name, default).lower())) is None:
+    if (found := _BOOLEANS.get(options.get(name, default).lower())) is None:
         raise ProgrammingError(f"{name} requires a Boolean value", sqlstate="22023")
     return found
 
 
-def _stops(options: dict[str, str]) -> bool:
+def _stops_on_schema_change(options: dict[str, str]) -> bool:
     """Return whether `on_schema_change` is 'stop', not 'follow'. Raises ProgrammingError (22023)."""
     if (value := options.get("on_schema_change", "follow").lower()) not in ("follow", "stop"):
         raise ProgrammingError("on_schema_change must be 'follow' or 'stop'", sqlstate="22023")
@@ -103,7 +103,7 @@ def _create(call: Call) -> Result:
             "slot_name",
             "failover",
             "on_schema_change",
-            *_WITHOUT_EFFECT,
+            *_IGNORED_OPTIONS,
         ),
     )
     if options.get("slot_name", "").lower() == "none":
@@ -116,10 +116,10 @@ def _create(call: Call) -> Result:
         _boolean_option(options, "enabled"),
         _boolean_option(options, "create_slot"),
         options.get("slot_name", ""),
-        _stops(options),
+        _stops_on_schema_change(options),
         _boolean_option(options, "failover", "false"),
     )
-    call.tell(_control(call).create(new, _user(call)))
+    call.add_notices(_control(call).create(new, _user(call)))
     return Result((), "CREATE SUBSCRIPTION")
 
 
@@ -135,10 +135,10 @@ def _alter(call: Call) -> Result:
                 _boolean_option(options, "copy_data"),
                 _boolean_option(options, "resync", "false"),
             )
-            call.tell(control.refresh(name, _user(call), copy_data=copy_data, resync=resync))
+            call.add_notices(control.refresh(name, _user(call), copy_data=copy_data, resync=resync))
         case "SET" if "ON_SCHEMA_CHANGE" in call.arguments.words:
             control.set_stops_on_change(
-                name, stops=_stops({"on_schema_change": call.arguments.strings["mode"]})
+                name, stops=_stops_on_schema_change({"on_schema_change": call.arguments.strings["mode"]})
             )
         case "CONNECTION":
             control.set_connection(name, call.arguments.strings["conninfo"])
@@ -153,9 +153,9 @@ def _drop(call: Call) -> Result:
     if "EXISTS" in call.arguments.words and all(
         one.name != name for one in call.gateway.catalog.subscriptions
     ):
-        call.tell([Notice(f'subscription "{name}" does not exist, skipping')])
+        call.add_notices([Notice(f'subscription "{name}" does not exist, skipping')])
     else:
-        call.tell(control.drop(name))
+        call.add_notices(control.drop(name))
     return Result((), "DROP SUBSCRIPTION")
 
 

@@ -29,8 +29,8 @@ from ...planner.comparison import Comparison, Constant, Operator, constant_of
 from ...planner.conditions import collect
 from ...sharding import Interval, OneOf, Predicate, Value
 
-_SHAPES_MOST = 1024
-_KEYS_MOST = 8
+_MAX_SHAPES = 1024
+_MAX_KEYS = 8
 """Only this many keys of a statement are counted, and they stand in for the rest."""
 _WRITES = ROW_WRITES | {StatementKind.COPY_FROM}
 _READS = frozenset({StatementKind.QUERY, StatementKind.ROW_LOCKS})
@@ -53,7 +53,7 @@ class TableAccess(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class _Mention:
+class _TableReference:
     """This is a table reference in a statement shape. `rows` has its conditions, once or per row of VALUES."""
 
     table: Table
@@ -67,17 +67,17 @@ class AccessAnalyzer:
     def __init__(self, catalog: Catalog) -> None:
         self.version = catalog.version
         self._catalog = replace(catalog, tables={table.key: table for table in catalog.listed_tables()})
-        self._shapes: BoundedCache[str, Sequence[_Mention]] = BoundedCache(_SHAPES_MOST)
+        self._shapes: BoundedCache[str, Sequence[_TableReference]] = BoundedCache(_MAX_SHAPES)
 
     def of(self, sample: Sample) -> list[TableAccess]:
         """Return the tables that a sampled statement reads or writes, with the shard keys and access rates."""
         shape, literals = fingerprint(sample.statement) or (sample.statement, None)
-        mentions = self._shapes.get(shape)
-        if mentions is None:
-            mentions = self._shapes[shape] = self._mentions(shape, literals)
-        return [use for mention in mentions for use in _uses(mention, sample, literals)]
+        references = self._shapes.get(shape)
+        if references is None:
+            references = self._shapes[shape] = self._table_references(shape, literals)
+        return [access for reference in references for access in _table_accesses(reference, sample, literals)]
 
-    def _mentions(self, shape: str, literals: Sequence[str] | None) -> list[_Mention]:
+    def _table_references(self, shape: str, literals: Sequence[str] | None) -> list[_TableReference]:
         """Parse a statement's normalized text into the tables that it uses, with their filter conditions.
 
         The list is empty if the statement is no query or write, or is not understood.
@@ -97,18 +97,20 @@ class AccessAnalyzer:
                 None if kind is StatementKind.COPY_FROM else analyse(number_parameters(text), self._catalog)
             )
             if analysis is None:
-                return [] if target is None else [_Mention(target, is_write=True)]
+                return [] if target is None else [_TableReference(target, is_write=True)]
             comparisons = collect(analysis, lambda _: False).comparisons
             written = next((ref for ref in analysis.refs if ref.table is target), None)
             return [
-                _Mention(ref.table, ref is written, tuple(_with_slots(row, literals) for row in rows))
+                _TableReference(ref.table, ref is written, tuple(_with_slots(row, literals) for row in rows))
                 for ref in analysis.refs
-                for rows in [(_inserted(ref, analysis.root) if ref is written else []) or [comparisons[ref]]]
+                for rows in [
+                    (_insert_conditions(ref, analysis.root) if ref is written else []) or [comparisons[ref]]
+                ]
             ]
         return []
 
 
-def _inserted(ref: TableRef, root: exp.Expr) -> list[list[Comparison]]:
+def _insert_conditions(ref: TableRef, root: exp.Expr) -> list[list[Comparison]]:
     """Return a list of `column = constant` conditions for each of the first rows of an INSERT … VALUES."""
     values = root.args.get("expression")
     if not isinstance(root, exp.Insert) or not isinstance(values, exp.Values):
@@ -121,7 +123,7 @@ def _inserted(ref: TableRef, root: exp.Expr) -> list[list[Comparison]]:
             for name, value in zip(names, row.expressions, strict=False)
             if (constant := constant_of(value)) is not None
         ]
-        for row in values.expressions[:_KEYS_MOST]
+        for row in values.expressions[:_MAX_KEYS]
     ]
 
 
@@ -138,14 +140,18 @@ def _with_slots(row: Sequence[Comparison], literals: Sequence[str] | None) -> tu
     return tuple(replace(one, constants=tuple(map(placed, one.constants))) for one in row)
 
 
-def _uses(mention: _Mention, sample: Sample, literals: Sequence[str] | None) -> Iterator[TableAccess]:
+def _table_accesses(
+    reference: _TableReference, sample: Sample, literals: Sequence[str] | None
+) -> Iterator[TableAccess]:
     """Yield a sampled statement's accesses to one table, dividing its rate among the shard keys that it names.
 
     Without such keys, an access lists the partitions that its conditions allow, or covers the whole table.
     """
-    strategy = mention.table.strategy
-    use = TableAccess(*mention.table.key, mention.is_write, sample.rate / len(mention.rows), sample.age_s)
-    for row in mention.rows:
+    strategy = reference.table.strategy
+    access = TableAccess(
+        *reference.table.key, reference.is_write, sample.rate / len(reference.rows), sample.age_s
+    )
+    for row in reference.rows:
         predicates = {
             column.name: [
                 predicate
@@ -156,20 +162,20 @@ def _uses(mention: _Mention, sample: Sample, literals: Sequence[str] | None) -> 
             for column in strategy.key
         }
         if not any(predicates.values()):
-            yield use
+            yield access
             continue
         parts = sorted(strategy.shards_for({name: some for name, some in predicates.items() if some}))
         named = [
-            _named(some, is_in_one_range=strategy.kind == "range" and len(parts) == 1)
+            _key_values(some, is_in_one_range=strategy.kind == "range" and len(parts) == 1)
             for some in predicates.values()
         ]
-        keys = list(islice(product(*named), _KEYS_MOST))
-        yield from (use._replace(rate=use.rate / len(keys), key=key) for key in keys)
+        keys = list(islice(product(*named), _MAX_KEYS))
+        yield from (access._replace(rate=access.rate / len(keys), key=key) for key in keys)
         if not keys:
-            yield use._replace(parts=parts)
+            yield access._replace(parts=parts)
 
 
-def _named(predicates: Sequence[Predicate], *, is_in_one_range: bool) -> Sequence[Value]:
+def _key_values(predicates: Sequence[Predicate], *, is_in_one_range: bool) -> Sequence[Value]:
     """Return the values to which predicates restrict a shard key column, or none if they list no values.
 
     An interval with both bounds that lies within one range shard counts as its lower bound.

@@ -40,7 +40,7 @@ class ChecksumSnapshot:
                 self._tables = list(gateway.catalog.ready_tables())
                 duck.begin(self._connection)
                 for store in list(gateway.transactions.stores.values()):
-                    store.look(self._connection)
+                    store.begin_snapshot(self._connection)
         except BaseException:
             self._connection.close()
             raise
@@ -52,7 +52,7 @@ class ChecksumSnapshot:
             return {
                 TablePart(table.schema, table.name, number): self._checksum(table, number)
                 for table in self._tables
-                for number in table.homes
+                for number in table.shard_numbers
             }
         finally:
             self._running.leave()

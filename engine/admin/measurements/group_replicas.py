@@ -10,7 +10,7 @@ import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
-from ...gateway.services.group_queries import ask_groups
+from ...gateway.services.group_queries import query_available_groups
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -19,7 +19,7 @@ _REPLICAS = """
     SELECT node, replicas.role, is_present, in_sync, lag_bytes, lag_s, health, ailments
     FROM duckraft.replicas JOIN duckraft.nodes USING (node)
 """
-_RECENT_S = 0.5
+_CACHE_TTL_S = 0.5
 
 
 class GroupReplica(NamedTuple):
@@ -43,7 +43,7 @@ def group_replicas(gateway: Gateway) -> list[GroupReplica]:
     names = () if gateway.groups is None else gateway.groups.names()
     replicas = (
         GroupReplica(group, node_of_member(member), *rest)
-        for group, rows in ask_groups(gateway.groups, names, _REPLICAS).items()
+        for group, rows in query_available_groups(gateway.groups, names, _REPLICAS).items()
         for member, *rest in rows
     )
     by_place = {one[:2]: one for one in sorted(replicas, key=lambda one: one.is_present)}
@@ -62,5 +62,5 @@ class RecentReplicas:
         """Return the state of all replication groups' replicas, cached for half a second."""
         if time.monotonic() > self._until_s:
             self._known = group_replicas(self._gateway)
-            self._until_s = time.monotonic() + _RECENT_S
+            self._until_s = time.monotonic() + _CACHE_TTL_S
         return self._known

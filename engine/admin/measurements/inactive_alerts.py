@@ -30,7 +30,7 @@ _SUBSCRIPTION_ALERTS = (
 )
 _GROUP_ALERTS = ("group_without_primary", "group_replica_missing", "group_replication_lag", "group_disk_full")
 _HEALTH_ALERTS = ("disk_full", "memory_low", "node_unwell")
-_SLIGHT_S = 1.0
+_NEGLIGIBLE_S = 1.0
 """A lag or clock skew below this is far from any rule's threshold."""
 
 
@@ -48,7 +48,7 @@ def inactive_alert_keys(gateway: Gateway) -> set[str]:
     if not gateway.catalog.subscriptions:
         inactive.update(_SUBSCRIPTION_ALERTS)
     groups = gateway.groups
-    if groups is None or not groups.names() or (gateway.accepts_writes and groups.are_untroubled()):
+    if groups is None or not groups.names() or (gateway.accepts_writes and groups.are_healthy()):
         inactive.update(
             _GROUP_ALERTS, _inactive_transaction_alerts(gateway)
         )  # Otherwise, transactions in groups also count.
@@ -75,12 +75,12 @@ def _inactive_cluster_alerts(cluster: Cluster) -> Iterator[str]:
         yield "node_down"
     if all(node.health == 100 and not node.ailments for node in nodes):
         yield from _HEALTH_ALERTS
-    if all(abs(node.clock_ahead_s or 0) < _SLIGHT_S for node in nodes):
+    if all(abs(node.clock_ahead_s or 0) < _NEGLIGIBLE_S for node in nodes):
         yield "clock_skew"
     replicas = cluster.replicas()
     if all(replica.in_sync for replica in replicas):
         yield "no_replica_in_sync"
-    if all((replica.lag_s or 0) < _SLIGHT_S for replica in replicas):
+    if all((replica.lag_s or 0) < _NEGLIGIBLE_S for replica in replicas):
         yield "replication_lag"
 
 

@@ -9,7 +9,7 @@ import os
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from ...monitoring.host.memory import free_share
+from ...monitoring.host.memory import free_fraction
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -40,5 +40,5 @@ def _disk(path: Path) -> list[HealthProblem]:
 
 def _memory() -> list[HealthProblem]:
     """Return a health problem if under 3% of memory is available, or else an empty list."""
-    free = free_share()
+    free = free_fraction()
     return [(30, "available memory is low")] if free is not None and free < _MEMORY_LOW else []

@@ -1,6 +1,6 @@
 """This module takes one node's measurements: its clients' table accesses, its disk space and the observed trends.
 
-A reading from another version that cannot be decoded is ignored. `Cluster.measured_elsewhere` fetches readings from
+A reading from another version that cannot be decoded is ignored. `Cluster.peer_measurements` fetches readings from
 other nodes, and `survey.py` combines them.
 """
 
@@ -43,16 +43,16 @@ class Meter:
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
         self._lock = threading.Lock()
-        self._uses = AccessAnalyzer(gateway.catalog)
+        self._analyzer = AccessAnalyzer(gateway.catalog)
         self._history = History()
 
     def read(self) -> Reading:
         """Return this node's sampled table accesses, disk space and trends."""
         catalog, samples = self._gateway.catalog, self._gateway.monitor.samples.taken(time.time())
         with self._lock:
-            if self._uses.version != catalog.version:
-                self._uses = AccessAnalyzer(catalog)
-            uses = [use for sample in samples for use in self._uses.of(sample)]
+            if self._analyzer.version != catalog.version:
+                self._analyzer = AccessAnalyzer(catalog)
+            uses = [use for sample in samples for use in self._analyzer.of(sample)]
             return Reading(uses, *self._disk(), self._history.trends())
 
     def note(self, amounts: Mapping[str, float | None]) -> Mapping[str, float]:

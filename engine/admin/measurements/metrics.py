@@ -77,7 +77,10 @@ def _skew(gateway: Gateway) -> Readings:
     """Return the largest shard's size divided by the mean as a metric reading, or none if all are empty."""
     # A shard that no table uses must not make the other shards look oversized.
     used = {
-        home for table in gateway.catalog.ready_tables() if not table.is_reference for home in table.homes
+        home
+        for table in gateway.catalog.ready_tables()
+        if not table.is_reference
+        for home in table.shard_numbers
     }
     sizes = [size for shard, size in _sizes(gateway, gateway.statistics.bytes).items() if shard in used]
     return unlabeled(max(sizes) * len(sizes) / sum(sizes)) if sum(sizes) else []

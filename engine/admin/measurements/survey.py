@@ -17,14 +17,14 @@ from ...catalog import model
 from ...catalog.colocation import colocated
 from ...consensus.coordination.cluster_settings import replicas_of, with_defaults
 from ...errors import Error
-from ...gateway.services.group_queries import ask_groups
+from ...gateway.services.group_queries import query_available_groups
 from ...gateway.shards.definitions import linked_tables, row_counts
 from ...lazy import dataclass
 from ...parser.setting_values import size_bytes
 from ...sharding.rebalancing.state import HOME, Group, Limits, Node, Shard, State, Table
 from ...types import quote_identifier
 from .accesses import TableAccess
-from .loads import loaded_shards
+from .loads import shard_loads
 from .meter import Meter, Reading, decode
 
 if TYPE_CHECKING:
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 Name = tuple[str, str]
 
-_ASK_S = 2.0
+_REQUEST_TIMEOUT_S = 2.0
 _PLAIN = re.compile(r"(?!(?:check|nowait|if)$)[a-z_]\w*", re.ASCII | re.IGNORECASE)
 """Resharding statements accept these names without quotes."""
 _SIZES = """
@@ -49,13 +49,13 @@ class Survey:
 
 
 @dataclass(frozen=True, slots=True)
-class _Placed:
+class _PlacedTable:
     """This pairs a table with the group of each part of its strategy. `groups` is empty if it is not distributed."""
 
     table: model.Table
     groups: tuple[str, ...] = ()
 
-    def is_colocated_with(self, other: _Placed) -> bool:
+    def is_colocated_with(self, other: _PlacedTable) -> bool:
         """Return whether both tables store equal shard keys on the same shards, in the same groups."""
         return self.groups == other.groups and colocated(self.table, other.table)
 
@@ -63,25 +63,28 @@ class _Placed:
 def survey(gateway: Gateway) -> Survey:
     """Measure the load and size of all nodes and shards. Raises errors.Error."""
     readings = _readings(gateway)
-    replies = ask_groups(
-        gateway.groups, () if gateway.groups is None else gateway.groups.names(), _SIZES, _ASK_S
+    replies = query_available_groups(
+        gateway.groups, () if gateway.groups is None else gateway.groups.names(), _SIZES, _REQUEST_TIMEOUT_S
     )
     sizes = {(group, (schema, name)): size for group, rows in replies.items() for schema, name, size in rows}
     uses: dict[Name, list[TableAccess]] = defaultdict(list)
     for reading in readings.values():
         for use in reading.uses:
             uses[use.schema, use.table].append(use)
-    bound = _bound_to_all_nodes(gateway) if replies else ()
-    families = [_measured(gateway, family, uses, sizes, bound) for family in _colocated_sets(gateway.catalog)]
-    alone = {
+    pinned = _pinned_by_constraints(gateway) if replies else ()
+    families = [
+        _measure_colocated(gateway, family, uses, sizes, pinned)
+        for family in _colocated_sets(gateway.catalog)
+    ]
+    per_table = {
         (one.table.schema, one.table.name): table
         for family, tables, _ in families
         for one, table in zip(family, tables, strict=True)
     }
     groups = tuple(_groups(gateway, replies))
-    state = State(_limits(gateway), (), groups, tuple(together for *_, together in families))
+    state = State(_limits(gateway), (), groups, tuple(combined for *_, combined in families))
     state = replace(state, nodes=tuple(_nodes(gateway, state, readings)))
-    return _with_trends(gateway, Survey(state, dict(sorted(alone.items()))), readings)
+    return _with_trends(gateway, Survey(state, dict(sorted(per_table.items()))), readings)
 
 
 def _limits(gateway: Gateway) -> Limits:
@@ -99,25 +102,25 @@ def _readings(gateway: Gateway) -> dict[str, Reading]:
     cluster, own = gateway.cluster, gateway.shared(Meter).read()
     if cluster is None:
         return {model.LOCAL_NODE: own}
-    replies = {node: decode(one) for node, one in cluster.measured_elsewhere(_ASK_S).items()}
+    replies = {node: decode(one) for node, one in cluster.peer_measurements(_REQUEST_TIMEOUT_S).items()}
     return {cluster.node: own, **{node: reading for node, reading in replies.items() if reading is not None}}
 
 
-def _bound_to_all_nodes(gateway: Gateway) -> set[Name]:
+def _pinned_by_constraints(gateway: Gateway) -> set[Name]:
     """Return the tables with cross-shard or foreign keys, whose checks would cross nodes if they were distributed."""
-    kept = (
+    foreign_key_pairs = (
         (table.key, key.parent_key) for table in gateway.catalog.listed_tables() for key in table.foreign_keys
     )
     unique = (table.key for table in gateway.catalog.listed_tables() if table.declared_global_keys)
     with gateway.internal_connection(about_rows=False) as connection:
-        return linked_tables(connection).union(*kept, unique)
+        return linked_tables(connection).union(*foreign_key_pairs, unique)
 
 
-def _colocated_sets(catalog: model.Catalog) -> list[list[_Placed]]:
+def _colocated_sets(catalog: model.Catalog) -> list[list[_PlacedTable]]:
     """Partition all tables into co-located sets."""
-    placed = [*map(_Placed, catalog.ready_tables())]
-    placed += [_Placed(one.table, one.groups) for _, one in sorted(catalog.grouped.items())]
-    families: dict[tuple[object, ...], list[list[_Placed]]] = defaultdict(list)
+    placed = [*map(_PlacedTable, catalog.ready_tables())]
+    placed += [_PlacedTable(one.table, one.groups) for _, one in sorted(catalog.grouped.items())]
+    families: dict[tuple[object, ...], list[list[_PlacedTable]]] = defaultdict(list)
     for one in placed:
         alike = families[one.table.strategy.kind, one.table.placements, one.groups]
         family = next(
@@ -130,13 +133,13 @@ def _colocated_sets(catalog: model.Catalog) -> list[list[_Placed]]:
     return [family for alike in families.values() for family in alike]
 
 
-def _measured(
+def _measure_colocated(
     gateway: Gateway,
-    family: list[_Placed],
+    family: list[_PlacedTable],
     uses: Mapping[Name, Sequence[TableAccess]],
     sizes: Mapping[tuple[str, Name], int],
-    bound: Collection[Name],
-) -> tuple[list[_Placed], list[Table], Table]:
+    pinned: Collection[Name],
+) -> tuple[list[_PlacedTable], list[Table], Table]:
     """Measure the size and load of each shard of some co-located tables.
 
     Return the tables, the statistics of each, and their combined statistics.
@@ -144,34 +147,36 @@ def _measured(
     tables: list[Table] = []
     for one in family:
         groups = list(dict.fromkeys(one.groups))
-        held = [sizes.get((group, one.table.key), 0) for group in groups] or _sizes_here(gateway, one.table)
+        shard_bytes = [sizes.get((group, one.table.key), 0) for group in groups] or _local_shard_sizes(
+            gateway, one.table
+        )
         shards = [
             replace(shard, group=groups[shard.number] if groups else HOME, bytes=size)
-            for shard, size in zip(_loaded(one, uses.get(one.table.key, ())), held, strict=True)
+            for shard, size in zip(_table_loads(one, uses.get(one.table.key, ())), shard_bytes, strict=True)
         ]
         is_changing = any(one.table.key in task.names for task in gateway.catalog.resharding.unfinished)
-        is_pinned = one.table.is_pinned or one.table.key in bound
+        is_pinned = one.table.is_pinned or one.table.key in pinned
         tables.append(
             Table(_sql_name(one.table), one.table.strategy.kind, tuple(shards), is_pinned, is_changing)
         )
     if len(tables) == 1:
         return family, tables, tables[0]
-    loaded = _loaded(family[0], [use for one in family for use in uses.get(one.table.key, ())])
+    loaded = _table_loads(family[0], [use for one in family for use in uses.get(one.table.key, ())])
     shards = [
         replace(shard, group=first.group, bytes=sum(table.shards[shard.number].bytes for table in tables))
         for shard, first in zip(loaded, tables[0].shards, strict=True)
     ]
-    together = replace(
+    combined = replace(
         tables[0],
         shards=tuple(shards),
         is_pinned=any(table.is_pinned for table in tables),
         is_changing=any(table.is_changing for table in tables),
-        beside=tuple(table.name for table in tables[1:]),
+        colocated=tuple(table.name for table in tables[1:]),
     )
-    return family, tables, together
+    return family, tables, combined
 
 
-def _sizes_here(gateway: Gateway, table: model.Table) -> list[int]:
+def _local_shard_sizes(gateway: Gateway, table: model.Table) -> list[int]:
     """Estimate the bytes in each shard of a non-distributed table. Concurrent DDL on it may give zeros.
 
     The rows are counted, because DuckDB's estimates still include rows that a split has moved away.
@@ -185,14 +190,14 @@ def _sizes_here(gateway: Gateway, table: model.Table) -> list[int]:
         return [0] * table.strategy.shard_count
 
 
-def _loaded(one: _Placed, uses: Sequence[TableAccess]) -> list[Shard]:
+def _table_loads(one: _PlacedTable, uses: Sequence[TableAccess]) -> list[Shard]:
     """Return a table's shards, one per group if it is distributed, with their read and write rates."""
     strategy, groups = one.table.strategy, list(dict.fromkeys(one.groups))
     if one.table.is_reference and groups:  # Each group has a copy.
         reads, writes = (sum(use.rate for use in uses if use.is_write is kind) for kind in (False, True))
         return [Shard(at, reads=reads / len(groups), writes=writes) for at in range(len(groups))]
     numbers = [groups.index(group) for group in one.groups] or range(strategy.shard_count)
-    return loaded_shards(strategy, numbers, uses)
+    return shard_loads(strategy, numbers, uses)
 
 
 def _sql_name(table: model.Table) -> str:
@@ -220,23 +225,26 @@ def _nodes(gateway: Gateway, state: State, readings: Mapping[str, Reading]) -> I
     members = [] if gateway.cluster is None else gateway.cluster.nodes()
     nodes = [Node(one.name, one.zone, one.state == "draining", one.is_present) for one in members]
     grouped, primary = gateway.catalog.grouped, _primary(gateway)
-    at_home = {
+    metadata_accesses = {
         node: [use for use in reading.uses if (use.schema, use.table) not in grouped]
         for node, reading in readings.items()
     }
     for node in nodes or [Node(model.LOCAL_NODE)]:
-        led = [
+        primary_shards = [
             shard for one in state.groups if one.primary == node.name for shard in state.shards_in(one.name)
         ]
-        reads = sum(use.rate for use in at_home.get(node.name, ()) if not use.is_write)
+        reads = sum(use.rate for use in metadata_accesses.get(node.name, ()) if not use.is_write)
         writes = sum(
-            use.rate for uses in at_home.values() for use in uses if use.is_write and node.name == primary
+            use.rate
+            for uses in metadata_accesses.values()
+            for use in uses
+            if use.is_write and node.name == primary
         )
         reading = readings.get(node.name)
         yield replace(
             node,
-            reads=reads + sum(shard.reads for shard in led),
-            writes=writes + sum(shard.writes for shard in led),
+            reads=reads + sum(shard.reads for shard in primary_shards),
+            writes=writes + sum(shard.writes for shard in primary_shards),
             free_bytes=None if reading is None else reading.free_bytes,
             disk_bytes=None if reading is None else reading.disk_bytes,
         )
@@ -255,11 +263,13 @@ def _with_trends(gateway: Gateway, found: Survey, readings: Mapping[str, Reading
     In a cluster, the primary's rates are used if it has answered.
     """
     state = found.state
-    silent = {group.name for group in state.groups if group.primary is None}
+    unavailable = {group.name for group in state.groups if group.primary is None}
     amounts: dict[str, float | None] = {f"free {node.name}": node.free_bytes for node in state.nodes}
     for table in (*state.tables, *found.tables.values()):
         for shard in table.shards:
-            amounts[f"bytes {_history_key(table, shard)}"] = None if shard.group in silent else shard.bytes
+            amounts[f"bytes {_history_key(table, shard)}"] = (
+                None if shard.group in unavailable else shard.bytes
+            )
             amounts[f"load {_history_key(table, shard)}"] = shard.load
     trends = gateway.shared(Meter).note(amounts)
     primary = _primary(gateway) or ""
@@ -285,4 +295,4 @@ def _history_key(table: Table, shard: Shard) -> str:
     It changes when the table is resharded, which restarts the trends.
     """
     place = shard.group if shard.group != HOME else shard.number
-    return f"{table.name}+{len(table.beside)} {place} {shard.parts}/{len(table.shards)}"
+    return f"{table.name}+{len(table.colocated)} {place} {shard.parts}/{len(table.shards)}"

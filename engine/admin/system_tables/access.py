@@ -40,19 +40,19 @@ def _grants(gateway: Gateway) -> Sequence[Row]:
     """Return the rows for system privileges, object privileges and owners, in that order."""
     access = gateway.catalog.access
     on_system = [
-        (role.name, right, "SYSTEM", None, None)
+        (role.name, privilege, "SYSTEM", None, None)
         for _, role in sorted(access.roles.items())
-        for right in sorted(role.system)
+        for privilege in sorted(role.system)
     ]
     on_objects = [
-        (name, right, kind, schema, known)
-        for (kind, schema, known), granted in sorted(access.grants.items())
+        (name, privilege, kind, schema, object_name)
+        for (kind, schema, object_name), granted in sorted(access.grants.items())
         for name, privileges in sorted(granted.items())
-        for right in sorted(privileges)
+        for privilege in sorted(privileges)
     ]
     owned = [
-        (owner, "OWNER", kind, schema, known)
-        for (kind, schema, known), owner in sorted(access.owners.items())
+        (owner, "OWNER", kind, schema, object_name)
+        for (kind, schema, object_name), owner in sorted(access.owners.items())
     ]
     return on_system + on_objects + owned
 
@@ -110,7 +110,7 @@ TABLES = (
             SystemColumn("settings", "VARCHAR[]", "session defaults, as `name=value`"),
             SystemColumn("statement_limit_ms", "BIGINT", "`STATEMENT LIMIT`; `NULL`: none"),
             SystemColumn("concurrency_limit", "BIGINT", "`CONCURRENCY LIMIT`; `NULL`: none"),
-            SystemColumn("priority", "VARCHAR", "`low`, `normal` or `high`; `NULL`: inherited"),
+            SystemColumn("priority", "VARCHAR", "`low`, `normalize_key` or `high`; `NULL`: inherited"),
         ),
         _users,
     ),

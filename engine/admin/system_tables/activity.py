@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from ...consensus.coordination.locks import LeasedLock, held_locks
-from ...gateway.services.sessions import Member
+from ...gateway.services.sessions import SessionHandle
 from ...transactions.deadlock import Deadlock, Wait
 from ...transactions.lock_manager import key_text, mode_text, resource_text
 from ...transactions.locks import LockInfo, Mode, Resource
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 def _lock_rows(gateway: Gateway) -> list[Row]:
     """Return the rows of `duckraft.locks`: held and awaited locks in queue order, then those with a TTL."""
     leased = {lock.name: lock for lock in held_locks(gateway.coordination)}
-    rows = [_lock_row(line, leased) for line in gateway.transactions.locks.snapshot()]
+    rows = [_lock_row(lock_info, leased) for lock_info in gateway.transactions.locks.snapshot()]
     return rows + [_leased_row(lock) for lock in leased.values()]
 
 
@@ -33,8 +33,8 @@ def _deadlock_rows(gateway: Gateway) -> list[Row]:
 
 def _transaction_rows(gateway: Gateway) -> list[Row]:
     """Return the open transactions, oldest first, followed by sessions that are reading without one."""
-    lines = gateway.transactions.locks.snapshot()
-    waits = {line.session: line for line in lines if not line.granted}
+    locks = gateway.transactions.locks.snapshot()
+    waits = {lock_info.session: lock_info for lock_info in locks if not lock_info.granted}
     members = {member.name: member for member in gateway.sessions.members()}
     known = sorted(gateway.transactions.active.values(), key=lambda one: one.id)
     rows = [_transaction_row(one, members.get(one.session), waits.get(one.session)) for one in known]
@@ -43,7 +43,7 @@ def _transaction_rows(gateway: Gateway) -> list[Row]:
     return rows + [_session_row(member, waits.get(member.name)) for member in reading]
 
 
-def _transaction_row(one: Transaction, member: Member | None, wait: LockInfo | None) -> Row:
+def _transaction_row(one: Transaction, member: SessionHandle | None, wait: LockInfo | None) -> Row:
     """Return the `duckraft.transactions` row of an open transaction, with any lock that it awaits."""
     statement = member.statement if member is not None else one.statement
     return (
@@ -54,18 +54,28 @@ def _transaction_row(one: Transaction, member: Member | None, wait: LockInfo | N
         one.read_only,
         time_of(one.started_at),
         one.changed_shards,
-        *_wait(wait),
+        *_wait_columns(wait),
         statement,
     )
 
 
-def _session_row(member: Member, wait: LockInfo | None) -> Row:
+def _session_row(member: SessionHandle, wait: LockInfo | None) -> Row:
     """Return the `duckraft.transactions` row of a session that runs a query outside a transaction."""
     state = _state(None, member, wait)
-    return (None, member.name, state, None, None, time_of(member.since), [], *_wait(wait), member.statement)
+    return (
+        None,
+        member.name,
+        state,
+        None,
+        None,
+        time_of(member.since),
+        [],
+        *_wait_columns(wait),
+        member.statement,
+    )
 
 
-def _state(one: Transaction | None, member: Member | None, wait: LockInfo | None) -> str:
+def _state(one: Transaction | None, member: SessionHandle | None, wait: LockInfo | None) -> str:
     """Return the state to show for a transaction: its own unless ACTIVE, else waiting, active or idle."""
     if one is not None and one.state is not State.ACTIVE:
         return one.state
@@ -74,38 +84,38 @@ def _state(one: Transaction | None, member: Member | None, wait: LockInfo | None
     return "active" if member is not None and member.is_running else "idle"
 
 
-def _wait(line: LockInfo | None) -> tuple[str | None, list[str]]:
+def _wait_columns(lock_info: LockInfo | None) -> tuple[str | None, list[str]]:
     """Return the text of an awaited lock and its blockers, or (None, []) if there is no wait."""
-    return (None, []) if line is None else (resource_text(line.resource), list(line.blockers))
+    return (None, []) if lock_info is None else (resource_text(lock_info.resource), list(lock_info.blockers))
 
 
-def _lock_row(line: LockInfo, leased: Mapping[str, LeasedLock]) -> Row:
+def _lock_row(lock_info: LockInfo, leased: Mapping[str, LeasedLock]) -> Row:
     """Return the `duckraft.locks` row of a held or awaited lock.
 
     `leased` has the locks with a TTL, which block advisory locks of the same name.
     """
-    kind, *name = line.resource
+    kind, *name = lock_info.resource
     held = leased.get(str(name[0])) if kind == "advisory" and isinstance(name[0], str) else None
     return (
-        line.owner,
-        line.session,
-        *_parts(line.resource),
-        mode_text(line.mode),
-        line.granted and held is None,
-        time_of(line.since),
-        [*line.blockers, *([] if held is None or not line.granted else [held.owner])],
+        lock_info.owner,
+        lock_info.session,
+        *_resource_columns(lock_info.resource),
+        mode_text(lock_info.mode),
+        lock_info.granted and held is None,
+        time_of(lock_info.since),
+        [*lock_info.blockers, *([] if held is None or not lock_info.granted else [held.owner])],
         None,
     )
 
 
 def _leased_row(lock: LeasedLock) -> Row:
     """Return the `duckraft.locks` row of an advisory lock with a TTL, including its fencing token."""
-    resource = _parts(("advisory", lock.name))
+    resource = _resource_columns(("advisory", lock.name))
     mode = mode_text(Mode.EXCLUSIVE)
     return (lock.owner, lock.owner, *resource, mode, True, time_of(lock.since), [], lock.token)
 
 
-def _parts(resource: Resource) -> tuple[str, str | None, str | None, int | None, str | None]:
+def _resource_columns(resource: Resource) -> tuple[str, str | None, str | None, int | None, str | None]:
     """Split a locked resource into its kind, table schema, table name, shard and key."""
     match resource:
         case ("rows", str(schema), str(table), int(shard)):

@@ -43,13 +43,13 @@ def _shard_load(gateway: Gateway) -> Sequence[Row]:
     from ...sharding.rebalancing.keys import middle_key
 
     found = _survey(gateway)
-    silent = {group.name for group in found.state.groups if group.primary is None}
+    unavailable = {group.name for group in found.state.groups if group.primary is None}
     return [
         (
             *name,
             shard.number,
             shard.group or None,
-            None if shard.group in silent else shard.bytes,
+            None if shard.group in unavailable else shard.bytes,
             _daily(shard.bytes_trend),
             round(shard.reads, 1),
             round(shard.writes, 1),
@@ -66,16 +66,16 @@ def _node_load(gateway: Gateway) -> Sequence[Row]:
     return [
         (
             node.name,
-            kept,
+            hosted_groups,
             [group.name for group in state.groups if group.primary == node.name],
             round(node.reads, 1),
             round(node.writes, 1),
-            sum(map(state.bytes_in, ["", *kept])),
+            sum(map(state.bytes_in, ["", *hosted_groups])),
             node.free_bytes,
             _daily(node.free_trend),
         )
         for node in state.nodes
-        for kept in [[group.name for group in state.groups if node.name in group.nodes]]
+        for hosted_groups in [[group.name for group in state.groups if node.name in group.nodes]]
     ]
 
 

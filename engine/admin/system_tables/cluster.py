@@ -26,10 +26,10 @@ def _nodes(gateway: Gateway) -> Sequence[Row]:
     """Return the rows of `duckraft.nodes`. A standalone database is one node that is its own primary."""
     if gateway.cluster is None:
         problems = host_health_problems(gateway)
-        health = max(0, 100 - sum(cost for cost, _ in problems))
+        health = max(0, 100 - sum(penalty for penalty, _ in problems))
         why = ", ".join(what for _, what in problems) or None
-        itself = (__version__, health, None, None, duck.VERSION, False, why, why)
-        return [(LOCAL_NODE, "primary", "up", False, None, None, *itself)]
+        details = (__version__, health, None, None, duck.VERSION, False, why, why)
+        return [(LOCAL_NODE, "primary", "up", False, None, None, *details)]
     return [
         (
             node.name,

@@ -1,6 +1,6 @@
 """Tables such as `duckraft.all_sessions` combine a system table's rows from every node of the cluster.
 
-`Cluster.rows_elsewhere` fetches the rows. A node that does not answer in time contributes one row with the error, and
+`Cluster.peer_system_rows` fetches the rows. A node that does not answer in time contributes one row with the error, and
 the other nodes' rows are still returned.
 """
 
@@ -31,7 +31,7 @@ PER_NODE_TABLES = (
 _TIMEOUT_S = 0.5
 """The timeout is short because other system tables cannot be read meanwhile."""
 
-_WHERE = (
+_NODE_COLUMNS = (
     SystemColumn("node", "VARCHAR", "reporting node"),
     SystemColumn("node_error", "VARCHAR", "why the node did not respond; its other columns are then empty"),
 )
@@ -50,23 +50,23 @@ def _columns(table: SystemTable) -> tuple[SystemColumn, ...]:
     )
 
 
-def _table(here: SystemTable) -> SystemTable:
+def _table(local_table: SystemTable) -> SystemTable:
     """Define the `all_…` system table that combines a per-node table's rows from every node."""
     return SystemTable(
-        f"{PREFIX}{here.name}",
-        f"The rows of `duckraft.{here.name}` on all nodes.",
-        (*_WHERE, *_columns(here)),
-        partial(_rows, here),
+        f"{PREFIX}{local_table.name}",
+        f"The rows of `duckraft.{local_table.name}` on all nodes.",
+        (*_NODE_COLUMNS, *_columns(local_table)),
+        partial(_rows, local_table),
     )
 
 
-def _rows(here: SystemTable, gateway: Gateway) -> Sequence[Row]:
+def _rows(local_table: SystemTable, gateway: Gateway) -> Sequence[Row]:
     """Collect a system table's rows from all nodes, tagged by node. A failed node gives one error row."""
-    cluster, width = gateway.cluster, len(here.columns)
+    cluster, width = gateway.cluster, len(local_table.columns)
     node = LOCAL_NODE if cluster is None else cluster.node
-    found: list[Row] = [(node, None, *row) for row in here.contents(gateway)]
-    elsewhere = {} if cluster is None else cluster.rows_elsewhere(here.name, _TIMEOUT_S)
-    for other, reply in sorted(elsewhere.items()):
+    found: list[Row] = [(node, None, *row) for row in local_table.contents(gateway)]
+    replies = {} if cluster is None else cluster.peer_system_rows(local_table.name, _TIMEOUT_S)
+    for other, reply in sorted(replies.items()):
         if isinstance(reply, Error):
             found.append((other, reply.message, *[None] * width))
         else:

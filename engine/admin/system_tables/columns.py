@@ -21,15 +21,15 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
             column.name,
             position,
             column.type,
-            _place(column.name, table.shard_key),
-            _place(column.name, table.primary_key),
+            _key_position(column.name, table.shard_key),
+            _key_position(column.name, table.primary_key),
         )
         for table in gateway.catalog.listed_tables()
         for position, column in enumerate(table.columns, 1)
     ]
 
 
-def _place(name: str, key: Sequence[str]) -> int | None:
+def _key_position(name: str, key: Sequence[str]) -> int | None:
     """Return a column's 1-based position in a key, or None if it is not part of the key."""
     folded = [one.lower() for one in key]
     return folded.index(name.lower()) + 1 if name.lower() in folded else None

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from ...catalog.colocation import colocated
 from ...catalog.distributed import planner_catalog
-from ...gateway.services.group_queries import ask_groups
+from ...gateway.services.group_queries import query_available_groups
 from ...gateway.user_catalog import row_counts_sql
 from ...sharding.values import name_list
 from ...storage import duck
@@ -35,7 +35,7 @@ def groups_of(one: DistributedTable) -> list[str]:
     return list(dict.fromkeys(one.groups))
 
 
-def clause_of(one: DistributedTable) -> str:
+def sharding_clause_of(one: DistributedTable) -> str:
     """Return the sharding clause of CREATE TABLE for a distributed table."""
     # The shard count follows from the number of groups, unless the clause lists each shard's contents.
     clause = one.table.strategy.clause()
@@ -44,7 +44,7 @@ def clause_of(one: DistributedTable) -> str:
     return f"{clause} ON GROUPS ({name_list(groups_of(one))})"
 
 
-def holds(one: DistributedTable, group: str) -> str:
+def describe_group_keys(one: DistributedTable, group: str) -> str:
     """Describe which keys of a table a replication group stores, such as `3 of 12 hash parts` or its ranges."""
     strategy = one.table.strategy
     parts = [part for part, name in enumerate(one.groups) if name == group]
@@ -64,24 +64,26 @@ def distributed_shard_rows(gateway: Gateway, tables: Iterable[DistributedTable])
     tables = list(tables)
     if not tables:
         return []
-    replies = ask_groups(gateway.groups, (group for one in tables for group in one.groups), _SIZES_SQL)
-    held = {
+    replies = query_available_groups(
+        gateway.groups, (group for one in tables for group in one.groups), _SIZES_SQL
+    )
+    sizes = {
         (group, schema, name): (rows, size)
         for group, answer in replies.items()
         for schema, name, rows, size in answer
     }
-    places = group_labels(gateway)
+    labels = group_labels(gateway)
     found: list[Row] = []
     for one in tables:
         for number, group in enumerate(groups_of(one)):
-            rows, size = held.get((group, *one.table.key), (None, None))
+            rows, size = sizes.get((group, *one.table.key), (None, None))
             found.append(
                 (
                     one.table.schema,
                     one.table.name,
                     number,
-                    holds(one, group),
-                    places.get(group, group),
+                    describe_group_keys(one, group),
+                    labels.get(group, group),
                     None,
                     None,
                     rows,
@@ -103,12 +105,12 @@ def distributed_table_rows(
             one.table.strategy.kind,
             list(one.table.shard_key),
             len(groups_of(one)),
-            clause_of(one),
+            sharding_clause_of(one),
             list(one.table.primary_key),
             colocated_with(gateway.catalog, one),
             one.table.version,
             None,
-            rows_of(one, shards),
+            total_row_count(one, shards),
         )
         for one in tables
     ]
@@ -118,7 +120,9 @@ def refresh_row_counts(gateway: Gateway) -> None:
     """Fetch the distributed tables' row counts, and store them as `estimated_size` of `duckdb_tables()`."""
     tables = gateway.catalog.grouped
     shards = distributed_shard_rows(gateway, tables.values())
-    counts = {key: count for key, one in tables.items() if (count := rows_of(one, shards)) is not None}
+    counts = {
+        key: count for key, one in tables.items() if (count := total_row_count(one, shards)) is not None
+    }
     with gateway.system_lock, gateway.internal_connection(about_rows=False) as connection:
         duck.execute(connection, row_counts_sql(counts))
 
@@ -144,23 +148,25 @@ it is waiting for an unreachable group, and so is shown as in doubt.
 
 def rows_in_groups(gateway: Gateway, table: SystemTable) -> list[Row]:
     """Return a system table's rows from the groups that answer, with each session prefixed by its group's name."""
-    asked = f"FROM duckraft.{table.name} AS in_group WHERE session NOT IN"
+    from_clause = f"FROM duckraft.{table.name} AS in_group WHERE session NOT IN"
     # Exclude the session that runs this query.
-    others = f"(SELECT session FROM duckraft.sessions WHERE contains(statement, {quote_string(asked)}))"
-    sql = f"SELECT {_SELECT_LISTS.get(table.name, '*')} {asked} {others}"
+    own_session = (
+        f"(SELECT session FROM duckraft.sessions WHERE contains(statement, {quote_string(from_clause)}))"
+    )
+    sql = f"SELECT {_SELECT_LISTS.get(table.name, '*')} {from_clause} {own_session}"
     groups = {group for one in gateway.catalog.grouped.values() for group in one.groups}
-    width, place = len(table.columns), [column.name for column in table.columns].index("session")
+    width, session_index = len(table.columns), [column.name for column in table.columns].index("session")
     found: list[Row] = []
-    for group, rows in ask_groups(gateway.groups, sorted(groups), sql).items():
+    for group, rows in query_available_groups(gateway.groups, sorted(groups), sql).items():
         for row in rows:
             # A node of another version may have more columns, or fewer.
             values = [*row[:width], *[None] * (width - len(row))]
-            values[place] = f"{group}: {values[place]}"
+            values[session_index] = f"{group}: {values[session_index]}"
             found.append(tuple(values))
     return found
 
 
-def rows_of(one: DistributedTable, shards: Sequence[Row]) -> int | None:
+def total_row_count(one: DistributedTable, shards: Sequence[Row]) -> int | None:
     """Return a table's row count from its `duckraft.shards` rows, or None if a needed group has not answered."""
     counts = [row[7] for row in shards if (row[0], row[1]) == (one.table.schema, one.table.name)]
     if one.table.is_reference:  # Each group has all rows.

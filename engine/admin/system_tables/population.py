@@ -32,7 +32,9 @@ def system_tables_in(text: str) -> set[str]:
 
     An empty name stands for a table whose name follows a comment.
     """
-    return {name for name in _mentioned(text) if not name or name in shards.SHARD_TABLES or name in _lists()}
+    return {
+        name for name in _mentioned(text) if not name or name in shards.SHARD_TABLES or name in _registry()
+    }
 
 
 @cached_by_text
@@ -53,11 +55,11 @@ def fill_system_tables(gateway: Gateway, text: str) -> None:
     names = sorted(system_tables_in(text))
     if not names:
         return
-    asks_shards = any(name not in _lists() for name in names)
-    _fill_named(gateway, names, asks_shards=asks_shards, with_states=capture.SCHEMA in text.lower())
+    scans_shards = any(name not in _registry() for name in names)
+    _fill_named(gateway, names, asks_shards=scans_shards, with_states=capture.SCHEMA in text.lower())
 
 
-def fill_list(gateway: Gateway, name: str) -> None:
+def fill_system_table(gateway: Gateway, name: str) -> None:
     """Refresh the rows of one system table other than `tables`, `shards` and `statistics`.
 
     Those three need a scan of the shards, which could block the statement.
@@ -70,8 +72,8 @@ def _fill_named(gateway: Gateway, names: list[str], *, asks_shards: bool, with_s
 
     Remote contents are fetched before locking. The shards' tables are filled only with `asks_shards`.
     """
-    remote = [name for name in names if name in _lists() and _lists()[name].is_remote]
-    fetched = _listed(gateway, remote)
+    remote = [name for name in names if name in _registry() and _registry()[name].is_remote]
+    fetched = _compute_contents(gateway, remote)
     with (
         gateway.system_lock,
         gateway.statistics_connection()
@@ -85,17 +87,17 @@ def _fill_named(gateway: Gateway, names: list[str], *, asks_shards: bool, with_s
             if asks_shards
             else ()
         )
-        listed = _listed(gateway, (name for name in names if name not in remote))
+        listed = _compute_contents(gateway, (name for name in names if name not in remote))
         _fill(connection, (*of_shards, *listed, *fetched))
 
 
-def _listed(gateway: Gateway, names: Iterable[str]) -> list[Content]:
+def _compute_contents(gateway: Gateway, names: Iterable[str]) -> list[Content]:
     """Compute the (DDL, name, rows) of the named system tables, each after the tables that it reads."""
     found: list[Content] = []
     for name in dict.fromkeys(names):
-        table = _lists().get(name)
+        table = _registry().get(name)
         if table is not None:
-            found += _listed(gateway, table.reads)
+            found += _compute_contents(gateway, table.reads)
             rows = table.contents(gateway)
             if table.in_groups and gateway.catalog.grouped:
                 from .distributed import rows_in_groups  # Imported lazily: few databases have groups.
@@ -105,7 +107,7 @@ def _listed(gateway: Gateway, names: Iterable[str]) -> list[Content]:
     return found
 
 
-def _lists() -> dict[str, SystemTable]:
+def _registry() -> dict[str, SystemTable]:
     """Return the system tables' definitions by name, except `tables`, `shards` and `statistics`."""
     from .registry import LISTS  # Imported lazily: only statements on system tables need it.
 

@@ -54,7 +54,7 @@ def check_target(statement: Statement) -> None:
         if (_SHARD.match(name) and name.lower() not in SESSION_SETTINGS and not is_role) or (
             statement.kind is StatementKind.ATTACHMENT and name.lower() == SCHEMA
         ):
-            raise _refused(lexeme)
+            raise _system_object_error(lexeme)
         if (
             statement.kind is StatementKind.ATTACHMENT
             and lexeme.kind is Kind.STRING
@@ -62,22 +62,22 @@ def check_target(statement: Statement) -> None:
             and _SHARD.match(PurePath(lexeme.text[1:-1]).name)
         ):
             # DuckDB would name the database after the file.
-            raise _refused(lexeme)
+            raise _system_object_error(lexeme)
     first = start_of_target(lexemes)
     if statement.kind is StatementKind.ALTER and first < len(lexemes):
         is_home = lexemes[1].upper == "DATABASE" and lexemes[first].identifier.lower() == HOME
         if is_home:  # All objects of the gateway are resolved through this name.
-            raise _refused(lexemes[first])
+            raise _system_object_error(lexemes[first])
     if statement.object_kind == "TRIGGER":
         first = next((at + 1 for at, lexeme in enumerate(lexemes) if lexeme.upper == "ON"), first)
     found = name_at(lexemes, first)
     if found is None:
         return
     if statement.kind in _BY_NAME and len(found[0]) == 1 and found[0][0].lower() in FUNCTIONS:
-        raise _refused(lexemes[first])
+        raise _system_object_error(lexemes[first])
     parts = found[0] if statement.object_kind == "SCHEMA" else found[0][:-1]
     if SCHEMA in (part.lower() for part in parts):
-        raise _refused(lexemes[first])
+        raise _system_object_error(lexemes[first])
 
 
 def check_may_create_in(schema: str) -> None:
@@ -89,7 +89,7 @@ def check_may_create_in(schema: str) -> None:
         raise ProgrammingError(f"permission denied for schema {capture.SCHEMA}", sqlstate="42501")
 
 
-def _refused(lexeme: Lexeme) -> ProgrammingError:
+def _system_object_error(lexeme: Lexeme) -> ProgrammingError:
     """Return the error (42501) for an attempt to modify the system object that a lexeme names."""
     return ProgrammingError(
         f'"{lexeme.identifier}" is a system object and cannot be modified',

@@ -22,10 +22,10 @@ from ...gateway.outline import (
     triggers,
 )
 from ...gateway.shards.names import user_table
-from ...parser.declared_types import POSTGRESQL, declared_types, redeclared
+from ...parser.declared_types import POSTGRESQL, declared_types, with_declared_types
 from ...parser.sort_keys import sort_clause
 from ...types import Row, quote_identifier
-from .distributed import clause_of
+from .distributed import sharding_clause_of
 from .shards import retry_on_catalog_change
 from .table import SystemColumn, SystemTable
 
@@ -43,12 +43,12 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
 
 def _definitions(gateway: Gateway) -> list[Row]:
     """Return a numbered row for each DDL statement that recreates the schema, in execution order."""
-    with outline(gateway, _NAME) as made:
-        definitions = made.made + comments(gateway, made.connection)
+    with outline(gateway, _NAME) as schema_copy:
+        definitions = schema_copy.made + comments(gateway, schema_copy.connection)
     texts = [(one, _statement(gateway, one)) for one in definitions]
     texts += [(one, f"{one.sql};") for one in (*foreign_keys(gateway), *triggers(gateway))]
     texts += _options(gateway)
-    texts += [(view, missing_view_comment(view)) for view in made.missing]
+    texts += [(view, missing_view_comment(view)) for view in schema_copy.missing]
     return [(position, one.kind, one.schema, one.name, text) for position, (one, text) in enumerate(texts, 1)]
 
 
@@ -77,13 +77,15 @@ def _statement(gateway: Gateway, definition: Definition) -> str:
         definition = bare_table(definition)
     text = definition.sql.rstrip().rstrip(";")
     grouped = (
-        gateway.find_grouped((definition.schema, definition.name)) if definition.kind == "table" else None
+        gateway.find_distributed((definition.schema, definition.name)) if definition.kind == "table" else None
     )
     if grouped is not None:
-        return f"{text} {sort_clause(grouped.table.sort_key)}{clause_of(grouped)};"
+        return f"{text} {sort_clause(grouped.table.sort_key)}{sharding_clause_of(grouped)};"
     if table is None:
         return f"{text};"
-    text = redeclared(text, declared_types(table.columns), lambda declared, _: f"{POSTGRESQL}.{declared}")
+    text = with_declared_types(
+        text, declared_types(table.columns), lambda declared, _: f"{POSTGRESQL}.{declared}"
+    )
     clauses = sort_clause(table.sort_key) + table.strategy.clause()
     return f"{text} {clauses}{' ON ALL NODES' if _distributes_by_default(gateway) else ''};"
 

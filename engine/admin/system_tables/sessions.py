@@ -37,7 +37,7 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
     rows: list[Row] = []
     for member in gateway.sessions.members():
         transaction = member.transaction
-        begun = transaction if transaction is not None and not transaction.implicit else None
+        explicit = transaction if transaction is not None and not transaction.implicit else None
         client = member.client
         rows.append(
             (
@@ -47,7 +47,7 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
                 client.address or None,
                 client.application or None,
                 session_state(member, waits=member.name in waiting),
-                None if begun is None else begun.id,
+                None if explicit is None else explicit.id,
                 time_of(member.opened_at),
                 time_of(member.since) if member.since else None,
                 member.statement or None,
@@ -58,12 +58,12 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
 
 def _progress(gateway: Gateway) -> Sequence[Row]:
     """Return the rows of `duckraft.progress`, one per step of each session's current or last statement."""
-    here = LOCAL_NODE if gateway.cluster is None else gateway.cluster.node
+    local_node = LOCAL_NODE if gateway.cluster is None else gateway.cluster.node
     return [
         (
             member.name,
             step.part or None,
-            step.node or here,
+            step.node or local_node,
             list(step.shards),
             str(step.state),
             step.rows,

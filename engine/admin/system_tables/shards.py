@@ -23,7 +23,7 @@ from .table import Content, SystemColumn, SystemTable
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
-_OF_A_TABLE = (
+_TABLE_NAME_COLUMNS = (
     SystemColumn("table_schema", "VARCHAR", "table"),
     SystemColumn("table_name", "VARCHAR", "table"),
 )
@@ -32,7 +32,7 @@ _TABLES = SystemTable(
     "tables",
     "Tables, with their sharding, keys and row counts.",
     (
-        *_OF_A_TABLE,
+        *_TABLE_NAME_COLUMNS,
         SystemColumn(
             "strategy", "VARCHAR", "`hash`, `consistent hash`, `range`, `directory`, `spread` or `reference`"
         ),
@@ -51,7 +51,7 @@ _SHARDS = SystemTable(
     "shards",
     "Shards of each table, with their key ranges, locations and sizes.",
     (
-        *_OF_A_TABLE,
+        *_TABLE_NAME_COLUMNS,
         SystemColumn("shard", "INTEGER", "shard number in the table, from 0"),
         SystemColumn(
             "holds",
@@ -73,11 +73,11 @@ _SHARDS = SystemTable(
     ),
 )
 
-_OF_COLUMNS = SystemTable(
+_COLUMN_STATISTICS = SystemTable(
     "statistics",
     "DuckDB's column statistics for each shard.",
     (
-        *_OF_A_TABLE,
+        *_TABLE_NAME_COLUMNS,
         SystemColumn("shard", "INTEGER", "shard number in the table; empty shards are omitted"),
         SystemColumn("column_name", "VARCHAR", "column"),
         SystemColumn("column_type", "VARCHAR", "DuckDB type"),
@@ -88,7 +88,7 @@ _OF_COLUMNS = SystemTable(
     ),
 )
 
-SHARD_TABLES = {table.name: table for table in (_TABLES, _SHARDS, _OF_COLUMNS)}
+SHARD_TABLES = {table.name: table for table in (_TABLES, _SHARDS, _COLUMN_STATISTICS)}
 """These system tables read the shards. `contents` fills the first two."""
 
 _STATISTICS = """
@@ -97,8 +97,8 @@ _STATISTICS = """
            known.min AS min_value, known.max AS max_value, known.has_null, known.approx_unique
     FROM ({}) AS statistics (table_schema, table_name, shard, column_name, column_type, known)
 """
-_KNOWN = "STRUCT(min VARCHAR, max VARCHAR, has_null BOOLEAN, approx_unique BIGINT)"
-_NO_STATISTICS = f"SELECT '', '', 0, '', '', NULL::{_KNOWN} WHERE false"
+_STATS_TYPE = "STRUCT(min VARCHAR, max VARCHAR, has_null BOOLEAN, approx_unique BIGINT)"
+_NO_STATISTICS = f"SELECT '', '', 0, '', '', NULL::{_STATS_TYPE} WHERE false"
 
 _T = TypeVar("_T")
 
@@ -132,12 +132,12 @@ def contents(
     return [(table.definition, table.name, found) for table, found in filled if table.name in names]
 
 
-def retry_on_catalog_change(gateway: Gateway, ask: Callable[[], _T]) -> _T:
+def retry_on_catalog_change(gateway: Gateway, call: Callable[[], _T]) -> _T:
     """Call a function and return its result, retrying if it fails while the catalog changes (as in a DROP)."""
     while True:
         catalog = gateway.catalog
         try:
-            return ask()
+            return call()
         except Error:
             if gateway.catalog is catalog:
                 raise
@@ -162,7 +162,7 @@ def _statistics_sql(table: Table, number: int) -> str:
     names = ", ".join(quote_string(column.name) for column in table.columns)
     kinds = ", ".join(quote_string(column.type) for column in table.columns)
     known = ", ".join(
-        f"system.main.stats({quote_identifier(column.name)})::{_KNOWN}" for column in table.columns
+        f"system.main.stats({quote_identifier(column.name)})::{_STATS_TYPE}" for column in table.columns
     )
     return (
         f"SELECT {quote_string(table.schema)}, {quote_string(table.name)}, {number}, unnest([{names}]),"
@@ -177,21 +177,21 @@ def shard_rows(gateway: Gateway, connection: duck.Connection, tables: Iterable[T
     for table in tables:
         counts = row_counts(connection, table)
         for number in range(table.strategy.shard_count):
-            home = catalog.shard(table.placements[number])
+            placement = catalog.shard(table.placements[number])
             size = None
-            if gateway.directory is not None and home.file is not None:
-                size = (gateway.directory.path / home.file).stat().st_size
+            if gateway.directory is not None and placement.file is not None:
+                size = (gateway.directory.path / placement.file).stat().st_size
             holds = table.strategy.describe_shard(number)
-            database_shard = None if table.is_reference else home.number
+            database_shard = None if table.is_reference else placement.number
             rows.append(
                 (
                     table.schema,
                     table.name,
                     number,
                     holds,
-                    gateway.node_of(home.number),
+                    gateway.node_of(placement.number),
                     database_shard,
-                    home.file,
+                    placement.file,
                     counts[number],
                     size,
                     gateway.statistics.bytes_of(table, counts[number]),
@@ -218,7 +218,7 @@ def table_rows(gateway: Gateway, tables: Iterable[Table], shards: Sequence[Row])
             colocated[colocation_key(other)].append(other)
     rows: list[Row] = []
     for table in tables:
-        together = [other.name for other in colocated[colocation_key(table)] if other is not table]
+        colocated_names = [other.name for other in colocated[colocation_key(table)] if other is not table]
         rows.append(
             (
                 table.schema,
@@ -228,7 +228,7 @@ def table_rows(gateway: Gateway, tables: Iterable[Table], shards: Sequence[Row])
                 table.strategy.shard_count,
                 table.strategy.clause(),
                 list(table.primary_key),
-                together,
+                colocated_names,
                 table.version,
                 table.replication or None,
                 counts[table.key],

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from ... import interruption
 from ...errors import ProgrammingError
-from ...gateway.services.group_queries import ask_groups
+from ...gateway.services.group_queries import query_available_groups
 from ...parser.sort_keys import SortKey, sort_key_text, sort_terms
 from ...types import Row
 from .table import SystemColumn, SystemTable
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
 _Key = tuple[str, str]
-_GROUPS_S = 30.0
+_GROUP_TIMEOUT_S = 30.0
 _IN_GROUP = "SELECT table_schema, table_name, rows, sorted_rows, runs FROM duckraft.sort_keys WHERE runs >= 0"
 
 
@@ -28,7 +28,9 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
     """Return the rows of `duckraft.sort_keys`: each table's actual and suggested key, and its sortedness."""
     catalog, suggested = gateway.catalog, _suggestions(gateway)
     groups = {key: set(one.groups) for key, one in catalog.grouped.items() if one.table.sort_key}
-    answers = ask_groups(gateway.groups, set[str]().union(*groups.values()), _IN_GROUP, _GROUPS_S)
+    answers = query_available_groups(
+        gateway.groups, set[str]().union(*groups.values()), _IN_GROUP, _GROUP_TIMEOUT_S
+    )
     parts = defaultdict[_Key, list[list[int]]](list)
     for schema, name, *amounts in (
         *_local_shards(gateway),
@@ -53,7 +55,7 @@ def _local_shards(gateway: Gateway) -> Iterator[Row]:
     from ...transactions.compaction.sorted_runs import rows_in, runs_of
 
     tables = {table.key: table for table in gateway.catalog.ready_tables() if table.sort_key}
-    for number in {home for table in tables.values() for home in table.homes}:
+    for number in {home for table in tables.values() for home in table.shard_numbers}:
         with gateway.statistics_connection() as connection:
             for stored in (one for one in tables_on(connection, number) if one.key in tables):
                 interruption.check()

@@ -62,6 +62,6 @@ def time_of(seconds: float) -> datetime:
     return datetime.fromtimestamp(seconds, UTC)
 
 
-def rounded(figure: float | None) -> float | None:
+def rounded(duration: float | None) -> float | None:
     """Round a duration to three decimals, since more digits are noise and crowd out other columns."""
-    return None if figure is None else round(figure, 3)
+    return None if duration is None else round(duration, 3)

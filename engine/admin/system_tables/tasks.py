@@ -29,14 +29,14 @@ def _row(task: Task) -> Row:
     has_switched = task.outcome in (Outcome.DONE, Outcome.REVERSED)
     left = max(progress.rows - progress.rows_done, 0)
     percent = 100.0 if has_switched else min(round(100 * progress.rows_done / max(progress.rows, 1), 1), 99.9)
-    is_on_its_way = is_copying and not task.is_paused and progress.rows_per_s > 0
+    is_progressing = is_copying and not task.is_paused and progress.rows_per_s > 0
     return (
         task.number,
         shown_names(task.names),
         task.state,
         percent,
         round(progress.rows_per_s),
-        round(left / progress.rows_per_s, 1) if is_on_its_way else None,
+        round(left / progress.rows_per_s, 1) if is_progressing else None,
         progress.rows,
         progress.rows_moved,
         progress.bytes,

@@ -27,11 +27,15 @@ from ...errors import Error, LockTimeoutError, LogDamagedError, NotSupportedErro
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.shards.definitions import exists_on_shard, last_change
-from ...gateway.shards.standby_position import advance_standby_position, begin_following, followed
+from ...gateway.shards.standby_position import (
+    advance_standby_position,
+    init_standby_position,
+    read_standby_position,
+)
 from ...parser.lexer import first_word
 from ...replication.catalog_replay import apply_catalog
 from ...storage.archive.changes import CatalogChange, Change, Commit
-from ...storage.operations import Operation, expanded, joined
+from ...storage.operations import Operation, expanded, merge_operations
 from ...transactions.locks import Mode
 from ...transactions.transaction import Transaction
 from ...transactions.transactions import STANDBY, rows_of
@@ -47,7 +51,7 @@ _DDL_VERBS = ("ALTER", "CREATE", "DROP", "COMMENT")
 
 def replay_position(gateway: Gateway, source: Source) -> ReplayPosition:
     """Return how far a standby has replayed its source's WAL, by its catalog and its shards. Raises errors.Error."""
-    return _later(source.place, _place_of_shards(gateway, source))
+    return _max_position(source.place, _stored_position(gateway, source))
 
 
 def check_can_follow(catalog: Catalog) -> None:
@@ -61,10 +65,10 @@ def check_can_follow(catalog: Catalog) -> None:
         )
 
 
-def settle(gateway: Gateway) -> None:
+def resolve_interrupted_ddl(gateway: Gateway) -> None:
     """Finish or roll back DDL during which an `Applier` failed. Raises errors.Error."""
     with gateway.write_lock:
-        if (noted := gateway.catalogs.noted) is not None:
+        if (noted := gateway.catalogs.saved_ahead) is not None:
             for store in list(gateway.transactions.stores.values()):
                 store.check()  # Otherwise its log may have a commit that is not visible.
             settled = settled_in_standby(gateway, noted)
@@ -74,30 +78,30 @@ def settle(gateway: Gateway) -> None:
 class Applier:
     """An applier is used by one thread, and must be discarded once a method raises errors.Error.
 
-    It holds the lock `turn` while it changes anything. `check` raises errors.Error when it must stop.
+    It holds the lock `apply_lock` while it changes anything. `check` raises errors.Error when it must stop.
     """
 
     def __init__(
         self,
         gateway: Gateway,
         source: Source,
-        turn: AbstractContextManager[object],
+        apply_lock: AbstractContextManager[object],
         check: Callable[[], None],
     ) -> None:
         self._gateway = gateway
         self._source = source
-        self._turn = turn
+        self._apply_lock = apply_lock
         self._check = check
-        self._shard_position = _place_of_shards(gateway, source)
+        self._shard_position = _stored_position(gateway, source)
         self._held: tuple[Catalog, PendingChange] | None = None
         self._waiting: list[Commit] = []
-        self._waiting_bytes = 0
+        self._batch_bytes = 0
         self._connections = SessionConnections(gateway.instance, gateway.transactions, STANDBY)
 
     @property
     def place(self) -> ReplayPosition:
         """Return the current replay position."""
-        return _later(self._source.place, self._shard_position)
+        return _max_position(self._source.place, self._shard_position)
 
     def close(self) -> None:
         """Close the connections."""
@@ -110,45 +114,45 @@ class Applier:
             if isinstance(change, CatalogChange):
                 if change.position > self._source.place.position:
                     self.finish()
-                    self._take_catalog(change)
+                    self._receive_catalog(change)
             elif change.position > self.place.position:
-                self._take_commit(change)
+                self._receive_commit(change)
         self.finish()
 
     def finish(self) -> None:
         """Apply the batched commits, unless they are part of pending DDL."""
         if not self._waiting or self._held is not None:
             return
-        commits, self._waiting, self._waiting_bytes = self._waiting, [], 0
+        commits, self._waiting, self._batch_bytes = self._waiting, [], 0
         self._commit(commits)
 
     def record_idle_position(self, place: ReplayPosition) -> None:
         """Record that the source was idle up to a position, so that the log before it may expire."""
         if self._held is None:
-            with self._turn, self._gateway.write_lock:
+            with self._apply_lock, self._gateway.write_lock:
                 self._adopt_catalog(self._gateway.catalog, place)
 
     # Catalogs
 
-    def _take_catalog(self, change: CatalogChange) -> None:
+    def _receive_catalog(self, change: CatalogChange) -> None:
         """Adopt a catalog of the source, or buffer it while any shard lacks its pending DDL."""
         catalog = decode_catalog(change)
         check_can_follow(catalog)
         pending = catalog.pending
-        with self._turn, self._gateway.write_lock:
+        with self._apply_lock, self._gateway.write_lock:
             self._check()
             self._gateway.shard_files.follow(catalog)
-            if pending is not None and self._lacking(pending, {}):
+            if pending is not None and self._shards_without_ddl(pending, {}):
                 self._held = catalog, pending
             else:
                 self._held = None
                 self.finish()
-                self._adopt_catalog(catalog, _place_at(change))
+                self._adopt_catalog(catalog, _position_after(change))
 
     def _adopt_catalog(self, catalog: Catalog, place: ReplayPosition) -> None:
         """Save a catalog of the source with the replay position, and make it the standby's current one.
 
-        The caller holds `turn` and the write lock.
+        The caller holds `apply_lock` and the write lock.
         """
         gateway, before = self._gateway, self._gateway.catalog
         source = replace(self._source, place=place)
@@ -171,21 +175,21 @@ class Applier:
 
     def _save(self, catalog: Catalog) -> None:
         """Save a catalog without making it current. Raises errors.Error if another node has advanced the standby."""
-        self._check_is_ours()
+        self._check_not_superseded()
         self._gateway.catalogs.keep(catalog)
         crashpoints.reach("standby-saved")
 
-    def _lacking(self, pending: PendingChange, writers: Mapping[int, ShardWriter]) -> list[int]:
+    def _shards_without_ddl(self, pending: PendingChange, writers: Mapping[int, ShardWriter]) -> list[int]:
         """Return the shards that have not applied the pending DDL, counting the uncommitted work of `writers`."""
         with self._gateway.internal_connection(about_rows=False) as connection:
             return [
-                home
-                for home, _ in pending.statements
-                if last_change(writers[home].connection if home in writers else connection, home)
+                shard
+                for shard, _ in pending.statements
+                if last_change(writers[shard].connection if shard in writers else connection, shard)
                 < pending.number
             ]
 
-    def _check_is_ours(self) -> None:
+    def _check_not_superseded(self) -> None:
         """Raise errors.Error if another node has advanced the standby, as it can while this node is a replica."""
         self._check()
         if self._gateway.catalog.standby != self._source:
@@ -193,7 +197,7 @@ class Applier:
 
     # Commits
 
-    def _take_commit(self, commit: Commit) -> None:
+    def _receive_commit(self, commit: Commit) -> None:
         """Add a source's commit to the batch, and apply the batch when it is full.
 
         DDL and large commits are applied alone. Commits of pending DDL wait until they cover all its shards.
@@ -201,7 +205,7 @@ class Applier:
         if self._held is not None:
             # A source that crashed during DDL redoes it shard by shard, so those commits must be applied together.
             self._waiting.append(commit)
-            if self._commit_held(*self._held):
+            if self._commit_pending_ddl(*self._held):
                 self._waiting = []
             return
         # DuckDB cannot combine everything in one transaction, such as indexing rows that were just modified.
@@ -209,8 +213,8 @@ class Applier:
         if is_alone:
             self.finish()
         self._waiting.append(commit)
-        self._waiting_bytes += commit.size_bytes
-        if is_alone or len(self._waiting) >= BATCH_COMMITS or self._waiting_bytes >= BATCH_BYTES:
+        self._batch_bytes += commit.size_bytes
+        if is_alone or len(self._waiting) >= BATCH_COMMITS or self._batch_bytes >= BATCH_BYTES:
             self.finish()
         if is_alone:
             self._conclude_replacement()
@@ -221,21 +225,23 @@ class Applier:
         The source's own catalog may be slow to arrive.
         """
         gateway = self._gateway
-        with self._turn, gateway.write_lock:
+        with self._apply_lock, gateway.write_lock:
             for table in gateway.catalog.tables.values():
-                aside = replacement(gateway, table) if table.state is TableState.DROPPING else None
-                if aside is not None and not exists_on_shard(gateway.instance, aside, aside.placements[0]):
-                    concluded = gateway.catalog.without_table(aside).with_table(
-                        replace(aside, name=table.name)
+                new_table = replacement(gateway, table) if table.state is TableState.DROPPING else None
+                if new_table is not None and not exists_on_shard(
+                    gateway.instance, new_table, new_table.placements[0]
+                ):
+                    concluded = gateway.catalog.without_table(new_table).with_table(
+                        replace(new_table, name=table.name)
                     )
                     self._adopt_catalog(concluded, self.place)
 
     def _commit(self, commits: Sequence[Commit]) -> None:
         """Apply the source's commits as one transaction, or else one by one, and advance the replay position."""
-        place, is_run = _place_at(commits[-1]), False
+        position, is_run = _position_after(commits[-1]), False
         try:
-            with self._turn, self._changing() as transaction:
-                self._run(transaction, commits, place)
+            with self._apply_lock, self._write_transaction() as transaction:
+                self._run(transaction, commits, position)
                 is_run = True
         except Error as error:
             if is_run or len(commits) == 1 or error.retryable:
@@ -247,20 +253,20 @@ class Applier:
             for commit in commits:
                 self._commit([commit])
         else:
-            self._shard_position = place
+            self._shard_position = position
 
-    def _commit_held(self, catalog: Catalog, pending: PendingChange) -> bool:
+    def _commit_pending_ddl(self, catalog: Catalog, pending: PendingChange) -> bool:
         """Replay the commits buffered during multi-shard DDL, and adopt its catalog once all shards have the DDL.
 
         Roll back and return False if only some of them would have it, and otherwise return True.
         """
-        gateway, last = self._gateway, _place_at(self._waiting[-1])
-        place = replace(last, resume=self.place.resume)
-        with self._turn, gateway.write_lock:
+        gateway, last = self._gateway, _position_after(self._waiting[-1])
+        position = replace(last, resume=self.place.resume)
+        with self._apply_lock, gateway.write_lock:
             try:
-                with self._changing() as transaction:
-                    self._run(transaction, self._waiting, place)
-                    lacking = self._lacking(pending, transaction.writers)
+                with self._write_transaction() as transaction:
+                    self._run(transaction, self._waiting, position)
+                    lacking = self._shards_without_ddl(pending, transaction.writers)
                     if not lacking:
                         way_back = encode(gateway.catalog).decode()
                         self._save(self._as_own(catalog, replace(self._source, way_back=way_back)))
@@ -268,20 +274,20 @@ class Applier:
                         raise _PartialDdlError
             except _PartialDdlError:
                 return False
-            self._shard_position = place
+            self._shard_position = position
             if not lacking:
                 crashpoints.reach("standby-defined")
                 self._held = None
                 self._adopt_catalog(catalog, last)
         return True
 
-    def _changing(self) -> AbstractContextManager[Transaction]:
+    def _write_transaction(self) -> AbstractContextManager[Transaction]:
         """Return the context of a write transaction for replay, first creating the position's row if missing."""
         transactions = self._connections.transactions
         if self._shard_position is None:
             with transactions.atomic([REFERENCE_SHARD]) as writers:
-                begin_following(writers[REFERENCE_SHARD], self._source.timeline)
-                self._check_is_ours()
+                init_standby_position(writers[REFERENCE_SHARD], self._source.timeline)
+                self._check_not_superseded()
             self._shard_position = ReplayPosition()
         return transactions.changing(f"following {self._source.location}")
 
@@ -304,15 +310,15 @@ class Applier:
                 # Grouping by shard lets more inserts be merged.
                 operations = sorted(operations, key=lambda one: one[0])
             for number, some in groupby(operations, key=lambda one: one[0]):
-                self._repeat(writers[number], (operation for _, operation in some))
-        self._check_is_ours()
+                self._replay_operations(writers[number], (operation for _, operation in some))
+        self._check_not_superseded()
 
-    def _repeat(self, writer: ShardWriter, operations: Iterable[Operation]) -> None:
+    def _replay_operations(self, writer: ShardWriter, operations: Iterable[Operation]) -> None:
         """Execute the source's operations on one shard, and record them in the standby's own log."""
-        settings, size_bytes = self._connections.transactions.deviating(), 0
+        settings, size_bytes = self._connections.transactions.nondefault_settings(), 0
         # The standby logs no directives, which its own replicas may not understand yet.
         for operation in (
-            one for logged in joined(operations) for one in expanded(writer.connection, logged)
+            one for logged in merge_operations(operations) for one in expanded(writer.connection, logged)
         ):
             self._check()
             writer.keyed.apply(operation, settings)
@@ -343,18 +349,18 @@ class _PartialDdlError(Exception):
     """This rolls back a transaction that applied pending DDL to only some of its shards."""
 
 
-def _place_of_shards(gateway: Gateway, source: Source) -> ReplayPosition | None:
+def _stored_position(gateway: Gateway, source: Source) -> ReplayPosition | None:
     """Return the replay position that is stored in the reference shard, or None if there is none yet."""
     with gateway.internal_connection(about_rows=False) as connection:
-        return followed(connection, source.timeline)
+        return read_standby_position(connection, source.timeline)
 
 
-def _later(place: ReplayPosition, other: ReplayPosition | None) -> ReplayPosition:
+def _max_position(place: ReplayPosition, other: ReplayPosition | None) -> ReplayPosition:
     """Return the field-by-field maximum of two replay positions, of which the second may be None."""
     return place if other is None else ReplayPosition(*map(max, astuple(place), astuple(other)))
 
 
-def _place_at(change: Change) -> ReplayPosition:
+def _position_after(change: Change) -> ReplayPosition:
     """Return the replay position that a standby has once it has applied a change."""
     return ReplayPosition(change.position, change.resume, change.time_us)
 

@@ -47,7 +47,7 @@ def make_standby(
     memory_limit: str | None = None,
 ) -> Restoration:
     """Create a standby from the whole archive, in a missing or empty directory. Raises errors.Error."""
-    objects = Objects.open(location, key_file).patient(interruption.check)
+    objects = Objects.open(location, key_file).with_retries(interruption.check)
     followed, base = choose_base_backup(objects, LATEST, timeline)
     source = Source(objects.location, followed.name, str(Path(key_file).absolute()) if key_file else "")
     restore_to = partial(
@@ -57,7 +57,7 @@ def make_standby(
         path,
         threads=threads,
         memory_limit=memory_limit,
-        amend=partial(_following, source),
+        amend=partial(_as_standby, source),
     )
     with new_directory(path):
         try:
@@ -70,7 +70,7 @@ def make_standby(
     return Restoration(path, followed.name, done.time_us, done.commits)
 
 
-def _following(source: Source, catalog: Catalog, restored: Restored) -> Catalog:
+def _as_standby(source: Source, catalog: Catalog, restored: Restored) -> Catalog:
     """Mark a restored catalog as a standby of `source`, at the restored position.
 
     Raises errors.Error if it has distributed tables or pending DDL.

@@ -20,9 +20,9 @@ from contextlib import suppress
 from dataclasses import replace
 
 from ... import crashpoints, interruption
-from ...catalog.standby import ReplayPosition, Source, no_standby
+from ...catalog.standby import ReplayPosition, Source, not_standby_error
 from ...catalog.subscriptions import stopped_for_copy
-from ...commands.ddl.recovery import settle_definitions, settle_tables
+from ...commands.ddl.recovery import resolve_uncommitted_ddl, resolve_unfinished_tables
 from ...commands.ddl.transactional.rollback import CatalogUndo
 from ...errors import Error, InternalError, LogDamagedError, OperationalError, QueryCanceledError, as_error
 from ...forking import guard_against_fork
@@ -34,7 +34,7 @@ from ...storage.archive.changes import Change, Changes
 from ...storage.archive.objects import Objects
 from ...storage.archive.timeline import Timeline, timelines
 from ...threads import start_thread
-from .applier import Applier, replay_position, settle
+from .applier import Applier, replay_position, resolve_interrupted_ddl
 
 log = logging.getLogger("duckraft.standby")
 
@@ -69,7 +69,7 @@ class Standby:
         guard_against_fork(self)
         self._gateway = gateway
         self._on_promoted = on_promoted
-        self._turn = interruption.CancellableLock()
+        self._apply_lock = interruption.CancellableLock()
         """This lock is held while applying changes or promoting."""
         self._reading: tuple[Timeline, Changes, Applier] | None = None
         self._last = _Round()
@@ -77,7 +77,7 @@ class Standby:
         self._timeline_problem: Error | None = None
         """This explains why the source may no longer be writing to the followed timeline."""
         self._listed_at = -math.inf
-        self._asked_at = -math.inf
+        self._catch_up_requested_at = -math.inf
         """A catch-up was last requested at this monotonic time."""
         self._is_closed = False
         self._wake = threading.Event()
@@ -91,11 +91,11 @@ class Standby:
         source = self._gateway.catalog.standby
         if source is None:
             return None
-        place = replay_position(self._gateway, source)
-        as_of_us = max(place.time_us, self._until_us)
+        position = replay_position(self._gateway, source)
+        as_of_us = max(position.time_us, self._until_us)
         lag_s = max(time.time() - as_of_us / 1e6, 0.0)
-        trouble = self._last.error or self._timeline_problem
-        return StandbyStatus(source.location, source.timeline, place.position, as_of_us, lag_s, trouble)
+        problem = self._last.error or self._timeline_problem
+        return StandbyStatus(source.location, source.timeline, position.position, as_of_us, lag_s, problem)
 
     def promote(self, *, waits: bool = True) -> StandbyStatus:
         """Make the standby writable, and return its final replay status.
@@ -105,16 +105,16 @@ class Standby:
         self._check()
         if waits:
             self._catch_up()
-        with self._turn, self._gateway.write_lock:
+        with self._apply_lock, self._gateway.write_lock:
             self._check()
-            settle(self._gateway)
+            resolve_interrupted_ddl(self._gateway)
             status = self.status()
             if status is None:
                 raise InternalError("standby was promoted concurrently")
-            interruption.decide()
+            interruption.forbid_cancel()
             # In a fresh context, a cancel cannot stop the takeover, and the user does not become the owner of recovered
             # objects.
-            contextvars.Context().run(_take_over, self._gateway)
+            contextvars.Context().run(_promote, self._gateway)
         log.info('promoted at position %d of "%s"', status.position, status.source)
         self._wake.set()
         self._on_promoted()
@@ -125,24 +125,24 @@ class Standby:
         atexit.unregister(self._at_exit)
         self._is_closed = True
         self._wake.set()
-        with self._turn:
+        with self._apply_lock:
             pass
         self._thread.join(_CLOSE_S)
 
     def _catch_up(self) -> None:
         """Wait until everything now in the archive is applied. Raises errors.Error."""
-        self._asked_at = asked_at = time.monotonic()
+        self._catch_up_requested_at = requested_at = time.monotonic()
         self._wake.set()
         for _ in attempts(None, _STEP_S):
-            if (last := self._last).begun_at >= asked_at:
+            if (last := self._last).begun_at >= requested_at:
                 break
             self._check()
-        if (trouble := last.error or self._timeline_problem) is not None:
+        if (problem := last.error or self._timeline_problem) is not None:
             raise OperationalError(
                 "could not promote the standby because it may be missing changes from its source: "
-                f"{trouble.message}",
-                sqlstate=trouble.sqlstate,
-                detail=trouble.hint,
+                f"{problem.message}",
+                sqlstate=problem.sqlstate,
+                detail=problem.hint,
                 hint="Fix the problem and retry, or run PROMOTE NOWAIT to promote with the data that the standby "
                 "has.",
             )
@@ -153,7 +153,7 @@ class Standby:
         if self._is_closed:
             raise QueryCanceledError("the database is being closed")
         if gateway.catalog.standby is None:
-            raise no_standby()
+            raise not_standby_error()
         if not self._is_primary():
             raise OperationalError(
                 "this node is not the primary of the standby",
@@ -174,7 +174,7 @@ class Standby:
         while not self._is_closed and (source := self._gateway.catalog.standby) is not None:
             self._wake.clear()
             if self._is_primary():
-                self._last = self._round(source)
+                self._last = self._run_round(source)
             else:
                 self._stop_reading()
                 self._last, self._timeline_problem = _Round(), None
@@ -182,7 +182,7 @@ class Standby:
                 self._wake.wait(POLL_S if self._last.error is None else RETRY_S)
         self._stop_reading()
 
-    def _round(self, source: Source) -> _Round:
+    def _run_round(self, source: Source) -> _Round:
         """Replay the archive to its end once, and return the start time and any error instead of raising it."""
         begun_at = time.monotonic()
         try:
@@ -203,14 +203,14 @@ class Standby:
         """
         if self._reading is None:
             timeline = Timeline(Objects.open(source.location, source.key_file or None), source.timeline)
-            with self._turn:
+            with self._apply_lock:
                 self._check()
-                settle(self._gateway)
-                applier = Applier(self._gateway, source, self._turn, self._check)
+                resolve_interrupted_ddl(self._gateway)
+                applier = Applier(self._gateway, source, self._apply_lock, self._check)
             changes = Changes(timeline, applier.place.resume, self._gateway.scratch.path)
             self._reading = timeline, changes, applier
         timeline, changes, applier = self._reading
-        if self._listed_at < max(self._asked_at, time.monotonic() - TIMELINES_S):
+        if self._listed_at < max(self._catch_up_requested_at, time.monotonic() - TIMELINES_S):
             listed_at = time.monotonic()
             self._timeline_problem = _timeline_error(timeline, self._gateway.catalog.archive.timeline)
             self._listed_at = listed_at
@@ -225,7 +225,7 @@ class Standby:
             _, changes, applier = self._reading
             self._reading = None
             changes.close()
-            with self._turn, suppress(Error):
+            with self._apply_lock, suppress(Error):
                 applier.close()
 
 
@@ -263,7 +263,7 @@ def _timeline_error(timeline: Timeline, own: str) -> Error | None:
     return None
 
 
-def _take_over(gateway: Gateway) -> None:
+def _promote(gateway: Gateway) -> None:
     """Promote the standby, and finish incomplete work as crash recovery does. The caller holds the write lock.
 
     One catalog change is the commit point. After it, the next startup or the next primary can do the rest. Raises
@@ -287,5 +287,5 @@ def _take_over(gateway: Gateway) -> None:
         raise
     gateway.catalogs.adopt(promoted)
     crashpoints.reach("standby-promoted")
-    settle_tables(gateway)
-    settle_definitions(gateway)
+    resolve_unfinished_tables(gateway)
+    resolve_uncommitted_ddl(gateway)

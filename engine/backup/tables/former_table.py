@@ -20,8 +20,8 @@ from ...gateway.shards.definitions import Constraint, default_name
 from ...gateway.shards.names import table_on
 from ...lazy import dataclass
 from ...parser.constraints import without_foreign_keys
-from ...parser.declared_types import POSTGRESQL, declared_types, redeclared
-from ...parser.sequences import with_sequences
+from ...parser.declared_types import POSTGRESQL, declared_types, with_declared_types
+from ...parser.sequences import rename_sequences
 from ...storage import duck
 from ...types import Column, quote_identifier, quote_string
 
@@ -96,14 +96,14 @@ class FormerTable:
             if key.parent_key == table.key
         }
         for one in (one for one in foreign_keys(past) if one.kind == "foreign key"):
-            place = folded((one.schema, one.name))
+            table_key = folded((one.schema, one.name))
             clause = one.sql.removeprefix(
                 f"ALTER TABLE {quote_identifier(one.schema)}.{quote_identifier(one.name)} ADD "
             )
-            if place == table.key:
+            if table_key == table.key:
                 own.append(clause)
             elif any(
-                child == place and clause.startswith(f"CONSTRAINT {quote_identifier(name)} ")
+                child == table_key and clause.startswith(f"CONSTRAINT {quote_identifier(name)} ")
                 for child, name in children
             ):
                 referring.append(one)
@@ -125,25 +125,27 @@ class FormerTable:
         table = source.catalog.tables[self.table.key]
         listed = ", ".join(quote_identifier(column.name) for column in self.columns)
         return " UNION ALL ".join(
-            f"SELECT {listed} FROM {table_on(home, table.schema, table.name)}" for home in table.homes
+            f"SELECT {listed} FROM {table_on(home, table.schema, table.name)}" for home in table.shard_numbers
         )
 
     def statements(
-        self, name: Name, sequences: Mapping[Name, Name], placed: str, index_name: Callable[[str], str]
+        self, name: Name, sequences: Mapping[Name, Name], sharding_sql: str, index_name: Callable[[str], str]
     ) -> list[str]:
         """Return the DDL that creates the empty table, without foreign keys and triggers.
 
-        `sequences` maps the keys of its sequences to their replacements. `placed` holds the sharding clauses, and
+        `sequences` maps the keys of its sequences to their replacements. `sharding_sql` holds the sharding clauses, and
         `index_name` returns the new name of an index.
         """
         table = self.table
-        kept = {key.name.lower(): key for key in table.declared_global_keys if key.kind is KeyKind.INDEX}
+        global_keys = {
+            key.name.lower(): key for key in table.declared_global_keys if key.kind is KeyKind.INDEX
+        }
         indexes = []
         for index, is_unique, keys, comment in self.blueprint.indexes:
-            key = kept.get(index.lower())  # The key's condition is stored in parentheses.
+            key = global_keys.get(index.lower())  # The key's condition is stored in parentheses.
             condition = f" WHERE {key.condition[1:-1]}" if key is not None and key.condition else ""
             indexes.append((index_name(index), is_unique or key is not None, keys + condition, comment))
-        columns_sql = f"{self._columns_sql(sequences)} {placed}"
+        columns_sql = f"{self._columns_sql(sequences)} {sharding_sql}"
         renamed = replace(table, name=name[1])
         blueprint = replace(self.blueprint, table=renamed, columns_sql=columns_sql, indexes=tuple(indexes))
         return blueprint.statements(f"{HOME}.{quote_identifier(name[0])}")
@@ -155,17 +157,19 @@ class FormerTable:
             return sequences.get(folded((name[-2] if name[1:] and name[-2] != HOME else "main", name[-1])))
 
         head = "CREATE TABLE t "
-        text = without_foreign_keys(head + with_sequences(self.blueprint.columns_sql, drawn))
-        text = redeclared(text, declared_types(self.table.columns), lambda kind, _: f"{POSTGRESQL}.{kind}")
-        kept = [
+        text = without_foreign_keys(head + rename_sequences(self.blueprint.columns_sql, drawn))
+        text = with_declared_types(
+            text, declared_types(self.table.columns), lambda kind, _: f"{POSTGRESQL}.{kind}"
+        )
+        global_keys = [
             self._constraint(key) for key in self.table.declared_global_keys if key.kind is not KeyKind.INDEX
         ]
-        return ", ".join([text.removeprefix(head).rstrip().removesuffix(")"), *kept]) + ")"
+        return ", ".join([text.removeprefix(head).rstrip().removesuffix(")"), *global_keys]) + ")"
 
     def _constraint(self, key: UniqueKey) -> str:
         """Return a primary or unique key as a table constraint in SQL, named unless its name is the default."""
-        is_usual = key.name == default_name(self.table.name, key.kind, key.columns)
-        named = "" if is_usual else f"CONSTRAINT {quote_identifier(key.name)} "
+        has_default_name = key.name == default_name(self.table.name, key.kind, key.columns)
+        named = "" if has_default_name else f"CONSTRAINT {quote_identifier(key.name)} "
         timing = " DEFERRABLE" * key.deferrable + " INITIALLY DEFERRED" * key.deferred
         return f"{named}{key.kind} ({', '.join(key.parts)}){timing}"
 

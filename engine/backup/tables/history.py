@@ -15,7 +15,7 @@ from ...access.privileges import TablePrivilege
 from ...access.roles import PUBLIC, RELATION, Access, Object
 from ...catalog.model import Catalog
 from ...catalog.store import decode
-from ...gateway.sequence_blocks import BLOCK
+from ...gateway.sequence_blocks import BLOCK_SIZE
 from ...lazy import dataclass
 from ...storage.archive.changes import CatalogChange
 from ...storage.archive.timeline import Timeline
@@ -79,13 +79,13 @@ class TableHistory:
         self.has_successor = False
         """This is true if another object has had the table's name since."""
         self._key = former.table.key
-        self._then = self._before = former.catalog
+        self._target_catalog = self._before = former.catalog
         self._sequences = {one.kept.key: one for one in former.sequences}
         self._last = {key: one.kept.reserved for key, one in self._sequences.items()}
-        self._set_back: set[Name] = set()
+        self._rewound: set[Name] = set()
         self._names = {key: key for key in (former.table.key, *self._sequences)}
         """This maps the original name of each surviving object to its current name."""
-        self._rights = {
+        self._privileges = {
             key: ObjectPrivileges.on((RELATION, *key), former.catalog.access) for key in self._names
         }
 
@@ -100,7 +100,7 @@ class TableHistory:
 
     def privileges(self, key: Name) -> ObjectPrivileges:
         """Return the owner and grants that a table or sequence had at the restore target and has not lost since."""
-        return ObjectPrivileges.on((RELATION, *key), self._then.access) & self._rights[key]
+        return ObjectPrivileges.on((RELATION, *key), self._target_catalog.access) & self._privileges[key]
 
     def last_drawn(self, sequence: FormerSequence) -> int | None:
         """Return the furthest value that a sequence may have issued, even after the restore target, or None."""
@@ -109,7 +109,7 @@ class TableHistory:
     def is_continuous(self, sequence: FormerSequence) -> bool:
         """Return whether a sequence still exists under its name and has never been set back."""
         key = sequence.kept.key
-        return self._names.get(key) == key and key not in self._set_back
+        return self._names.get(key) == key and key not in self._rewound
 
     def _track_sequences(self, catalog: Catalog) -> None:
         """Record how far each sequence has advanced in a later catalog, and which ones were set back."""
@@ -120,21 +120,24 @@ class TableHistory:
                 continue
             if last is None or former.cycles:
                 self._last[key] = now.reserved
-            elif now.reserved is None or (last - now.reserved) // former.step > BLOCK:
-                self._set_back.add(key)  # A smaller step back is just the unused block returned at shutdown.
+            elif now.reserved is None or (last - now.reserved) // former.step > BLOCK_SIZE:
+                self._rewound.add(key)  # A smaller step back is just the unused block returned at shutdown.
             elif (now.reserved - last) * former.step > 0:
                 self._last[key] = now.reserved
 
     def _track_privileges(self, catalog: Catalog) -> None:
         """Record each tracked object's privileges in a later catalog, following renames and drops."""
         old, new = self._before.objects(), catalog.objects()
-        gone, come = old - new, new - old
+        removed, added = old - new, new - old
         for key, name in list(self._names.items()):
             target: Object = (RELATION, *name)
-            if gone == {target} and len(come) == 1:  # This is a rename, as in `with_dependents`.
-                (target,) = come
+            if removed == {target} and len(added) == 1:  # This is a rename, as in `with_dependents`.
+                (target,) = added
             if target in new and target[0] == RELATION:
-                self._names[key], self._rights[key] = target[1:], ObjectPrivileges.on(target, catalog.access)
+                self._names[key], self._privileges[key] = (
+                    target[1:],
+                    ObjectPrivileges.on(target, catalog.access),
+                )
             else:
                 del self._names[key]
         self._before = catalog

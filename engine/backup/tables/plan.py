@@ -11,7 +11,7 @@ from collections.abc import Callable
 from itertools import chain, count
 
 from ...access.roles import RELATION, Object
-from ...admin.system_tables.distributed import clause_of, groups_of
+from ...admin.system_tables.distributed import groups_of, sharding_clause_of
 from ...catalog.model import DistributedTable
 from ...catalog.triggers import TRIGGER
 from ...errors import Notice, ProgrammingError
@@ -26,7 +26,7 @@ from .history import ObjectPrivileges, TableHistory
 
 
 @dataclass(frozen=True, slots=True)
-class Addition:
+class PostLoadStatement:
     """An addition is an optional statement that runs after the load. `what` describes the object that it creates."""
 
     what: str
@@ -50,14 +50,16 @@ class Plan:
         self._taken = {target[1:] for target in gateway.catalog.objects() if target[0] == RELATION}
         self._taken.add(folded(name))
         self.statements: list[str] = []
-        self.additions: list[Addition] = []
+        self.additions: list[PostLoadStatement] = []
         self.privileges: dict[Object, ObjectPrivileges] = {}
         self.notices: list[Notice] = []
         self.layout: DistributedTable | None = None
         """This is the former assignment of keys to groups, if all groups still exist. No clause can express it."""
 
-        self._need_schema(name[0])
-        own = [(one, self._make_sequence(one)) for one in former.sequences if not self._is_shared(one)]
+        self._ensure_schema(name[0])
+        own = [
+            (one, self._plan_sequence(one)) for one in former.sequences if not self._can_reuse_sequence(one)
+        ]
         renamed = {one.kept.key: new for one, new in own if folded(new) != one.kept.key}
         clauses = sort_clause(former.table.sort_key) + self._sharding()
         self.statements += former.statements(name, renamed, clauses, self._index_name)
@@ -87,7 +89,7 @@ class Plan:
             self.notices.append(
                 _warning(f"the table is stored on {place}: some of its groups no longer exist")
             )
-        clause = clause_of(one).rpartition(" ON GROUPS (")[0]
+        clause = sharding_clause_of(one).rpartition(" ON GROUPS (")[0]
         if clause != former.table.strategy.clause():
             clause += f" SHARDS {len(former.stored.placements) * max(len(groups), 1)}"
         if former.stored.replication:
@@ -95,7 +97,7 @@ class Plan:
         placed = f"ON GROUPS ({', '.join(map(quote_identifier, groups))})" if groups else "ON ALL NODES"
         return f"{clause} {placed}"
 
-    def _need_schema(self, schema: str) -> None:
+    def _ensure_schema(self, schema: str) -> None:
         """Plan CREATE SCHEMA if a schema has been dropped since. Raises 3F000 if it did not exist then either."""
         target: Object = ("SCHEMA", "main", schema.lower())
         if target not in self.privileges and not self._gateway.has_schema(schema):
@@ -104,29 +106,29 @@ class Plan:
             self.statements.append(f"CREATE SCHEMA {quote_identifier(schema)}")
             self.privileges[target] = ObjectPrivileges.on(target, self._former.catalog.access)
 
-    def _is_shared(self, sequence: FormerSequence) -> bool:
+    def _can_reuse_sequence(self, sequence: FormerSequence) -> bool:
         """Return whether the restored table can use one of its sequences as it exists now, instead of a new one."""
         now = self._gateway.catalog.sequence(*sequence.kept.key)
         if now is None or (sequence.kept.owner == self._former.table.key and now.owner is not None):
             return False
         return self._history.is_continuous(sequence)
 
-    def _make_sequence(self, sequence: FormerSequence) -> Name:
+    def _plan_sequence(self, sequence: FormerSequence) -> Name:
         """Plan to recreate a sequence at its furthest value, renamed if necessary, and return its name."""
-        kept = sequence.kept
-        name = kept.schema, kept.name
-        if kept.key in self._taken or (self._is_copy and kept.owner == self._former.table.key):
-            name = self._name[0], self._unused_name(kept.name, lambda _: False)
-            if kept.owner != self._former.table.key:
+        entry = sequence.kept
+        name = entry.schema, entry.name
+        if entry.key in self._taken or (self._is_copy and entry.owner == self._former.table.key):
+            name = self._name[0], self._unused_name(entry.name, lambda _: False)
+            if entry.owner != self._former.table.key:
                 self.notices.append(
-                    _warning(f'sequence "{kept.name}" was restarted, so the table uses "{name[1]}" instead')
+                    _warning(f'sequence "{entry.name}" was restarted, so the table uses "{name[1]}" instead')
                 )
         self._taken.add(folded(name))
-        self._need_schema(name[0])
+        self._ensure_schema(name[0])
         self.statements += self._former.sequence_statements(
             sequence, name, self._history.last_drawn(sequence)
         )
-        self.privileges[(RELATION, *folded(name))] = self._history.privileges(kept.key)
+        self.privileges[(RELATION, *folded(name))] = self._history.privileges(entry.key)
         return name
 
     def _index_name(self, index: str) -> str:
@@ -153,21 +155,23 @@ class Plan:
 
     def _plan_privileges(self) -> None:
         """Plan the restored table's owner and grants, and warn of those that were lost since then."""
-        then, key = self._former.catalog.access, self._former.table.key
+        former_access, key = self._former.catalog.access, self._former.table.key
         target: Object = (RELATION, *folded(self._name))
-        had = ObjectPrivileges.on((RELATION, *key), then)
+        original = ObjectPrivileges.on((RELATION, *key), former_access)
         self.privileges[target] = self._history.privileges(key)
-        has = ObjectPrivileges.on(target, self.privileges[target].given(target, self._gateway.catalog.access))
-        names = {role.identity: role.name for role in then.roles.values()}
-        if has.owner != had.owner:
-            owner = names[had.owner]
+        restored = ObjectPrivileges.on(
+            target, self.privileges[target].given(target, self._gateway.catalog.access)
+        )
+        names = {role.identity: role.name for role in former_access.roles.values()}
+        if restored.owner != original.owner:
+            owner = names[original.owner]
             self.notices.append(
                 _warning(f'the table is owned by the superusers because "{owner}" no longer owns it')
             )
         if lost := [
             names.get(role, role)
-            for role, privileges in had.grants.items()
-            if has.grants.get(role) != privileges
+            for role, privileges in original.grants.items()
+            if restored.grants.get(role) != privileges
         ]:
             self.notices.append(
                 _warning(f"privileges lost since then were not restored for {', '.join(lost)}")
@@ -176,26 +180,28 @@ class Plan:
     def _add_keys(self) -> None:
         """Plan the table's foreign keys, and warn that those of other tables to it are not restored."""
         for clause in self._former.foreign_keys:
-            self._add(Addition("a foreign key", f"ALTER TABLE {sql_name(self._name)} ADD {clause}"))
+            self._add(PostLoadStatement("a foreign key", f"ALTER TABLE {sql_name(self._name)} ADD {clause}"))
         for one in () if self._is_copy else self._former.referring:
             if self._gateway.catalog.listed_table(one.schema, one.name) is not None:
                 what = f'a foreign key of "{display_name((one.schema, one.name))}"'
-                self.notices.append(Addition(what, one.sql).left_out("other tables are not modified"))
+                self.notices.append(
+                    PostLoadStatement(what, one.sql).left_out("other tables are not modified")
+                )
 
     def _add_triggers(self) -> None:
         """Plan the table's triggers, and skip with a warning those whose owner no longer exists."""
-        there = {role.identity for role in self._gateway.catalog.access.roles.values()}
+        identities = {role.identity for role in self._gateway.catalog.access.roles.values()}
         for trigger in self._former.triggers:
-            addition = Addition(f'the trigger "{trigger.parts.name}"', trigger.definition.sql)
+            addition = PostLoadStatement(f'the trigger "{trigger.parts.name}"', trigger.definition.sql)
             target: Object = (TRIGGER, *trigger.definition.key[1:])
             privileges = ObjectPrivileges.on(target, self._former.catalog.access)
             # A trigger without an owner would run as a superuser.
-            if privileges.owner and privileges.owner not in there:
+            if privileges.owner and privileges.owner not in identities:
                 self.notices.append(addition.left_out("its owner no longer exists"))
             elif self._add(addition):
                 self.privileges[target] = privileges
 
-    def _add(self, addition: Addition) -> bool:
+    def _add(self, addition: PostLoadStatement) -> bool:
         """Plan a foreign key or trigger to be created after the rows are loaded, and return True.
 
         If the table is restored under another name, record a warning instead and return False.

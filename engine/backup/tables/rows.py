@@ -40,7 +40,9 @@ def load_rows(
     with past.internal_connection() as source:
         settings.apply_baseline(source)
         if are_arrow_safe(former.columns):
-            return _as_arrow(source, query, execute, _insert(former, table, quote_identifier(INPUT_ROWS)))
+            return _insert_via_arrow(
+                source, query, execute, _insert(former, table, quote_identifier(INPUT_ROWS))
+            )
         with interruption.wake_on_cancel(partial(duck.interrupt, source)):
             duck.execute(source, f"ATTACH {file} AS {name} (STORAGE_VERSION '{duck.STORAGE_VERSION}')")
             duck.execute(source, f"CREATE TABLE {name}.r AS {query}")
@@ -54,7 +56,7 @@ def load_rows(
             (folder / f"{name}.duckdb").unlink()
 
 
-def _as_arrow(source: duck.Connection, query: str, execute: Execute, insert: str) -> int:
+def _insert_via_arrow(source: duck.Connection, query: str, execute: Execute, insert: str) -> int:
     """Stream a query's rows as Arrow into an INSERT, and return the number of rows inserted."""
     with closing(duck.arrow_stream(source, query, None, BATCH_ROWS)) as batches:
         first = next(batches, None)

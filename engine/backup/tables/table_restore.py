@@ -44,7 +44,7 @@ from ..companions import Companions
 from ..lineage import base_for
 from ..outlines import outlines_from
 from ..point_in_time import Restored, Target, just_before
-from ..scratch_database import ScratchPlace, recheck_cancel, scratch_place
+from ..scratch_database import ScratchDatabase, recheck_cancel, scratch_database
 from .former_table import FormerTable, Name, display_name, folded, sql_name
 from .history import TableHistory, catalogs_after
 from .plan import Plan
@@ -79,43 +79,45 @@ class OwnSession(Protocol):
 def restore_table(
     gateway: Gateway,
     open_session: Callable[[Client], OwnSession],
-    own: Sequence[Timeline],
+    timelines: Sequence[Timeline],
     target: Target,
     table: Name,
     name: Name | None,
 ) -> RestoredTable:
     """Recreate a table from the archive as of a target, optionally renamed, in one transaction.
 
-    The result has its name, row count and warnings. `own` lists the database's timelines. Raises errors.Error.
+    The result has its name, row count and warnings. `timelines` lists the database's timelines. Raises errors.Error.
     """
-    _check_is_free(gateway, name or table, is_own=folded(name or table) == folded(table))
-    timeline, base = base_for(own, target)
-    with scratch_place(gateway) as place:
-        restored = place.restore(timeline, base, target)
-        with place.opened() as past:
+    _check_name_available(gateway, name or table, is_own=folded(name or table) == folded(table))
+    timeline, base = base_for(timelines, target)
+    with scratch_database(gateway) as scratch:
+        restored = scratch.restore(timeline, base, target)
+        with scratch.opened() as past:
             is_distributed = _find(past, table).is_distributed
-        groups = _restore_groups(gateway, place, timeline, target) if is_distributed else {}
-        former, sources = _former(place, groups, table)
+        groups = _restore_groups(gateway, scratch, timeline, target) if is_distributed else {}
+        former, sources = _read_former_table(scratch, groups, table)
         name = name or (former.table.schema, former.table.name)
         history = TableHistory(former)
-        history.follow(catalogs_after(restored, own[own.index(timeline) :], place.folder))
+        history.follow(catalogs_after(restored, timelines[timelines.index(timeline) :], scratch.folder))
         history.follow([gateway.catalog])
-        _check_is_free(gateway, name, is_own=folded(name) == folded(table) and not history.has_successor)
+        _check_name_available(
+            gateway, name, is_own=folded(name) == folded(table) and not history.has_successor
+        )
         plan = Plan(gateway, former, history, name)
         # Acting as a forwarded session makes the restore fail if this node stops being the primary.
         client = Client(application="restore", node="" if gateway.cluster is None else gateway.cluster.node)
         rows = None
         while rows is None:
             with closing(open_session(client)) as session:
-                rows = _attempt(
-                    session, former, plan, name, partial(_load, session, place, sources, former, name)
+                rows = _try_restore(
+                    session, former, plan, name, partial(_load, session, scratch, sources, former, name)
                 )
     time_us = max([restored.time_us, *(one.time_us for one in groups.values())])
     return RestoredTable(display_name(name), rows, datetime_of(time_us), plan.notices)
 
 
 def _restore_groups(
-    gateway: Gateway, place: ScratchPlace, timeline: Timeline, target: Target
+    gateway: Gateway, scratch: ScratchDatabase, timeline: Timeline, target: Target
 ) -> dict[GroupOutline, Restored]:
     """Restore every replication group to the target time in the scratch folder, and return what each reached.
 
@@ -127,34 +129,34 @@ def _restore_groups(
             one.flush()
     archive = ClusterArchive(timeline, gateway.catalog.archive.key_file or None)
     outlines = outlines_from(timeline, time_us)
-    return archive.restore_groups(place.path, time_us, outlines, place.threads, place.memory_limit)
+    return archive.restore_groups(scratch.path, time_us, outlines, scratch.threads, scratch.memory_limit)
 
 
-def _former(
-    place: ScratchPlace, groups: Iterable[GroupOutline], name: Name
+def _read_former_table(
+    scratch: ScratchDatabase, groups: Iterable[GroupOutline], name: Name
 ) -> tuple[FormerTable, list[Path]]:
     """Return a table's definition at the restore target, and the restored directories that have its rows.
 
     Together they have each row once. Raises OperationalError (55000) if it was being altered or resharded.
     """
-    with place.opened() as past:
+    with scratch.opened() as past:
         table = _find(past, name)
         one = past.catalog.grouped.get(table.key)
         if one is None:
-            return FormerTable.of(past, table, past), [place.path]
+            return FormerTable.of(past, table, past), [scratch.path]
         if one.change is not None or table.key in past.catalog.resharding.closed:
             raise OperationalError(
                 f'table "{display_name(name)}" was being altered or resharded at that point in time',
                 sqlstate="55000",
                 hint="Choose a slightly earlier or later one.",
             )
-        paths = {group.name.lower(): group_in(place.folder, group) for group in groups}
+        paths = {group.name.lower(): group_in(scratch.folder, group) for group in groups}
         sources = [paths[group.lower()] for group in sorted(set(one.groups))]
-        with place.opened(sources[0]) as source:
+        with scratch.opened(sources[0]) as source:
             return FormerTable.of(past, table, source), sources[: 1 if table.is_reference else None]
 
 
-def _check_is_free(gateway: Gateway, name: Name, *, is_own: bool) -> None:
+def _check_name_available(gateway: Gateway, name: Name, *, is_own: bool) -> None:
     """Raise ProgrammingError (42P07) if the name for a restored table is taken, or a view or macro mentions it.
 
     Mentions are allowed with `is_own`: it is the table's original name, and no other table has had it since.
@@ -188,7 +190,7 @@ def _find(past: Gateway, table: Name) -> Table:
     return found
 
 
-def _attempt(
+def _try_restore(
     session: OwnSession, former: FormerTable, plan: Plan, name: Name, load: Callable[[], int]
 ) -> int | None:
     """Restore the table in one transaction, and return its row count.
@@ -202,7 +204,7 @@ def _attempt(
         for sql in plan.statements:
             _run_ddl(session, sql)
         if folded(name) in session.context.gateway.catalog.grouped:
-            _shape_in_groups(session, former, plan, name)
+            _restore_group_layout(session, former, plan, name)
         rows = load()
         for addition in plan.additions:
             try:
@@ -216,9 +218,9 @@ def _attempt(
                 plan.additions.remove(addition)
                 plan.notices.append(addition.left_out(why))
                 return None
-        _finish(session.context, former, plan, name)
+        _restore_metadata(session.context, former, plan, name)
     recheck_cancel()
-    interruption.decide()
+    interruption.forbid_cancel()
     session.execute("COMMIT")
     return rows
 
@@ -233,12 +235,12 @@ def _run_ddl(session: OwnSession, sql: str) -> None:
         raise
 
 
-def _shape_in_groups(session: OwnSession, former: FormerTable, plan: Plan, name: Name) -> None:
+def _restore_group_layout(session: OwnSession, former: FormerTable, plan: Plan, name: Name) -> None:
     """Restore the constraint names of an empty distributed table, and its former assignment of keys to groups."""
     gateway, alter = session.context.gateway, f"ALTER TABLE {sql_name(name)}"
     with gateway.internal_connection(about_rows=False) as connection:
-        made = constraints_of(connection, gateway.catalog.table_of(folded(name)))
-    for one, given in zip(made, former.constraint_names(made), strict=True):
+        created = constraints_of(connection, gateway.catalog.table_of(folded(name)))
+    for one, given in zip(created, former.constraint_names(created), strict=True):
         if given and given != one.name:
             _run_ddl(
                 session,
@@ -247,12 +249,12 @@ def _shape_in_groups(session: OwnSession, former: FormerTable, plan: Plan, name:
     if plan.layout is not None:
         with locked_for_ddl(session.context, Statement("GRANT")):
             now = gateway.catalog.grouped[folded(name)]
-            catalog = gateway.catalog.with_grouped(replace(now, groups=plan.layout.groups))
+            catalog = gateway.catalog.with_distributed(replace(now, groups=plan.layout.groups))
             gateway.views.publish(catalog.with_table(replace(now.table, strategy=former.table.strategy)))
 
 
 def _load(
-    session: OwnSession, place: ScratchPlace, sources: Sequence[Path], former: FormerTable, name: Name
+    session: OwnSession, scratch: ScratchDatabase, sources: Sequence[Path], former: FormerTable, name: Name
 ) -> int:
     """Copy the rows from each restored database into the new table, and return their total count.
 
@@ -260,8 +262,8 @@ def _load(
     """
 
     def load(source: Path) -> int:
-        with place.opened(source) as past:
-            return load_rows(session.context.gateway, past, former, place.folder, session.execute, name)
+        with scratch.opened(source) as past:
+            return load_rows(session.context.gateway, past, former, scratch.folder, session.execute, name)
 
     try:
         return sum(map(load, sources))
@@ -274,7 +276,7 @@ def _load(
         ) from None
 
 
-def _finish(context: Context, former: FormerTable, plan: Plan, name: Name) -> None:
+def _restore_metadata(context: Context, former: FormerTable, plan: Plan, name: Name) -> None:
     """Set a restored table's privileges, constraint names, replication mode and pinning in the catalog.
 
     Its DDL does not set them. This is part of the restore's transaction.
@@ -285,9 +287,9 @@ def _finish(context: Context, former: FormerTable, plan: Plan, name: Name) -> No
         gateway.internal_connection(about_rows=False) as connection,
     ):
         catalog = gateway.catalog
-        access, made, table = catalog.access, catalog.objects(), catalog.table_of(folded(name))
+        access, created, table = catalog.access, catalog.objects(), catalog.table_of(folded(name))
         for target, privileges in plan.privileges.items():
-            access = privileges.given(target, access) if target in made else access
+            access = privileges.given(target, access) if target in created else access
         table = replace(
             _with_constraint_names(connection, former, table),
             replication=former.table.replication,
@@ -298,12 +300,12 @@ def _finish(context: Context, former: FormerTable, plan: Plan, name: Name) -> No
 
 def _with_constraint_names(connection: duck.Connection, former: FormerTable, table: Table) -> Table:
     """Return the restored table with the names that users had given its CHECK and per-shard unique constraints."""
-    made = [one for one, _ in declared_constraints(connection, table)]
-    names = former.constraint_names(made)
+    created = [one for one, _ in declared_constraints(connection, table)]
+    names = former.constraint_names(created)
     if not table.has_bare_shards:
         return replace(table, constraint_names=stored_names(names))
-    of_keys = (name for one, name in zip(made, names, strict=True) if one.kind != "CHECK")
-    of_checks = (name for one, name in zip(made, names, strict=True) if one.kind == "CHECK")
+    of_keys = (name for one, name in zip(created, names, strict=True) if one.kind != "CHECK")
+    of_checks = (name for one, name in zip(created, names, strict=True) if one.kind == "CHECK")
     keys = (
         with_name(key, name)
         if key.declaration and key.kind is not KeyKind.INDEX and (name := next(of_keys))

@@ -23,7 +23,7 @@ from .changes import NetChanges
 from .pgoutput import Values
 from .schema import target_of
 from .sessions import LocalSession
-from .type_mapping import converted, losses
+from .type_mapping import conversion_sql, losses
 
 _ROWS = quote_identifier(INPUT_ROWS)
 _TARGET = "mirrored_row"
@@ -78,13 +78,13 @@ class Applier:
 
     def insert(self, texts: _Texts) -> None:
         """Insert rows, given as Arrow columns of PostgreSQL text, into the mirror table. `overwrites` upserts."""
-        self._insert(range(len(self._columns)), texts, self._copy_tail()).close()
+        self._insert(range(len(self._columns)), texts, self._copy_on_conflict()).close()
 
     def insert_from(self, table: str) -> int:
         """Insert the rows of a staging table, and return their number."""
         names = ", ".join(map(self._name, range(len(self._columns))))
         self._session.execute(
-            f"INSERT INTO {self._table} AS {_TARGET} ({names}) SELECT {names} FROM {table}{self._copy_tail()}"
+            f"INSERT INTO {self._table} AS {_TARGET} ({names}) SELECT {names} FROM {table}{self._copy_on_conflict()}"
         ).close()
         return int(self._session.execute(f"SELECT count(*) FROM {table}").fetchall()[0][0])
 
@@ -101,32 +101,32 @@ class Applier:
         ((count, total),) = self._session.execute(query, None, rows).fetchall()
         return count, total or 0
 
-    def _copy_tail(self) -> str:
+    def _copy_on_conflict(self) -> str:
         """Return the ON CONFLICT clause with which copied rows replace existing ones, or "" if they do not."""
         return self._on_conflict(range(len(self._columns))) if self.overwrites else ""
 
     def apply(self, net: NetChanges) -> None:
         """Write a table's net deletes, updates and inserts. Raises DataError if an expected row is missing."""
-        deleted, everything = net.deleted_keys, range(len(self._columns))
+        deleted, all_columns = net.deleted_keys, range(len(self._columns))
         if not self._can_upsert:
             moved = {key for rows in net.patched.values() for key, _ in rows}
             deleted = [*deleted, *({tuple(row[at] for at in self.key) for row in net.updated} - moved)]
         missing = len(deleted) - self._delete(deleted) if deleted else 0
         if net.deleted_rows:
-            missing += sum(net.deleted_rows.values()) - self._delete_copies(net.deleted_rows)
+            missing += sum(net.deleted_rows.values()) - self._delete_duplicates(net.deleted_rows)
         has_ttl = self._mirrored.key in self._session.context.gateway.catalog.options
         if missing > 0 and self._is_complete and not has_ttl:
-            raise diverged()
-        for (known, moves), rows in net.patched.items():
+            raise missing_row_error()
+        for (known, changes_key), rows in net.patched.items():
             can_patch = (
-                self._can_upsert and not moves and not (self.overwrites and len(known) == len(self.key))
+                self._can_upsert and not changes_key and not (self.overwrites and len(known) == len(self.key))
             )
             count = (self._patch if can_patch else self._update)(known, rows)
             if count != len(rows):
-                raise diverged()
-        if whole := net.updated + net.inserted:
-            tail = self._on_conflict(everything) if net.updated and self._can_upsert else ""
-            self._insert(everything, _texts(whole, everything), tail).close()
+                raise missing_row_error()
+        if full_rows := net.updated + net.inserted:
+            tail = self._on_conflict(all_columns) if net.updated and self._can_upsert else ""
+            self._insert(all_columns, _texts(full_rows, all_columns), tail).close()
 
     def _insert(self, positions: Sequence[int], texts: _Texts, tail: str = "") -> Result:
         """Run an INSERT that converts columns of PostgreSQL text into some columns of the mirror table.
@@ -156,7 +156,7 @@ class Applier:
         unchanged = next(at for at in range(len(self._columns)) if at not in known)
         tail = f"{self._on_conflict(known)} RETURNING {self._name(unchanged)} IS NOT NULL"
         result = self._insert(known, _texts([row for _, row in rows], known), tail)
-        return sum(was_there for (was_there,) in result.fetchall())
+        return sum(existed for (existed,) in result.fetchall())
 
     def _update(self, known: Sequence[int], rows: Sequence[tuple[Values, Values]]) -> int:
         """Update some columns of rows, including their keys, and return how many of the rows existed."""
@@ -182,17 +182,17 @@ class Applier:
         sql = f"DELETE FROM {self._table} WHERE ({names}) IN (SELECT {values})"
         return self._session.execute(sql, lists).rowcount
 
-    def _delete_copies(self, counts: Mapping[Values, int]) -> int:
+    def _delete_duplicates(self, counts: Mapping[Values, int]) -> int:
         """Delete the given number of duplicates of each row of a keyless table, and return the total deleted."""
-        everything = range(len(self._columns))
-        names = [f"c{at}" for at in everything]
-        rows = self._rows(everything, _texts(list(counts), everything), names, copies=list(counts.values()))
+        all_columns = range(len(self._columns))
+        names = [f"c{at}" for at in all_columns]
+        rows = self._rows(all_columns, _texts(list(counts), all_columns), names, copies=list(counts.values()))
         values = ", ".join(
-            f"{self._exact(self._value(names[at], at), at)} AS {names[at]}" for at in everything
+            f"{self._exact(self._value(names[at], at), at)} AS {names[at]}" for at in all_columns
         )
         matches = " AND ".join(
             f"{self._exact(f't.{self._name(at)}', at)} IS NOT DISTINCT FROM c.{names[at]}"
-            for at in everything
+            for at in all_columns
         )
         return self._session.execute(
             f"DELETE FROM {self._table} WHERE rowid IN (SELECT t.rowid FROM {self._table} AS t"
@@ -227,14 +227,14 @@ class Applier:
 
     def _value(self, text: str, at: int) -> str:
         """Return SQL that converts an expression of the source's text to the local type of column `at`."""
-        return converted(text, *self._columns[at])
+        return conversion_sql(text, *self._columns[at])
 
     def _exact(self, value: str, at: int) -> str:
         """Cast an SQL value to VARCHAR if its column's type treats distinct values as equal, as floats do."""
         return f"CAST({value} AS VARCHAR)" if self._columns[at][1].startswith(_EQUAL_BUT_DISTINCT) else value
 
 
-def diverged() -> DataError:
+def missing_row_error() -> DataError:
     """Return the DataError for a replicated update or delete whose row does not exist in the mirror."""
     return DataError(
         "an update or delete is for a row that does not exist here",

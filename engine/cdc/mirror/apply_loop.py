@@ -28,7 +28,7 @@ _BACKLOG_SHARE, _BACKLOG_MAX_S = 0.25, 10.0
 """While messages keep arriving, a batch takes them for this share of the lag, so that it works off a backlog."""
 
 
-def sample(control: Connection, subscription: Subscription, progress: Progress) -> source.SlotState:
+def sample_slot(control: Connection, subscription: Subscription, progress: Progress) -> source.SlotState:
     """Query the publisher's replication slot, record its state in `progress` and return it. Raises errors.Error."""
     asked_at_s = time.monotonic()
     progress.observe(state := source.slot_state(control, subscription.slot), asked_at_s)
@@ -61,29 +61,29 @@ class Stream:
         self._generation = max([origin.generation, *(one.generation for one, _ in tables)])
         self._batch = Batch(session, self._name, tables, min(starts), self._begin)
         self._batch.last_commit = origin.last_commit if min(starts) <= origin.lsn else None
-        self._is_begun = False
+        self._in_transaction = False
         self._sampled_at_s = self._compared_at_s = float("-inf")
 
-    def run(self, connection: Connection, tend_copies: Callable[[], bool]) -> None:
+    def run(self, connection: Connection, poll_copies: Callable[[], bool]) -> None:
         """Apply PostgreSQL's replication stream in batches, committing each and confirming the slot.
 
-        Return when a newly copied table needs the stream restarted from its LSN. `tend_copies` starts a table copy if
+        Return when a newly copied table needs the stream restarted from its LSN. `poll_copies` starts a table copy if
         one is due, and returns whether an earlier one is running.
         """
         batch, began_at_s, full_at_s = self._batch, float("-inf"), time.monotonic() + self._backlog_s()
-        for is_drained, wants_reply in self._boundaries(connection, tend_copies):
+        for is_drained, wants_reply in self._boundaries(connection, poll_copies):
             now_s = time.monotonic()
             if batch.lsn < self._first_lsn:
                 continue
             if (
-                has_changes := self._is_begun
+                has_changes := self._in_transaction
                 or batch.has_changes
                 or self._generation > self._origin.generation
             ):
                 is_due = (is_drained or now_s >= full_at_s) and now_s - began_at_s >= INTERVAL_S
             else:
                 if self._compared_at_s < self._sampled_at_s:
-                    self._compare()
+                    self._check_source_schema()
                 self._progress.reach(batch.lsn)
                 self._progress.error = None
                 # A source that shuts down asks for a reply until all that it has sent is confirmed.
@@ -92,7 +92,7 @@ class Stream:
                 )
             if is_due:
                 self._commit(batch.lsn)
-                self._confirm(connection, is_copying=tend_copies())
+                self._confirm(connection, is_copying=poll_copies())
                 began_at_s, full_at_s = now_s, time.monotonic() + self._backlog_s()
             if (is_due or not has_changes) and any(one.is_joining for one in self._current().tables):
                 return
@@ -112,7 +112,7 @@ class Stream:
         return min(INTERVAL_S + _BACKLOG_SHARE * (self._progress.lag_s or 0), _BACKLOG_MAX_S)
 
     def _boundaries(
-        self, connection: Connection, tend_copies: Callable[[], bool], end_lsn: int | None = None
+        self, connection: Connection, poll_copies: Callable[[], bool], end_lsn: int | None = None
     ) -> Iterator[tuple[bool, bool]]:
         """Add the stream's messages to the batch, and yield between transactions.
 
@@ -123,25 +123,25 @@ class Stream:
             # The source silently skips what is confirmed, so the slot is checked again once this stream holds it.
             if time.monotonic() - self._sampled_at_s >= SAMPLE_S:
                 self._sampled_at_s = time.monotonic()
-                state = sample(self._control, subscription, self._progress)
+                state = sample_slot(self._control, subscription, self._progress)
                 check_slot(subscription, state, min(self._origin.lsn, batch.lsn))
-                self._confirm(connection, is_copying=tend_copies())
+                self._confirm(connection, is_copying=poll_copies())
             for data in messages:
                 try:
                     if not batch.add(message := pgoutput.decode(bytes(data)), len(data), end_lsn):
                         return
                 except TableError:
-                    self._compare()  # A migration may explain it.
+                    self._check_source_schema()  # A migration may explain it.
                     raise
                 if batch.is_whole:
                     yield False, isinstance(message, pgoutput.Keepalive) and message.wants_reply
             if not messages and batch.is_whole:
                 yield True, False
 
-    def _compare(self) -> None:
+    def _check_source_schema(self) -> None:
         """Compare the publisher's catalog with the mirror's, and raise RestartError if a table has changed."""
         self._compared_at_s = time.monotonic()
-        if self._migrations.are_due():
+        if self._migrations.has_pending():
             raise RestartError("a published table has changed")
 
     def _begin(self) -> None:
@@ -149,11 +149,11 @@ class Stream:
 
         Raises SerializationError if another worker has advanced the position.
         """
-        if not self._is_begun:
+        if not self._in_transaction:
             self._session.execute("BEGIN").close()
-        if not self._is_begun or self._next is not self._origin:
+        if not self._in_transaction or self._next is not self._origin:
             origins.advance(self._session, self._name, self._origin, self._next)
-        self._is_begun = True
+        self._in_transaction = True
 
     def _commit(self, lsn: int) -> None:
         """Check for schema changes, commit the batch together with its end LSN, and update the progress."""
@@ -161,14 +161,14 @@ class Stream:
         invariant(
             batch.is_whole and lsn >= self._first_lsn, "a batch must end between transactions, for all tables"
         )
-        self._compare()
+        self._check_source_schema()
         time_us = max(batch.last_commit.time_us if batch.last_commit else 0, progress.time_at(lsn))
         self._next = Origin(lsn, self._generation, time_us, batch.last_commit)
         batch.flush()
         crashpoints.reach("subscription-applied")
         origins.commit(self._session)
         crashpoints.reach("subscription-committed")
-        has_joined, self._origin, self._is_begun = (
+        has_joined, self._origin, self._in_transaction = (
             self._generation > self._origin.generation,
             self._next,
             False,

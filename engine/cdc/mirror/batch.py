@@ -10,9 +10,9 @@ from collections.abc import Callable, Collection, Sequence
 from ...catalog.subscriptions import MirroredTable
 from ...errors import Error
 from . import pgoutput
-from .applier import Applier, diverged
+from .applier import Applier, missing_row_error
 from .changes import KeyedChanges, KeylessChanges, OverwritingChanges
-from .failures import table_errors, unfollowable
+from .failures import schema_change_error, table_errors
 from .sessions import LocalSession
 
 BUFFER_BYTES = 16 << 20
@@ -22,7 +22,7 @@ _ROW_BYTES = 64
 """This overhead is added per row, so that tiny rows count too."""
 
 
-class _Table:
+class _TableBuffer:
     """This holds the unwritten changes of one table."""
 
     def __init__(self, mirrored: MirroredTable, applier: Applier) -> None:
@@ -56,8 +56,8 @@ class Batch:
         self._waiting = sorted(tables, key=lambda one: -one[1])
         self._mirrored: dict[int, MirroredTable] = {}
         self._columns: dict[int, tuple[str, ...]] = {}
-        self._tables: dict[int, _Table] = {}
-        self._changed: dict[int, _Table] = {}
+        self._tables: dict[int, _TableBuffer] = {}
+        self._changed: dict[int, _TableBuffer] = {}
         self._bytes = 0
         self.lsn = lsn
         """All transactions that committed before this LSN have been added."""
@@ -78,7 +78,7 @@ class Batch:
         match message:
             case pgoutput.Change():
                 if table := self._tables.get(message.oid) or self._open(message.oid):
-                    self._change(table, message, size)
+                    self._buffer_change(table, message, size)
             case pgoutput.Begin():
                 if end_lsn is not None and message.commit_lsn >= end_lsn:
                     return False
@@ -109,14 +109,14 @@ class Batch:
             with table_errors(self._name, table.mirrored):
                 net = table.changes.net()
                 if oid in self._resumed and any(moves for _, moves in net.patched):
-                    raise diverged()  # The row under the old key may be a later one.
+                    raise missing_row_error()  # The row under the old key may be a later one.
                 if table.is_truncated:
                     table.applier.truncate()
                 table.applier.apply(net)
             table.clear()
         self._changed, self._bytes = {}, 0
 
-    def _change(self, table: _Table, change: pgoutput.Change, size: int) -> None:
+    def _buffer_change(self, table: _TableBuffer, change: pgoutput.Change, size: int) -> None:
         """Buffer one row change, and flush if it conflicts with buffered ones or the buffer is full."""
         try:
             if not table.changes.add(change):
@@ -130,7 +130,7 @@ class Batch:
         if self._bytes >= BUFFER_BYTES:
             self.flush()
 
-    def _open(self, oid: int) -> _Table | None:
+    def _open(self, oid: int) -> _TableBuffer | None:
         """Create and return the change buffer and writer for a source table's OID, or None if it is not needed.
 
         Raises TableError if the stream's columns are not the expected ones.
@@ -141,10 +141,10 @@ class Batch:
         if columns != tuple(
             one.name for one in known if one.number <= mirrored.copied_number or one.name in columns
         ):
-            raise unfollowable(self._name, mirrored, "it had other columns for a while")
+            raise schema_change_error(self._name, mirrored, "it had other columns for a while")
         with table_errors(self._name, mirrored):
             overwrites = mirrored.keeps_rows or oid in self._resumed
-            self._tables[oid] = _Table(
+            self._tables[oid] = _TableBuffer(
                 mirrored, Applier(self._session, self._name, mirrored, columns, overwrites=overwrites)
             )
         return self._tables[oid]

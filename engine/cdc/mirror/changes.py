@@ -53,22 +53,22 @@ class KeyedChanges:
         """
         old, new = change.old, change.new
         if new is not None and old is not None and UNCHANGED in new:
-            new = _completed(new, old)
+            new = _fill_unchanged(new, old)
         old_key = self._key_of(old or new or ())
         if None in old_key or UNCHANGED in old_key:
-            raise _lacks_identity()
+            raise _no_identity_error()
         if new is None:
             stored_key, _ = self._rows.pop(old_key, (old_key, ()))
             if stored_key is not None:
                 self._deleted.append(stored_key)
             return True
         if change.is_insert:
-            self._rows[old_key] = None, _whole(new)
+            self._rows[old_key] = None, _require_complete(new)
             return True
         new_key = old_key if old is None else self._key_of(new)
         stored_key, before = self._rows.get(old_key, (old_key, ()))
         if UNCHANGED in new:
-            new = _completed(new, before) if before else new
+            new = _fill_unchanged(new, before) if before else new
             if new_key != old_key and stored_key is not None and UNCHANGED in new:
                 if new_key in self._vacated:
                     return False
@@ -105,7 +105,9 @@ class OverwritingChanges(KeyedChanges):
     def add(self, change: Change) -> bool:
         """Add a change and record the key that it writes, or return False if a flush must come first."""
         if (is_added := super().add(change)) and change.new is not None:
-            self._written.add(self._key_of(_completed(change.new, change.old) if change.old else change.new))
+            self._written.add(
+                self._key_of(_fill_unchanged(change.new, change.old) if change.old else change.new)
+            )
         return is_added
 
     def net(self) -> NetChanges:
@@ -130,11 +132,11 @@ class KeylessChanges:
         old, new = change.old, change.new
         if not change.is_insert:
             if old is None or not change.is_full or UNCHANGED in old:
-                raise _lacks_identity()
+                raise _no_identity_error()
             self._counts[old] -= 1
-            new = new and _completed(new, old)
+            new = new and _fill_unchanged(new, old)
         if new is not None:
-            self._counts[_whole(new)] += 1
+            self._counts[_require_complete(new)] += 1
         return True
 
     def net(self) -> NetChanges:
@@ -143,7 +145,7 @@ class KeylessChanges:
         return NetChanges(deleted_rows=deleted, inserted=list(self._counts.elements()))
 
 
-def _completed(new: Values, old: Values) -> Values:
+def _fill_unchanged(new: Values, old: Values) -> Values:
     """Return an updated row with the TOAST values that PostgreSQL omitted taken from an older version.
 
     A NULL there is not taken, since an omitted value is never NULL.
@@ -154,7 +156,7 @@ def _completed(new: Values, old: Values) -> Values:
     )
 
 
-def _whole(row: Values) -> Values:
+def _require_complete(row: Values) -> Values:
     """Return a row if it is complete. Raises DataError if the publisher has left out TOAST values."""
     if UNCHANGED in row:
         raise DataError(
@@ -165,7 +167,7 @@ def _whole(row: Values) -> Values:
     return row
 
 
-def _lacks_identity() -> DataError:
+def _no_identity_error() -> DataError:
     """Return the error for an update or delete that arrives without the identity of its row."""
     return DataError(
         "an update or delete does not identify its row",

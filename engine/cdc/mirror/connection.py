@@ -55,7 +55,7 @@ class Connection:
         self._psycopg, self._check = _driver(), check
         mode = "database" if is_replication else "false"
         options = {**_DEFAULTS, **_parse(conninfo), "client_encoding": "UTF8", "replication": mode}
-        with self._translated("could not connect to the publisher", "08001"):
+        with self._translate_errors("could not connect to the publisher", "08001"):
             self._owner = self._psycopg.connect(autocommit=True, **options)
         self._pq = self._owner.pgconn
         try:
@@ -71,7 +71,7 @@ class Connection:
 
     def query(self, sql: str) -> list[list[Any]]:
         """Run SQL, and return the rows of its last statement as strings and None."""
-        with self._translated():
+        with self._translate_errors():
             self._send(sql)
             try:
                 last = self._finish()
@@ -85,7 +85,7 @@ class Connection:
 
     def copy_out(self, sql: str) -> Iterator[list[bytes]]:
         """Yield the messages of COPY TO or START_REPLICATION as they arrive, and an empty list before each wait."""
-        with self._translated():
+        with self._translate_errors():
             self._send(sql)
             _raise_if_failed(self._result())
             get = self._pq.get_copy_data
@@ -103,7 +103,7 @@ class Connection:
 
     def put(self, message: bytes) -> None:
         """Send a message during START_REPLICATION."""
-        with self._translated():
+        with self._translate_errors():
             self._pq.put_copy_data(message)
             self._flush()
 
@@ -152,7 +152,7 @@ class Connection:
         return last
 
     @contextmanager
-    def _translated(
+    def _translate_errors(
         self, what: str = "lost the connection to the publisher", sqlstate: str = "08006"
     ) -> Iterator[None]:
         """Convert the block's psycopg errors to a SourceError with this message prefix and SQLSTATE."""

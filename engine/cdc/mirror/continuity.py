@@ -41,7 +41,7 @@ def check_slot(subscription: Subscription, state: SlotState, lsn: int) -> None:
     if subscription.system_id not in ("", state.system_id):
         raise GapError(subscription, "the publisher was replaced by another database system")
     if state.wal_lsn < lsn and not state.is_in_recovery:
-        raise _restored(subscription)
+        raise _publisher_restored_error(subscription)
     if state.confirmed_lsn > lsn:
         raise GapError(
             subscription, f"{slot} was advanced by another consumer, or this database is an older copy"
@@ -73,12 +73,12 @@ def check_history(
         for message in (pgoutput.decode(bytes(data)) for data in messages):
             if isinstance(message, pgoutput.Begin | pgoutput.Keepalive) and message[0] >= origin.lsn:
                 if expected:
-                    raise _restored(subscription)
+                    raise _publisher_restored_error(subscription)
                 return
             if isinstance(message, pgoutput.Begin) and (not expected or message != expected.pop()):
-                raise _restored(subscription)
+                raise _publisher_restored_error(subscription)
 
 
-def _restored(subscription: Subscription) -> GapError:
+def _publisher_restored_error(subscription: Subscription) -> GapError:
     """Return the error for a publisher that was restored to a state before the mirror's."""
     return GapError(subscription, "the publisher was restored to an earlier state")

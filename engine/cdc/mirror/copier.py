@@ -27,7 +27,7 @@ from .applier import Applier
 from .batch import Batch
 from .connection import Connection, SourceError
 from .failures import RestartError, TableError, table_errors
-from .migrations import matched
+from .migrations import match_sources
 from .progress import Progress
 from .sessions import LocalSession
 
@@ -38,7 +38,7 @@ _CHUNK_BYTES = 32 << 20
 
 
 @dataclass(frozen=True, slots=True)
-class _Part:
+class _TableCopy:
     """This is one table of a copy. `now` is its definition in the snapshot, and `blocks` each partition's size."""
 
     table: MirroredTable
@@ -93,12 +93,12 @@ class Copier:
         self._progress.estimated_rows = self._progress.copied_rows
         drop_staging_tables(self._session, self._name, records.find(self._gateway, self._name).tables)
 
-    def _prepare(self, snapshot: Connection, tables: Sequence[MirroredTable]) -> list[_Part]:
+    def _prepare(self, snapshot: Connection, tables: Sequence[MirroredTable]) -> list[_TableCopy]:
         """Lock the source tables, create missing local ones, and return each one's definition and size.
 
         Raises RestartError if a table was renamed, rewritten or removed from the publication.
         """
-        sources = matched(
+        sources = match_sources(
             self._subscription, publications.published_tables(snapshot, self._subscription, is_for_copy=True)
         )
         if any(table.key not in sources for table in tables):
@@ -106,9 +106,9 @@ class Copier:
         parts = []
         for table in tables:
             with self._table_errors(table):
-                schema.check_names([now := sources[table.key]])
+                schema.check_names([published_table := sources[table.key]])
                 try:
-                    parts.append(_Part(table, now, source.lock(snapshot, now)))
+                    parts.append(_TableCopy(table, published_table, source.lock(snapshot, published_table)))
                 except SourceError as error:
                     raise (
                         RestartError("a table was renamed") if error.sqlstate == "42P01" else error
@@ -119,7 +119,7 @@ class Copier:
             raise RestartError("a published table was rewritten after the snapshot")
         for part in parts:
             if part.now.columns != part.table.source.columns:
-                self._update(part, partial(MirroredTable.with_former, published=part.now))
+                self._update(part, partial(MirroredTable.with_former_columns, published=part.now))
             if self._gateway.catalog.listed_table(*part.table.key) is None:
                 with self._table_errors(part.table):
                     schema.create_table(self._session, replace(part.table, source=part.now))
@@ -137,7 +137,7 @@ class Copier:
             self._progress.copied_rows = (self._progress.copied_rows or 0) + len(texts[0])
         return count
 
-    def _stage(self, snapshot: Connection, part: _Part, lsn: int) -> int:
+    def _stage(self, snapshot: Connection, part: _TableCopy, lsn: int) -> int:
         """Copy a large PostgreSQL table into a staging table in committed steps, resuming an earlier attempt.
 
         Return the LSN of the first snapshot from which the staging table has rows.
@@ -166,7 +166,7 @@ class Copier:
                 )
         return staged.first_lsn
 
-    def _catch_up(self, parts: Sequence[_Part], starts: dict[int, int], snapshot_lsn: int) -> int:
+    def _catch_up(self, parts: Sequence[_TableCopy], starts: dict[int, int], snapshot_lsn: int) -> int:
         """Replay the changes since their snapshots on the staging tables, and return the LSN reached.
 
         The other tables then need not wait for that.
@@ -190,11 +190,13 @@ class Copier:
         self._commit()
         return end_lsn
 
-    def _from_staging(self, part: _Part, applier: Applier) -> int:
+    def _from_staging(self, part: _TableCopy, applier: Applier) -> int:
         """Insert a staging table's rows into the mirrored table, and return their count."""
         return applier.insert_from(schema.sql_name(_staging(self._name, part.now)))
 
-    def _install(self, parts: Sequence[_Part], lsn: int, fill: Callable[[_Part, Applier], int]) -> None:
+    def _install(
+        self, parts: Sequence[_TableCopy], lsn: int, fill: Callable[[_TableCopy, Applier], int]
+    ) -> None:
         """Replace the mirror tables' columns and rows in one transaction, and mark them as copied at an LSN.
 
         Tables that keep their own rows get upserts instead. After a crash this is simply repeated.
@@ -206,7 +208,9 @@ class Copier:
             with self._table_errors(part.table):
                 if part.table.with_source(part.now).keeps_rows and self._count(part):
                     keeping.add(part.table.key)
-                schema.adopt(self._session, part.table, part.now, keeps_rows=part.table.key in keeping)
+                schema.alter_to_match(
+                    self._session, part.table, part.now, keeps_rows=part.table.key in keeping
+                )
         for part in parts:
             with self._table_errors(part.table):
                 keeps_rows = part.table.key in keeping
@@ -230,7 +234,7 @@ class Copier:
 
         records.update(self._gateway, self._name, joining)
 
-    def _count(self, part: _Part) -> int:
+    def _count(self, part: _TableCopy) -> int:
         """Return the current row count of the local mirrored table."""
         return int(
             self._session.execute(f"SELECT count(*) FROM {schema.sql_name(part.table)}").fetchall()[0][0]
@@ -251,7 +255,7 @@ class Copier:
         origins.commit(self._session)
         return generation
 
-    def _update(self, part: _Part, change: Callable[[MirroredTable], MirroredTable]) -> None:
+    def _update(self, part: _TableCopy, change: Callable[[MirroredTable], MirroredTable]) -> None:
         """Apply `change` to the catalog's record of a table that is being copied, and publish it."""
         records.update(
             self._gateway, self._name, lambda one: one.with_table(change(one.table(part.table.key)))

@@ -42,6 +42,6 @@ def columns(chunk: bytearray, count: int) -> list[pa.ChunkedArray]:
 def _unescaped(column: pa.ChunkedArray) -> pa.ChunkedArray:
     """Replace COPY's backslash escapes in a string column with the characters that they stand for."""
     if any(b"\\" in piece.buffers()[2].to_pybytes() for piece in column.chunks):
-        for escape, meant in _ESCAPES:
-            column = pc.replace_substring(column, escape, meant)
+        for escape, character in _ESCAPES:
+            column = pc.replace_substring(column, escape, character)
     return column

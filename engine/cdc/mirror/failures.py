@@ -51,7 +51,7 @@ def table_errors(subscription: str, table: MirroredTable) -> Iterator[None]:
         raise TableError(table, error.message.partition("\n")[0], error.sqlstate, hint) from error
 
 
-def unfollowable(subscription: str, table: MirroredTable, reason: str) -> TableError:
+def schema_change_error(subscription: str, table: MirroredTable, reason: str) -> TableError:
     """Return the error for a change of a published table that needs a user's consent."""
     hint = f"Run ALTER SUBSCRIPTION {subscription} REFRESH PUBLICATION to adopt the change and copy the table again."
     return TableError(table, f"cannot follow a change on the publisher: {reason}", "0A000", hint)

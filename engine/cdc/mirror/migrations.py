@@ -18,7 +18,7 @@ from ...parser.mentions import identifiers
 from ...types import quote_identifier
 from . import publications, records, schema
 from .connection import Connection
-from .failures import TableError, is_permanent, table_errors, unfollowable
+from .failures import TableError, is_permanent, schema_change_error, table_errors
 from .progress import Progress
 from .sessions import LocalSession
 
@@ -27,7 +27,7 @@ _GONE = "it was dropped, or removed from the publication"
 _FORMER_NAME = "the former name of a mirrored table"
 
 
-def matched(
+def match_sources(
     subscription: Subscription, published: dict[int, SourceTable]
 ) -> dict[tuple[str, str], SourceTable]:
     """Return the published PostgreSQL table for each mirror table that still has one.
@@ -80,7 +80,7 @@ class Migrations:
         self._session, self._gateway = session, session.context.gateway
         self._connection, self._name, self._progress, self._copying = connection, name, progress, copying
 
-    def are_due(self) -> bool:
+    def has_pending(self) -> bool:
         """Return whether the publisher's catalog has table changes that the mirror has yet to follow."""
         with publications.catalog_snapshot(self._connection):
             return bool(list(self._steps()))
@@ -102,89 +102,94 @@ class Migrations:
         copying = self._copying()
         subscription = records.find(self._gateway, self._name)
         published = publications.published_tables(self._connection, subscription)
-        sources, unmirrored = matched(subscription, published), []
+        sources, unmirrored = match_sources(subscription, published), []
         for table in subscription.tables:
             if table.key not in copying and (step := self._step(subscription, table, sources.get(table.key))):
                 yield step
         taken, keys = {one.oid for one in sources.values()}, set[tuple[str, str]]()
-        for now in (one for one in published.values() if one.oid not in taken):
+        for current in (one for one in published.values() if one.oid not in taken):
             try:
-                table = new_table(self._session, now)
+                table = new_table(self._session, current)
             except Error as error:
                 unmirrored.append(error.message)
                 continue
-            if subscription.stops_on_change or table.key in keys or not self._is_free(table.key):
-                unmirrored.append(f'published table "{now.name}" is not mirrored until REFRESH PUBLICATION')
+            if subscription.stops_on_change or table.key in keys or not self._is_name_available(table.key):
+                unmirrored.append(
+                    f'published table "{current.name}" is not mirrored until REFRESH PUBLICATION'
+                )
             else:
                 keys.add(table.key)
                 yield partial(self._add, table)
         self._progress.unmirrored = unmirrored
 
     def _step(
-        self, subscription: Subscription, table: MirroredTable, now: SourceTable | None
+        self, subscription: Subscription, table: MirroredTable, current: SourceTable | None
     ) -> _Step | None:
         """Return the action that adapts a table to its current source, or None if it needs none.
 
         Changes of metadata alone are recorded at once. Raises TableError if the subscription stops on this change.
         """
-        reason = _GONE if now is None else schema.conflict(table.source, now)
-        if reason and subscription.stops_on_change and (table.is_streamed or now is None):
-            raise unfollowable(self._name, table, reason)
-        if now is None:
+        reason = _GONE if current is None else schema.conflict_reason(table.source, current)
+        if reason and subscription.stops_on_change and (table.is_streamed or current is None):
+            raise schema_change_error(self._name, table, reason)
+        if current is None:
             return None if table.is_gone else partial(self._remove, table)
         if table.is_gone:
-            return partial(self._mark, table, "it was published again")
+            return partial(self._mark_stale, table, "it was published again")
         if not table.is_streamed:
             return None
-        if reason := reason or self._unpublished_change(table.source, now):
-            return partial(self._mark, table, reason)
-        if now.columns != table.source.columns:
-            return partial(self._add_columns, table, now)
-        if now.name != table.source.name and not subscription.stops_on_change:
-            return partial(self._rename, table, now)
-        if now != table.source:
-            records.put_table(self._gateway, self._name, table.with_source(now))
+        if reason := reason or self._unpublished_change(table.source, current):
+            return partial(self._mark_stale, table, reason)
+        if current.columns != table.source.columns:
+            return partial(self._add_columns, table, current)
+        if current.name != table.source.name and not subscription.stops_on_change:
+            return partial(self._rename, table, current)
+        if current != table.source:
+            records.put_table(self._gateway, self._name, table.with_source(current))
         return None
 
-    def _unpublished_change(self, before: SourceTable, now: SourceTable) -> str:
+    def _unpublished_change(self, before: SourceTable, current: SourceTable) -> str:
         """Return why rows may have changed without a message in the stream, or "" if there is no such sign."""
-        if before.membership != now.membership:
+        if before.membership != current.membership:
             return "it was published anew"
         # An earlier release wrote this record, without the fields that are compared below.
         if not before.columns_version:
             return ""
-        if before.options_version != now.options_version:
+        if before.options_version != current.options_version:
             return "the options of its publication were changed"
-        if before.storage != now.storage and before.columns_version != now.columns_version:
+        if before.storage != current.storage and before.columns_version != current.columns_version:
             return "ALTER TABLE has rewritten its rows"
-        if not {*before.partitions} <= {*now.partitions}:
+        if not {*before.partitions} <= {*current.partitions}:
             return "a partition was detached, dropped, truncated or rewritten"
-        added = sorted({*now.leaves} - {*before.leaves})
-        is_attached = added and not publications.began_empty(self._connection, now, added)
+        added = sorted({*current.leaves} - {*before.leaves})
+        is_attached = added and not publications.began_empty(self._connection, current, added)
         return "a partition was attached" if is_attached else ""
 
-    def _mark(self, table: MirroredTable, reason: str, *, is_gone: bool = False) -> None:
+    def _mark_stale(self, table: MirroredTable, reason: str, *, is_gone: bool = False) -> None:
         """Mark a table as stale in the catalog, with a reason, which takes it out of the stream."""
         records.put_table(
-            self._gateway, self._name, table.made_stale(reason, self._progress.as_of_us, is_gone=is_gone)
+            self._gateway, self._name, table.marked_stale(reason, self._progress.as_of_us, is_gone=is_gone)
         )
 
-    def _add_columns(self, table: MirroredTable, now: SourceTable) -> None:
+    def _add_columns(self, table: MirroredTable, current: SourceTable) -> None:
         """Add a source's new columns to the local table, or mark it as stale if that needs a new copy."""
         with suppress(TableError, LockTimeoutError), table_errors(self._name, table):
-            schema.check_names([now])
-            if schema.add_columns(self._session, self._connection, table, now):
-                followed = table.with_source(replace(now, name=table.source.name))
+            schema.check_names([current])
+            if schema.add_columns(self._session, self._connection, table, current):
+                followed = table.with_source(replace(current, name=table.source.name))
                 records.put_table(self._gateway, self._name, followed)
                 return
-        self._mark(table.made_stale("", self._progress.as_of_us).with_former(now), "its columns have changed")
+        self._mark_stale(
+            table.marked_stale("", self._progress.as_of_us).with_former_columns(current),
+            "its columns have changed",
+        )
 
     def _add(self, table: MirroredTable) -> None:
         """Add a newly published table to the subscription as not yet copied, so that the copy thread creates it.
 
         If a user takes the name first, no row is erased.
         """
-        self._free(table.key)
+        self._drop_former_name_view(table.key)
         records.put_table(self._gateway, self._name, replace(table, stale=schema.NEW, keeps_rows=True))
 
     def _remove(self, table: MirroredTable) -> None:
@@ -193,17 +198,17 @@ class Migrations:
         If PostgreSQL has dropped the source and the subscription created the mirror, drop that too, unless local work
         would be lost.
         """
-        self._mark(table, _GONE, is_gone=True)
+        self._mark_stale(table, _GONE, is_gone=True)
         if (
             table.is_created
-            and not self._has_own_parts(table)
+            and not self._has_local_additions(table)
             and not publications.exists(self._connection, table.source)
         ):
             with suppress(LockTimeoutError, ProgrammingError):
                 self._session.execute(f"DROP TABLE IF EXISTS {schema.sql_name(table)}").close()
                 records.update(self._gateway, self._name, lambda one: one.without_table(table.key))
 
-    def _has_own_parts(self, mirrored: MirroredTable) -> bool:
+    def _has_local_additions(self, mirrored: MirroredTable) -> bool:
         """Return whether dropping a mirror could lose local rows, dependents, grants, indexes or a sort key."""
         catalog, relation = self._gateway.catalog, (RELATION, *mirrored.key)
         if (table := catalog.listed_table(*mirrored.key)) is None:
@@ -225,13 +230,13 @@ class Migrations:
             or schema.indexes(self._session, mirrored)
         )
 
-    def _rename(self, table: MirroredTable, now: SourceTable) -> None:
+    def _rename(self, table: MirroredTable, current: SourceTable) -> None:
         """Rename a table, and leave a view under its old name. If that is not possible, it keeps its name."""
-        renamed, old = replace(table, name=now.name), schema.sql_name(table)
+        renamed, old = replace(table, name=current.name), schema.sql_name(table)
         try:
-            if self._is_free(renamed.key):
-                self._free(renamed.key)
-                self._session.execute(f"ALTER TABLE {old} RENAME TO {quote_identifier(now.name)}").close()
+            if self._is_name_available(renamed.key):
+                self._drop_former_name_view(renamed.key)
+                self._session.execute(f"ALTER TABLE {old} RENAME TO {quote_identifier(current.name)}").close()
                 table = renamed  # The catalog has renamed its record with it.
                 query = f'SELECT * FROM {schema.sql_name(renamed)} AS "{_FORMER_NAME}"'
                 self._session.execute(f"CREATE VIEW {old} WITH (security_invoker) AS {query}").close()
@@ -239,9 +244,9 @@ class Migrations:
         except Error as error:
             if not is_permanent(error) and not isinstance(error, LockTimeoutError):
                 raise
-        records.put_table(self._gateway, self._name, table.with_source(now))
+        records.put_table(self._gateway, self._name, table.with_source(current))
 
-    def _is_free(self, key: tuple[str, str]) -> bool:
+    def _is_name_available(self, key: tuple[str, str]) -> bool:
         """Return whether a relation name is unused, or used only by the view that a rename left behind."""
         return (RELATION, *key) not in self._gateway.catalog.objects() or self._is_former_name(key)
 
@@ -251,7 +256,7 @@ class Migrations:
             one.key == ("VIEW", *key) and _FORMER_NAME in one.sql for one in self._gateway.catalog.definitions
         )
 
-    def _free(self, key: tuple[str, str]) -> None:
+    def _drop_former_name_view(self, key: tuple[str, str]) -> None:
         """Drop the view that a rename left under this name, if any, so that a table can take the name."""
         if self._is_former_name(key):
             self._session.execute(f"DROP VIEW {'.'.join(map(quote_identifier, key))}").close()

@@ -33,20 +33,22 @@ class Progress:
         self.as_of_us = 0
         self.error: Error | None = None
         self._unreached: deque[SlotState] = deque(maxlen=_SAMPLES)
-        self._clock_s = time.time() - time.monotonic()
+        self._clock_offset_s = time.time() - time.monotonic()
         """This is the offset from the local monotonic clock to the source's clock."""
 
     @property
     def lag_s(self) -> float | None:
         """Return the replication lag, or None before the first copy."""
-        return max(0.0, time.monotonic() + self._clock_s - self.as_of_us / 1e6) if self.as_of_us else None
+        return (
+            max(0.0, time.monotonic() + self._clock_offset_s - self.as_of_us / 1e6) if self.as_of_us else None
+        )
 
     def observe(self, state: SlotState, asked_at_s: float) -> None:
         """Record a sample of the publisher's clock, WAL position and retained WAL, for computing the lag.
 
         It was requested at the monotonic time `asked_at_s`.
         """
-        self._clock_s = state.time_us / 1e6 - asked_at_s
+        self._clock_offset_s = state.time_us / 1e6 - asked_at_s
         self.retained_bytes = state.retained_bytes
         self._unreached.append(state)
 
@@ -105,9 +107,9 @@ def status_of(
 
 def _notices(table: MirroredTable) -> tuple[str, ...]:
     """Return a table's notices, with one more if it keeps rows that only a resync would remove."""
-    kept = "it keeps rows that the publisher lacks, until REFRESH PUBLICATION WITH (resync = true)"
+    notice = "it keeps rows that the publisher lacks, until REFRESH PUBLICATION WITH (resync = true)"
     return (
-        (*table.notices, kept)
+        (*table.notices, notice)
         if table.keeps_rows and not (table.stale or table.source.omits_deletes)
         else table.notices
     )

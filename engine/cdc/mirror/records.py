@@ -40,18 +40,18 @@ def put_table(gateway: Gateway, name: str, table: MirroredTable) -> None:
 def add_notice(gateway: Gateway, name: str, source: SourceTable, text: str) -> None:
     """Save a notice in a mirrored table's catalog record that type conversion has altered some values."""
 
-    def noted(table: MirroredTable) -> MirroredTable:
-        is_meant = table.source.oid == source.oid or (table.source.schema, table.name) == (
+    def with_notice(table: MirroredTable) -> MirroredTable:
+        is_target = table.source.oid == source.oid or (table.source.schema, table.name) == (
             source.schema,
             source.name,
         )
         return (
             replace(table, notices=(*table.notices, text))
-            if is_meant and text not in table.notices
+            if is_target and text not in table.notices
             else table
         )
 
-    update(gateway, name, lambda one: replace(one, tables=tuple(map(noted, one.tables))))
+    update(gateway, name, lambda one: replace(one, tables=tuple(map(with_notice, one.tables))))
 
 
 def put(gateway: Gateway, name: str, subscription: Subscription | None) -> None:

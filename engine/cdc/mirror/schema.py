@@ -18,7 +18,7 @@ from ...types import quote_identifier, quote_string
 from . import publications
 from .connection import Connection
 from .sessions import LocalSession
-from .type_mapping import converted, local_type, losses
+from .type_mapping import conversion_sql, local_type, losses
 
 NEW = Staleness("it has not been copied yet", 0)
 
@@ -111,43 +111,43 @@ def create_table(
     session.execute(f"{verb} TABLE {sql_name(mirrored)} ({', '.join(parts)}) SHARD BY {layout}").close()
 
 
-def conflict(before: SourceTable, now: SourceTable) -> str:
+def conflict_reason(before: SourceTable, current: SourceTable) -> str:
     """Return why a PostgreSQL table's schema change cannot be mirrored in place, or "" if it can.
 
     The reasons are a replaced table, a dropped, renamed or retyped column, and a new key or row filter.
     """
-    if now.oid != before.oid:
+    if current.oid != before.oid:
         return "it was dropped or renamed, and another table has its name"
-    columns = {column.number: column for column in now.columns}
+    columns = {column.number: column for column in current.columns}
     for old in before.columns:
         new = columns.get(old.number)
         if new is None or new.name != old.name:
             return f'column "{old.name}" was dropped, renamed or removed from the publication'
         if local_type(new) != local_type(old):
             return f'column "{old.name}" has another type'
-    if now.key != before.key:
+    if current.key != before.key:
         return "its primary key or replica identity has changed"
-    return "its row filter has changed" if now.row_filter != before.row_filter else ""
+    return "its row filter has changed" if current.row_filter != before.row_filter else ""
 
 
 def add_columns(
-    session: LocalSession, connection: Connection, mirrored: MirroredTable, now: SourceTable
+    session: LocalSession, connection: Connection, mirrored: MirroredTable, current: SourceTable
 ) -> bool:
     """Add a PostgreSQL table's new columns to its mirror, with their defaults for existing rows.
 
-    Return False if those rows need a new copy instead. The caller has checked that there is no `conflict`.
+    Return False if those rows need a new copy instead. The caller has checked that there is no `conflict_reason`.
     """
     before = mirrored.source
-    if now.storage != before.storage:
+    if current.storage != before.storage:
         return False
     old = {column.number: column for column in before.columns}
     present = _types(session, mirrored)
-    for column in now.columns:
+    for column in current.columns:
         if column.number in old:
             if not set(old[column.number].labels) <= set(column.labels):
                 return False
             continue
-        values = publications.values_of_old_rows(connection, now, column)
+        values = publications.values_of_old_rows(connection, current, column)
         if column.number <= before.last_number or folded(column.name) in present or len(values) != 1:
             return False
         try:
@@ -157,38 +157,40 @@ def add_columns(
     return True
 
 
-def wanted_types(session: LocalSession, mirrored: MirroredTable, now: SourceTable) -> dict[str, str]:
+def wanted_types(session: LocalSession, mirrored: MirroredTable, current: SourceTable) -> dict[str, str]:
     """Return the DuckDB type that each published column should have in the mirror, keeping users' choices."""
     present = _types(session, mirrored)
-    old_names = {new: old for old, new in _renames(mirrored, now, present).items()}
-    ours = {(folded(one.name), local_type(one)) for one in mirrored.known_columns}
-    published, types = {name for name, _ in ours}, {}
-    for column in now.columns:
+    old_names = {new: old for old, new in _renames(mirrored, current, present).items()}
+    default_types = {(folded(one.name), local_type(one)) for one in mirrored.known_columns}
+    published, types = {name for name, _ in default_types}, {}
+    for column in current.columns:
         name = old_names.get(column.name, folded(column.name))
         is_chosen = (
             name in present
-            and (name, present[name]) not in ours
+            and (name, present[name]) not in default_types
             and (name in published or not mirrored.is_created)
         )
         types[column.name] = present[name] if is_chosen else local_type(column)
     return types
 
 
-def adopt(session: LocalSession, mirrored: MirroredTable, now: SourceTable, *, keeps_rows: bool) -> None:
+def alter_to_match(
+    session: LocalSession, mirrored: MirroredTable, current: SourceTable, *, keeps_rows: bool
+) -> None:
     """Alter or recreate a mirror table to have the published columns, types and key, in a copy's transaction.
 
     With `keeps_rows`, existing values must survive; NotSupportedError is raised if they cannot.
     """
     table, present = target_of(session.context.gateway.catalog, mirrored), _types(session, mirrored)
-    renames, wanted = _renames(mirrored, now, present), wanted_types(session, mirrored, now)
+    renames, wanted = _renames(mirrored, current, present), wanted_types(session, mirrored, current)
     key = {folded(renames.get(folded(name), name)): present[folded(name)] for name in table.primary_key}
-    new_key = {folded(name): wanted[name] for name in now.key}
+    new_key = {folded(name): wanted[name] for name in current.key}
     new_key = {} if any(kind.endswith(_NOT_INDEXABLE) for kind in new_key.values()) else new_key
     has_same_key = key.keys() == new_key.keys() and all(_is_widened(key[name], new_key[name]) for name in key)
     numbers = {
-        folded(one.name): one.number for one in mirrored.source.columns if now.oid == mirrored.source.oid
+        folded(one.name): one.number for one in mirrored.source.columns if current.oid == mirrored.source.oid
     }
-    reuses_name = any(numbers.get(folded(one.name), one.number) != one.number for one in now.columns)
+    reuses_name = any(numbers.get(folded(one.name), one.number) != one.number for one in current.columns)
     if keeps_rows and (reuses_name or not (key and has_same_key)):
         obstacle = "a column has the former name of another" if reuses_name else "it has no key, or a new one"
         raise NotSupportedError(
@@ -198,7 +200,7 @@ def adopt(session: LocalSession, mirrored: MirroredTable, now: SourceTable, *, k
     obsolete = {folded(one.name) for one in mirrored.known_columns} - set(map(folded, wanted))
     if mirrored.is_created and not has_same_key:
         kept = [sql for sql in indexes(session, mirrored) if obsolete.isdisjoint(identifiers(sql))]
-        create_table(session, replace(mirrored, source=now), wanted, replaces=True)
+        create_table(session, replace(mirrored, source=current), wanted, replaces=True)
         for sql in kept:
             session.execute(sql).close()
         return
@@ -228,15 +230,17 @@ def indexes(session: LocalSession, mirrored: MirroredTable) -> list[str]:
     return [sql for (sql,) in session.execute(query, mirrored.key).fetchall()]
 
 
-def _renames(mirrored: MirroredTable, now: SourceTable, present: Collection[str]) -> dict[str, str]:
+def _renames(mirrored: MirroredTable, current: SourceTable, present: Collection[str]) -> dict[str, str]:
     """Map the old name of each mirror column that was renamed on the publisher to its new name.
 
     A column whose new name is still in use here is left out, and gets its values from the copy.
     """
-    names = {one.number: one.name for one in now.columns if folded(one.name) not in present}
+    names = {one.number: one.name for one in current.columns if folded(one.name) not in present}
     old = {one.number: folded(one.name) for one in mirrored.known_columns if folded(one.name) in present}
     return {
-        old[number]: names[number] for number in old.keys() & names.keys() if now.oid == mirrored.source.oid
+        old[number]: names[number]
+        for number in old.keys() & names.keys()
+        if current.oid == mirrored.source.oid
     }
 
 
@@ -259,7 +263,7 @@ def _add_column(
         if loss := next(losses(pa.array([text]), column, kind), None):
             raise DataError(loss)
         ((value,),) = session.execute(
-            f"SELECT CAST({converted(quote_string(text), column, kind)} AS VARCHAR)"
+            f"SELECT CAST({conversion_sql(quote_string(text), column, kind)} AS VARCHAR)"
         ).fetchall()
         default = f" DEFAULT CAST({quote_string(value)} AS {kind})"
     session.execute(

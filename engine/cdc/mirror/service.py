@@ -23,7 +23,7 @@ from ...threads import close_at_exit
 from . import continuity, origins, publications, records, schema, source, verification
 from .connection import Connection, SourceError, address_of
 from .copier import drop_staging_tables
-from .migrations import matched, new_table
+from .migrations import match_sources, new_table
 from .progress import status_of
 from .sessions import LocalSession, OpenSession, subscriber_session
 from .worker import Worker
@@ -58,13 +58,13 @@ class SubscriptionService:
             owner=user,
         )
         with (
-            self._changing(new.name, is_new=True),
+            self._worker_paused(new.name, is_new=True),
             closing(Connection(new.conninfo, interruption.check)) as connection,
         ):
             source.check_can_publish(connection, has_failover=new.failover)
             with subscriber_session(self._open_session, new.name, user) as session:
-                _planned(session, connection, subscription, copy_data=new.copy_data)
-            _check_slot_is_free(connection, subscription.slot, is_wanted=not new.create_slot)
+                _plan_refresh(session, connection, subscription, copy_data=new.copy_data)
+            _check_slot_existence(connection, subscription.slot, is_wanted=not new.create_slot)
             records.put(self._gateway, new.name, subscription)
             try:
                 interruption.allow_cancel()  # The slot may have to wait, and all this is undone if it fails.
@@ -93,10 +93,10 @@ class SubscriptionService:
 
         If changes were lost, the slot is recreated and all tables are copied again. `resync` also copies all.
         """
-        with self._changing(name), subscriber_session(self._open_session, name, user) as session:
-            subscription = _with_slot(records.find(self._gateway, name))
+        with self._worker_paused(name), subscriber_session(self._open_session, name, user) as session:
+            subscription = _require_slot(records.find(self._gateway, name))
             with closing(Connection(subscription.conninfo, interruption.check)) as connection:
-                subscription = self._repositioned(session, connection, subscription)
+                subscription = self._recreate_slot_after_gap(session, connection, subscription)
                 return self._refresh(session, connection, subscription, copy_data=copy_data, resync=resync)
 
     def verify(self, name: str) -> Sequence[VerifiedTable]:
@@ -109,7 +109,7 @@ class SubscriptionService:
                 )
             ) as snapshot,
         ):
-            with self._changing(name):
+            with self._worker_paused(name):
                 aligned = verification.align(session, snapshot, records.find(self._gateway, name))
             interruption.allow_cancel()
             return verification.compare(session, snapshot, *aligned)
@@ -121,7 +121,7 @@ class SubscriptionService:
     def set_enabled(self, name: str, *, is_enabled: bool) -> None:
         """Pause a subscription, or resume it and clear its errors. Resuming requires a slot."""
         if is_enabled:
-            self._alter(name, lambda one: replace(_without_errors(_with_slot(one)), is_enabled=True))
+            self._alter(name, lambda one: replace(_without_errors(_require_slot(one)), is_enabled=True))
         else:
             self._alter(name, lambda one: replace(one, is_enabled=False))
 
@@ -138,7 +138,7 @@ class SubscriptionService:
 
     def drop(self, name: str) -> Sequence[Notice]:
         """Stop and drop a subscription with its slot, and return notices about the slot. The tables stay."""
-        with self._changing(name):
+        with self._worker_paused(name):
             return self._drop(records.find(self._gateway, name))
 
     def statuses(self) -> Sequence[SubscriptionStatus]:
@@ -169,7 +169,7 @@ class SubscriptionService:
             worker.stop()
 
     @contextmanager
-    def _changing(self, name: str, *, is_new: bool = False) -> Iterator[None]:
+    def _worker_paused(self, name: str, *, is_new: bool = False) -> Iterator[None]:
         """Serialize subscription statements, and keep this subscription's worker stopped during the block.
 
         Raises errors.Error on a standby, or if the subscription is missing or, with `is_new`, exists.
@@ -193,7 +193,7 @@ class SubscriptionService:
 
     def _alter(self, name: str, changed: Callable[[Subscription], Subscription]) -> None:
         """Apply `changed` to a subscription's catalog record while its worker is stopped."""
-        with self._changing(name):
+        with self._worker_paused(name):
             records.update(self._gateway, name, changed)
 
     def _drop(self, subscription: Subscription) -> Sequence[Notice]:
@@ -220,7 +220,7 @@ class SubscriptionService:
             return [Notice(message, sqlstate="01000", severity="WARNING")]
         return [Notice(f'dropped replication slot "{slot}" on publisher')] if slot else []
 
-    def _repositioned(
+    def _recreate_slot_after_gap(
         self, session: LocalSession, connection: Connection, subscription: Subscription
     ) -> Subscription:
         """Recreate a subscription's replication slot if changes were lost, and return the updated subscription.
@@ -232,9 +232,9 @@ class SubscriptionService:
             continuity.check_slot(subscription, source.slot_state(connection, slot), origin.lsn)
             if subscription.failed_oid != continuity.ALL_TABLES:
                 return subscription.at_generation(origin.generation)
-        _planned(session, connection, subscription, copy_data=True)
+        _plan_refresh(session, connection, subscription, copy_data=True)
         source.drop_slot(connection, slot)  # This fails while the original of a restored database uses it.
-        tables = (one.made_stale("changes were lost", origin.as_of_us) for one in subscription.tables)
+        tables = (one.marked_stale("changes were lost", origin.as_of_us) for one in subscription.tables)
         records.put(
             self._gateway, name, subscription := replace(subscription, tables=tuple(tables), system_id="")
         )
@@ -257,7 +257,7 @@ class SubscriptionService:
 
         With `copy_data`, added tables must be empty. The result has a warning if no table is published.
         """
-        planned = _planned(session, connection, subscription, copy_data=copy_data, resync=resync)
+        planned = _plan_refresh(session, connection, subscription, copy_data=copy_data, resync=resync)
         added = [table for table in planned.tables if table.key not in subscription.keys]
         created: list[MirroredTable] = []
         try:
@@ -283,7 +283,7 @@ class SubscriptionService:
         return [Notice("the publications have no tables", severity="WARNING", sqlstate="01000")]
 
 
-def _planned(
+def _plan_refresh(
     session: LocalSession,
     connection: Connection,
     subscription: Subscription,
@@ -300,26 +300,26 @@ def _planned(
     schema.check_names(published.values())
     as_of_us = origins.read(session, subscription.name).as_of_us if subscription.tables else 0
     planned = replace(subscription, tables=(), lacks_password=False)
-    for key, now in matched(subscription, published).items():
+    for key, current in match_sources(subscription, published).items():
         table = subscription.table(key)
         if resync:
             known = replace(
-                table.source, options_version=now.options_version, omits_deletes=now.omits_deletes
+                table.source, options_version=current.options_version, omits_deletes=current.omits_deletes
             )
             table = replace(
-                table.made_stale("a resync was requested", as_of_us),
+                table.marked_stale("a resync was requested", as_of_us),
                 source=known,
                 keeps_rows=False,
                 notices=(),
             )
-        elif reason := schema.conflict(table.source, now) or subscription.error * (
-            now.oid == subscription.failed_oid
+        elif reason := schema.conflict_reason(table.source, current) or subscription.error * (
+            current.oid == subscription.failed_oid
         ):
-            table = table.made_stale(reason, as_of_us) if table.is_streamed else table
+            table = table.marked_stale(reason, as_of_us) if table.is_streamed else table
         planned = planned.with_table(table)
-        del published[now.oid]
-    for now in published.values():
-        table = new_table(session, now)
+        del published[current.oid]
+    for current in published.values():
+        table = new_table(session, current)
         planned = planned.with_table(replace(table, stale=schema.NEW) if copy_data else table)
     return _without_errors(planned)
 
@@ -346,21 +346,21 @@ def _slot_name(new: NewSubscription) -> str:
     return slot
 
 
-def _check_slot_is_free(connection: Connection, slot: str, *, is_wanted: bool) -> None:
+def _check_slot_existence(connection: Connection, slot: str, *, is_wanted: bool) -> None:
     """Raise errors.Error if a slot to create exists, or a slot to use (`is_wanted`) is missing or two-phase."""
     continuity.check_is_one_phase(slot, state := source.slot_state(connection, slot))
-    is_there = state.confirmed_lsn is not None
-    if is_there and not is_wanted:
+    exists = state.confirmed_lsn is not None
+    if exists and not is_wanted:
         raise ProgrammingError(
             f'replication slot "{slot}" already exists on the publisher',
             sqlstate="42710",
             hint="Choose another slot_name, or use the slot with create_slot = false.",
         )
-    if is_wanted and not is_there:
+    if is_wanted and not exists:
         raise ProgrammingError(f'the published database has no pgoutput slot "{slot}"', sqlstate="42704")
 
 
-def _with_slot(subscription: Subscription) -> Subscription:
+def _require_slot(subscription: Subscription) -> Subscription:
     """Return the subscription unchanged, or raise OperationalError (55000) if it has no slot."""
     if not subscription.slot:
         raise OperationalError(

@@ -111,7 +111,7 @@ def copy_slot(connection: Connection, slot: str) -> str:
     return name
 
 
-def released_state(connection: Connection, slot: str) -> SlotState:
+def wait_for_slot_release(connection: Connection, slot: str) -> SlotState:
     """Wait up to 5 s for a slot to become inactive, as after closing its connection, and return its state."""
     deadline_s = time.monotonic() + _RELEASE_S
     while (state := slot_state(connection, slot)).is_active and time.monotonic() < deadline_s:
@@ -121,9 +121,9 @@ def released_state(connection: Connection, slot: str) -> SlotState:
 
 def drop_slot(connection: Connection, slot: str) -> bool:
     """Drop a slot, and return whether it existed."""
-    if is_there := released_state(connection, slot).confirmed_lsn is not None:
+    if exists := wait_for_slot_release(connection, slot).confirmed_lsn is not None:
         connection.query(f"SELECT pg_drop_replication_slot({quote_string(slot)})")
-    return is_there
+    return exists
 
 
 # On a replication connection
@@ -190,7 +190,7 @@ def stream(connection: Connection, slot: str, publications: Sequence[str], lsn: 
     Raises SourceError if the publisher ends the stream.
     """
     names = quote_string(",".join(map(quote_identifier, publications)))
-    released_state(connection, slot)
+    wait_for_slot_release(connection, slot)
     for messages in connection.copy_out(
         f"START_REPLICATION SLOT {quote_identifier(slot)} LOGICAL {lsn_text(lsn)}"
         f" (proto_version '1', publication_names {names})"

@@ -13,7 +13,7 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from ...catalog.subscriptions import SourceColumn
-from ...parser.declared_types import DIGITS, NUMERIC
+from ...parser.declared_types import MAX_PRECISION, NUMERIC
 
 _TYPES = {
     "bool": "BOOLEAN",
@@ -37,7 +37,7 @@ _TYPES = {
 _BEFORE_CHRIST = (
     r"CASE WHEN suffix({0}, ' BC') THEN regexp_replace({0}, '^([0-9-]+)(.*) BC$', '\1 (BC)\2') ELSE {0} END"
 )
-_RESPELLINGS = {
+_TEXT_REWRITES = {
     "bytea": "unhex(substr({0}, 3))",
     "interval": "CASE WHEN NOT suffix({0}, 'infinity') THEN replace({0}, '+', '') END",
     "date": _BEFORE_CHRIST,
@@ -57,7 +57,7 @@ def local_type(column: SourceColumn) -> str:
     return f"{element}[]" if column.is_array else element
 
 
-def converted(text: str, column: SourceColumn, target: str) -> str:
+def conversion_sql(text: str, column: SourceColumn, target: str) -> str:
     """Return SQL that converts the expression `text`, in the source's text format, to the type `target`."""
     if not column.is_array:
         return _scalar(text, column.base, target)
@@ -74,7 +74,7 @@ def losses(texts: pa.Array | pa.ChunkedArray, column: SourceColumn, target: str)
     if column.base == "interval" and target.startswith("INTERVAL"):
         kinds["infinity"] = "infinite intervals become NULL"
     if column.base == "numeric" and (digits := _SCALE.match(target)):
-        scale, is_exact = int(digits[2] or 0), target == _fixed(column)
+        scale, is_exact = int(digits[2] or 0), target == _exact_numeric_type(column)
         if not is_exact:
             kinds[rf"\.\d{{{scale}}}\d*[1-9]"] = f"numbers are rounded to {scale} decimal places"
         if digits[1]:
@@ -93,12 +93,12 @@ def _scalar(text: str, base: str, target: str) -> str:
         return f"coalesce(TRY_CAST({text} AS JSON), to_json({text}))"
     if base == "bpchar":  # Its padding means nothing to PostgreSQL's comparisons, but would to DuckDB's.
         text = f"rtrim({text}, ' ')"
-    elif base in _RESPELLINGS and target != "VARCHAR":
-        text = _RESPELLINGS[base].format(text)
+    elif base in _TEXT_REWRITES and target != "VARCHAR":
+        text = _TEXT_REWRITES[base].format(text)
     return f"CAST({text} AS {target})"
 
 
-def _fixed(column: SourceColumn) -> str:
+def _exact_numeric_type(column: SourceColumn) -> str:
     """Return the type that holds all values of a numeric column, or an empty string if it has no fixed scale."""
     return local_type(column) if column.modifier >= 0 else ""
 
@@ -109,4 +109,4 @@ def _decimal(modifier: int) -> str:
         return NUMERIC
     precision, scale = (modifier - 4) >> 16, (((modifier - 4) & 0x7FF) ^ 0x400) - 0x400
     digits, decimals = max(precision - min(scale, 0), scale), max(scale, 0)
-    return f"DECIMAL({digits},{decimals})" if digits <= DIGITS else "VARCHAR"
+    return f"DECIMAL({digits},{decimals})" if digits <= MAX_PRECISION else "VARCHAR"

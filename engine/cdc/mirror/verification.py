@@ -74,7 +74,7 @@ def compare(
     appliers = {
         one.key: Applier(session, subscription.name, one) for one in subscription.tables if not one.stale
     }
-    own = {key: applier.checksum() for key, applier in appliers.items()}
+    local = {key: applier.checksum() for key, applier in appliers.items()}
     session.execute("COMMIT").close()
     found = []
     for table in subscription.tables:
@@ -82,12 +82,12 @@ def compare(
             found.append(VerifiedTable(table.schema, table.name, "stale", None, None, None))
             continue
         parts = list(_checksums(snapshot, table, appliers[table.key]))
-        theirs = sum(count for count, _ in parts), sum(checksum for _, checksum in parts)
+        remote = sum(count for count, _ in parts), sum(checksum for _, checksum in parts)
         may_differ = table.keeps_rows or table.key in session.context.gateway.catalog.options
-        result = "equal" if own[table.key] == theirs else "not comparable" if may_differ else "different"
+        result = "equal" if local[table.key] == remote else "not comparable" if may_differ else "different"
         found.append(
             VerifiedTable(
-                table.schema, table.name, result, own[table.key][0], theirs[0], pgoutput.lsn_text(lsn)
+                table.schema, table.name, result, local[table.key][0], remote[0], pgoutput.lsn_text(lsn)
             )
         )
     return found

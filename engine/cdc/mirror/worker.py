@@ -65,13 +65,13 @@ class Worker:
             session.cancel()
 
     @property
-    def _is_wanted(self) -> bool:
+    def _should_run(self) -> bool:
         """Return whether the worker should go on: it was not stopped, and this node accepts writes."""
         return not self._stopping.is_set() and self._gateway.accepts_writes
 
     def _check(self, *, is_copy: bool = False) -> None:
         """Raise QueryCanceledError if the worker must stop or, for a copy, the subscription is inactive."""
-        if not self._is_wanted or (is_copy and not self._subscription.is_active):
+        if not self._should_run or (is_copy and not self._subscription.is_active):
             raise QueryCanceledError("the subscription's worker was stopped")
 
     @property
@@ -95,13 +95,13 @@ class Worker:
         One table's error marks it as stale, unless `stops_on_change`. Other permanent errors stop the subscription.
         """
         delay_s = _RETRY_MIN_S
-        while self._is_wanted:
-            error = self._outcome(self._attempt)
+        while self._should_run:
+            error = self._run_and_log_error(self._attempt)
             delay_s = min(2 * delay_s, _RETRY_MAX_S) if error and self.progress.error else _RETRY_MIN_S
             if isinstance(error, TableError) and not self._subscription.stops_on_change:
                 self._update(
                     error.key,
-                    partial(MirroredTable.made_stale, reason=error.reason, as_of_us=self.progress.as_of_us),
+                    partial(MirroredTable.marked_stale, reason=error.reason, as_of_us=self.progress.as_of_us),
                 )
             elif error is not None:
                 self.progress.error = error
@@ -110,13 +110,13 @@ class Worker:
         if self._copier is not None:
             join_canceling(self._copier, self._cancel)
 
-    def _outcome(self, attempt: Callable[[], None]) -> Error | None:
+    def _run_and_log_error(self, attempt: Callable[[], None]) -> Error | None:
         """Call a function, and log and return its error. Success, a restart request or a stop gives None."""
         try:
             with suppress(RestartError):
                 attempt()
         except Error as error:
-            if not self._is_wanted:
+            if not self._should_run:
                 return None
             if error.message not in (
                 one and one.message for one in (self.progress.error, self.progress.copy_error)
@@ -140,7 +140,7 @@ class Worker:
             origin = origins.read(session, self._name)
             progress.lsn, progress.as_of_us = origin.lsn, max(origin.as_of_us, progress.as_of_us)
             with closing(connect()) as control:
-                state = apply_loop.sample(control, subscription, progress)
+                state = apply_loop.sample_slot(control, subscription, progress)
                 if not subscription.is_active:
                     progress.error = None
                     self._stopping.wait(apply_loop.IDLE_S)
@@ -157,7 +157,7 @@ class Worker:
                 )
                 migrations = Migrations(session, control, self._name, progress, lambda: self._copying)
                 migrations.follow()
-                self._tend_copies()
+                self._poll_copies()
                 if (
                     self._copying
                     and self._copier
@@ -168,9 +168,9 @@ class Worker:
                     return
                 stream = apply_loop.Stream(session, control, self._subscription, origin, progress, migrations)
                 with closing(connect(is_replication=True)) as connection:
-                    stream.run(connection, self._tend_copies)
+                    stream.run(connection, self._poll_copies)
 
-    def _tend_copies(self) -> bool:
+    def _poll_copies(self) -> bool:
         """Start a thread that copies the stale tables that are due, and return whether one was already running.
 
         A new copy's snapshot is later than everything committed so far, which can therefore still be confirmed.
@@ -201,7 +201,7 @@ class Worker:
                 )
 
         began_s = time.monotonic()
-        error = self._outcome(attempt)
+        error = self._run_and_log_error(attempt)
         now_s = time.monotonic()
         if isinstance(error, TableError) and not (self._subscription.stops_on_change and is_permanent(error)):
             self._retry_at_s[error.key] = now_s + max(

@@ -23,7 +23,7 @@ from ...storage.archive.changes import CatalogChange, Change
 from ...transactions.distributed.steps import HOME
 from ...types import Row
 from . import net_changes, positions
-from .copies import missing, shown_name, wait
+from .copies import missing_table_error, shown_name, wait_for_archive
 from .feed import Decoded, StartPoint, definition_of, is_changing
 from .logs import Entry, Log, MergedLogs, base_before, table_of, values_of
 from .row_buffer import ChangeBuffer
@@ -58,13 +58,15 @@ class CapturedFeed:
         self._subscriber = subscriber
         self._timeline = timeline
         self._is_time = beginning.is_time
-        self._wait = partial(wait, gateway, timeline)
+        self._wait = partial(wait_for_archive, gateway, timeline)
         base = base_before(timeline, after, is_time=self._is_time)
         if base is None:
-            raise positions.expired(self._text(after))
-        self._home = home = Log(HOME, timeline, base, after, gateway.scratch.path, is_time=self._is_time)
+            raise positions.expired_error(self._text(after))
+        self._metadata_log = home = Log(
+            HOME, timeline, base, after, gateway.scratch.path, is_time=self._is_time
+        )
         if not home.read(after) and home.horizon <= after:
-            raise positions.ahead(self._text(after))
+            raise positions.past_end_error(self._text(after))
         self._logs = MergedLogs(
             home, after, gateway.catalog.archive.key_file, gateway.scratch.path, self._wait
         )
@@ -73,24 +75,26 @@ class CapturedFeed:
         self._advanced = after, time.monotonic()
         self._follow()
         if self._is_time and (beginning.with_snapshot or not beginning.is_exact):
-            self._skip(is_starting=True)
+            self._skip_past_ddl(is_starting=True)
         self.start = self.position
         self._defined = [self._find(key) for key in subscriber.keys]
         self.tables = list(tables) or [self._stored(table) for table in self._defined]
-        if not self._is_time and not self._is_whole():
+        if not self._is_time and not self._is_fully_captured():
             raise UncapturedError(after)
         subscriber.check_past(self.catalog)
         self.connection = gateway.instance.cursor()
         settings.apply_baseline(self.connection)
-        self._caught = {one.key: ChangeBuffer(self.connection, at, one) for at, one in enumerate(self.tables)}
+        self._buffers = {
+            one.key: ChangeBuffer(self.connection, at, one) for at, one in enumerate(self.tables)
+        }
         self._is_checked = not self._is_time
 
     @property
     def catalog(self) -> Catalog:
         """Return the metadata group's catalog as of the current position."""
-        if self._home.catalog is None:
+        if self._metadata_log.catalog is None:
             raise InternalError("a base backup has no catalog")
-        return self._home.catalog
+        return self._metadata_log.catalog
 
     @property
     def position(self) -> int:
@@ -100,13 +104,13 @@ class CapturedFeed:
     @property
     def time_us(self) -> int:
         """Return a time before which all acknowledged commits were delivered."""
-        return self.position if self._is_time else self._home.time_us
+        return self.position if self._is_time else self._metadata_log.time_us
 
     def snapshot(self) -> list[str]:
         """Restore the tables' rows as of the feed's start into the buffers, and return a query for each."""
-        caught = list(self._caught.values())
-        read_snapshot(self._subscriber.gateway, self._timeline, self.start, caught, self._owners)
-        return [f"SELECT * EXCLUDE (change, sign) FROM {one.name}" for one in caught]
+        buffered = list(self._buffers.values())
+        read_snapshot(self._subscriber.gateway, self._timeline, self.start, buffered, self._owners)
+        return [f"SELECT * EXCLUDE (change, sign) FROM {one.name}" for one in buffered]
 
     def decode(self, limit: int | None) -> Decoded | None:
         """Return the next batch of commits or the next catalog change up to `limit`, or None for now.
@@ -114,17 +118,17 @@ class CapturedFeed:
         This invalidates the previous batch's queries. Raises UncapturedError if the WAL lacks the changed rows of a
         non-distributed table.
         """
-        for caught in self._caught.values():
-            caught.clear()
+        for buffered in self._buffers.values():
+            buffered.clear()
         if not self._is_checked and (ended := self._check(self.position)) is not None:
             return ended
         if decoded := self._commits(limit):
             return decoded
-        firsts = self._logs.peek(limit)
-        if entry := next((one for one in firsts if isinstance(one.change, CatalogChange)), None):
+        earliest = self._logs.peek(limit)
+        if entry := next((one for one in earliest if isinstance(one.change, CatalogChange)), None):
             self._take_catalog(entry)
             return self._check(entry.key) or Decoded([replace(entry.change, position=entry.key)], ())
-        self._watch_progress()
+        self._check_stalled()
         return None
 
     def close(self) -> None:
@@ -139,24 +143,24 @@ class CapturedFeed:
         A batch ends before a catalog change.
         """
         changes: list[Change] = []
-        values: dict[Key, list[Row]] = {key: [] for key in self._caught}
+        values: dict[Key, list[Row]] = {key: [] for key in self._buffers}
         wanted, size_bytes = set[str]().union(*self._owners.values()), 0
         while len(changes) < _BATCH and size_bytes < BATCH_BYTES:
-            firsts = self._logs.peek(limit)
-            if not firsts or any(isinstance(one.change, CatalogChange) for one in firsts):
+            earliest = self._logs.peek(limit)
+            if not earliest or any(isinstance(one.change, CatalogChange) for one in earliest):
                 break
-            if (parts := self._logs.take_commits(firsts, wanted)) is None:
+            if (parts := self._logs.take_commits(earliest, wanted)) is None:
                 break
             if parts:
-                size_bytes += sum(self._catch(len(changes), part, values) for part in parts)
-                changes.append(replace(firsts[0].change, position=firsts[0].key))
+                size_bytes += sum(self._buffer_rows(len(changes), part, values) for part in parts)
+                changes.append(replace(earliest[0].change, position=earliest[0].key))
         for key, rows in values.items():
-            self._caught[key].add_values(rows)
-        if all(one.is_empty for one in self._caught.values()):
+            self._buffers[key].add_values(rows)
+        if all(one.is_empty for one in self._buffers.values()):
             return Decoded(changes, ()) if changes else None
-        return Decoded(changes, [net_changes.changes(one.table, one.name) for one in self._caught.values()])
+        return Decoded(changes, [net_changes.changes(one.table, one.name) for one in self._buffers.values()])
 
-    def _catch(self, number: int, entry: Entry, values: dict[Key, list[Row]]) -> int:
+    def _buffer_rows(self, number: int, entry: Entry, values: dict[Key, list[Row]]) -> int:
         """Buffer a commit's old and new rows of the subscribed tables, and return the size of its Arrow data.
 
         Arrow rows go straight to the tables' buffers and the others to `values`, tagged with the commit's `number`.
@@ -167,11 +171,11 @@ class CapturedFeed:
                 if operation.rows is None:
                     values[key] += [(number, *row) for row in values_of(operation)]
                 else:
-                    self._caught[key].add_chunk(number, operation.rows)
+                    self._buffers[key].add_chunk(number, operation.rows)
                     size_bytes += len(operation.rows.data)
         return size_bytes
 
-    def _watch_progress(self) -> None:
+    def _check_stalled(self) -> None:
         """After 10 s without progress, raise OperationalError if a group's log will never continue."""
         if self.position != self._advanced[0]:
             self._advanced = self.position, time.monotonic()
@@ -205,17 +209,17 @@ class CapturedFeed:
         OperationalError. Without them, both raise UncapturedError.
         """
         self._is_checked = True
-        if self._is_whole():
+        if self._is_fully_captured():
             return None
         if not self._is_time:
             raise UncapturedError(key)
         if (table := self._redefined()) is None:
-            raise positions.uncaptured(shown_name(*self._uncaptured()[0]), self._text(self.position))
+            raise positions.uncaptured_error(shown_name(*self._uncaptured()[0]), self._text(self.position))
         self._logs.position = key
-        self._skip(is_starting=False)
+        self._skip_past_ddl(is_starting=False)
         return Decoded([CatalogChange(self.position, self.position, 0, b"")], (), table)
 
-    def _is_whole(self) -> bool:
+    def _is_fully_captured(self) -> bool:
         """Return whether every subscribed table has its row changes logged, and is unaltered, at this position."""
         return self._redefined() is None and not self._uncaptured()
 
@@ -244,7 +248,7 @@ class CapturedFeed:
             if key in grouped or not all(one and is_streamed(one, key) for one in self._catalogs(key))
         ]
 
-    def _skip(self, *, is_starting: bool) -> None:
+    def _skip_past_ddl(self, *, is_starting: bool) -> None:
         """Discard log entries until DDL and resharding switches on the subscribed tables have ended.
 
         With `is_starting`, also go on until their row changes are being logged.
@@ -255,14 +259,14 @@ class CapturedFeed:
             return self._is_changing(key) or bool(one and one.change) or key in self.catalog.resharding.closed
 
         while any(map(is_unsettled, self._subscriber.keys)) or (is_starting and not self._all_capture()):
-            firsts = self._logs.peek(None)
-            for entry in firsts:
+            earliest = self._logs.peek(None)
+            for entry in earliest:
                 self._logs.logs[entry.log].take()
                 self._logs.position = entry.key
-            if any(isinstance(one.change, CatalogChange) for one in firsts):
+            if any(isinstance(one.change, CatalogChange) for one in earliest):
                 self._follow()
-            if not firsts:
-                self._watch_progress()
+            if not earliest:
+                self._check_stalled()
                 self._wait()
         self._logs.trust()
 
@@ -279,7 +283,7 @@ class CapturedFeed:
             return table
         if not self._is_time:
             raise UncapturedError(self.position)  # A transaction may be replacing it.
-        raise missing(key, self._text(self.position))
+        raise missing_table_error(key, self._text(self.position))
 
     def _stored(self, table: Table) -> Table:
         """Return a table without its generated columns, which only the live database can identify."""

@@ -56,7 +56,7 @@ class _CopySlots:
             self._free.release()
 
 
-class Copy:
+class ReplayFeed:
     """This `Feed` replays the log on a private copy, which may use up to `memory_bytes`."""
 
     def __init__(
@@ -70,7 +70,7 @@ class Copy:
             stack.enter_context(subscriber.gateway.shared(_CopySlots).taken())
             self.decoder = self._replay_to_start(stack)
             self.start = max(beginning.after, self.decoder.applied)
-            self.tables = self._found()
+            self.tables = self._tables_at_start()
             self.decoder.follow(self.tables)
             self._stack = stack.pop_all()
 
@@ -122,19 +122,19 @@ class Copy:
                     decoder.begin(base, copies=is_strict)
                     decoder.advance(beginning.after)
                     if decoder.position < beginning.after:
-                        raise positions.ahead(text)
+                        raise positions.past_end_error(text)
                     while not is_strict and not decoder.settle():
-                        wait(self._subscriber.gateway, self._timeline)
-                if decoder.knows_rows:  # Otherwise the backup was taken in the middle of DDL.
+                        wait_for_archive(self._subscriber.gateway, self._timeline)
+                if decoder.can_report_changes:  # Otherwise the backup was taken in the middle of DDL.
                     stack.enter_context(attempt.pop_all())
                     return decoder
-        raise positions.expired(text)
+        raise positions.expired_error(text)
 
     def _bases(self) -> Iterator[BaseBackup]:
         """Return the base backups that the copy can start from, newest first."""
         timeline, beginning = self._timeline, self._beginning
         while not (ids := timeline.base_ids()) and not beginning.is_exact:
-            wait(self._subscriber.gateway, timeline)  # The first base backup is being taken.
+            wait_for_archive(self._subscriber.gateway, timeline)  # The first base backup is being taken.
         bases = map(timeline.base, reversed(ids))
         return (base for base in bases if base.end <= beginning.after or not beginning.is_exact)
 
@@ -150,19 +150,19 @@ class Copy:
         changes = stack.enter_context(Changes(self._timeline, base.start, scratch))
         return stack.enter_context(closing(Decoder(replayed, changes, self._subscriber.keys)))
 
-    def _found(self) -> list[Table]:
+    def _tables_at_start(self) -> list[Table]:
         """Return the subscribed tables as of the start. Raises if one is missing, distributed or forbidden."""
         decoder = self.decoder
         for key, table in zip(self._subscriber.keys, decoder.tables, strict=True):
             if table is None and key in decoder.catalog.grouped:
                 raise became_distributed(key)
             if table is None:
-                raise missing(key, positions.position_text(self._timeline.name, self.start))
+                raise missing_table_error(key, positions.position_text(self._timeline.name, self.start))
         self._subscriber.check_past(decoder.catalog)
         return [table for table in decoder.tables if table is not None]
 
 
-def wait(gateway: Gateway, timeline: Timeline) -> None:
+def wait_for_archive(gateway: Gateway, timeline: Timeline) -> None:
     """Sleep for one archive poll interval. Raises errors.Error on a cancel, or if the timeline has changed."""
     time.sleep(POLL_S)
     interruption.check()
@@ -179,7 +179,7 @@ def check_timeline(gateway: Gateway, timeline: Timeline) -> None:
         )
 
 
-def missing(key: Key, position: str) -> ProgrammingError:
+def missing_table_error(key: Key, position: str) -> ProgrammingError:
     """Return the error for a table that does not exist at a subscription's start position."""
     return ProgrammingError(
         f"table {shown_name(*key)} does not exist at position '{position}'",

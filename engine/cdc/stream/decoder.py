@@ -19,8 +19,8 @@ from ... import interruption
 from ...backup.replay import BATCH_BYTES, BATCH_COMMITS, ArchiveReplayer, decode_catalog
 from ...catalog.model import REFERENCE_SHARD, Catalog, Table
 from ...catalog.uncommitted import Key, closed_tables
-from ...gateway.columns import stored
-from ...gateway.shards.definitions import last_committed
+from ...gateway.columns import without_generated_columns
+from ...gateway.shards.definitions import last_ddl_commit
 from ...lazy import dataclass
 from ...storage import duck
 from ...storage.archive.changes import CatalogChange, Change, Changes, Commit
@@ -36,7 +36,7 @@ _CHECKPOINT_BYTES = 4 * BATCH_BYTES
 """This bounds the changes that DuckDB holds in memory until a checkpoint."""
 
 
-class _Hold(Enum):
+class _Suspension(Enum):
     """While capture is suspended, the earlier rows are saved (COPIED), not needed (PLAIN) or unavailable (UNKNOWN)."""
 
     NONE = auto()
@@ -46,7 +46,7 @@ class _Hold(Enum):
 
 
 @dataclass(slots=True)
-class _Watch:
+class _WatchedTable:
     """This is the decoder's state for one subscribed table.
 
     `table` is its stored definition when it was last not held, or None if it did not exist. `caught` is set once
@@ -56,7 +56,7 @@ class _Watch:
     key: Key
     copy: str
     table: Table | None = None
-    hold: _Hold = _Hold.NONE
+    hold: _Suspension = _Suspension.NONE
     caught: ChangeBuffer | None = None
 
 
@@ -67,14 +67,15 @@ class Decoder:
     """
 
     def __init__(self, replayed: ArchiveReplayer, changes: Changes, keys: Sequence[Key]) -> None:
-        self._replayed = replayed
+        self._replayer = replayed
         self._changes = changes
         self._replay = Replay(replayed.gateway)
         self._watches = [
-            _Watch(key, f"temp.main.{quote_identifier(f'duckraft held {at}')}") for at, key in enumerate(keys)
+            _WatchedTable(key, f"temp.main.{quote_identifier(f'duckraft held {at}')}")
+            for at, key in enumerate(keys)
         ]
         self._copies = False
-        self._ahead: Change | None = None
+        self._lookahead: Change | None = None
         self.applied = 0
         """This is the position of the last applied change, or the end of the base backup."""
         self._time_us = 0
@@ -89,12 +90,12 @@ class Decoder:
     @property
     def catalog(self) -> Catalog:
         """Return the catalog as of the current position."""
-        return self._replayed.gateway.catalog
+        return self._replayer.gateway.catalog
 
     @property
     def position(self) -> int:
         """Return the position up to which all changes are applied."""
-        return self._changes.position if self._ahead is None else self._ahead.position - 1
+        return self._changes.position if self._lookahead is None else self._lookahead.position - 1
 
     @property
     def time_us(self) -> int:
@@ -107,43 +108,43 @@ class Decoder:
         return [watch.table for watch in self._watches]
 
     @property
-    def knows_rows(self) -> bool:
+    def can_report_changes(self) -> bool:
         """Return whether later changes can be reported: no table is in mid-DDL without its earlier rows saved."""
-        return all(watch.hold is not _Hold.UNKNOWN for watch in self._watches)
+        return all(watch.hold is not _Suspension.UNKNOWN for watch in self._watches)
 
     @property
-    def is_settled(self) -> bool:
+    def is_unchanged_in_transaction(self) -> bool:
         """Return whether no subscribed table is in the middle of DDL or a resharding switch."""
-        return all(watch.hold is _Hold.NONE for watch in self._watches)
+        return all(watch.hold is _Suspension.NONE for watch in self._watches)
 
     def begin(self, base: BaseBackup, *, copies: bool) -> None:
         """Replay the WAL to the end of the base backup, and note each subscribed table's definition there.
 
         With `copies`, a table's rows are saved before later DDL on it, so that reporting can start during that DDL.
         """
-        self._replayed.apply(iter(lambda: self._next(base.end), None))
+        self._replayer.apply(iter(lambda: self._next(base.end), None))
         self.applied, self._time_us, self._copies = base.end, base.end_us, copies
         for watch in self._watches:
             if self._is_changing(self.catalog, watch.key) or watch.key in self.catalog.resharding.closed:
-                watch.hold = _Hold.UNKNOWN
+                watch.hold = _Suspension.UNKNOWN
             else:
                 watch.table = self._table(watch.key)
 
     def advance(self, limit: int) -> None:
         """Replay to a position, or to the end of the archive, without reporting changes."""
         while changes := self._batch(limit):
-            self._pass(changes)
+            self._apply_unreported(changes)
 
     def settle(self) -> bool:
         """Replay the WAL, reporting nothing, until no subscribed table is in mid-DDL or a resharding switch.
 
         Return False if the archive ends first.
         """
-        while not self.is_settled:
+        while not self.is_unchanged_in_transaction:
             change = self._next(None)
             if change is None:
                 return False
-            self._pass([change])
+            self._apply_unreported([change])
         return True
 
     def follow(self, tables: Sequence[Table]) -> None:
@@ -156,7 +157,7 @@ class Decoder:
             # During a switch, the table may be gone from its former shards.
             rows = (
                 f"FROM {watch.copy}"
-                if watch.hold is _Hold.COPIED
+                if watch.hold is _Suspension.COPIED
                 else rows_of(self._table(watch.key) or table)
             )
             watch.caught = ChangeBuffer(self.connection, number, table, rows)
@@ -166,21 +167,23 @@ class Decoder:
 
         None means that there is nothing new yet. This invalidates the previous batch's queries.
         """
-        catches = [watch.caught for watch in self._watches if watch.caught is not None]
-        for caught in catches:
-            caught.clear()
+        buffers = [watch.caught for watch in self._watches if watch.caught is not None]
+        for buffer in buffers:
+            buffer.clear()
         self._checkpoint_if_due()
         changes = self._batch(limit)
         if not changes:
             return None
         commits = [change for change in changes if isinstance(change, Commit)]
-        free = [one.caught for one in self._watches if one.caught is not None and one.hold is _Hold.NONE]
-        self._replay.run(commits, free)
+        active_buffers = [
+            one.caught for one in self._watches if one.caught is not None and one.hold is _Suspension.NONE
+        ]
+        self._replay.run(commits, active_buffers)
         self._unwritten_bytes += sum(commit.size_bytes for commit in commits)
-        redefined = self._conclude(changes)
-        if all(caught.is_empty for caught in catches):
+        redefined = self._finish_batch(changes)
+        if all(buffer.is_empty for buffer in buffers):
             return Decoded(changes, (), redefined)
-        return Decoded(changes, [net_changes.changes(one.table, one.name) for one in catches], redefined)
+        return Decoded(changes, [net_changes.changes(one.table, one.name) for one in buffers], redefined)
 
     def close(self) -> None:
         """Close the decoder's connection."""
@@ -190,22 +193,22 @@ class Decoder:
         """Consume the next archived change, or return None if there is none up to the position `limit`."""
         interruption.check()
 
-        def is_there() -> bool:
+        def reached_limit() -> bool:
             return limit is not None and self._changes.position >= limit
 
-        if self._ahead is None and not is_there():
-            self._ahead = next(self._changes.read(until=is_there), None)
-        change = self._ahead
+        if self._lookahead is None and not reached_limit():
+            self._lookahead = next(self._changes.read(until=reached_limit), None)
+        change = self._lookahead
         if change is None or (limit is not None and change.position > limit):
             return None
-        self._ahead, self.applied, self._time_us = None, change.position, change.time_us
+        self._lookahead, self.applied, self._time_us = None, change.position, change.time_us
         return change
 
     def _batch(self, limit: int | None) -> list[Change]:
         """Read a bounded batch of archived changes, ending at a catalog change or a commit that may decide DDL."""
         changes: list[Change] = []
         size_bytes = 0
-        is_held = not self.is_settled
+        is_held = not self.is_unchanged_in_transaction
         while len(changes) < BATCH_COMMITS and size_bytes < BATCH_BYTES and (change := self._next(limit)):
             changes.append(change)
             # The commit that decides a transaction's DDL writes the reference shard.
@@ -214,70 +217,80 @@ class Decoder:
             size_bytes += change.size_bytes
         return changes
 
-    def _pass(self, changes: Sequence[Change]) -> None:
+    def _apply_unreported(self, changes: Sequence[Change]) -> None:
         """Apply a batch of changes to the copy without reporting their rows."""
-        self._replayed.apply(change for change in changes if isinstance(change, Commit))
-        self._conclude(changes)
+        self._replayer.apply(change for change in changes if isinstance(change, Commit))
+        self._finish_batch(changes)
 
-    def _conclude(self, changes: Sequence[Change]) -> Table | None:
+    def _finish_batch(self, changes: Sequence[Change]) -> Table | None:
         """Apply the catalog change that ends a batch, if any, and pause or resume row tracking around DDL.
 
         Return a subscribed table that was altered or dropped, or None.
         """
         last = changes[-1]
         if isinstance(last, CatalogChange):
-            coming = decode_catalog(last.data)
+            next_catalog = decode_catalog(last.data)
             for watch in self._watches:
-                self._hold(watch, coming)
-            self._replayed.apply([last])
-        looked_at = (
-            one for one in self._watches if isinstance(last, CatalogChange) or one.hold is not _Hold.NONE
+                self._suspend_capture(watch, next_catalog)
+            self._replayer.apply([last])
+        affected = (
+            one
+            for one in self._watches
+            if isinstance(last, CatalogChange) or one.hold is not _Suspension.NONE
         )
-        redefined = [self._release(watch, len(changes) - 1) for watch in looked_at]
+        redefined = [self._resume_capture(watch, len(changes) - 1) for watch in affected]
         return next(filter(None, redefined), None)
 
-    def _hold(self, watch: _Watch, coming: Catalog) -> None:
+    def _suspend_capture(self, watch: _WatchedTable, next_catalog: Catalog) -> None:
         """Pause tracking a table's row changes if the next catalog begins DDL or a resharding switch on it.
 
         Before DDL, its rows are saved in a temporary table if they will be needed for a later comparison.
         """
-        if watch.hold is not _Hold.NONE:
+        if watch.hold is not _Suspension.NONE:
             return
-        before, after = watch.table, coming.table(*watch.key)
-        if self._is_changing(coming, watch.key):
-            watch.hold = _Hold.PLAIN if before is None else _Hold.COPIED if self._copies else _Hold.UNKNOWN
+        before, after = watch.table, next_catalog.table(*watch.key)
+        if self._is_changing(next_catalog, watch.key):
+            watch.hold = (
+                _Suspension.PLAIN
+                if before is None
+                else _Suspension.COPIED
+                if self._copies
+                else _Suspension.UNKNOWN
+            )
             if before is not None and self._copies:
                 self._replay.execute(f"CREATE TEMP TABLE {watch.copy} AS {rows_of(before)}")
-        elif watch.key in coming.resharding.closed and before and after and before.layout != after.layout:
+        elif (
+            watch.key in next_catalog.resharding.closed and before and after and before.layout != after.layout
+        ):
             # Closing the table is not enough, since open transactions can commit until the switch.
-            watch.hold = _Hold.PLAIN
+            watch.hold = _Suspension.PLAIN
 
-    def _release(self, watch: _Watch, number: int) -> Table | None:
+    def _resume_capture(self, watch: _WatchedTable, number: int) -> Table | None:
         """Resume tracking a table's row changes if its DDL has ended, and buffer the difference as change `number`.
 
         Return its old definition if it was altered or dropped, and otherwise None.
         """
-        catalog, before, caught = self.catalog, watch.table, watch.caught
+        catalog, before, buffer = self.catalog, watch.table, watch.caught
         is_switching = watch.key in catalog.resharding.closed and watch.key not in catalog.grouped
-        if watch.hold is not _Hold.NONE and (is_switching or self._is_changing(catalog, watch.key)):
+        if watch.hold is not _Suspension.NONE and (is_switching or self._is_changing(catalog, watch.key)):
             return None
-        hold, watch.hold = watch.hold, _Hold.NONE
+        hold, watch.hold = watch.hold, _Suspension.NONE
         watch.table = after = self._table(watch.key)
-        if caught is not None:
-            if after is None or definition_of(after) != definition_of(caught.table):
+        if buffer is not None:
+            if after is None or definition_of(after) != definition_of(buffer.table):
                 return before
-            caught.table = after
-            if hold is _Hold.COPIED:
-                caught.add(f"SELECT {number}, -1, * FROM {watch.copy}")
-                caught.add(f"SELECT {number}, 1, * FROM ({rows_of(after)})")
-        if hold is _Hold.COPIED:
+            buffer.table = after
+            if hold is _Suspension.COPIED:
+                buffer.add(f"SELECT {number}, -1, * FROM {watch.copy}")
+                buffer.add(f"SELECT {number}, 1, * FROM ({rows_of(after)})")
+        if hold is _Suspension.COPIED:
             self._replay.execute(f"DROP TABLE {watch.copy}")
         return None
 
     def _table(self, key: Key) -> Table | None:
         """Return a table's definition in the replayed copy without generated columns. None: missing or distributed."""
         table = self.catalog.table(*key)
-        return None if table is None else stored(self._replayed.gateway, table)
+        return None if table is None else without_generated_columns(self._replayer.gateway, table)
 
     def _is_changing(self, catalog: Catalog, key: Key) -> bool:
         """Return whether the shards may show DDL on a table that is incomplete or may be rolled back."""
@@ -285,7 +298,7 @@ class Decoder:
         has_committed = (
             uncommitted is not None
             and key in closed_tables(catalog)
-            and last_committed(self.connection) == uncommitted.transaction
+            and last_ddl_commit(self.connection) == uncommitted.transaction
         )
         return is_changing(catalog, key, has_committed=has_committed)
 
@@ -293,5 +306,5 @@ class Decoder:
         """Checkpoint the copy if its unwritten changes are large, or the last checkpoint is a minute old."""
         is_old = self._unwritten_bytes > 0 and time.monotonic() > self._written_at + _CHECKPOINT_S
         if is_old or self._unwritten_bytes > _CHECKPOINT_BYTES:
-            self._replayed.checkpoint()
+            self._replayer.checkpoint()
             self._unwritten_bytes, self._written_at = 0, time.monotonic()

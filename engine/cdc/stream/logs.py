@@ -27,12 +27,12 @@ from ...storage.archive.changes import CatalogChange, Change, Changes, Commit
 from ...storage.archive.objects import Objects
 from ...storage.archive.timeline import BaseBackup, Timeline, timelines
 from ...storage.operations import Operation
-from ...storage.rows import unpacked
+from ...storage.rows import deserialize_batches
 from ...transactions.distributed.names import decider_of, prepared_in
 from ...transactions.distributed.steps import HOME
 from ...types import Row
 
-_KEPT_BYTES = 1 << 20
+_MAX_CACHED_BYTES = 1 << 20
 """The captured rows of a larger commit are read again when they are needed."""
 
 
@@ -112,11 +112,11 @@ class Log:
         for change in self._changes.read(until=lambda: limit is not None and self._reached >= limit):
             entry = Entry(self.name, change, change.time_us if self._is_time else change.position)
             if entry.key <= self._after:
-                self._pass(change)
+                self._advance_past(change)
                 interruption.check()
                 continue
             if isinstance(change, Commit):
-                self._describe(entry, change)
+                self._annotate(entry, change)
             self.entries.append(entry)
             return True
         if not self.entries:
@@ -126,18 +126,18 @@ class Log:
     def take(self) -> Entry:
         """Remove and return the first entry, advancing the log's time and catalog past it."""
         entry = self.entries.popleft()
-        self._pass(entry.change)
+        self._advance_past(entry.change)
         return entry
 
-    def _pass(self, change: Change) -> None:
+    def _advance_past(self, change: Change) -> None:
         """Advance the log's time to a change, and adopt its catalog if it has a newer one."""
         self.time_us = max(self.time_us, change.time_us)
         if isinstance(change, CatalogChange) and change.position > self._catalog_position:
             self._catalog = change.data
 
-    def _describe(self, entry: Entry, commit: Commit) -> None:
+    def _annotate(self, entry: Entry, commit: Commit) -> None:
         """Note which distributed transaction a commit decides or ends, and cache its rows if it is small."""
-        if commit.size_bytes <= _KEPT_BYTES:
+        if commit.size_bytes <= _MAX_CACHED_BYTES:
             entry.kept = list(commit.parts.captured())
         for operation in entry.captured() if self._is_time else ():
             if table_of(operation) == PREPARED_TABLE:
@@ -203,28 +203,32 @@ class MergedLogs:
             if not log.read(limit) and log.horizon == key:
                 return []
 
-    def take_commits(self, firsts: Collection[Entry], wanted: Collection[str]) -> list[Entry] | None:
+    def take_commits(self, earliest: Collection[Entry], wanted: Collection[str]) -> list[Entry] | None:
         """Consume the commits that `peek` returned, and return their transactions' entries in the `wanted` logs.
 
         Return None, consuming nothing, if a participant of a distributed transaction has not archived its commit yet.
         """
-        names = [(entry.decides, group.lower()) for entry in firsts for group in prepared_in(entry.decides)]
+        names = [(entry.decides, group.lower()) for entry in earliest for group in prepared_in(entry.decides)]
         needed = [(name, self.logs[group]) for name, group in names if group in wanted]
         for name, log in needed:
             while name not in log.parts:
                 if not log.read():
                     return None
         parts = [log.parts.pop(name) for name, log in needed]
-        for entry in firsts:
+        for entry in earliest:
             log = self.logs[entry.log]
             log.take()
             is_left = log.parts.pop(entry.ends, None) is not None
             if entry.decides or not entry.ends:
                 parts.append(entry)
             elif entry.log not in map(str.lower, prepared_in(entry.ends)):
-                raise _lacks(entry.log, "has a transaction whose coordinator was not upgraded yet")
+                raise _incomplete_stream_error(
+                    entry.log, "has a transaction whose coordinator was not upgraded yet"
+                )
             elif is_left and entry.log in wanted and decider_of(entry.ends).lower() in self._late:
-                raise _lacks(decider_of(entry.ends), "was not capturing when it decided a transaction")
+                raise _incomplete_stream_error(
+                    decider_of(entry.ends), "was not capturing when it decided a transaction"
+                )
             self.position = max(self.position, entry.key)
         return [one for one in parts if one.log in wanted]
 
@@ -232,9 +236,9 @@ class MergedLogs:
         """Raise OperationalError if a replication group was dropped, or its archive has begun a new timeline."""
         timeline, log = self.logs[HOME].timeline, self.logs.get(name)
         if all(group.name.lower() != name for group in outlines_from(timeline, None)[0].groups):
-            raise _lacks(name, "was dropped before it had archived all its commits")
+            raise _incomplete_stream_error(name, "was dropped before it had archived all its commits")
         if log is not None and timelines(log.timeline.objects)[-1].name != log.timeline.name:
-            raise _lacks(name, "has started a new timeline")
+            raise _incomplete_stream_error(name, "has started a new timeline")
 
     def _open(self, name: str) -> Log | None:
         """Open a group's log and wait until it reaches the position. Return None if it has no archive yet."""
@@ -243,7 +247,7 @@ class MergedLogs:
         if (id_ := next((one.id for one in groups if one.name.lower() == name), None)) is None:
             return None
         location = group_location(home.objects.location, home.name, id_)
-        found = timelines(Objects.open(location, self._key_file or None).patient(interruption.check))
+        found = timelines(Objects.open(location, self._key_file or None).with_retries(interruption.check))
         if not found or not found[-1].segments():
             return None
         base = base_before(found[-1], self.position, is_time=True)
@@ -275,10 +279,12 @@ def _rows(captured: Operation) -> Iterator[Row]:
     """Iterate over the changed rows of a change capture record as tuples, whether stored as values or Arrow."""
     if captured.rows is None:
         return iter(values_of(captured))
-    return (tuple(row.values()) for batch in unpacked(captured.rows.data) for row in batch.to_pylist())
+    return (
+        tuple(row.values()) for batch in deserialize_batches(captured.rows.data) for row in batch.to_pylist()
+    )
 
 
-def _lacks(group: str, problem: str) -> OperationalError:
+def _incomplete_stream_error(group: str, problem: str) -> OperationalError:
     """Return the error (72000) for a change stream that lacks commits of a replication group."""
     return OperationalError(
         f'the change stream is incomplete: replication group "{group}" {problem}',

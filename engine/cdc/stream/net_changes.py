@@ -16,22 +16,22 @@ from ...parser.subscribe import RowKind
 from ...types import quote_string
 
 
-def values_of(table: Table) -> list[str]:
+def value_columns(table: Table) -> list[str]:
     """Return the positional names `v0`, `v1`, … that a table's columns have in its change buffer."""
     return [f"v{at}" for at in range(len(table.columns))]
 
 
-def changes(table: Table, caught: str) -> str:
+def changes(table: Table, buffer_name: str) -> str:
     """Return a query that reduces a table's buffered rows to each commit's net inserts, updates and deletes.
 
     Its columns are "change", "kind", "place" (a sort key) and the values. Deletes come first, then updates, then
     inserts, so a unique value is released before another row takes it.
     """
-    values = values_of(table)
+    values = value_columns(table)
     listed = ", ".join(values)
     net = (
         f"SELECT *, {_identity(table)} AS identity FROM (SELECT change, system.main.sum(sign) AS times, {listed}"
-        f" FROM {caught} GROUP BY change, {listed}, {_digest(values)} HAVING times <> 0)"
+        f" FROM {buffer_name} GROUP BY change, {listed}, {_digest(values)} HAVING times <> 0)"
     )
     # A window function would also work, but needs more memory than a private copy has.
     twice = "SELECT change, identity FROM net GROUP BY ALL HAVING system.main.count(*) = 2"
@@ -55,7 +55,7 @@ def snapshot(table: Table, rows: str) -> str:
 
     Its columns are the change number 0, the row kind, a sort key and the values.
     """
-    listed = ", ".join(values_of(table))
+    listed = ", ".join(value_columns(table))
     return f"SELECT 0, {quote_string(RowKind.SNAPSHOT)}, {_identity(table)}, {listed} FROM ({rows}) present({listed})"
 
 
@@ -64,7 +64,7 @@ def combined_query(tables: Sequence[Table], queries: Sequence[str], types: Seque
 
     `types` has the type to cast each column to, or an empty string for no cast.
     """
-    names = [[f"t{number}_{value}" for value in values_of(table)] for number, table in enumerate(tables)]
+    names = [[f"t{number}_{value}" for value in value_columns(table)] for number, table in enumerate(tables)]
     parts = [
         f"SELECT {number} AS source, * FROM ({query}) one(change, kind, place, {', '.join(names[number])})"
         for number, query in enumerate(queries)
@@ -79,7 +79,7 @@ def combined_query(tables: Sequence[Table], queries: Sequence[str], types: Seque
 
 def _identity(table: Table) -> str:
     """Return SQL for a key that distinguishes rows, and orders them by primary key or else by their first column."""
-    values = values_of(table)
+    values = value_columns(table)
     if not table.primary_key:
         return _sort_key([values[0], _digest(values)])
     places = {column.name.lower(): at for at, column in enumerate(table.columns)}
@@ -99,6 +99,6 @@ def _digest(values: Iterable[str]) -> str:
     return f"system.main.md5_number(CAST([{texts}] AS VARCHAR))"
 
 
-def _by_sign(gone: RowKind, come: RowKind) -> str:
+def _by_sign(removed: RowKind, added: RowKind) -> str:
     """Return an SQL CASE that yields the first row kind for a removed row, and the second for an added one."""
-    return f"CASE WHEN times < 0 THEN {quote_string(gone)} ELSE {quote_string(come)} END"
+    return f"CASE WHEN times < 0 THEN {quote_string(removed)} ELSE {quote_string(added)} END"

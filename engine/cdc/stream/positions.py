@@ -46,7 +46,7 @@ def parse_position(text: str, timeline: str) -> int:
     return int(found[2])
 
 
-def expired(text: str) -> OperationalError:
+def expired_error(text: str) -> OperationalError:
     """Return the error for a position that precedes all remaining base backups."""
     return OperationalError(
         f"position '{text}' has expired: the archive has no earlier base backup",
@@ -55,7 +55,7 @@ def expired(text: str) -> OperationalError:
     )
 
 
-def uncaptured(table: str, text: str) -> OperationalError:
+def uncaptured_error(table: str, text: str) -> OperationalError:
     """Return the error for a distributed table whose changes were not captured."""
     return OperationalError(
         f"the changes of table {table} after position '{text}' were not captured",
@@ -65,7 +65,7 @@ def uncaptured(table: str, text: str) -> OperationalError:
     )
 
 
-def ahead(text: str) -> ProgrammingError:
+def past_end_error(text: str) -> ProgrammingError:
     """Return the error for a position past the end of the archive."""
     return ProgrammingError(
         f"position '{text}' is past the end of the archive", sqlstate="22023", hint=_START_OVER_HINT

@@ -38,20 +38,24 @@ class Subscriber:
             if self.gateway.catalog.listed_table(*key) is None:
                 if then is not None and then.listed_table(*key) is not None:
                     self._check_in(role, key, then)
-            elif not self.gateway.access.rules.may_on(role, (RELATION, *key), TablePrivilege.SELECT):
+            elif not self.gateway.access.rules.has_table_privilege(
+                role, (RELATION, *key), TablePrivilege.SELECT
+            ):
                 raise denied_on(key, TablePrivilege.SELECT)
             _check_sees_all_rows(self.gateway.access.rules, role, key)
 
-    def check_past(self, then: Catalog) -> None:
+    def check_past(self, past_catalog: Catalog) -> None:
         """Raise errors.Error unless a past catalog let the client SELECT all rows of every subscribed table.
 
         Its state before any uncommitted DDL is preferred.
         """
         if (role := self._role()) is None:
             return
-        settled = then if then.uncommitted is None else then.uncommitted.levels[0].before
+        settled = (
+            past_catalog if past_catalog.uncommitted is None else past_catalog.uncommitted.levels[0].before
+        )
         for key in self.keys:
-            known = settled if settled.listed_table(*key) is not None else then
+            known = settled if settled.listed_table(*key) is not None else past_catalog
             if known.listed_table(*key) is not None:
                 self._check_in(role, key, known)
 
@@ -60,11 +64,11 @@ class Subscriber:
         role = self.gateway.access.restricted_role(self.client)
         return None if role is None else role.name
 
-    def _check_in(self, role: str, key: Key, then: Catalog) -> None:
+    def _check_in(self, role: str, key: Key, past_catalog: Catalog) -> None:
         """Raise errors.Error unless a past catalog gives a role SELECT on a table, free of row-level security."""
-        rules = then.access.with_roles_of(self.gateway.access.rules)
+        rules = past_catalog.access.with_roles_of(self.gateway.access.rules)
         _check_sees_all_rows(rules, role, key)
-        if not rules.may_on(role, (RELATION, *key), TablePrivilege.SELECT):
+        if not rules.has_table_privilege(role, (RELATION, *key), TablePrivilege.SELECT):
             raise ProgrammingError(
                 f"permission denied for table {'.'.join(key)} as of that position",
                 sqlstate="42501",
@@ -74,7 +78,7 @@ class Subscriber:
 
 def _check_sees_all_rows(rules: Access, role: str, key: Key) -> None:
     """Raise NotSupportedError if a table's row-level security policies apply to a role."""
-    if rules.is_subject(role, (RELATION, *key)):
+    if rules.policies_apply(role, (RELATION, *key)):
         raise NotSupportedError(
             f'SUBSCRIBE is not supported with row-level security on "{key[1]}"',
             hint="Use a role with BYPASSRLS.",

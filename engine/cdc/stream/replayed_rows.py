@@ -17,7 +17,14 @@ from ...gateway.shards.names import table_on, use_shard
 from ...parser.target import name_of_target
 from ...storage import duck, settings
 from ...storage.archive.changes import Commit
-from ...storage.operations import MOST_JOINED, RUN_PREPARED, Operation, apply, expanded, joined
+from ...storage.operations import (
+    MAX_MERGED_INSERTS,
+    RUN_PREPARED,
+    Operation,
+    apply,
+    expanded,
+    merge_operations,
+)
 from ...storage.rows import CHUNK_BYTES
 from ...types import quote_identifier
 from .row_buffer import ChangeBuffer
@@ -35,94 +42,94 @@ class Replay:
         self._shard: int | None = None
         settings.apply_baseline(self.connection)
 
-    def run(self, commits: Sequence[Commit], catching: Sequence[ChangeBuffer]) -> None:
+    def run(self, commits: Sequence[Commit], buffers: Sequence[ChangeBuffer]) -> None:
         """Replay commits, and buffer their changed rows under each commit's index in the list."""
         for shard, operations in _by_shard(self.connection, commits):
             if shard != self._shard:
                 use_shard(self.connection, shard)
                 self._shard = shard
-            here = {one.table.key: one for one in catching if shard in one.table.placements}
-            target_of = self._targets(here)
+            shard_buffers = {one.table.key: one for one in buffers if shard in one.table.placements}
+            target_of = self._targets(shard_buffers)
             for key, some in groupby(operations, key=lambda one: target_of(one[1])):
                 if key is None:
-                    for operation in joined(operation for _, operation in some):
+                    for operation in merge_operations(operation for _, operation in some):
                         interruption.check()
                         apply(self.connection, operation)
                 else:
-                    self._catch(here[key], shard, some)
+                    self._capture(shard_buffers[key], shard, some)
 
     def execute(self, sql: str) -> None:
         """Run an SQL statement on the private database copy, discarding its result."""
         duck.execute(self.connection, sql)
 
-    def _defined(self, caught: ChangeBuffer) -> Table:
+    def _defined(self, buffer: ChangeBuffer) -> Table:
         """Return the full definition of a buffer's table from the copy's current catalog."""
-        return self._gateway.catalog.tables[caught.table.key]
+        return self._gateway.catalog.tables[buffer.table.key]
 
     def _targets(
-        self, here: dict[tuple[str, str], ChangeBuffer]
+        self, shard_buffers: dict[tuple[str, str], ChangeBuffer]
     ) -> Callable[[Operation], tuple[str, str] | None]:
         """Return a function that finds which of these tables an operation writes, if any."""
         schemas = {one.name.lower() for one in self._gateway.catalog.definitions if one.kind == "SCHEMA"}
 
         def target_of(operation: Operation) -> tuple[str, str] | None:
             sql = operation.sql[: operation.head or None]
-            name = name_of_target(sql) if here and affected_rows.verb_of(sql) is not None else None
+            name = name_of_target(sql) if shard_buffers and affected_rows.verb_of(sql) is not None else None
             if name is None:
                 return None
             # In a two-part name, the first part is a database unless it is a schema. Every shard has `duckraft`.
             has_schema = len(name) > 2 or (len(name) == 2 and name[0].lower() in {*schemas, "duckraft"})
             key = (name[-2].lower() if has_schema else "main", name[-1].lower())
-            return key if key in here else None
+            return key if key in shard_buffers else None
 
         return target_of
 
-    def _catch(self, caught: ChangeBuffer, shard: int, operations: Iterable[_Numbered]) -> None:
+    def _capture(self, buffer: ChangeBuffer, shard: int, operations: Iterable[_Numbered]) -> None:
         """Replay operations on one shard of a subscribed table, and buffer the rows that they change."""
-        has_numbers = all(column.name.lower() != "rowid" for column in self._defined(caught).columns)
-        for is_listed, some in groupby(operations, key=lambda one: has_numbers and _lists_rows(one[1])):
+        has_rowids = all(column.name.lower() != "rowid" for column in self._defined(buffer).columns)
+        for is_listed, some in groupby(operations, key=lambda one: has_rowids and _lists_rows(one[1])):
             waiting = list(some)
-            step = MOST_JOINED if is_listed else 1
+            step = MAX_MERGED_INSERTS if is_listed else 1
             for start in range(0, len(waiting), step):
                 interruption.check()
                 self.execute("BEGIN")
                 if is_listed:
-                    self._catch_listed(caught, shard, waiting[start : start + step])
+                    self._capture_inserts(buffer, shard, waiting[start : start + step])
                 else:
-                    self._catch_one(caught, shard, *waiting[start])
+                    self._capture_one(buffer, shard, *waiting[start])
                 self.execute("COMMIT")
 
-    def _catch_listed(self, caught: ChangeBuffer, shard: int, inserts: Sequence[_Numbered]) -> None:
+    def _capture_inserts(self, buffer: ChangeBuffer, shard: int, inserts: Sequence[_Numbered]) -> None:
         """Replay many small inserts at once, and attribute the new rows to commits by their order."""
         changes = [
-            change for change, operation in inserts for _ in range(affected_rows.listed_rows(operation))
+            change for change, operation in inserts for _ in range(affected_rows.values_row_count(operation))
         ]
-        for operation in joined(operation for _, operation in inserts):
+        for operation in merge_operations(operation for _, operation in inserts):
             apply(self.connection, operation)
-        table = table_on(shard, caught.table.schema, caught.table.name)
-        caught.add(
+        table = table_on(shard, buffer.table.schema, buffer.table.name)
+        buffer.add(
             f"SELECT * FROM (SELECT unnest(CAST('{changes}' AS INTEGER[])), 1) POSITIONAL JOIN"
-            f" (SELECT {_listed(caught.table)} FROM {table} WHERE rowid > {BEFORE_NEW_ROWS} ORDER BY rowid)"
+            f" (SELECT {_column_list(buffer.table)} FROM {table} WHERE rowid > {BEFORE_NEW_ROWS} ORDER BY rowid)"
         )
 
-    def _catch_one(self, caught: ChangeBuffer, shard: int, change: int, operation: Operation) -> None:
+    def _capture_one(self, buffer: ChangeBuffer, shard: int, change: int, operation: Operation) -> None:
         """Replay one operation, and buffer the rows that it removed and added under its commit's number."""
         changes = RowChanges(
-            self._gateway, self.connection, self._defined(caught), shard, caught.table.columns
+            self._gateway, self.connection, self._defined(buffer), shard, buffer.table.columns
         )
         changes.note(operation, has_settings=False)
         apply(self.connection, operation)
-        caught.add(f"SELECT {change}, * FROM ({changes.query(caught.table.columns)})")
+        buffer.add(f"SELECT {change}, * FROM ({changes.query(buffer.table.columns)})")
         changes.close()
 
 
 def rows_of(table: Table) -> str:
     """Return a query for all rows of a table in a private copy."""
-    places = (table_on(home, table.schema, table.name) for home in table.homes)
-    return " UNION ALL ".join(f"SELECT {_listed(table)} FROM {place}" for place in places)
+    places = (table_on(home, table.schema, table.name) for home in table.shard_numbers)
+    return " UNION ALL ".join(f"SELECT {_column_list(table)} FROM {place}" for place in places)
 
 
-def _listed(table: Table) -> str:
+def _column_list(table: Table) -> str:
     """Return a table's column names, quoted and separated by commas."""
     return ", ".join(quote_identifier(column.name) for column in table.columns)
 

@@ -9,7 +9,7 @@ from ...storage import duck
 from ...storage.row_writes import batch_insert
 from ...storage.rows import ROWS_NAME, Rows, bound
 from ...types import Row, quote_identifier
-from .net_changes import values_of
+from .net_changes import value_columns
 
 
 class ChangeBuffer:
@@ -24,12 +24,16 @@ class ChangeBuffer:
         self.is_empty = True
         self._connection = connection
         types = [one.type for one in table.columns]
-        self._fields = [("change", "INTEGER"), ("sign", "BIGINT"), *zip(values_of(table), types, strict=True)]
+        self._fields = [
+            ("change", "INTEGER"),
+            ("sign", "BIGINT"),
+            *zip(value_columns(table), types, strict=True),
+        ]
         like = like or f"SELECT {', '.join(f'CAST(NULL AS {kind})' for kind in types)}"
         duck.execute(
             connection,
             f"CREATE TEMP TABLE {self.name} AS SELECT 0 AS change, 0::BIGINT AS sign, *"
-            f" FROM ({like}) one({', '.join(values_of(table))}) LIMIT 0",
+            f" FROM ({like}) one({', '.join(value_columns(table))}) LIMIT 0",
         )
 
     def add(self, query: str) -> None:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from ...backup.clusters import ClusterArchive
 from ...backup.outlines import outlines_from
 from ...backup.point_in_time import Target, choose_base_backup
-from ...backup.scratch_database import scratch_place
+from ...backup.scratch_database import scratch_database
 from ...consensus.coordination.outline import group_in
 from ...storage import rows
 from ...transactions.distributed.steps import HOME
@@ -35,15 +35,17 @@ def read_snapshot(
     """
     target = Target(time_us)
     archive = ClusterArchive(timeline, gateway.catalog.archive.key_file or None)
-    with scratch_place(gateway) as place:
-        place.restore(*choose_base_backup(timeline.objects, target, timeline.name), target)
+    with scratch_database(gateway) as scratch:
+        scratch.restore(*choose_base_backup(timeline.objects, target, timeline.name), target)
         outlines = outlines_from(timeline, time_us)
-        groups = archive.restore_groups(place.path, time_us, outlines, place.threads, place.memory_limit)
-        paths = {HOME: place.path} | {one.name.lower(): group_in(place.folder, one) for one in groups}
+        groups = archive.restore_groups(
+            scratch.path, time_us, outlines, scratch.threads, scratch.memory_limit
+        )
+        paths = {HOME: scratch.path} | {one.name.lower(): group_in(scratch.folder, one) for one in groups}
         for name in set[str]().union(*owners.values()):
-            with place.opened(paths[name]) as past, past.internal_connection() as connection:
-                for caught in (one for one in tables if name in owners[one.table.key]):
-                    table = replace(caught.table, placements=past.catalog.tables[caught.table.key].placements)
+            with scratch.opened(paths[name]) as past, past.internal_connection() as connection:
+                for buffer in (one for one in tables if name in owners[one.table.key]):
+                    table = replace(buffer.table, placements=past.catalog.tables[buffer.table.key].placements)
                     types = [one.type for one in table.columns]
                     for chunk in rows.rows_of(connection, f"SELECT 1, * FROM ({rows_of(table)})", types):
-                        caught.add_chunk(0, chunk)
+                        buffer.add_chunk(0, chunk)

@@ -19,8 +19,8 @@ from ...gateway.services.sessions import Client
 from ...parser.names import folded
 from ...parser.statement import Statement
 from ...parser.subscribe import (
-    ASK_POSITION,
-    LEADING,
+    METADATA_COLUMNS,
+    POSITION_SQL,
     Subscribe,
     format_table_name,
     parse_names,
@@ -29,7 +29,7 @@ from ...parser.subscribe import (
 from ...parser.target import name_of_target
 from ...storage.archive.timeline import Timeline
 from ...types import Column, Parameters, quote_identifier
-from .copies import wait
+from .copies import wait_for_archive
 from .feed import StartPoint
 from .positions import is_time, parse_position, position_text
 from .privileges import Subscriber
@@ -50,23 +50,25 @@ def subscribe(context: Context, statement: Statement, parameters: Parameters) ->
     if statement.object_kind == "POSITION" and len(statement.operands) < 2:
         archiver = gateway.shared(Archiver)
         name = archiver.timeline().name
-        return Result(LEADING[:1], "SELECT", rows=[(position_text(name, archiver.flush().last),)], rowcount=1)
+        return Result(
+            METADATA_COLUMNS[:1], "SELECT", rows=[(position_text(name, archiver.flush().last),)], rowcount=1
+        )
     if context.connections.transactions.explicit is not None:
         raise ProgrammingError(
             "SUBSCRIBE cannot run inside a transaction", sqlstate="25001", hint="Commit or roll back first."
         )
     if statement.object_kind == "POSITION":
         return _positions_of(context, parse_names(statement.text, 3))
-    asked = parse_subscribe(statement.text, parameters)
+    request = parse_subscribe(statement.text, parameters)
     catch_up(context)
-    keys = [_key(context, name, is_past=asked.position is not None) for name in asked.names]
+    keys = [_key(context, name, is_past=request.position is not None) for name in request.names]
     if len(set(keys)) < len(keys):
         raise ProgrammingError("table specified more than once in SUBSCRIBE", sqlstate="42712")
     subscriber = Subscriber(gateway, context.client, keys)
     subscriber.check()
     timeline = gateway.shared(Archiver).timeline()
-    beginning, until = _bounds(context, asked, keys, timeline)
-    ask_capture = partial(_ask_capture, gateway, keys)
+    beginning, until = _bounds(context, request, keys, timeline)
+    ask_capture = partial(_request_capture, gateway, keys)
     source = Subscription(
         subscriber, timeline, beginning, until, ask_capture, as_texts=context.wants_arrow is not None
     )
@@ -74,26 +76,26 @@ def subscribe(context: Context, statement: Statement, parameters: Parameters) ->
 
 
 def _bounds(
-    context: Context, asked: Subscribe, keys: Sequence[Key], timeline: Timeline
+    context: Context, request: Subscribe, keys: Sequence[Key], timeline: Timeline
 ) -> tuple[StartPoint, int | None]:
     """Return where a SUBSCRIBE starts in the archive, and its end position or None if it is unbounded.
 
     This also asks the primary to log the tables' row changes.
     """
     gateway = context.gateway
-    given = None if asked.position is None else parse_position(asked.position, timeline.name)
+    given = None if request.position is None else parse_position(request.position, timeline.name)
     is_distributed = any(key in gateway.catalog.grouped for key in keys)
-    by_time = is_distributed if asked.position is None else is_time(asked.position)
+    by_time = is_distributed if request.position is None else is_time(request.position)
     while given is None and not timeline.base_ids():
-        wait(gateway, timeline)  # The first base backup is being taken.
+        wait_for_archive(gateway, timeline)  # The first base backup is being taken.
     now = 0
-    if given is None or asked.until_now:
+    if given is None or request.until_now:
         with closing(context.run(_position_request(gateway, keys), None)) as result:
             now = parse_position(result.fetchall()[0][by_time], timeline.name)
     else:
-        _ask_capture(gateway, keys)
-    beginning = StartPoint(now if given is None else given, given is not None, asked.with_snapshot, by_time)
-    return beginning, now if asked.until_now else None
+        _request_capture(gateway, keys)
+    beginning = StartPoint(now if given is None else given, given is not None, request.with_snapshot, by_time)
+    return beginning, now if request.until_now else None
 
 
 def _position_request(gateway: Gateway, keys: Sequence[Key]) -> str:
@@ -102,10 +104,10 @@ def _position_request(gateway: Gateway, keys: Sequence[Key]) -> str:
     It makes the primary log their row changes, and report its position.
     """
     names = (".".join(map(quote_identifier, key)) for key in keys if gateway.catalog.listed_table(*key))
-    return f"{ASK_POSITION} OF {', '.join(names)}"
+    return f"{POSITION_SQL} OF {', '.join(names)}"
 
 
-def _ask_capture(gateway: Gateway, keys: Sequence[Key]) -> None:
+def _request_capture(gateway: Gateway, keys: Sequence[Key]) -> None:
     """Ask the primary to log these tables' changed rows, unless it already does. Errors are ignored."""
     if gateway.open_session is not None and not all(is_streamed(gateway.catalog, key) for key in keys):
         with suppress(Error), closing(gateway.open_session(Client(application="subscribe"))) as session:
@@ -120,17 +122,19 @@ def _positions_of(context: Context, names: Sequence[tuple[str, ...]]) -> Result:
     keys = [_key(context, one, is_past=False) for one in names]
     Subscriber(gateway, context.client, keys).check()
     is_distributed = any(key in gateway.catalog.grouped for key in keys)
-    _capture(gateway, keys, is_needed=is_distributed)
+    _enable_capture(gateway, keys, is_needed=is_distributed)
     if is_distributed:
         archiver.flush_groups()  # This node's clock then passes all their commits.
     end = archiver.flush()
     if is_distributed:
         archiver.flush_groups()
     row = position_text(name, end.last), position_text(name, end.until_us, is_time=True)
-    return Result((LEADING[0], Column("_distributed_position", "VARCHAR")), "SELECT", rows=[row], rowcount=1)
+    return Result(
+        (METADATA_COLUMNS[0], Column("_distributed_position", "VARCHAR")), "SELECT", rows=[row], rowcount=1
+    )
 
 
-def _capture(gateway: Gateway, keys: Sequence[Key], *, is_needed: bool) -> None:
+def _enable_capture(gateway: Gateway, keys: Sequence[Key], *, is_needed: bool) -> None:
     """Add tables to those whose old and new rows are written to the WAL, except on a standby.
 
     Unless `is_needed`, as for distributed tables, this gives up if long transactions or older nodes are in the way.
@@ -141,7 +145,7 @@ def _capture(gateway: Gateway, keys: Sequence[Key], *, is_needed: bool) -> None:
         return capture_setting({*kept, *keys})
 
     can_capture = gateway.catalog.standby is None and (
-        is_needed or gateway.transactions.prepared.may_log_once()
+        is_needed or gateway.transactions.prepared.may_log_by_reference()
     )
     while can_capture and not all(is_streamed(gateway.catalog, key) for key in keys):
         try:
@@ -149,7 +153,7 @@ def _capture(gateway: Gateway, keys: Sequence[Key], *, is_needed: bool) -> None:
         except LockTimeoutError:
             if not is_needed:
                 return
-            wait(gateway, gateway.shared(Archiver).timeline())
+            wait_for_archive(gateway, gateway.shared(Archiver).timeline())
 
 
 def _key(context: Context, name: tuple[str, ...], *, is_past: bool) -> Key:
@@ -159,10 +163,10 @@ def _key(context: Context, name: tuple[str, ...], *, is_past: bool) -> Key:
     """
     gateway = context.gateway
     insert = f"INSERT INTO {'.'.join(map(quote_identifier, name))} DEFAULT VALUES"
-    meant = name_of_target(context.translate_nested(insert)) or name
-    schema, last = gateway.schema_and_name(meant)
+    resolved = name_of_target(context.translate_nested(insert)) or name
+    schema, last = gateway.schema_and_name(resolved)
     key = (schema.lower(), last.lower())
-    if gateway.is_elsewhere(meant) or (len(meant) == 1 and folded(last) in context.temporaries):
+    if gateway.is_elsewhere(resolved) or (len(resolved) == 1 and folded(last) in context.temporaries):
         raise _no_table(name)
     if key not in {*gateway.catalog.tables, *gateway.catalog.grouped} and not (
         is_past and gateway.access.is_unrestricted(context.client)

@@ -23,7 +23,7 @@ from ...catalog.capture import is_streamed
 from ...catalog.model import Table
 from ...errors import Error, ProgrammingError, QueryCanceledError
 from ...gateway.results.row_source import BATCH_ROWS
-from ...parser.subscribe import LEADING, RESUME_DETAIL_PREFIX, RowKind, format_table_name
+from ...parser.subscribe import METADATA_COLUMNS, RESUME_DETAIL_PREFIX, RowKind, format_table_name
 from ...storage import duck
 from ...storage.archive.changes import Change, Commit
 from ...storage.archive.timeline import Timeline, to_datetime
@@ -32,16 +32,16 @@ from ...storage.returning import texts
 from ...types import Column, Row
 from . import copies, net_changes, positions
 from .captured_feed import CapturedFeed, UncapturedError
-from .copies import Copy, became_distributed, check_timeline, shown_name
+from .copies import ReplayFeed, became_distributed, check_timeline, shown_name
 from .feed import POLL_S, Decoded, Feed, StartPoint, definition_of, is_changing
 from .privileges import Subscriber
 
 PROGRESS_S = 10.0
 """A progress row is sent after this long without any row."""
 
-_ASK_S = 10.0
+_CAPTURE_REQUEST_INTERVAL_S = 10.0
 """A subscription that reads a copy requests capture of its tables again at this interval."""
-LEAST_MEMORY_BYTES = 256 << 20
+MIN_MEMORY_BYTES = 256 << 20
 """A copy gets its share of the database's memory limit, but at least this much."""
 
 
@@ -69,12 +69,12 @@ class Subscription:
         self._is_time = beginning.is_time
         self._uncaptured_until = 0
         self._tables: list[Table] = []
-        self._working = threading.RLock()
+        self._fetch_lock = threading.RLock()
         self._woken = threading.Event()
         self._is_closed = False
         self._ready: list[Row] = []
-        self._most_memory_bytes = subscriber.gateway.transactions.memory.limit_bytes or sys.maxsize
-        self._memory_bytes = max(self._most_memory_bytes // copies.MAX_COPIES, LEAST_MEMORY_BYTES)
+        self._max_memory_bytes = subscriber.gateway.transactions.memory.limit_bytes or sys.maxsize
+        self._memory_bytes = max(self._max_memory_bytes // copies.MAX_COPIES, MIN_MEMORY_BYTES)
         self._feed = self._open(beginning)
         self._tables = self._feed.tables
         self._names = [shown_name(table.schema, table.name) for table in self._tables]
@@ -86,14 +86,14 @@ class Subscription:
             for name, table in zip(self._names, self._tables, strict=True)
             for column in table.columns
         ]
-        self.columns = (*LEADING, *own)
+        self.columns = (*METADATA_COLUMNS, *own)
         types = as_texts and texts(own)
         self._types = [""] * len(own) if isinstance(types, bool) else types
         self._batches = self._all_rows(beginning)
 
     def fetchmany(self, size: int) -> list[Row]:
         """Return up to `size` more rows, or an empty list at the end."""
-        with self._working:
+        with self._fetch_lock:
             self._check()
             if not self._ready:
                 try:
@@ -118,12 +118,12 @@ class Subscription:
     def close(self) -> None:
         """End the subscription and close its change feed, deleting any private database copy. This is idempotent."""
         self._is_closed = True
-        while not self._working.acquire(timeout=0.01):
+        while not self._fetch_lock.acquire(timeout=0.01):
             self._wake()
         try:
             self._feed.close()
         finally:
-            self._working.release()
+            self._fetch_lock.release()
 
     # Feeds
 
@@ -141,9 +141,9 @@ class Subscription:
         """Return whether changes can now be read straight from the WAL instead of the private database copy in use."""
         feed = self._feed
         if (
-            not isinstance(feed, Copy)
+            not isinstance(feed, ReplayFeed)
             or feed.position < self._uncaptured_until
-            or not feed.decoder.is_settled
+            or not feed.decoder.is_unchanged_in_transaction
         ):
             return False
         catalog = feed.catalog
@@ -154,20 +154,20 @@ class Subscription:
 
     # DuckDB holds all of an UPDATE's changes in memory, so a copy may need as much memory as the database had.
 
-    def _new_copy(self, beginning: StartPoint) -> Copy:
+    def _new_copy(self, beginning: StartPoint) -> ReplayFeed:
         """Create a private database copy that replays the WAL from a start point, with more memory if needed."""
         while True:
             try:
-                return Copy(self._subscriber, self._timeline, beginning, self._memory_bytes)
+                return ReplayFeed(self._subscriber, self._timeline, beginning, self._memory_bytes)
             except Error as error:
                 if not self._grow_memory_after(error):
                     raise
 
     def _grow_memory_after(self, error: Error) -> bool:
         """After an out-of-memory error, raise the next database copy's memory limit; return whether it rose."""
-        if error.sqlstate != OUT_OF_MEMORY or self._memory_bytes >= self._most_memory_bytes:
+        if error.sqlstate != OUT_OF_MEMORY or self._memory_bytes >= self._max_memory_bytes:
             return False
-        self._memory_bytes = self._most_memory_bytes
+        self._memory_bytes = self._max_memory_bytes
         return True
 
     # Rows
@@ -179,7 +179,7 @@ class Subscription:
         """
         restart_at: StartPoint | None = replace(beginning, after=self._feed.start, is_exact=True)
         if not beginning.with_snapshot:
-            yield [self._mark(RowKind.PROGRESS, self._head(self._feed.start, self._feed.time_us))]
+            yield [self._marker_row(RowKind.PROGRESS, self._head(self._feed.start, self._feed.time_us))]
         while True:
             try:
                 for rows in self._rows_of_feed(
@@ -194,7 +194,7 @@ class Subscription:
             except Error as error:
                 if (
                     restart_at is None
-                    or not isinstance(self._feed, Copy)
+                    or not isinstance(self._feed, ReplayFeed)
                     or not self._grow_memory_after(error)
                 ):
                     raise
@@ -225,7 +225,7 @@ class Subscription:
         while self._is_over or not self._needs_no_copy():
             decoded = feed.decode(self._until)
             if decoded is not None:
-                end = self._end_at(decoded)
+                end = self._terminal_error(decoded)
                 for rows in self._transactions(decoded, len(decoded.changes) - (end is not None)):
                     yield rows
                     delivered_at = time.monotonic()
@@ -233,11 +233,11 @@ class Subscription:
                     raise end
             is_over = decoded is None and self._is_over
             if is_over or time.monotonic() >= delivered_at + PROGRESS_S:
-                yield [self._mark(RowKind.PROGRESS, self._head(self._position, feed.time_us))]
+                yield [self._marker_row(RowKind.PROGRESS, self._head(self._position, feed.time_us))]
                 delivered_at = time.monotonic()
             if is_over:
                 return
-            if isinstance(feed, Copy) and time.monotonic() >= asked_at + _ASK_S:
+            if isinstance(feed, ReplayFeed) and time.monotonic() >= asked_at + _CAPTURE_REQUEST_INTERVAL_S:
                 self._ask_capture()
                 asked_at = time.monotonic()
             if decoded is None:
@@ -250,9 +250,9 @@ class Subscription:
         """Yield the tables' rows as of the feed's start in batches, followed by a commit marker."""
         feed = self._feed
         head = self._head(feed.start, feed.time_us)
-        for rows in self._fetched([*map(net_changes.snapshot, feed.tables, feed.snapshot())]):
+        for rows in self._fetch_batches([*map(net_changes.snapshot, feed.tables, feed.snapshot())]):
             yield [self._row(head, row) for row in rows]
-        yield [self._mark(RowKind.COMMIT, head)]
+        yield [self._marker_row(RowKind.COMMIT, head)]
 
     def _transactions(self, decoded: Decoded, count: int) -> Iterator[list[Row]]:
         """Yield in batches the changed rows of the first `count` decoded transactions, each with a commit marker.
@@ -260,19 +260,19 @@ class Subscription:
         A transaction without rows yields nothing.
         """
         current, head = None, ()
-        for fetched in self._fetched(decoded.queries) if decoded.queries else ():
+        for fetched in self._fetch_batches(decoded.queries) if decoded.queries else ():
             rows: list[Row] = []
             for number, some in groupby((row for row in fetched if row[0] < count), key=itemgetter(0)):
                 if number != current:
-                    rows += [] if current is None else [self._mark(RowKind.COMMIT, head)]
+                    rows += [] if current is None else [self._marker_row(RowKind.COMMIT, head)]
                     current, head = number, self._head_of(decoded.changes[number])
                 rows += [self._row(head, row) for row in some]
             if rows:
                 yield rows
         if current is not None:
-            yield [self._mark(RowKind.COMMIT, head)]
+            yield [self._marker_row(RowKind.COMMIT, head)]
 
-    def _fetched(self, queries: Sequence[str]) -> Iterator[list[Row]]:
+    def _fetch_batches(self, queries: Sequence[str]) -> Iterator[list[Row]]:
         """Run the tables' queries as one ordered query, and return an iterator over its batches of rows."""
         connection = self._feed.connection
         duck.execute(connection, net_changes.combined_query(self._tables, queries, self._types))
@@ -291,7 +291,7 @@ class Subscription:
         """Build an output row from `head` and a fetched row: the table's name, the row kind and the values."""
         return (*head, self._names[fetched[1]], *fetched[2:])
 
-    def _mark(self, kind: RowKind, head: Row) -> Row:
+    def _marker_row(self, kind: RowKind, head: Row) -> Row:
         """Return a commit or progress marker: an output row with NULL for the table and all values."""
         return (*head, None, kind.value, *[None] * len(self._types))
 
@@ -301,11 +301,11 @@ class Subscription:
 
     # Termination
 
-    def _end_at(self, decoded: Decoded) -> Error | None:
+    def _terminal_error(self, decoded: Decoded) -> Error | None:
         """Return the error that ends the subscription if a batch ends in DDL or a loss of privileges, or None."""
         last = decoded.changes[-1]
         if decoded.redefined is not None:
-            return self._redefined(decoded.redefined, last.position)
+            return self._schema_change_error(decoded.redefined, last.position)
         try:
             if not isinstance(last, Commit):
                 self._subscriber.check_past(self._feed.catalog)
@@ -313,7 +313,7 @@ class Subscription:
             return error
         return None
 
-    def _redefined(self, table: Table, position: int) -> Error:
+    def _schema_change_error(self, table: Table, position: int) -> Error:
         """Return the error that ends a subscription after DDL on a table, which says how to resume."""
         name, catalog, text = (
             shown_name(table.schema, table.name),

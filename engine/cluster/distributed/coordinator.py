@@ -34,7 +34,7 @@ from ...parser.statement import Statement
 from ...storage.rows import INPUT_ROWS
 from ...tasks import complete
 from ...types import Parameters
-from ..forwarding.destination import DEFINITIONS
+from ..forwarding.destination import CATALOG_CHANGES
 from .connections.fan_out import run_in_parallel
 from .connections.metadata_group import is_primary
 from .ddl import schema_changes
@@ -44,10 +44,10 @@ from .explain import explain
 from .footprint import Footprint, footprint_of
 from .names.named_tables import EXPLAINS, distributed_tables_of
 from .queries import query_execution
-from .queries.query_sinks import run_fed
+from .queries.query_sinks import run_with_buffered_query
 from .queries.remote_rows import localized, run_listing
 from .remote import attach
-from .routing import can_coordinate, is_fed
+from .routing import can_coordinate, runs_insert_query_here
 from .transactions import commit_driver, transaction_control
 
 RunHere = Callable[[Statement, Parameters], Result]
@@ -60,14 +60,14 @@ def run(context: Context, statement: Statement, parameters: Parameters, run_here
     """
     attach(context)
     if statement.kind is StatementKind.TRANSACTION:
-        is_ours = parameters is None and transaction_control.is_about_groups(context, statement)
+        is_ours = parameters is None and transaction_control.involves_groups(context, statement)
         return transaction_control.transact(context, statement) if is_ours else None
     if not context.gateway.catalog.grouped:
         return None
     if (footprint := footprint_of(context, statement)) is not None:
         return _write(context, statement, parameters, footprint, run_here) if footprint.distributed else None
     if (
-        statement.kind in DEFINITIONS
+        statement.kind in CATALOG_CHANGES
         and (result := _run_ddl(context, statement, parameters, run_here)) is not None
     ):
         return result
@@ -117,7 +117,7 @@ def _read(context: Context, statement: Statement, parameters: Parameters, run_he
                 sessions.execute(group, statement.text, parameters).close()
         return Result((), statement.verb)
     if statement.kind in (StatementKind.COPY_TO, StatementKind.CREATE_TABLE):
-        return run_fed(context, statement, parameters)
+        return run_with_buffered_query(context, statement, parameters)
     with handling_group_errors(context, sessions, statement, writes=False):
         if statement.kind in EXPLAINS:
             return explain(context, sessions, found, statement, parameters)
@@ -127,7 +127,7 @@ def _read(context: Context, statement: Statement, parameters: Parameters, run_he
             with localized(context, statement, parameters, None) as text:
                 return run_here(statement.with_text(text), parameters_in(text, parameters))
         statement = statement.with_text(with_rowids(context, statement.text))
-        if not statement.names_files:
+        if not statement.may_read_text_files:
             return query_execution.run_query(context, sessions, found, statement.text, parameters)
         with reading_files(context, statement, parameters) as (readable, given):
             return query_execution.run_query(context, sessions, found, readable.text, given)
@@ -143,11 +143,11 @@ def _write(
     transactions, sessions = context.connections.transactions, sessions_of(context)
     transactions.check_usable()
     admit(context, statement)
-    if is_fed(context, statement, footprint):
-        return run_fed(context, statement, parameters)
+    if runs_insert_query_here(context, statement, footprint):
+        return run_with_buffered_query(context, statement, parameters)
     if not can_coordinate(context, statement, footprint):  # The primary or the schema has just changed.
         raise no_primary_error("this write to a distributed table must run on the primary")
-    if transactions.current is None and _needs_block(context, statement, footprint):
+    if transactions.current is None and _needs_transaction_block(context, statement, footprint):
         return _run_in_block(context, statement, parameters)
     # Finishing a schema change takes the lock.
     found = schema_changes.wait_until_applied(context, list(footprint.distributed))
@@ -183,7 +183,7 @@ def locks_tables_here(context: Context) -> bool:
     return transaction.keeps_definitions or not sessions_of(context).changed
 
 
-def _needs_block(context: Context, statement: Statement, footprint: Footprint) -> bool:
+def _needs_transaction_block(context: Context, statement: Statement, footprint: Footprint) -> bool:
     """Return whether a write needs a transaction block.
 
     It does if it must see its own earlier steps, also commit locally, or lock what it reads.
@@ -272,23 +272,23 @@ def _run_ddl(
     context: Context, statement: Statement, parameters: Parameters, run_here: RunHere
 ) -> Result | None:
     """Run DDL that affects distributed tables, their constraints or triggers. Return None for other DDL."""
-    found, ruled = affected_tables(context, statement), fenced_tables(context, statement)
-    if not found and not ruled:
+    found, to_fence = affected_tables(context, statement), fenced_tables(context, statement)
+    if not found and not to_fence:
         return None
     context.connections.transactions.check_usable()
     sessions_of(context).planned.forget()
     steps = backfill_steps(context, statement) if statement.kind is StatementKind.ALTER else None
     if context.connections.transactions.explicit is None and (
-        ruled or steps or schema_changes.needs_transaction(found[0].table, statement.text)
+        to_fence or steps or schema_changes.needs_transaction(found[0].table, statement.text)
     ):
         if steps is None:
             ddl.check(context, statement, parameters)
         return _run_in_block(context, statement, parameters)
     if steps is not None:
         return steps()
-    with fenced(context, statement, ruled):
+    with fenced(context, statement, to_fence):
         context.group_ddl = (
-            DistributedDdl(context, statement, found, is_fenced=bool(ruled)) if found else None
+            DistributedDdl(context, statement, found, is_fenced=bool(to_fence)) if found else None
         )
         try:
             return run_here(statement, parameters)

@@ -17,7 +17,7 @@ from ...commands.explain import (
     discard_rows,
     explain_result,
     group_routes,
-    keyed_plan,
+    key_value_result,
     routes_result,
 )
 from ...executor.context import Context
@@ -86,7 +86,7 @@ def _explain_query(
     found = plan_distributed(context, sessions, tables, body, parameters, is_explained=True)
     plan = found.plan
     if parts.format == AS_SQL:
-        return keyed_plan("sql", plan.merge_sql(_inlined) or body)
+        return key_value_result("sql", plan.merge_sql(_inlined) or body)
     planned, costs, scans = time.perf_counter(), None, list[Values]()
     if parts.analyze:
         wants_arrow, context.wants_arrow = context.wants_arrow, None  # The client's format is for the plan.

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from ...catalog.uncommitted import Key
-from ...executor.dml.events import has_steps
+from ...executor.dml.events import needs_several_statements
 from ...executor.dml.shapes import WriteShapes
 from ...executor.used_tables import nested_writes, reach_of, targets_of
 from ...lazy import dataclass
@@ -68,7 +68,7 @@ def footprint_of(context: Context, statement: Statement) -> Footprint | None:
     if kind is StatementKind.ROW_LOCKS:
         locked.update(found, (table.key for table in local_tables_in(context, text)))
     remote = {key: catalog.grouped[key] for key in sorted(locked) if key in catalog.grouped}
-    steps = steps or (bool(remote) and kind in DML and has_steps(context, statement))
+    steps = steps or (bool(remote) and kind in DML and needs_several_statements(context, statement))
     return Footprint(list((found | remote).values()), len(locked) > len(remote), bool(remote), steps)
 
 

@@ -67,13 +67,13 @@ def take_over(context: Context, request: bytes) -> Result:
 
     This runs on the primary, and takes over the deferred constraint checks too. Raises errors.Error.
     """
-    secrets, changed, still, left_out, deferred, is_held = decoded(request)
+    secrets, changed, snapshot_groups, left_out, deferred, is_held = decoded(request)
     transactions, sessions = context.connections.transactions, sessions_of(context)
     sessions.adopted = transaction = transactions.open()
     for group, secret in secrets:
         sessions.adopt(group, secret)
     sessions.changed.update(changed)
-    sessions.snapshot_groups.update(still)
+    sessions.snapshot_groups.update(snapshot_groups)
     sessions.snapshot_of = transaction if is_held else None
     if left_out:
         transaction.left_out = frozenset(left_out)

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 from ...commands.ddl.user_types import inline_user_types
 from ...executor.remote.group_sessions import GroupSessions, sessions_of
 from ...gateway.composed import ComposedSql, at_position, in_statement
-from ...gateway.connections.row_transfer import BATCH_ROWS, make_like
+from ...gateway.connections.row_transfer import BATCH_ROWS, create_table_like
 from ...gateway.connections.transport import decoding_list, encoding_list
 from ...gateway.participants.interface import ROW, SHARD, Loader, Mark, Scan, Scans, ValueWait, Write
 from ...gateway.participants.markers import NUMBERED
@@ -26,15 +26,15 @@ from ...gateway.participants.placed_rows import placement_sql
 from ...gateway.participants.requests import decoded, encoded
 from ...gateway.participants.time_literals import with_time_literals
 from ...gateway.results.lossless import lossless
-from ...gateway.results.query_start import exactly
+from ...gateway.results.query_start import exact_arrow
 from ...gateway.results.result import Result
 from ...gateway.shards.aggregate_states import has_states
 from ...gateway.shards.names import user_table
-from ...gateway.shards.stub_tables import empty_table, numbered_view
+from ...gateway.shards.stub_tables import rowid_view, stub_name
 from ...monitoring.recorder import CHANGE, work
 from ...node_requests import Call, Execute, Hint
 from ...parser.parameters import parameters_in
-from ...planner.row_numbers import group_and_rowid
+from ...planner.rowids import group_and_rowid
 from ...storage import duck
 from ...storage.input_stream import registered_stream
 from ...storage.returning import ReturnedArrow, run_returning
@@ -45,7 +45,7 @@ from ...types import Column, Parameters, Row, quote_identifier
 from .connections import loads
 from .names.named_tables import called_macro, calls_sequence
 from .queries import remote_rows
-from .transactions.consistent_snapshots import enter
+from .transactions.consistent_snapshots import enlist
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -158,12 +158,15 @@ class RemoteParticipant:
             self._lock_targets()
             places = {place for one in self._targets for place, _ in one.places}
             shards = [shard for shard in shards if table.placements[shard] in places] or shards[:1]
-        is_one = len(shards) == 1 and len(_copies(table, 0)) == 1
-        if not is_one:
+        is_single_group = len(shards) == 1 and len(_groups_of_shard(table, 0)) == 1
+        if not is_single_group:
             text = with_time_literals(connections.gateway, sql)
         transactions = connections.transactions
-        is_all = (
-            is_one and len(self._targets) < 2 and not self._sessions.begun and transactions.keys.work is None
+        is_only_write = (
+            is_single_group
+            and len(self._targets) < 2
+            and not self._sessions.begun
+            and transactions.keys.work is None
         )
         self._are_locked, results = True, []
         for shard in sorted(shards, key=table.groups.__getitem__):
@@ -171,9 +174,11 @@ class RemoteParticipant:
                 at_position(None) if is_narrowed else in_statement(text),
                 work(CHANGE, table.placements[shard]) as done,
             ):
-                for group in _copies(table, shard):
-                    if not (is_all and transactions.open().implicit):  # Otherwise the group commits at once.
-                        self._enter(group)
+                for group in _groups_of_shard(table, shard):
+                    if not (
+                        is_only_write and transactions.open().implicit
+                    ):  # Otherwise the group commits at once.
+                        self._enlist(group)
                     result = self._run(
                         group, self._request(text.sql, parameters, is_locked=is_narrowed), returning=returning
                     )
@@ -187,9 +192,9 @@ class RemoteParticipant:
         If `query` is None, the write gets no input rows. The result is that of the first group.
         """
         self._lock_targets()
-        groups = _copies(write.table, shard)
+        groups = _groups_of_shard(write.table, shard)
         for group in groups:
-            self._enter(group)
+            self._enlist(group)
         if query is not None:
             rows = f"SELECT {encoding_list(write.columns)} FROM ({query})"
             batches = duck.arrow_stream(self._context.connections.gateway, rows, None, BATCH_ROWS)
@@ -203,7 +208,7 @@ class RemoteParticipant:
         """Take a load's locks and enlist its groups, before its query occupies the gateway connection."""
         self._lock_targets()
         for group in self._loaded_groups(table):
-            self._enter(group)
+            self._enlist(group)
             self._sessions.open(group)  # Passing on the settings may need the gateway connection.
 
     @contextmanager
@@ -214,12 +219,12 @@ class RemoteParticipant:
             self._lock_for_streams(write.table)
         elif self._context.connections.is_subscriber:  # It calls `load` from several threads.
             for group in write.table.groups:
-                self._enter(group)
+                self._enlist(group)
 
         def load(shard: int, _: pa.Schema, batches: Iterator[pa.RecordBatch]) -> int:
-            groups = _copies(write.table, shard)
+            groups = _groups_of_shard(write.table, shard)
             for group in groups:
-                self._enter(group)
+                self._enlist(group)
             request = self._write_request(write, shard, has_rows=True)
             with at_position(None):
                 count = loads.load(self._sessions, groups, request, batches)
@@ -263,7 +268,7 @@ class RemoteParticipant:
         """
         sessions, connections = self._sessions, self._context.connections
         wants = connections.wants_exact if returning else None
-        arrow = lossless if wants is lossless else wants and exactly
+        arrow = lossless if wants is lossless else wants and exact_arrow
         with closing(complete(sessions.submit(group, request, arrow=arrow))) as result:
             if wants is None or not result.comes_as_arrow:
                 rows = result.fetchall() if returning else []
@@ -299,7 +304,7 @@ class RemoteParticipant:
         group, row = group_and_rowid(len(table.placements))
         columns = ", ".join(quote_identifier(one.name) for one in table.columns)
         numbers = f"CAST({group} AS INTEGER) AS {SHARD}, {row} AS {ROW}, rowid"
-        return f"SELECT {numbers}, {columns} FROM {numbered_view(table)}"
+        return f"SELECT {numbers}, {columns} FROM {rowid_view(table)}"
 
     @contextmanager
     def reading(self, query: ComposedSql, parameters: Parameters, names: str) -> Iterator[ComposedSql]:
@@ -313,7 +318,9 @@ class RemoteParticipant:
         """Run a query on the groups' primaries, or return None if it reads no distributed table."""
         context = self._context
         return (
-            remote_rows.run_within(context, sql, parameters) if remote_rows.is_remote(context, sql) else None
+            remote_rows.run_nested_query(context, sql, parameters)
+            if remote_rows.is_remote(context, sql)
+            else None
         )
 
     @contextmanager
@@ -321,7 +328,7 @@ class RemoteParticipant:
         self, statement: Statement, parameters: Parameters, target: Table | None
     ) -> Iterator[tuple[Statement, Parameters]]:
         """Fetch any remote rows that DML reads, and yield the statement and parameters that use the copies."""
-        if not remote_rows.needs_rows(self._context, statement, target):
+        if not remote_rows.needs_remote_rows(self._context, statement, target):
             yield statement, parameters
             return
         self._lock_targets()
@@ -359,9 +366,11 @@ class RemoteParticipant:
     def stream(self, table: Table, shard: int, scan: Scan) -> Iterator[pa.RecordBatch]:
         """Lock the write targets, run one shard's scan in its group, and yield the rows as Arrow batches."""
         self._lock_targets()
-        self._enter(table.groups[shard])
+        self._enlist(table.groups[shard])
         request = Call(encoded("stream", table.key, astuple(scan)))
-        with closing(complete(self._sessions.submit(table.groups[shard], request, arrow=exactly))) as result:
+        with closing(
+            complete(self._sessions.submit(table.groups[shard], request, arrow=exact_arrow))
+        ) as result:
             yield from result.batches() if result.columns else ()
 
     def gather(
@@ -369,7 +378,9 @@ class RemoteParticipant:
     ) -> str:
         """Copy the rows of the groups' scans into a temporary table on `connection`, and return its name."""
         del copies
-        make_like(connection, name, f"SELECT {next(iter(scans.values())).select} FROM {empty_table(table)}")
+        create_table_like(
+            connection, name, f"SELECT {next(iter(scans.values())).select} FROM {stub_name(table)}"
+        )
         for shard, scan in scans.items():
             for batch in self.stream(table, shard, scan):
                 with registered_stream(connection, ROWS_NAME, batch.schema, [batch]):
@@ -381,15 +392,15 @@ class RemoteParticipant:
 
         `gateway/participants/requests.py` serves the call.
         """
-        self._enter(group)
+        self._enlist(group)
         answer = complete(self._sessions.value(group, Call(encoded(call, table.key, *arguments))))
         return decoded(answer)[0]
 
-    def _enter(self, group: str) -> None:
+    def _enlist(self, group: str) -> None:
         """Enlist a group in the current transaction, if any. CREATE TABLE AS has none, and needs none."""
         transaction = self._context.connections.transactions.current
         if transaction is not None:
-            enter(self._context, self._sessions, transaction, group)
+            enlist(self._context, self._sessions, transaction, group)
 
 
 def attach(context: Context) -> None:
@@ -398,7 +409,7 @@ def attach(context: Context) -> None:
         context.connections.remote = RemoteParticipant(context)
 
 
-def _copies(table: Table, shard: int) -> Sequence[str]:
+def _groups_of_shard(table: Table, shard: int) -> Sequence[str]:
     """Return the groups that store a shard."""
     return table.groups if table.is_reference else [table.groups[shard]]
 
@@ -413,5 +424,5 @@ def _keys_by_group(rows: LockedRows) -> list[tuple[str, list[Key] | None]]:
         keys = (
             None if rows.keys is None else [key for at, key in rows.keys if at == place and table.shard_key]
         )
-        found |= dict.fromkeys(_copies(table, table.placements.index(place)), keys)
+        found |= dict.fromkeys(_groups_of_shard(table, table.placements.index(place)), keys)
     return sorted(found.items())

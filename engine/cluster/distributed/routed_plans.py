@@ -32,7 +32,7 @@ from ...transactions.transaction import State
 from ...types import Column
 from .coordinator import handling_group_errors, locks_tables_here
 from .names.named_tables import distributed_tables_of
-from .queries.group_plans import known_keys
+from .queries.group_plans import cached_shard_keys
 from .remote import RemoteParticipant
 
 Routed = Callable[[list[Any]], Task[Result | None]]
@@ -46,13 +46,13 @@ def routed_plan(
     Return None if the statement does not qualify. Raises errors.Error.
     """
     gateway, sql = context.gateway, statement.text
-    if context.client.node or is_scan(context, statement) or gateway.sequences.may_draw(sql):
+    if context.client.node or is_scan(context, statement) or gateway.sequences.may_advance(sql):
         return None
     tables = distributed_tables_of(context, statement)
     if len(tables) != 1 or tables[0].change is not None or inline_user_types(gateway, sql) != sql:
         return None
     if statement.kind is StatementKind.QUERY:
-        keys = known_keys(context, gateway.placed.tables[tables[0].table.key], sql)
+        keys = cached_shard_keys(context, gateway.placed.tables[tables[0].table.key], sql)
         return keys and partial(_read, context, catalog, tables, statement, *keys, tuple(columns))
     shape, literals = gateway.shared(WriteShapes).shape_of(sql) or (None, ())
     if shape is None or shape.returning or shape.updates_several or shape.keys is not None:
@@ -66,7 +66,7 @@ def routed_plan(
     return partial(_write, context, catalog, tables, statement, shape, literals)
 
 
-def _is_plain(context: Context, sessions: GroupSessions) -> bool:
+def _allows_fast_path(context: Context, sessions: GroupSessions) -> bool:
     """Return whether a group needs nothing but BEGIN to join the session's transaction, if that has one."""
     own = context.connections.transactions
     if (transaction := own.current) is None:
@@ -92,7 +92,7 @@ def _read(
 ) -> Task[Result | None]:
     """Run a cached query in the one group that has its keys. Return None if it needs the general path."""
     sessions = sessions_of(context)
-    if context.reads.consistency is not Consistency.STRONG or not _is_plain(context, sessions):
+    if context.reads.consistency is not Consistency.STRONG or not _allows_fast_path(context, sessions):
         return None
     if len(shards := keys.shards(parameters, literals) or set()) != 1:
         return None
@@ -126,7 +126,11 @@ def _write(
     sessions, own, table = sessions_of(context), context.connections.transactions, shape.table
     transaction = own.current
     is_read_only = own.default_read_only if transaction is None else transaction.read_only
-    if is_read_only or not _is_plain(context, sessions) or derived_tables.is_guarded(context, table):
+    if (
+        is_read_only
+        or not _allows_fast_path(context, sessions)
+        or derived_tables.is_write_protected(context, table)
+    ):
         return None
     if (known := shape.known(parameters, literals)) is None or (transaction is None and own.shared.quiescer):
         return None

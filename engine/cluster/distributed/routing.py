@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ...executor.dml.generated_keys import LONGEST_TEXT, left_to_sequences, serial_key_rows
+from ...executor.dml.generated_keys import MAX_SQL_CHARS, omitted_serial_columns, serial_key_rows
 from ...gateway.columns import described_columns
 from ...parser.classify import DML, StatementKind
 from ...parser.clauses import parse_create_table
 from ...parser.declared_types import as_duckdb
 from ...parser.statement import Statement
-from ..forwarding.destination import DEFINITIONS
+from ..forwarding.destination import CATALOG_CHANGES
 from .connections.metadata_group import is_primary
 from .ddl.fence import fenced_tables
 from .ddl.group_ddl import affected_tables
@@ -38,22 +38,22 @@ _READS = EXPLAINS | {
 def is_coordinated_here(context: Context, statement: Statement) -> bool:
     """Return whether this node coordinates a statement, even if it is not the primary. Raises errors.Error."""
     if statement.kind is StatementKind.TRANSACTION:
-        return transaction_control.is_about_groups(context, statement)
+        return transaction_control.involves_groups(context, statement)
     if _is_at_primary(context) or not context.gateway.catalog.grouped:
         return False
     attach(context)
     footprint = footprint_of(context, statement)
     if footprint is None:
         is_read = statement.kind in _READS and bool(distributed_tables_of(context, statement))
-        return is_read and (is_primary(context) or not _draws(context, statement))
+        return is_read and (is_primary(context) or not _read_uses_sequence(context, statement))
     return bool(footprint.distributed) and (
-        can_coordinate(context, statement, footprint) or is_fed(context, statement, footprint)
+        can_coordinate(context, statement, footprint) or runs_insert_query_here(context, statement, footprint)
     )
 
 
 def release_snapshot_for(context: Context, statement: Statement) -> None:
     """End a HOLD SNAPSHOT everywhere before a write, whichever node runs the write. Raises errors.Error."""
-    if statement.kind in DEFINITIONS or footprint_of(context, statement) is not None:
+    if statement.kind in CATALOG_CHANGES or footprint_of(context, statement) is not None:
         transaction_control.transact(context, Statement("HOLD SNAPSHOT OFF"))
 
 
@@ -71,7 +71,7 @@ def can_coordinate(context: Context, statement: Statement, footprint: Footprint)
     return not (footprint.locks_local or footprint.has_steps or _uses_sequence(context, statement))
 
 
-def is_fed(context: Context, statement: Statement, footprint: Footprint) -> bool:
+def runs_insert_query_here(context: Context, statement: Statement, footprint: Footprint) -> bool:
     """Return whether this replica runs the query of an INSERT into a non-distributed table itself.
 
     It has the client's files, and sends the resulting rows to the primary.
@@ -81,13 +81,13 @@ def is_fed(context: Context, statement: Statement, footprint: Footprint) -> bool
     if not footprint.locks_local or footprint.locks_remote or footprint.has_steps:
         return False
     parts = statement.insert
-    return parts is not None and not parts.is_values and not parts.resolves
+    return parts is not None and not parts.is_values and not parts.handles_conflicts
 
 
-def _draws(context: Context, statement: Statement) -> bool:
+def _read_uses_sequence(context: Context, statement: Statement) -> bool:
     """Return whether a read may draw from a sequence. CREATE TABLE AS and COPY TO run their query separately."""
     has_query = statement.kind in (StatementKind.CREATE_TABLE, StatementKind.COPY_TO)
-    return not has_query and context.names.may_draw(statement.text)
+    return not has_query and context.names.may_advance(statement.text)
 
 
 def needs_handover(context: Context, statement: Statement) -> bool:
@@ -99,7 +99,7 @@ def needs_handover(context: Context, statement: Statement) -> bool:
         return False
     if (footprint := footprint_of(context, statement)) is not None:
         return bool(footprint.distributed)
-    is_read = statement.kind in DEFINITIONS | _READS and bool(distributed_tables_of(context, statement))
+    is_read = statement.kind in CATALOG_CHANGES | _READS and bool(distributed_tables_of(context, statement))
     return is_read or is_distributed_ddl(context, statement)
 
 
@@ -109,9 +109,9 @@ def is_distributed_ddl(context: Context, statement: Statement) -> bool:
         made = parse_create_table(as_duckdb(statement.numbered.text)[0])
         if not made.temporary and (find(context, made.name) is not None or groups_for(context, made)):
             return True
-    elif statement.kind in DEFINITIONS and affected_tables(context, statement):
+    elif statement.kind in CATALOG_CHANGES and affected_tables(context, statement):
         return True
-    return statement.kind in DEFINITIONS and bool(fenced_tables(context, statement))
+    return statement.kind in CATALOG_CHANGES and bool(fenced_tables(context, statement))
 
 
 def _is_at_primary(context: Context) -> bool:
@@ -132,7 +132,7 @@ def _uses_sequence(context: Context, statement: Statement) -> bool:
     """
     if statement.kind in EXPLAINS:
         statement = statement.explained
-    text, kind, draws = statement.text, statement.kind, context.names.may_draw
+    text, kind, draws = statement.text, statement.kind, context.names.may_advance
     if not context.gateway.catalog.sequences or kind is StatementKind.LOCK:
         return False
     if kind is StatementKind.TRUNCATE:
@@ -144,7 +144,7 @@ def _uses_sequence(context: Context, statement: Statement) -> bool:
     if kind is StatementKind.COPY_FROM and (copied := statement.copy_from) is not None:
         listed = copied.columns
     elif kind is StatementKind.INSERT and (parts := statement.insert) is not None:
-        rows = serial_key_rows(context, parts) if len(text) <= LONGEST_TEXT else None
+        rows = serial_key_rows(context, parts) if len(text) <= MAX_SQL_CHARS else None
         if rows is None:
             listed = () if parts.by_name else parts.columns
         else:
@@ -156,4 +156,4 @@ def _uses_sequence(context: Context, statement: Statement) -> bool:
             )
             text = " ".join([*rest, parts.tail])
     described = described_columns(context.gateway, table)
-    return draws(text) or bool(left_to_sequences(described, () if "DEFAULT" in text.upper() else listed))
+    return draws(text) or bool(omitted_serial_columns(described, () if "DEFAULT" in text.upper() else listed))

@@ -16,7 +16,7 @@ from ...admin.system_tables.population import system_tables_in
 from ...commands.ddl.objects import is_elsewhere
 from ...executor.catalog_names import words_of
 from ...executor.dml.changes import has_dml_ctes
-from ...executor.dml.temporary import is_about_temporary
+from ...executor.dml.temporary import targets_temporary
 from ...parser.classify import DDL, StatementKind
 from ...parser.literals import selects_literals
 from ...parser.statement import Statement
@@ -40,7 +40,7 @@ class Destination(Enum):
     PRIMARY = "primary"
 
 
-_PLACES: dict[StatementKind, Destination] = {
+_DEFAULT_DESTINATIONS: dict[StatementKind, Destination] = {
     StatementKind.EMPTY: Destination.HERE,
     StatementKind.SETTING: Destination.HERE,
     StatementKind.ATTACHMENT: Destination.HERE,
@@ -77,7 +77,7 @@ _PLACES: dict[StatementKind, Destination] = {
 }
 """These are the default destinations by kind, which `destination_of` refines."""
 
-DEFINITIONS = DDL | {StatementKind.ACCESS}
+CATALOG_CHANGES = DDL | {StatementKind.ACCESS}
 """These kinds of statements change the catalog."""
 
 _ADMINISTERED_AT_PRIMARY = frozenset({"ALERT", "GROUP", "ARCHIVE", "SUBSCRIPTION"})
@@ -87,7 +87,7 @@ _LISTS_OF_CATALOG = frozenset(
 )
 """These system tables describe shared state. The others describe nodes, and matter most during a network partition."""
 
-_OF_CATALOGS = re.compile(r"\bduckraft_pg\b")
+_PG_CATALOG_SCHEMA = re.compile(r"\bduckraft_pg\b")
 """This matches the schema of PostgreSQL's catalog, whose column names could be mistaken for names of user tables."""
 
 
@@ -97,7 +97,7 @@ def destination_of(context: Context, statement: Statement) -> Destination:
     Raises ProgrammingError for a syntax error.
     """
     sql = statement.text
-    place = _PLACES[statement.kind]
+    destination = _DEFAULT_DESTINATIONS[statement.kind]
     if statement.object_kind in _ADMINISTERED_AT_PRIMARY and statement.kind is StatementKind.ADMIN:
         return (
             Destination.PRIMARY
@@ -109,37 +109,39 @@ def destination_of(context: Context, statement: Statement) -> Destination:
         return Destination.PRIMARY  # Only the primary writes to the archive.
     if statement.object_kind == "BUILD" and statement.kind is StatementKind.MATERIALIZED:
         return Destination.PRIMARY  # A compaction must not read stale rows.
-    if place is Destination.HERE or statement.verb == "EXECUTE":
+    if destination is Destination.HERE or statement.verb == "EXECUTE":
         return Destination.HERE
     match statement.kind:
         case StatementKind.SHOW_CATALOG if statement.object_kind in _LISTS_OF_PRIMARY:
             # Only the primary does this work, but that is no reason to begin a transaction there.
-            is_alone = context.connections.transactions.explicit is None
-            return Destination.PRIMARY if is_alone else Destination.HERE
+            is_autocommit = context.connections.transactions.explicit is None
+            return Destination.PRIMARY if is_autocommit else Destination.HERE
         case StatementKind.SHOW_CATALOG if statement.object_kind not in _LISTS_OF_CATALOG:
             return Destination.HERE
         case StatementKind.ADVISORY if statement.advisory is None:
-            place = Destination.READ
+            destination = Destination.READ
         case StatementKind.ROW_LOCKS if statement.row_locks is None and not has_dml_ctes(context, statement):
-            place = Destination.READ
+            destination = Destination.READ
         case StatementKind.EXPLAIN:
-            return _of_explain(context, statement)
-        case _ if place is Destination.PRIMARY and _is_of_this_node(context, statement):
+            return _explain_destination(context, statement)
+        case _ if destination is Destination.PRIMARY and _has_node_local_target(context, statement):
             return Destination.READ if _reads_tables(context, sql) else Destination.LISTING
-    if place is not Destination.READ:
-        return place
+    if destination is not Destination.READ:
+        return destination
     if statement.kind is StatementKind.QUERY and (selects_literals(sql) or _is_about_nodes(context, sql)):
         return Destination.HERE
     # Each node numbers rows in its own way, and a write by rowid uses the primary's numbers.
-    is_primarys = context.names.may_draw(sql) or ("rowid" in words_of(sql) and _reads_tables(context, sql))
-    if is_primarys and statement.kind is not StatementKind.COPY_TO:
+    needs_primary = context.names.may_advance(sql) or (
+        "rowid" in words_of(sql) and _reads_tables(context, sql)
+    )
+    if needs_primary and statement.kind is not StatementKind.COPY_TO:
         return Destination.PRIMARY
     return Destination.READ if _reads_tables(context, sql) else Destination.LISTING
 
 
 def _reads_tables(context: Context, sql: str) -> bool:
     """Return whether `sql` may read rows of the database's tables, directly or indirectly."""
-    if system_tables_in(sql) or _OF_CATALOGS.search(sql):
+    if system_tables_in(sql) or _PG_CATALOG_SCHEMA.search(sql):
         return False
     return context.names.may_occur_in(sql)
 
@@ -150,17 +152,17 @@ def _is_about_nodes(context: Context, sql: str) -> bool:
     return bool(lists) and not (lists & _LISTS_OF_CATALOG or words_of(sql) & context.names.relations)
 
 
-def _of_explain(context: Context, statement: Statement) -> Destination:
+def _explain_destination(context: Context, statement: Statement) -> Destination:
     """Return where EXPLAIN runs: PRIMARY if it analyzes a statement that runs there, or else READ."""
     inner = destination_of(context, statement.explained) if statement.explain.analyze else Destination.READ
     return Destination.PRIMARY if inner is Destination.PRIMARY else Destination.READ
 
 
-def _is_of_this_node(context: Context, statement: Statement) -> bool:
+def _has_node_local_target(context: Context, statement: Statement) -> bool:
     """Return whether a statement's target is temporary, or in a database that this node has attached."""
     if statement.is_temporary:
         return True
-    if statement.kind is not StatementKind.CREATE_TABLE and is_about_temporary(context, statement):
+    if statement.kind is not StatementKind.CREATE_TABLE and targets_temporary(context, statement):
         return True
     target = statement.target
     if target is None or statement.kind is StatementKind.ACCESS:

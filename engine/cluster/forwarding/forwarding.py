@@ -35,7 +35,7 @@ from ...executor.remote.failover_wait import (
     retry_during_failover,
 )
 from ...executor.remote.session import primary_changed
-from ...executor.row_security.enforcement import secure
+from ...executor.row_security.enforcement import apply_policies
 from ...gateway.results.result import Result
 from ...gateway.results.row_source import BATCH_ROWS
 from ...gateway.services.cluster import Cluster
@@ -62,10 +62,10 @@ from ...parser.transaction import (
 from ...storage.rows import INPUT_ROWS
 from ...transactions.transaction import State, Transaction
 from ...types import Parameters
-from .carried_rows import Source, shipped_to_primary, sources_of
-from .destination import DEFINITIONS, Destination
-from .fed_statements import collated_rest, reads_only_here, split_off_query
+from .destination import CATALOG_CHANGES, Destination
 from .replica_lag import can_read_on_primary, resolve_destination
+from .row_shipping import Source, shipped_to_primary, sources_of
+from .source_queries import reads_only_here, split_off_query, storing_sql
 
 _WITHOUT_READS = ADMIN_WORDS | {
     *("INSERT", "UPDATE", "DELETE", "COPY", "MERGE", "TRUNCATE", "CREATE", "DROP", "ALTER", "COMMENT"),
@@ -73,25 +73,25 @@ _WITHOUT_READS = ADMIN_WORDS | {
     *("GRANT", "REVOKE", "LOCK", "UNLOCK", "PREPARE", "DEALLOCATE", "PARTITIONS"),
 }
 
-_UNDONE = frozenset({"40001", "25P02"})
+_ABORTED_SQLSTATES = frozenset({"40001", "25P02"})
 """A write fails with these SQLSTATEs if its transaction was aborted externally; with 25P02 if it notices that itself.
 """
 
-_HARMLESS = frozenset(
+_SAFE_TO_RETRY = frozenset(
     {StatementKind.QUERY, StatementKind.ROW_LOCKS, StatementKind.ADVISORY, StatementKind.LOCK}
 )
 """These kinds have no lasting effect if their connection is lost."""
 
-_READABLE_THERE = _HARMLESS | {StatementKind.EXPLAIN}
+_FORWARDABLE_READS = _SAFE_TO_RETRY | {StatementKind.EXPLAIN}
 """These kinds of reads can be forwarded to a transaction on the primary."""
 
 _ONLY_READS = frozenset({StatementKind.QUERY, StatementKind.EXPLAIN})
 """After only these kinds, a transaction on the primary can be replaced by a new one without losing anything."""
 
-_FED = frozenset({StatementKind.INSERT, StatementKind.CREATE_TABLE, StatementKind.COPY_FROM})
+_WITH_SOURCE_QUERY = frozenset({StatementKind.INSERT, StatementKind.CREATE_TABLE, StatementKind.COPY_FROM})
 """These kinds may consume the rows of a query."""
 
-_DRAWS_NOTHING_HERE = frozenset(
+_NO_LOCAL_SEQUENCE_USE = frozenset(
     {
         StatementKind.QUERY,
         StatementKind.EXPLAIN,
@@ -155,11 +155,11 @@ def _attempt(
 
     The lack of a primary becomes a transaction failure if the open transaction has written or is no longer active.
     """
-    own = context.connections.transactions
-    transaction = own.explicit
+    transactions = context.connections.transactions
+    transaction = transactions.explicit
     try:
         if context.client.is_reader:
-            return _read_for_other(context, cluster, statement, parameters, run_here)
+            return _read_for_peer(context, cluster, statement, parameters, run_here)
         if cluster.is_primary and context.at_primary.is_idle:
             return _run_on_primary(context, cluster, statement, parameters, run_here)
         if context.client.node:
@@ -168,7 +168,7 @@ def _attempt(
     except OperationalError as error:
         if transaction is None or not is_no_primary_error(error):
             raise
-        is_as_before = own.explicit is transaction and transaction.state is State.ACTIVE
+        is_as_before = transactions.explicit is transaction and transaction.state is State.ACTIVE
         if is_as_before and not transaction.has_written:
             raise
         raise primary_changed() from None
@@ -181,7 +181,7 @@ def _is_read(statement: Statement) -> bool:
     return statement.verb not in _WITHOUT_READS
 
 
-def _read_for_other(
+def _read_for_peer(
     context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: Handler
 ) -> Result:
     """Run a read that another node has assigned to this one. Its transactions begin with HOLD SNAPSHOT."""
@@ -205,7 +205,7 @@ def _run_on_primary(
     if (
         isinstance(context.request, Call)
         and not is_autocommit
-        and not cluster.is_primary_still(ATTEMPT_WAIT_S)
+        and not cluster.confirm_primary(ATTEMPT_WAIT_S)
     ):
         # A commit with an unknown outcome has released its locks, so a constraint check could miss its rows.
         raise primary_changed()
@@ -219,12 +219,12 @@ def _run_on_primary(
         if (
             not is_autocommit
             or cluster.is_primary
-            or error.sqlstate not in _UNDONE
+            or error.sqlstate not in _ABORTED_SQLSTATES
             or not error.outcome_known
         ):
             raise
         # Another node has become the primary, and the statement is retried there.
-        interruption.renew()
+        interruption.reset_cancel()
         raise no_primary_error("this node is no longer the primary", detail=error.message) from None
     if is_autocommit and result.tag == "BEGIN" and context.client.node and not cluster.is_primary:
         context.connections.transactions.roll_back()  # It has waited out a planned failover.
@@ -237,17 +237,17 @@ def _check_read_locks(context: Context, cluster: Cluster, statement: Statement) 
 
     The Raft log detects this for transactions that have written. Replication groups rely on this check for their votes.
     """
-    own = context.connections.transactions
-    transaction = own.explicit
+    transactions = context.connections.transactions
+    transaction = transactions.explicit
     if (
         transaction is not None
         and transaction.isolation is Isolation.SERIALIZABLE
         and not transaction.has_written
-        and own.shared.is_tied_to_node(transaction)
+        and transactions.shared.is_tied_to_node(transaction)
         and isinstance(statement.control, Commit)
-        and not cluster.is_primary_still(ATTEMPT_WAIT_S)
+        and not cluster.confirm_primary(ATTEMPT_WAIT_S)
     ):
-        own.roll_back()
+        transactions.roll_back()
         raise primary_changed()
 
 
@@ -257,8 +257,8 @@ def _run_on_replica(
     """Run a replica's statement: forward writes and their transactions, and read locally once caught up."""
     if statement.kind is StatementKind.TRANSACTION:
         return _transact(context, cluster, statement, parameters, run_here)
-    own = context.connections.transactions
-    own.check_usable()
+    transactions = context.connections.transactions
+    transactions.check_usable()
     locks.release_after_failover(context)
     context.at_primary.check()
     if statement.kind is StatementKind.EXPLAIN:
@@ -266,26 +266,26 @@ def _run_on_replica(
         executed = prepared_statements.expand_explained_execute(context, statement.text, start, parameters)
         if executed is not None:
             statement, parameters = statement.with_text(executed[0]), executed[1]
-    transaction = own.explicit
-    is_there = transaction is not None and (
+    transaction = transactions.explicit
+    is_on_primary = transaction is not None and (
         _needs_primary(transaction) or context.at_primary.transaction is transaction
     )
     try:
-        place = resolve_destination(context, cluster, statement, is_there=is_there)
+        destination = resolve_destination(context, cluster, statement, is_there=is_on_primary)
     except OperationalError as error:
         if not is_no_primary_error(error) or not can_read_on_primary(context, cluster, statement):
             raise
         return _forward(context, cluster, statement, parameters)
-    if place is Destination.PRIMARY:
-        if transaction is not None and not is_there:
+    if destination is Destination.PRIMARY:
+        if transaction is not None and not is_on_primary:
             transaction.check_may_write(statement.kind.value.upper())
         return _forward_write(context, cluster, statement, parameters)
-    _check_draws_nothing(context, statement)
-    if is_there and place is Destination.READ:
-        if statement.kind in _READABLE_THERE:
+    _reject_sequence_use(context, statement)
+    if is_on_primary and destination is Destination.READ:
+        if statement.kind in _FORWARDABLE_READS:
             return _forward(context, cluster, statement, parameters)
-        return _fill_here(context, cluster, statement, parameters, run_here)
-    if transaction is not None and is_there and transaction.isolation is not Isolation.READ_COMMITTED:
+        return _fill_from_primary(context, cluster, statement, parameters, run_here)
+    if transaction is not None and is_on_primary and transaction.isolation is not Isolation.READ_COMMITTED:
         # The transaction's first statement fixes its snapshot.
         context.at_primary.begin(context, cluster, transaction)
     return run_here(context, statement, parameters)
@@ -303,28 +303,30 @@ def _forward_write(
     if statement.kind is StatementKind.COPY_FROM:
         context.reads.wait(cluster)  # The table's definition determines which columns the file fills.
     fed: Result | None = None
-    if statement.kind in _FED and statement.names_files:
-        permission.admit(context, statement)
+    if statement.kind in _WITH_SOURCE_QUERY and statement.may_read_text_files:
+        permission.authorize(context, statement)
         with reading_files(context, statement, parameters) as (readable, given):
-            fed = _feed(context, cluster, readable, given)
-    elif statement.kind in _FED:
-        fed = _feed(context, cluster, statement, parameters)
+            fed = _forward_with_local_rows(context, cluster, readable, given)
+    elif statement.kind in _WITH_SOURCE_QUERY:
+        fed = _forward_with_local_rows(context, cluster, statement, parameters)
     return fed if fed is not None else _forward(context, cluster, statement, parameters)
 
 
-def _feed(context: Context, cluster: Cluster, statement: Statement, parameters: Parameters) -> Result | None:
+def _forward_with_local_rows(
+    context: Context, cluster: Cluster, statement: Statement, parameters: Parameters
+) -> Result | None:
     """Run a write on the primary with rows that only this node has, or return None if it needs no such rows."""
     is_file = statement.kind is StatementKind.COPY_FROM
     fed = split_off_query(context, statement, parameters)
     if fed is None or not (is_file or _reads_only_here(context, cluster, fed.query)):
         return None
-    permission.admit(context, statement)  # The primary cannot see where the rows come from.
+    permission.authorize(context, statement)  # The primary cannot see where the rows come from.
     fill_system_tables(context.gateway, fed.query)
     query, values = fed.query, fed.query_parameters
-    if not context.is_secured and (secured := secure(context, Statement(query), values)) is not None:
+    if not context.is_secured and (secured := apply_policies(context, Statement(query), values)) is not None:
         query, values = secured.statement.text, secured.parameters
     rows = Source(INPUT_ROWS, rewrite_current_setting(query), values)
-    rest = statement.with_text(collated_rest(context, statement, fed))
+    rest = statement.with_text(storing_sql(context, statement, fed))
     result = _forward(context, cluster, rest, fed.rest_parameters, [rows])
     if is_file:
         result.tag = f"COPY {result.rowcount}"
@@ -343,7 +345,7 @@ def _reads_only_here(context: Context, cluster: Cluster, query: str) -> bool:
     return reads_only_here(context, query)
 
 
-def _fill_here(
+def _fill_from_primary(
     context: Context,
     cluster: Cluster,
     statement: Statement,
@@ -355,10 +357,10 @@ def _fill_here(
     The target is a temporary or attached table. Raises NotSupportedError unless this is INSERT … SELECT or CREATE TABLE
     AS.
     """
-    fed = split_off_query(context, statement, parameters) if statement.kind in _FED else None
+    fed = split_off_query(context, statement, parameters) if statement.kind in _WITH_SOURCE_QUERY else None
     if fed is None or statement.kind is StatementKind.COPY_FROM:
-        raise _cannot_read(statement)
-    rest = statement.with_text(collated_rest(context, statement, fed))
+        raise _local_read_error(statement)
+    rest = statement.with_text(storing_sql(context, statement, fed))
     read = _forward(context, cluster, Statement(fed.query), fed.query_parameters)
     with read.fetch_record_batch() as rows:
         return with_uploaded_rows(context, rows, partial(run_here, context, rest, fed.rest_parameters))
@@ -384,9 +386,9 @@ def _forward(
     if transaction is not None:
         at_primary.begin(context, cluster, transaction)
         at_primary.has_only_read &= statement.kind in _ONLY_READS
-        at_primary.has_run_ddl |= statement.kind in DEFINITIONS
+        at_primary.has_run_ddl |= statement.kind in CATALOG_CHANGES
     execute = partial(at_primary.execute, context, cluster)
-    is_harmless = statement.kind in _HARMLESS
+    is_harmless = statement.kind in _SAFE_TO_RETRY
     sources = sources_of(context, sql) if sources is None else sources
     with shipped_to_primary(context, cluster, sources):
         if not is_harmless:
@@ -399,7 +401,7 @@ def _forward(
             result.check()  # The client has seen no rows yet, so the statement can still be retried.
     if statement.kind in (StatementKind.LOCK, StatementKind.ADVISORY):
         return _with_locks_counted(context, statement.with_text(sql), result)
-    if statement.kind in DEFINITIONS or statement.kind is StatementKind.ADMIN:
+    if statement.kind in CATALOG_CHANGES or statement.kind is StatementKind.ADMIN:
         _wait_for_ddl(context, cluster)
         if at_primary.has_run_ddl and changed_distributed_tables(context.gateway.catalog):
             at_primary.handed_over = transaction
@@ -420,8 +422,8 @@ def _transact(
     context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: Handler
 ) -> Result:
     """Run transaction control on a replica. A transaction begins on the primary with its first statement there."""
-    own, at_primary = context.connections.transactions, context.at_primary
-    transaction = own.explicit
+    transactions, at_primary = context.connections.transactions, context.at_primary
+    transaction = transactions.explicit
     here = partial(run_here, context, statement, parameters)
     if parameters is not None:
         return here()
@@ -449,7 +451,7 @@ def _transact(
             at_primary.roll_back(context)
         case Savepoint() | Release() | RollbackTo() | SetTransaction() | SetConstraints() | HoldSnapshot():
             if not (isinstance(command, RollbackTo) and transaction.is_open):
-                own.check_usable()
+                transactions.check_usable()
             at_primary.execute(context, cluster, statement.text).close()
     if at_primary.has_run_ddl and isinstance(command, Commit | Rollback | Prepare | RollbackTo):
         _wait_for_ddl(context, cluster)
@@ -458,37 +460,37 @@ def _transact(
 
 def _commit(context: Context, cluster: Cluster, here: Callable[[], Result]) -> Result:
     """Commit on the primary, which decides the outcome, and then end the local counterpart."""
-    own = context.connections.transactions
+    transactions = context.connections.transactions
     context.reads.record_write()
     try:
         is_committed = context.at_primary.end(context, cluster, "COMMIT") == "COMMIT"
     except BaseException:
-        own.roll_back()
+        transactions.roll_back()
         raise
     if not is_committed:
-        own.fail()
+        transactions.fail()
     with interruption.uninterruptible():  # A commit on the primary can no longer be canceled.
         return here()
 
 
 def _prepare(context: Context, cluster: Cluster, statement: Statement, transaction: Transaction) -> Result:
     """Run PREPARE TRANSACTION on the primary. The local counterpart ends whatever the outcome."""
-    own, at_primary = context.connections.transactions, context.at_primary
+    transactions, at_primary = context.connections.transactions, context.at_primary
     try:
         if at_primary.transaction is not transaction:
-            if own.shared.is_tied_to_node(transaction):
+            if transactions.shared.is_tied_to_node(transaction):
                 raise primary_changed()  # It was begun while this node was the primary.
             # It has only read, and on this node: the primary prepares another one like it.
-            own.roll_back()
-            twin = own.begin(transaction.isolation, read_only=transaction.read_only)
+            transactions.roll_back()
+            twin = transactions.begin(transaction.isolation, read_only=transaction.read_only)
             at_primary.begin(context, cluster, twin)
         context.reads.record_write()
         tag = at_primary.end(context, cluster, statement.text)
         if tag != "ROLLBACK":
-            own.commit()  # It has changed nothing here.
+            transactions.commit()  # It has changed nothing here.
         return Result((), tag)
     finally:
-        own.roll_back()
+        transactions.roll_back()
 
 
 def _with_locks_counted(context: Context, statement: Statement, result: Result) -> Result:
@@ -518,9 +520,9 @@ def _with_locks_counted(context: Context, statement: Statement, result: Result) 
     return Result(result.columns, result.tag, rows=rows, rowcount=len(rows))
 
 
-def _check_draws_nothing(context: Context, statement: Statement) -> None:
+def _reject_sequence_use(context: Context, statement: Statement) -> None:
     """Reject a statement that would draw from a sequence on this replica. Only the primary knows the next value."""
-    if statement.kind in _DRAWS_NOTHING_HERE or not context.names.may_draw(statement.text):
+    if statement.kind in _NO_LOCAL_SEQUENCE_USE or not context.names.may_advance(statement.text):
         return
     if statement.kind is StatementKind.PREPARED and statement.verb != "EXECUTE":
         return
@@ -530,7 +532,7 @@ def _check_draws_nothing(context: Context, statement: Statement) -> None:
     )
 
 
-def _cannot_read(statement: Statement) -> NotSupportedError:
+def _local_read_error(statement: Statement) -> NotSupportedError:
     """Return the error for a statement that must read tables here while its transaction is on the primary."""
     return NotSupportedError(
         f"{statement.kind.value.upper()} cannot read tables on this node because the transaction runs on the "

@@ -13,7 +13,7 @@ from ...executor.remote.failover_wait import is_no_primary_error
 from ...parser.classify import StatementKind
 from ...parser.statement import Statement
 from .destination import Destination, destination_of
-from .fed_statements import reads_only_shared
+from .source_queries import reads_only_shared
 
 if TYPE_CHECKING:
     from ...executor.context import Context
@@ -27,22 +27,22 @@ def resolve_destination(
 
     `is_there` says whether the session's transaction is on the primary.
     """
-    place = destination_of(context, statement)
-    if place in (Destination.HERE, Destination.PRIMARY):
-        return place
+    destination = destination_of(context, statement)
+    if destination in (Destination.HERE, Destination.PRIMARY):
+        return destination
     version = context.gateway.catalog.version
-    needs_rows = place is Destination.READ and (
+    needs_rows = destination is Destination.READ and (
         statement.kind is not StatementKind.EXPLAIN or statement.explain.analyze
     )
     if not is_there and not needs_rows:
         _wait_for_listing(context, cluster)
     elif not is_there:
         context.reads.wait(cluster)
-    elif place is Destination.LISTING:
+    elif destination is Destination.LISTING:
         context.at_primary.sync_schema(cluster)
     # What a name means may have changed: a new view may draw from a sequence.
     is_known = version == context.gateway.catalog.version
-    return place if is_known else destination_of(context, statement)
+    return destination if is_known else destination_of(context, statement)
 
 
 def can_read_on_primary(context: Context, cluster: Cluster, statement: Statement) -> bool:
@@ -53,7 +53,7 @@ def can_read_on_primary(context: Context, cluster: Cluster, statement: Statement
         and transaction.has_looked
         and not transaction.isolation.has_statement_snapshots
     )
-    if statement.kind is not StatementKind.QUERY or has_snapshot or statement.names_files:
+    if statement.kind is not StatementKind.QUERY or has_snapshot or statement.may_read_text_files:
         return False
     context.reads.wait_for_schema(cluster)  # Resolving its names needs the current schema.
     return destination_of(context, statement) is Destination.READ and reads_only_shared(

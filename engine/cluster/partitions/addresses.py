@@ -11,7 +11,7 @@ from ...errors import Error
 if TYPE_CHECKING:
     from ...executor.context import Context
 
-_ASK_S = 1.0
+_REQUEST_TIMEOUT_S = 1.0
 
 
 def addresses(context: Context) -> dict[str, str]:
@@ -21,7 +21,7 @@ def addresses(context: Context) -> dict[str, str]:
         return {}
     listeners = {
         node: [(row[0], row[1]) for row in rows]
-        for node, rows in cluster.rows_elsewhere("stats", _ASK_S).items()
+        for node, rows in cluster.peer_system_rows("stats", _REQUEST_TIMEOUT_S).items()
         if not isinstance(rows, Error)
     }
     listeners[cluster.node] = [(one.protocol, one.address) for one in server.listeners()]
@@ -46,7 +46,7 @@ def reachable(listened: Iterable[str], host: str, *, is_same_host: bool) -> str 
         if address.startswith("unix:"):
             continue
         listen_host, _, port = address.rpartition(":")
-        chosen = host if _is_anywhere(listen_host) else listen_host
+        chosen = host if _is_wildcard(listen_host) else listen_host
         if is_same_host or not _is_loopback(chosen):
             return f"{chosen}:{port}"
     return None
@@ -65,7 +65,7 @@ def _parsed(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
         return None
 
 
-def _is_anywhere(host: str) -> bool:
+def _is_wildcard(host: str) -> bool:
     """Return whether a listen host means all interfaces: empty, 0.0.0.0 or ::."""
     parsed = _parsed(host)
     return not host if parsed is None else parsed.is_unspecified

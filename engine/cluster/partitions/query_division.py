@@ -17,7 +17,7 @@ from ...errors import Error, Notice, ProgrammingError
 from ...executor.dml import temporary
 from ...executor.privileges import permission
 from ...executor.remote.read_consistency import catch_up
-from ...executor.row_security.enforcement import secure
+from ...executor.row_security.enforcement import apply_policies
 from ...gateway.results.query_start import always
 from ...gateway.results.result import Result
 from ...gateway.services.access_control import EMBEDDED
@@ -33,7 +33,7 @@ from .addresses import addresses
 from .reader import BufferedResult, Ticket
 from .snapshot_holders import SnapshotHolders, snapshot_groups, snapshot_local_shards
 from .snapshots import WHOLE, DefinitionsChangedError
-from .views import with_all_views
+from .views import inline_all_views
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -57,7 +57,7 @@ The first three columns are the same in all rows, and the lists say which nodes 
 it.
 """
 
-_TRIES = 5
+_MAX_ATTEMPTS = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,12 +89,12 @@ def divide(context: Context, sql: str, parameters: Parameters) -> Result:
             sqlstate="42809",
             hint="Use a sink to write rows to a table.",
         )
-    permission.admit(context, statement)
+    permission.authorize(context, statement)
     name = registry.new_name()
     with registry.opening(context, name) as stack:
         divided = _by_shards(context, stack, statement, parameters)
         if isinstance(divided, str):
-            why, divided = divided, _as_one(context, stack, statement, parameters)
+            why, divided = divided, _as_single_partition(context, stack, statement, parameters)
             context.notices.append(
                 Notice(
                     "the query result is a single partition, buffered in a file",
@@ -125,14 +125,14 @@ def _by_shards(
 
     Outside a transaction, retryable errors such as concurrent DDL cause a retry.
     """
-    is_alone = context.connections.transactions.explicit is None
-    for left in reversed(range(_TRIES)):
+    is_autocommit = context.connections.transactions.explicit is None
+    for left in reversed(range(_MAX_ATTEMPTS)):
         try:
             with ExitStack() as attempt:
                 divided = _attempt(context, attempt, statement, parameters)
                 stack.enter_context(attempt.pop_all())
         except Error as error:
-            if not (error.retryable and left and is_alone):
+            if not (error.retryable and left and is_autocommit):
                 raise
             interruption.check()
             catch_up(context)
@@ -141,7 +141,7 @@ def _by_shards(
     return divided
 
 
-def _sees_more(context: Context, sql: str) -> str | None:
+def _session_dependency(context: Context, sql: str) -> str | None:
     """Return why a query needs session state that shards lack, such as uncommitted writes or macros, or None."""
     transaction, groups = context.connections.transactions.explicit, context.group_sessions
     if transaction is not None and (
@@ -160,10 +160,10 @@ def _attempt(
     context: Context, stack: ExitStack, statement: Statement, parameters: Parameters
 ) -> _Divided | str:
     """Try once to partition a query by shard. Return its schema and partitions, or the reason why not."""
-    if secure(context, statement, parameters) is not None:
+    if apply_policies(context, statement, parameters) is not None:
         return "row-level security applies to it"
-    catalog, viewed = context.gateway.catalog, with_all_views(context, statement)
-    if (why := _sees_more(context, viewed.text)) is not None:
+    catalog, viewed = context.gateway.catalog, inline_all_views(context, statement)
+    if (why := _session_dependency(context, viewed.text)) is not None:
         return why
     tables = distributed_tables_of(context, viewed) if catalog.grouped else []
     sql = inline_user_types(context.gateway, viewed.text) if tables else viewed.text
@@ -196,29 +196,35 @@ def _snapshot_partitions(
     """
     if tables:
         groups = groups_for(tables)
-        kept = snapshot_groups(context, stack, [groups[place] for place in places.values()], tables, query)
+        holders_by_group = snapshot_groups(
+            context, stack, [groups[place] for place in places.values()], tables, query
+        )
         catch_up(context)
         if context.gateway.catalog.version != catalog.version:
             raise DefinitionsChangedError
-        return [_Partition(None, group, _tickets(one, WHOLE, 0, group)) for group, one in kept.items()]
-    keepers = snapshot_local_shards(context, stack, list(places.values()), query, catalog.version)
+        return [
+            _Partition(None, group, _tickets(one, WHOLE, 0, group)) for group, one in holders_by_group.items()
+        ]
+    holders = snapshot_local_shards(context, stack, list(places.values()), query, catalog.version)
     return [
-        _Partition(shard, None, _tickets(keepers, place, turn))
+        _Partition(shard, None, _tickets(holders, place, turn))
         for turn, (shard, place) in enumerate(places.items())
     ]
 
 
-def _tickets(keepers: SnapshotHolders, place: int, turn: int, group: str = "") -> dict[str, Ticket]:
+def _tickets(holders: SnapshotHolders, place: int, turn: int, group: str = "") -> dict[str, Ticket]:
     """Map each node that holds a shard's snapshot to the ticket for reading it, in an order rotated by `turn`."""
-    nodes = list(keepers.nodes)
+    nodes = list(holders.nodes)
     first = turn % len(nodes)
     return {
-        node: Ticket(keepers.name, place, group, node if group else "")
+        node: Ticket(holders.name, place, group, node if group else "")
         for node in (*nodes[first:], *nodes[:first])
     }
 
 
-def _as_one(context: Context, stack: ExitStack, statement: Statement, parameters: Parameters) -> _Divided:
+def _as_single_partition(
+    context: Context, stack: ExitStack, statement: Statement, parameters: Parameters
+) -> _Divided:
     """Run the query, and buffer its rows on this node as a single partition."""
     files, name = registry.new_files(context, stack), registry.new_name()
     with closing(_run(context, statement.text, parameters)) as result:

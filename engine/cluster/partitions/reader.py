@@ -13,11 +13,11 @@ from typing import TYPE_CHECKING
 from ...errors import NotSupportedError
 from ...executor.remote.group_sessions import sessions_of
 from ...gateway.results.arrow import ArrowRows
-from ...gateway.results.query_start import exactly
+from ...gateway.results.query_start import exact_arrow
 from ...gateway.results.result import Result
 from ...lazy import dataclass
-from ...parser.partitions import Verb, statement_of
-from ...storage.row_files import RowFiles, closed
+from ...parser.partitions import Verb, partitions_sql
+from ...storage.row_files import RowFiles, spool_closed_error
 from ...types import Column
 from . import registry
 from .snapshots import Snapshots, stream_result
@@ -48,11 +48,11 @@ class Ticket:
         try:
             fields = json.loads(text)
         except (ValueError, RecursionError):
-            raise closed() from None
+            raise spool_closed_error() from None
         match fields:
             case [str(name), int() | None as place, str(group), str(node)]:
                 return cls(name, place, group, node)
-        raise closed()
+        raise spool_closed_error()
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,8 +81,8 @@ def read(context: Context, ticket: Ticket) -> Result:
 
 def _read_in_group(context: Context, ticket: Ticket) -> Result:
     """Stream a partition's rows from the node of a replication group that holds its snapshot."""
-    there = replace(ticket, name=registry.users_name(context, ticket.name), group="", node="")
+    there = replace(ticket, name=registry.user_scoped_name(context, ticket.name), group="", node="")
     with ExitStack() as stack:
         sessions = stack.enter_context(closing(sessions_of(context).lend())).at(ticket.node)
-        result = sessions.execute(ticket.group, statement_of(Verb.READ, there.encode()), arrow=exactly)
+        result = sessions.execute(ticket.group, partitions_sql(Verb.READ, there.encode()), arrow=exact_arrow)
         return stream_result(result, stack)

@@ -15,13 +15,13 @@ from typing import TYPE_CHECKING, TypeVar
 
 from ...errors import OperationalError
 from ...storage.directory import file_error
-from ...storage.row_files import RowFiles, closed
+from ...storage.row_files import RowFiles, spool_closed_error
 
 if TYPE_CHECKING:
     from ...executor.context import Context
     from ...gateway.gateway import Gateway
 
-Kept = TypeVar("Kept")
+Published = TypeVar("Published")
 
 MAX_OPEN = 64
 """A session may have this many partition sets and sinks open. More than that indicates a leak."""
@@ -39,7 +39,7 @@ def new_name() -> str:
     return secrets.token_hex(16)
 
 
-def users_name(context: Context, name: str) -> str:
+def user_scoped_name(context: Context, name: str) -> str:
     """Qualify a name with the user, so that it is private even in a group, which knows no users."""
     return f"{name} {context.client.identity}"
 
@@ -70,19 +70,19 @@ def close(context: Context, name: str) -> None:
         stack.close()
 
 
-def publish(context: Context, stack: ExitStack, name: str, kept: object) -> None:
+def publish(context: Context, stack: ExitStack, name: str, entry: object) -> None:
     """Make an object available to the user's sessions until `stack` is closed."""
-    known, key = context.gateway.shared(Registry).kept, users_name(context, name)
-    known[key] = kept
+    known, key = context.gateway.shared(Registry).kept, user_scoped_name(context, name)
+    known[key] = entry
     stack.callback(known.pop, key, None)
 
 
-def find(context: Context, name: str, kind: type[Kept]) -> Kept:
+def find(context: Context, name: str, kind: type[Published]) -> Published:
     """Return an object that a session of this user has published. Raises OperationalError (55000)."""
-    kept = context.gateway.shared(Registry).kept.get(users_name(context, name))
-    if not isinstance(kept, kind):
-        raise closed()
-    return kept
+    entry = context.gateway.shared(Registry).kept.get(user_scoped_name(context, name))
+    if not isinstance(entry, kind):
+        raise spool_closed_error()
+    return entry
 
 
 def new_files(context: Context, stack: ExitStack) -> RowFiles:

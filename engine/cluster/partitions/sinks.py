@@ -20,7 +20,7 @@ from ...executor.dml.uploaded_rows import with_uploaded_rows
 from ...executor.privileges import permission
 from ...executor.remote.read_consistency import catch_up
 from ...gateway.home import HOME
-from ...gateway.results.query_start import QueryStart, exactly
+from ...gateway.results.query_start import QueryStart, exact_arrow
 from ...gateway.results.result import Result
 from ...gateway.services.access_control import EMBEDDED
 from ...lazy import dataclass
@@ -29,7 +29,7 @@ from ...parser.names import folded, name_at
 from ...parser.partitions import malformed
 from ...parser.statement import Statement
 from ...parser.target import name_of_target
-from ...storage.row_files import RowFiles, closed
+from ...storage.row_files import RowFiles, spool_closed_error
 from ...storage.rows import INPUT_ROWS
 from ...types import Column, quote_identifier
 from ..distributed.names.named_tables import find
@@ -71,7 +71,7 @@ def open_sink(context: Context, named: str, on_conflict: str) -> Result:
     # Qualify the name fully, so that a temporary table created later cannot get the rows.
     target = ".".join([HOME, quote_identifier(table.schema), quote_identifier(table.name)])
     insert = f"{_INSERTS[on_conflict]} INTO {target} BY NAME SELECT * FROM {quote_identifier(INPUT_ROWS)}"
-    permission.admit(context, Statement(insert))
+    permission.authorize(context, Statement(insert))
     name, cluster = registry.new_name(), context.gateway.cluster
     with registry.opening(context, name) as stack:
         files = registry.new_files(context, stack)
@@ -110,7 +110,7 @@ def write(context: Context, name: str) -> Result:
     """Save the client's uploaded rows in a sink's file, and return a receipt and their count. Raises errors.Error."""
     sink = registry.find(context, name, _Sink)
     opening = QueryStart(
-        context.connections.gateway, f"FROM {quote_identifier(INPUT_ROWS)}", None, None, exactly
+        context.connections.gateway, f"FROM {quote_identifier(INPUT_ROWS)}", None, None, exact_arrow
     )
     opening.run()
     result = opening.result()
@@ -127,7 +127,7 @@ def commit(context: Context, name: str, receipts: Sequence[str]) -> Result:
     It stays open if that fails. Raises errors.Error.
     """
     if name not in context.partitions:
-        raise closed()
+        raise spool_closed_error()
     sink = registry.find(context, name, _Sink)
     # Writers that infer types from their values may arrive at different schemas.
     by_schema: dict[bytes, tuple[pa.Schema, list[str]]] = {}

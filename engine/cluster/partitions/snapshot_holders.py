@@ -18,11 +18,11 @@ from typing import TYPE_CHECKING
 from ... import interruption
 from ...errors import Error, QueryCanceledError
 from ...executor.remote.failover_wait import is_no_primary_error
+from ...executor.remote.forwarded_settings import settings, statement
 from ...executor.remote.group_sessions import GroupSessions, sessions_of
-from ...executor.remote.repeated_settings import settings, statement
 from ...executor.remote.session import labelled
 from ...lazy import dataclass
-from ...parser.partitions import Verb, statement_of
+from ...parser.partitions import Verb, partitions_sql
 from ...transactions.distributed.steps import HOME
 from ...types import Parameters
 from ..distributed.connections.fan_out import run_in_parallel
@@ -37,12 +37,12 @@ if TYPE_CHECKING:
 log = logging.getLogger("duckraft.partitions")
 
 _OPEN_S, _ANSWER_S = 1.0, 5.0
-_BEHIND_S = 10.0
+_CATCH_UP_TIMEOUT_S = 10.0
 """Lagging replicas get this long to catch up, as after a large load. Without them, one node would send all rows."""
-_FEWEST = 3
+_MIN_HOLDERS = 3
 """At least this many nodes, if available, hold snapshots, even for a single shard."""
 
-Keep = Callable[[str], object]
+TakeSnapshots = Callable[[str], object]
 """This function makes a node replace its snapshots with new ones under the given name. Raises errors.Error."""
 
 
@@ -50,17 +50,17 @@ Keep = Callable[[str], object]
 class SnapshotHolders:
     """These are the nodes of one group, or of the metadata group, that hold snapshots under `name`."""
 
-    nodes: dict[str, Keep]
+    nodes: dict[str, TakeSnapshots]
     name: str = field(default="", init=False)
 
-    def look(self, patience_s: float = 0.0) -> None:
+    def take_snapshots(self, timeout_s: float = 0.0) -> None:
         """Take new snapshots on all nodes, dropping those that fail. Raises errors.Error if all fail.
 
         Each call uses a new name, so that a dropped node's older snapshot cannot be mistaken for this one. A lagging
-        node is retried for up to `patience_s`.
+        node is retried for up to `timeout_s`.
         """
         self.name = registry.new_name()
-        tried = partial(self._tried, time.monotonic() + patience_s)
+        tried = partial(self._try_node, time.monotonic() + timeout_s)
         errors = dict(zip(self.nodes, run_in_parallel(tried, list(self.nodes)), strict=True))
         failed = {node: error for node, error in errors.items() if error is not None}
         if len(failed) == len(self.nodes):
@@ -69,7 +69,7 @@ class SnapshotHolders:
             log.info("node %s cannot serve partitions: %s", node, error.message)
             del self.nodes[node]
 
-    def _tried(self, ends_s: float, node: str) -> Error | None:
+    def _try_node(self, ends_s: float, node: str) -> Error | None:
         """Have one node take snapshots, retrying until `ends_s` while it lags. Return its error, or None."""
         while True:
             began_s = time.monotonic()
@@ -99,19 +99,19 @@ def snapshot_local_shards(
 
     def keep_here(name: str) -> None:
         here.close()
-        snapshots.keep(context, here, name, places, query, version)
+        snapshots.publish_snapshots(context, here, name, places, query, version)
 
-    keepers = SnapshotHolders({"" if cluster is None else cluster.node: keep_here})
+    holders = SnapshotHolders({"" if cluster is None else cluster.node: keep_here})
     if cluster is not None and context.gateway.groups is not None:
         for node, session in _open_peer_sessions(
-            context, cluster, stack, max(_FEWEST, len(places)) - 1
+            context, cluster, stack, max(_MIN_HOLDERS, len(places)) - 1
         ).items():
-            keepers.nodes[node] = partial(_keep_there, session, places, query, version)
-    if len(keepers.nodes) == 1:
-        keepers.look()
+            holders.nodes[node] = partial(_snapshot_on_peer, session, places, query, version)
+    if len(holders.nodes) == 1:
+        holders.take_snapshots()
     else:
-        _snapshot_together(context, {HOME: keepers})
-    return keepers
+        _snapshot_together(context, {HOME: holders})
+    return holders
 
 
 def snapshot_groups(
@@ -124,24 +124,26 @@ def snapshot_groups(
     """Make all nodes of `groups` hold snapshots of their parts of `tables`. Raises errors.Error."""
     sessions = stack.enter_context(closing(sessions_of(context).lend()))
     sessions.planned.add(tables)
-    keepers = {}
+    holders = {}
     for group in groups:
         sessions.open(group)  # This raises the right error if the group has no usable node.
-        keepers[group] = SnapshotHolders(
+        holders[group] = SnapshotHolders(
             {
-                node: partial(_keep_in_group, context, sessions.at(node), group, query)
+                node: partial(_snapshot_in_group, context, sessions.at(node), group, query)
                 for node in sessions.replicas(group)
             }
         )
-    _snapshot_together(context, keepers)
-    return keepers
+    _snapshot_together(context, holders)
+    return holders
 
 
-def _snapshot_together(context: Context, keepers: dict[str, SnapshotHolders]) -> None:
+def _snapshot_together(context: Context, holders: dict[str, SnapshotHolders]) -> None:
     """Let the nodes of all groups catch up, and then take their snapshots at one consistent point."""
-    for one in keepers.values():
-        one.look(_BEHIND_S)  # Before commits are paused, let nodes catch up and drop those that cannot.
-    snapshot_consistently(sessions_of(context), {group: one.look for group, one in keepers.items()})
+    for one in holders.values():
+        one.take_snapshots(
+            _CATCH_UP_TIMEOUT_S
+        )  # Before commits are paused, let nodes catch up and drop those that cannot.
+    snapshot_consistently(sessions_of(context), {group: one.take_snapshots for group, one in holders.items()})
 
 
 def _open_peer_sessions(
@@ -159,7 +161,7 @@ def _open_peer_sessions(
             context.connections.on_interrupt.add(session.cancel)
             stack.callback(context.connections.on_interrupt.discard, session.cancel)
             for sql in set_statements:
-                _ask(session, sql)
+                _execute_with_timeout(session, sql)
         except QueryCanceledError:
             raise
         except Error as error:
@@ -169,11 +171,11 @@ def _open_peer_sessions(
     return found
 
 
-def _keep_there(
+def _snapshot_on_peer(
     session: PrimarySession, places: Collection[int], query: tuple[str, Parameters], version: int, name: str
 ) -> None:
     """Ask another node to take snapshots of these shards for a query, and to hold them under `name`."""
-    _ask(session, statement_of(Verb.KEEP, name, query[0], version, *places), query[1])
+    _execute_with_timeout(session, partitions_sql(Verb.KEEP, name, query[0], version, *places), query[1])
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -183,7 +185,7 @@ class _RequestTimeout:
     expire: Callable[[], None]
 
 
-def _ask(session: PrimarySession, sql: str, parameters: Parameters = None) -> None:
+def _execute_with_timeout(session: PrimarySession, sql: str, parameters: Parameters = None) -> None:
     """Run a statement on another node. Raises errors.Error, also if the node does not answer."""
     timeout = _RequestTimeout(session.close)
     interruption.watchdog.watch(timeout, time.monotonic() + _ANSWER_S)
@@ -193,9 +195,9 @@ def _ask(session: PrimarySession, sql: str, parameters: Parameters = None) -> No
         interruption.watchdog.forget(timeout)
 
 
-def _keep_in_group(
+def _snapshot_in_group(
     context: Context, sessions: GroupSessions, group: str, query: tuple[str, Parameters], name: str
 ) -> None:
     """Ask a group's node to take a snapshot for a query, and to hold it under the user's private `name`."""
-    text = statement_of(Verb.KEEP, registry.users_name(context, name), query[0])
+    text = partitions_sql(Verb.KEEP, registry.user_scoped_name(context, name), query[0])
     sessions.execute(group, text, query[1]).close()

@@ -24,7 +24,7 @@ from ...gateway.results.result import Result
 from ...gateway.shards.snapshot_start import start_snapshot
 from ...parser.consistency import Consistency
 from ...storage import duck
-from ...storage.row_files import closed
+from ...storage.row_files import spool_closed_error
 from ...types import Parameters
 from . import registry
 
@@ -67,7 +67,7 @@ class Snapshots:
         for place in places:
             copies = self._free[place] = []
             copies.extend(
-                context.connections.new_shard(None if place == WHOLE else place) for _ in range(COPIES)
+                context.connections.new_connection(None if place == WHOLE else place) for _ in range(COPIES)
             )
         with transactions.gate.snapshot():
             for place, copies in self._free.items():
@@ -111,7 +111,7 @@ class Snapshots:
         with self._lock:
             copies = self._free.get(place)
             if copies is None:
-                raise closed()
+                raise spool_closed_error()
             if copies:
                 self._in_use[connection := copies.pop()] = place
                 return connection
@@ -133,12 +133,12 @@ class Snapshots:
         try:
             duck.clean_up(connection, "SELECT 1")
         except Error:
-            is_whole = False
+            is_usable = False
         else:
-            is_whole = True
+            is_usable = True
         with self._lock:
             copies = self._free.get(self._in_use.pop(connection))
-            if is_whole and copies is not None:
+            if is_usable and copies is not None:
                 copies.append(connection)
                 return
         connection.close()
@@ -164,7 +164,7 @@ class _DelayedInterrupt:
             self._connection = None
 
 
-def keep(
+def publish_snapshots(
     context: Context,
     stack: ExitStack,
     name: str,

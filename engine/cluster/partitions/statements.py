@@ -14,7 +14,7 @@ from . import query_division, reader, registry, sinks, snapshots
 if TYPE_CHECKING:
     from ...executor.context import Context
 
-_KEPT = "kept for another node"
+_PEER_SNAPSHOTS_NAME = "kept for another node"
 """The name is fixed, because another node's session has only one set of snapshots at a time."""
 
 
@@ -42,15 +42,15 @@ def run(context: Context, sql: str, parameters: Parameters) -> Result:
         case Verb.CLOSE, [str(name)]:
             registry.close(context, name)
         case Verb.KEEP, [str(name), str(query)]:
-            _keep(context, name, [snapshots.WHOLE], (query, parameters), None)
+            _hold_snapshots(context, name, [snapshots.WHOLE], (query, parameters), None)
         case Verb.KEEP, [str(name), str(query), int(version), *places]:
-            _keep(context, name, [int(place) for place in places], (query, parameters), version)
+            _hold_snapshots(context, name, [int(place) for place in places], (query, parameters), version)
         case _:
             raise malformed()
     return Result((), "PARTITIONS")
 
 
-def _keep(
+def _hold_snapshots(
     context: Context, name: str, places: list[int], query: tuple[str, Parameters], version: int | None
 ) -> None:
     """Take shard snapshots for another node's parallel export, replacing its earlier ones. Clients are refused."""
@@ -60,5 +60,5 @@ def _keep(
             sqlstate="42501",
             hint="Use PARTITIONS OF with a query.",
         )
-    with registry.opening(context, _KEPT) as stack:
-        snapshots.keep(context, stack, name, places, query, version)
+    with registry.opening(context, _PEER_SNAPSHOTS_NAME) as stack:
+        snapshots.publish_snapshots(context, stack, name, places, query, version)

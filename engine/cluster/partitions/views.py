@@ -13,11 +13,11 @@ from ...planner.analysis import analyse
 from ...sharding import SpreadStrategy
 from ...types import quote_identifier
 
-_DEEPEST = 32
+_MAX_DEPTH = 32
 """Views are inlined up to this nesting depth."""
 
 
-def with_all_views(context: Context, query: Statement) -> Statement:
+def inline_all_views(context: Context, query: Statement) -> Statement:
     """Return a query with all permanent views inlined."""
     catalog = context.gateway.catalog
     views = {
@@ -29,7 +29,7 @@ def with_all_views(context: Context, query: Statement) -> Statement:
         key: Table(one.schema, one.name, (), (), SpreadStrategy(1), (0,), TableState.READY, 0)
         for key, one in views.items()
     }
-    for _ in range(_DEEPEST if views else 0):
+    for _ in range(_MAX_DEPTH if views else 0):
         text = number_parameters(query.text)
         analysis = analyse(text, replace(catalog, tables=tables, grouped={}))
         if analysis is None or not analysis.refs:

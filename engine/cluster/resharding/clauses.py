@@ -19,7 +19,7 @@ from ...parser.clauses import CreateTable, ShardClause
 from ...parser.constraints import indexed_columns
 from ...sharding import Strategy
 from ...sharding.consistent import MAX_SHARDS
-from ..distributed.ddl.placement import groups_for, parts_in
+from ..distributed.ddl.placement import assign_partitions, groups_for
 from ..distributed.ddl.tables import PARTS
 from . import layouts, parts, planner
 
@@ -31,7 +31,7 @@ _COUNTED = ("hash", "consistent hash", "spread")
 """These strategies define their shards by a count alone."""
 
 
-def altered(sites: Sites, current: Layout, clause: ShardClause, *, is_new: bool = False) -> Layout:
+def altered_layout(sites: Sites, current: Layout, clause: ShardClause, *, is_new: bool = False) -> Layout:
     """Return the shard layout that tables get from the sharding clause of an ALTER TABLE. Raises errors.Error.
 
     With `is_new`, only columns and rows are kept, as by CREATE TABLE AS.
@@ -61,7 +61,9 @@ def altered(sites: Sites, current: Layout, clause: ShardClause, *, is_new: bool 
     _check_groups(clause, groups)
     strategy = _strategy(sites, plan, replace(create, clause=replace(clause, groups=groups)))
     _check_linked(plan, strategy, clause.position)
-    wanted = parts.with_strategy(current, strategy, _places(gateway, current, strategy, clause, groups))
+    wanted = parts.with_strategy(
+        current, strategy, _partition_groups(gateway, current, strategy, clause, groups)
+    )
     is_counted = bool(groups) and strategy.kind in _COUNTED and clause.shards is not None
     wanted = replace(wanted, group_shards=-(-(clause.shards or 0) // len(groups)) if is_counted else 0)
     if set(plan.shards.values()) == {wanted.group_shards} and current.groups:
@@ -92,7 +94,7 @@ def movable(sites: Sites, wanted: Layout) -> Layout:
     catalog = sites.context.gateway.catalog
     current = layouts.layout_of(catalog, [table.key for table in wanted.tables])
     layouts.check_unlinked(sites.context.gateway, current)
-    layouts.check_kept_keys(sites.context.gateway, wanted)
+    layouts.check_keys_preserved(sites.context.gateway, wanted)
     blueprints = planner.plan_from_schema(sites, current, wanted).blueprints
     for table, blueprint in zip(current.tables, blueprints, strict=True):
         if table.name.lower() in blueprint.parents:
@@ -105,7 +107,9 @@ def movable(sites: Sites, wanted: Layout) -> Layout:
             )
         if blueprint.parents and wanted.groups:
             raise layouts.foreign_key_error(table, "cannot be enforced across replication groups")
-    return replace(wanted, tables=tuple(wanted.tables[number] for number in planner.in_order(blueprints)))
+    return replace(
+        wanted, tables=tuple(wanted.tables[number] for number in planner.dependency_order(blueprints))
+    )
 
 
 def _strategy(sites: Sites, plan: planner.Plan, create: CreateTable) -> Strategy:
@@ -155,7 +159,7 @@ def _part_count(plan: planner.Plan, clause: ShardClause) -> int | None:
     return min(len(groups) * PARTS, MAX_SHARDS)
 
 
-def _places(
+def _partition_groups(
     gateway: Gateway, current: Layout, strategy: Strategy, clause: ShardClause, groups: Sequence[str]
 ) -> Sequence[str]:
     """Return the replication group for each partition of a new sharding strategy; none if not distributed."""
@@ -164,14 +168,14 @@ def _places(
     if clause.colocate_with is not None:
         return gateway.catalog.grouped[_colocation_target(gateway, clause).key].groups
     if strategy.shard_count < len(groups) and (clause.groups or clause.nodes):
-        raise _too_few(f"the strategy defines {strategy.shard_count} shards,", groups, clause)
+        raise _too_few_shards_error(f"the strategy defines {strategy.shard_count} shards,", groups, clause)
     if current.groups and strategy.to_json() == layouts.strategy_of(current).to_json():
         return (
             current.groups
             if set(groups) == set(current.groups)
             else parts.balance_by_count(current.groups, groups)
         )
-    return parts_in(strategy, groups, () if clause.is_placed else gateway.catalog.grouped.values())
+    return assign_partitions(strategy, groups, () if clause.is_placed else gateway.catalog.grouped.values())
 
 
 def _colocation_target(gateway: Gateway, clause: ShardClause) -> Table:
@@ -192,10 +196,10 @@ def _check_groups(clause: ShardClause, groups: Sequence[str]) -> None:
             "replication group specified more than once", sqlstate="42701", position=clause.position
         )
     if clause.shards is not None and clause.shards < len(groups):
-        raise _too_few(f"SHARDS {clause.shards} are", groups, clause)
+        raise _too_few_shards_error(f"SHARDS {clause.shards} are", groups, clause)
 
 
-def _too_few(what: str, groups: Sequence[str], clause: ShardClause) -> ProgrammingError:
+def _too_few_shards_error(what: str, groups: Sequence[str], clause: ShardClause) -> ProgrammingError:
     """Return the error for a layout that has fewer shards than replication groups."""
     return ProgrammingError(
         f"{what} too few for {len(groups)} replication groups: each group needs at least one shard",

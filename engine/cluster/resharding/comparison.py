@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from ...storage import duck
 from ...storage.input_stream import registered_stream
-from ...storage.rows import unpacked
+from ...storage.rows import deserialize_batches
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -25,7 +25,7 @@ _DIFFERING = """
 """This query returns the buckets whose two sides differ, each with the row count of its larger side."""
 
 
-def differing(sites: Sites, plan: Plan, scope: tuple[Any, ...], bits: int) -> dict[int, int]:
+def differing_buckets(sites: Sites, plan: Plan, scope: tuple[Any, ...], bits: int) -> dict[int, int]:
     """Compare tables with their resharded copies by checksums; return each differing hash bucket's row count.
 
     This performs `steps.Compare`; `scope` is serialized. Raises errors.Error.
@@ -34,23 +34,25 @@ def differing(sites: Sites, plan: Plan, scope: tuple[Any, ...], bits: int) -> di
     def digests(asked: Sequence[str], *, of_shadows: bool) -> list[bytes]:
         return [stream for site in asked for stream in sites.ask(site, "digests", scope, bits, of_shadows)]
 
-    there, targets = digests(plan.move.sources, of_shadows=False), plan.targets
+    source_digests, targets = digests(plan.move.sources, of_shadows=False), plan.targets
     is_copied = plan.target.tables[0].is_reference
     found: dict[int, int] = {}
     for together in [(site,) for site in targets] if is_copied else [targets]:
-        found |= _buckets(sites.context.gateway, there, digests(together, of_shadows=True))
+        found |= _buckets(sites.context.gateway, source_digests, digests(together, of_shadows=True))
     return found
 
 
-def _buckets(gateway: Gateway, there: Sequence[bytes], arrived: Sequence[bytes]) -> dict[int, int]:
+def _buckets(
+    gateway: Gateway, source_digests: Sequence[bytes], shadow_digests: Sequence[bytes]
+) -> dict[int, int]:
     """Compare the digests of sources and shadows, and map each differing bucket to its larger row count."""
     import pyarrow as pa
 
     batches = [
         batch.append_column("side", pa.repeat(side, batch.num_rows))
-        for side, streams in ((1, there), (-1, arrived))
+        for side, streams in ((1, source_digests), (-1, shadow_digests))
         for stream in streams
-        for batch in unpacked(stream)
+        for batch in deserialize_batches(stream)
     ]
     if not batches:
         return {}

@@ -38,7 +38,7 @@ def check_schema(sites: Sites, task: Task, plan: Plan) -> None:
         return
     source = layouts.layout_of(catalog, task.names)
     layouts.check_unlinked(sites.context.gateway, source)
-    layouts.check_kept_keys(sites.context.gateway, plan.target)
+    layouts.check_keys_preserved(sites.context.gateway, plan.target)
     is_changing = any(catalog.grouped[name].change for name in task.names if source.groups)
     if is_changing or not layouts.is_same(plan.source, source):
         raise outdated_task_error("the schema has changed")
@@ -64,7 +64,9 @@ def decide(sites: Sites, task: Task, plan: Plan) -> Task:
     has_more = (
         bool(task.groups) or any(one.is_trimmed for one in task.kept) or plan.target.tables[0].is_reference
     )
-    catalog = _over_groups(shadows.swapped(before, shadow, switch, is_closed=has_more), before, plan, switch)
+    catalog = _with_distribution(
+        shadows.swapped(before, shadow, switch, is_closed=has_more), before, plan, switch
+    )
     left = replace(plan.source, group_shards=plan.shards[plan.sources[0]] if plan.source.groups else 0)
     now = replace(
         now, stage=Stage.SWITCHING, target=left, switch=switch, trouble=TaskProblem(), is_paused=False
@@ -107,11 +109,11 @@ def _conclude(sites: Sites, task: Task, layout: Layout) -> None:
     sites.ask(HOME, "swap", task.switch, _trims(task, layout, HOME))
     if layout.groups and (not task.target.groups or task.wanted.is_bare):
         with shadows.changing_catalog(gateway), suppress(Error):
-            _learn_definitions(sites, task)
+            _refresh_table_ddl(sites, task)
     tasks.update(gateway, task, _concluded)
 
 
-def _learn_definitions(sites: Sites, task: Task) -> None:
+def _refresh_table_ddl(sites: Sites, task: Task) -> None:
     """Copy the groups' own DDL text into the catalog, to detect later whether a group has applied a change."""
     gateway = sites.context.gateway
     for name in task.names:
@@ -136,13 +138,13 @@ def _trims(task: Task, layout: Layout, site: str) -> list[tuple[int | None, list
     ]
 
 
-def _over_groups(catalog: Catalog, before: Catalog, plan: Plan, switch: int) -> Catalog:
+def _with_distribution(catalog: Catalog, before: Catalog, plan: Plan, switch: int) -> Catalog:
     """Return a catalog in which the tables are distributed over the plan's target groups, if it has any."""
     for wanted, blueprint in zip(plan.target.tables, plan.shadows, strict=True):
         table = before.table_of(wanted.key)  # Its keys may have changed since the plan was made.
         one = catalog.grouped.get(table.key)
         if one is not None:
-            catalog = catalog.without_grouped(one)
+            catalog = catalog.without_distributed(one)
         if plan.target.groups:
             moved = replace(
                 without_local_keys(table),
@@ -159,7 +161,7 @@ def _over_groups(catalog: Catalog, before: Catalog, plan: Plan, switch: int) -> 
                 if one is None or plan.target.is_bare
                 else one.made_by
             )
-            catalog = catalog.with_grouped(DistributedTable(moved, plan.target.groups, tuple(made)))
+            catalog = catalog.with_distributed(DistributedTable(moved, plan.target.groups, tuple(made)))
     return catalog
 
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from ...admin.system_tables.distributed import clause_of
-from ...catalog.colocation import are_alike, colocated
+from ...admin.system_tables.distributed import sharding_clause_of
+from ...catalog.colocation import are_equivalent, colocated
 from ...catalog.distributed import ByGroup
 from ...catalog.model import Catalog, DistributedTable, Table
 from ...catalog.resharding import Layout, TableKey
-from ...commands.ddl.foreign_keys import keys_to
+from ...commands.ddl.foreign_keys import foreign_keys_to
 from ...errors import NotSupportedError, ProgrammingError
 from ...executor.dml.targets import WriteTargets
 from ...transactions.distributed.steps import HOME
@@ -61,13 +61,13 @@ def check_unlinked(gateway: Gateway, layout: Layout) -> None:
         )
 
 
-def check_kept_keys(gateway: Gateway, wanted: Layout) -> None:
+def check_keys_preserved(gateway: Gateway, wanted: Layout) -> None:
     """Raise NotSupportedError if a layout that drops constraints would lose foreign or cross-shard unique keys."""
     for one in wanted.tables:
         table = gateway.catalog.listed_table(*one.key)
         if table is None or not wanted.is_bare:
             continue
-        if table.foreign_keys or keys_to(gateway.catalog, table):
+        if table.foreign_keys or foreign_keys_to(gateway.catalog, table):
             raise foreign_key_error(table, "would be lost")
         if keys := table.declared_global_keys:
             raise NotSupportedError(
@@ -155,7 +155,7 @@ def colocated_with(catalog: Catalog, name: TableKey) -> list[TableKey]:
     if not layout.groups:
         return [name, *(other.key for other in catalog.ready_tables() if colocated(table, other))]
     others = (one.table for one in catalog.grouped.values() if one.groups == layout.groups)
-    alike = (other for other in others if table.shard_key and are_alike(table.strategy, other.strategy))
+    alike = (other for other in others if table.shard_key and are_equivalent(table.strategy, other.strategy))
     return [name, *(other.key for other in alike if other.key != name)]
 
 
@@ -165,4 +165,4 @@ def clause(layout: Layout) -> str:
     if not layout.groups:
         return table.strategy.clause()
     within = f", {layout.group_shards} shards in each" if layout.group_shards else ""
-    return clause_of(DistributedTable(table, layout.groups)) + within
+    return sharding_clause_of(DistributedTable(table, layout.groups)) + within

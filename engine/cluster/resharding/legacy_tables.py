@@ -108,7 +108,8 @@ def _rewrite_in_place(context: Context, table: Table) -> None:
         stored, declared = blueprint_of(connection, table), declared_blueprint(connection, table)
     bare = replace(stored, table=declared.table).for_bare_shards()
     statements = {
-        home: [ComposedSql(((sql, None),)) for sql in bare.rewriting(gateway, home)] for home in table.homes
+        home: [ComposedSql(((sql, None),)) for sql in bare.rewrite_statements(gateway, home)]
+        for home in table.shard_numbers
     }
     before = gateway.catalog.version
     change_shards(gateway, context.connections, statements, lambda _: gateway.catalog.with_table(bare.table))

@@ -21,7 +21,7 @@ from ...transactions.locks import Mode
 from ...transactions.transactions import CATALOG
 from ..distributed.connections.step_requests import drive_blocking
 from . import cutover, layouts, tasks
-from .comparison import differing
+from .comparison import differing_buckets
 from .protocol import steps
 from .site import keys
 from .site.copies import Piece
@@ -38,9 +38,9 @@ It is measured in CPU time, because by elapsed time a busy machine would throttl
 """
 FENCE_S = 0.15
 """A fence initially waits this long for open transactions. New transactions are blocked meanwhile."""
-_PATIENT_ROUNDS, _FENCE_MAX_S = 4, 5.0
+_FAILURES_PER_DOUBLING, _FENCE_MAX_S = 4, 5.0
 """The wait doubles after this many failed rounds, up to the maximum, because transactions may overlap forever."""
-_SPREAD_S = 0.1
+_PROPAGATION_S = 0.1
 """The nodes get this long to learn that the tables are closed."""
 _SAVE_S = 1.0
 
@@ -61,16 +61,16 @@ class Mover:
         self._fence: ExitStack | None = None
         """This holds the locks of HOME's fence."""
         self._fenced_at = 0.0
-        self._rounds = 0
+        self._failed_fences = 0
         """This counts the failed attempts to fence."""
 
-    def carry_out(self, rules: steps.Steps[steps.Answered]) -> steps.Answered:
+    def run_steps(self, rules: steps.Steps[steps.Answered]) -> steps.Answered:
         """Perform the steps that a resharding protocol generator yields, and return its result.
 
         Any locks that block writes in the metadata group are released afterwards. Raises errors.Error.
         """
         try:
-            return drive_blocking(rules, self._ask)
+            return drive_blocking(rules, self._perform_step)
         finally:
             self._release_fence()
 
@@ -91,7 +91,7 @@ class Mover:
         rows_before = progress.rows_done
         while progress.part < len(parts):
             with self.throttled():
-                progress = self._fill_piece(parts[progress.part :], progress)
+                progress = self._backfill_batch(parts[progress.part :], progress)
             if (now := time.monotonic()) > saved_at + _SAVE_S:
                 rate = (progress.rows_done - rows_before) / (now - begun_at)
                 self.change(progress=replace(progress, rows_per_s=rate), trouble=TaskProblem())
@@ -108,16 +108,16 @@ class Mover:
 
         Raises SteeredError if the task has been paused, canceled or otherwise redirected.
         """
-        begun_at, worked_s = time.monotonic(), self._sites.worked_s
+        begun_at, worked_s = time.monotonic(), self._sites.cpu_time_s
         yield
-        due_at = begun_at + (self._sites.worked_s - worked_s) / SHARE
+        due_at = begun_at + (self._sites.cpu_time_s - worked_s) / SHARE
         self._rest(due_at - time.monotonic() if self._sites.are_busy else 0.0)
 
     def change(self, **fields: Any) -> None:
         """Update fields of the task in the catalog. Raises errors.Error."""
         self.task = tasks.update(self._gateway, self.task, lambda task: replace(task, **fields))
 
-    def _fill_piece(self, parts: Sequence[tuple[str, int, int]], progress: Progress) -> Progress:
+    def _backfill_batch(self, parts: Sequence[tuple[str, int, int]], progress: Progress) -> Progress:
         """Copy the next batch of existing rows to their new shards, and return the updated backfill progress.
 
         `parts` lists the remaining (site, table number, shard) triples.
@@ -153,24 +153,24 @@ class Mover:
         parts = {part for part, group in enumerate(source.groups) if group == site}
         return replace(scope, keys=keys.in_shards(table, scope.keys, parts))
 
-    def _ask(self, wanted: steps.Ask) -> object:
+    def _perform_step(self, step: steps.Ask) -> object:
         """Perform one step of the resharding protocol, usually by a request to a site, and return its answer."""
         ask = self._sites.ask
-        if self._fence is None and not isinstance(wanted, steps.Claim | steps.Unfence):
+        if self._fence is None and not isinstance(step, steps.Claim | steps.Unfence):
             self._rest(0.0)
-        match wanted:
+        match step:
             case steps.Claim(site):
                 ask(site, "claim", self._plan.route(site).packed())
             case steps.Take(site):
                 taken = ask(site, "take").items()
                 return {family: None if some is None else frozenset(some) for family, some in taken}
             case steps.Compare(scope, bits):
-                return differing(self._sites, self._plan, _plain(scope), bits)
+                return differing_buckets(self._sites, self._plan, _serialize_scope(scope), bits)
             case steps.Read(site, scope, most_rows):
                 own = self._scope_for(site, scope)
-                return [] if own.keys == () else ask(site, "read", _plain(own), most_rows)
+                return [] if own.keys == () else ask(site, "read", _serialize_scope(own), most_rows)
             case steps.Write(site, scope, pieces):
-                ask(site, "write", _plain(scope), self._pieces_for(site, pieces))
+                ask(site, "write", _serialize_scope(scope), self._pieces_for(site, pieces))
             case steps.Fence(site):
                 return self._try_fence(site)
             case steps.Unfence(site):
@@ -193,25 +193,29 @@ class Mover:
 
     def _try_fence(self, site: str) -> bool:
         """Try to block writes at a site and return whether that worked. Failures lengthen later waits."""
-        timeout_s = min(FENCE_S * 2 ** min(self._rounds // _PATIENT_ROUNDS, 30), _FENCE_MAX_S)
-        blocker = self._fence_home(timeout_s) if site == HOME else self._sites.ask(site, "fence", timeout_s)
+        timeout_s = min(FENCE_S * 2 ** min(self._failed_fences // _FAILURES_PER_DOUBLING, 30), _FENCE_MAX_S)
+        blocker = (
+            self._fence_metadata_group(timeout_s)
+            if site == HOME
+            else self._sites.ask(site, "fence", timeout_s)
+        )
         if blocker:
-            self._rounds += 1
+            self._failed_fences += 1
             if site == HOME:
                 self._sites.ask(HOME, "unfence")
-            if self._rounds % _PATIENT_ROUNDS == 3:
+            if self._failed_fences % _FAILURES_PER_DOUBLING == 3:
                 where = "" if site == HOME else f' in group "{site}"'
-                self.change(trouble=TaskProblem(f"{tasks.HELD_UP}{where}: {blocker}"))
+                self.change(trouble=TaskProblem(f"{tasks.BLOCKED_MESSAGE}{where}: {blocker}"))
         return not blocker
 
-    def _fence_home(self, timeout_s: float) -> str:
+    def _fence_metadata_group(self, timeout_s: float) -> str:
         """Try to block writes in the metadata group for a cutover. Return "" on success, or describe the blocker."""
         cutover.check_schema(self._sites, self.task, self._plan)
-        if self._rounds and self._plan.source.groups:
+        if self._failed_fences and self._plan.source.groups:
             # A transaction that has written to one group and waits at another's fence would keep the first from being
             # fenced. So block new transactions, and drain the open ones.
             self._sites.ask(HOME, "close")
-            time.sleep(_SPREAD_S)
+            time.sleep(_PROPAGATION_S)
             for group in self.move.groups:
                 if blocker := self._sites.ask(group, "drain", timeout_s):
                     return f'in group "{group}", {blocker}'
@@ -243,9 +247,9 @@ class Mover:
 
     def _back_off(self) -> None:
         """Sleep before the next cutover attempt, longer with each failure to block writes, up to five seconds."""
-        self._rest(min(0.2 * (1 + self._rounds), 5.0))
+        self._rest(min(0.2 * (1 + self._failed_fences), 5.0))
 
 
-def _plain(scope: steps.Scope) -> tuple[Any, ...]:
+def _serialize_scope(scope: steps.Scope) -> tuple[Any, ...]:
     """Return a selection of rows to copy as a serializable tuple of (family, keys, bits, hashes)."""
     return scope.family, scope.keys, scope.bits, scope.hashes

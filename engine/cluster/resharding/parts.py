@@ -35,7 +35,7 @@ def ranges_of(layout: Layout) -> RangeStrategy:
     """Return a layout's range strategy. Raises ProgrammingError (42P17) for any other strategy."""
     strategy = strategy_of(layout)
     if not isinstance(strategy, RangeStrategy):
-        raise _lacks(layout, "bounds", "RANGE")
+        raise _wrong_strategy_error(layout, "bounds", "RANGE")
     return strategy
 
 
@@ -43,7 +43,7 @@ def directory_of(layout: Layout) -> DirectoryStrategy:
     """Return a layout's directory strategy. Raises ProgrammingError (42P17) for any other strategy."""
     strategy = strategy_of(layout)
     if not isinstance(strategy, DirectoryStrategy):
-        raise _lacks(layout, "entries", "DIRECTORY")
+        raise _wrong_strategy_error(layout, "entries", "DIRECTORY")
     return strategy
 
 
@@ -173,7 +173,7 @@ def balance_by_rows(before: Sequence[str], groups: Sequence[str], rows: Sequence
         after[max(gains, key=gains.__getitem__)] = emptiest
 
 
-def _lacks(layout: Layout, what: str, kind: str) -> ProgrammingError:
+def _wrong_strategy_error(layout: Layout, what: str, kind: str) -> ProgrammingError:
     """Return the error for editing range bounds or directory entries of a table with another strategy."""
     table = layout.tables[0]
     return ProgrammingError(

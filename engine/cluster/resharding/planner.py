@@ -22,7 +22,7 @@ from ...sharding import HashStrategy, ReferenceStrategy, SpreadStrategy, Strateg
 from ...transactions.distributed.steps import HOME
 from . import layouts
 from .protocol.steps import Move
-from .site.routes import Leg, Route, no_shard_error
+from .site.routes import MovedTable, Route, no_shard_error
 from .sites import Sites
 
 TRIM_S = 0.25
@@ -150,7 +150,7 @@ class Plan:
             tuple(one.new for one in kept if one.is_trimmed),
         )
 
-    def _leg(self, number: int, *, is_linked: bool) -> Leg:
+    def _leg(self, number: int, *, is_linked: bool) -> MovedTable:
         """Return one table's part of a route: its stored and identifying columns, and SQL for a row's new shard."""
         table, blueprint = self.source.tables[number], self.blueprints[number]
         stored = tuple(column.name for column in table.columns if column.name not in blueprint.generated)
@@ -160,7 +160,7 @@ class Plan:
         identity = table.shard_key if is_linked or has_more else ()
         identity = identity or next(iter(blueprint.unique_keys), stored)
         within = layouts.shard_in_group_sql(self.strategy_in_groups(number)) if self.target.groups else "0"
-        return Leg(
+        return MovedTable(
             table, stored, identity, layouts.place_sql(self.target, self.target.tables[number]), within
         )
 
@@ -202,7 +202,7 @@ def with_row_counts(sites: Sites, plan: Plan, *, may_keep: bool) -> Plan:
             counts[shard if site == HOME else number, place] += rows
             size += its_bytes
     successors = _successors(source, target, counts)
-    kept = _kept(plan, counts, successors) if may_keep else ()
+    kept = _retained_shards(plan, counts, successors) if may_keep else ()
     total = sum(counts.values())
     rows = total - sum(counts[one.old, one.new] for one in kept)
     moved = total - sum(counts[pair] for pair in successors.items())
@@ -216,7 +216,7 @@ def estimated_s(progress: Progress) -> float:
     return round(_FIXED_S + progress.rows / _ROWS_PER_S + progress.bytes / _BYTES_PER_S, 1)
 
 
-def in_order(blueprints: Sequence[Blueprint]) -> list[int]:
+def dependency_order(blueprints: Sequence[Blueprint]) -> list[int]:
     """Return the tables' numbers in topological order, with referenced tables first."""
     numbers = {one.table.key: number for number, one in enumerate(blueprints)}
     parents = {
@@ -247,7 +247,7 @@ def _successors(source: Layout, target: Layout, counts: Counts) -> dict[int, int
     return successors
 
 
-def _kept(plan: Plan, counts: Counts, successors: Mapping[int, int]) -> tuple[RetainedShard, ...]:
+def _retained_shards(plan: Plan, counts: Counts, successors: Mapping[int, int]) -> tuple[RetainedShard, ...]:
     """Return the shards or groups kept in place: they gain no rows, and lose few enough to delete at cutover."""
     source, target = plan.source, plan.target
     kind = layouts.strategy_of(target).kind

@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ...catalog.codec import table_to_json
-from ...catalog.colocation import are_alike
+from ...catalog.colocation import are_equivalent
 from ...catalog.definition import placements_for
 from ...catalog.model import KeyKind
 from ...catalog.resharding import Layout, Stage, Task, TaskProblem
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from .sites import Sites
 
 
-def planned(sites: Sites, wanted: Layout, reversible_s: float) -> tuple[Plan, bool]:
+def plan_for_layout(sites: Sites, wanted: Layout, reversible_s: float) -> tuple[Plan, bool]:
     """Return the resharding plan for a layout, and whether it leads only to an intermediate layout.
 
     That is needed if the target shard files are those that the tables use now. Raises errors.Error.
@@ -60,13 +60,13 @@ def prepare(sites: Sites, task: Task) -> None:
     """Plan a task, create its empty shadow tables at all sites, and set it to COPYING. Raises errors.Error."""
     gateway = sites.context.gateway
     drop(sites, task)
-    plan, is_detour = planned(sites, task.wanted, task.reversible_s)
+    plan, is_detour = plan_for_layout(sites, task.wanted, task.reversible_s)
     task = tasks.update(gateway, task, lambda now: replace(now, groups=plan.groups))
     sites.epoch = tasks.next_epoch(gateway)
     for site in (HOME, *plan.groups):
         if task.wanted.is_rewrite:
             sites.ask(site, "legacy", ())  # A new primary may not know yet that all nodes are upgraded.
-        _make(sites, site, plan)
+        _create_shadows(sites, site, plan)
     tasks.update(
         gateway,
         task,
@@ -103,7 +103,7 @@ def drop(sites: Sites, task: Task) -> None:
         raise failure
 
 
-def _make(sites: Sites, site: str, plan: Plan) -> None:
+def _create_shadows(sites: Sites, site: str, plan: Plan) -> None:
     """Register a task at one site, and create its shadow tables there unless the site receives no rows."""
     gateway, target = sites.context.gateway, plan.target
     tables: list[Table] = []
@@ -162,7 +162,7 @@ def _colocate_with_match(catalog: Catalog, wanted: Layout) -> Layout:
     if wanted.groups or first.placements or not first.shard_key:
         return wanted
     others = (table for table in catalog.ready_tables() if table.key not in names)
-    twin = next((table for table in others if are_alike(table.strategy, first.strategy)), None)
+    twin = next((table for table in others if are_equivalent(table.strategy, first.strategy)), None)
     return wanted if twin is None else _placed(wanted, twin.placements)
 
 

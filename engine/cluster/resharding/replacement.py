@@ -16,13 +16,13 @@ from ... import interruption
 from ...access.roles import RELATION
 from ...catalog.resharding import UNDECIDED
 from ...catalog.triggers import triggers_of
-from ...commands.ddl.tables import created
+from ...commands.ddl.tables import create_table_result
 from ...errors import Error, LockTimeoutError, Notice, QueryCanceledError
 from ...parser.clauses import CreateTable
 from ...parser.lexer import significant
 from ...parser.names import name_at
 from ...types import quote_identifier
-from .tasks import HELD_UP
+from .tasks import BLOCKED_MESSAGE
 
 if TYPE_CHECKING:
     from ...executor.context import Context
@@ -61,7 +61,7 @@ def replace_online(context: Context, statement: Statement) -> Result | None:
             hint=f"Use ALTER TABLE {name} SHARD BY … to also keep keys, constraints, defaults and indexes.",
         )
     )
-    return created(_rows_of(context, task_rows[0][0]))
+    return create_table_result(_wait_for_cutover(context, task_rows[0][0]))
 
 
 def _copies_itself(context: Context, create: CreateTable) -> bool:
@@ -85,13 +85,13 @@ def _concerns_triggers(context: Context, create: CreateTable) -> bool:
     return any(table in (one.table, *one.definition.needs) for one in triggers_of(context.gateway.catalog))
 
 
-def _rows_of(context: Context, task: int) -> int:
+def _wait_for_cutover(context: Context, task: int) -> int:
     """Wait for a resharding task's cutover, and return its row count. Canceling the statement cancels the task."""
     try:
         _enforce_lock_timeout(context, task)
         rows: int = context.run(f"WAIT FOR TASK {task}").fetchall()[0][3]
     except QueryCanceledError as error:
-        interruption.renew()
+        interruption.reset_cancel()
         with suppress(Error), interruption.uninterruptible():  # This fails if the task has already switched.
             context.run(f"CANCEL TASK {task} NOWAIT").close()
             error.hint = None
@@ -112,7 +112,7 @@ def _enforce_lock_timeout(context: Context, number: int) -> None:
             return
         if task is not None and task.stage not in UNDECIDED:
             return
-        if task is None or not task.trouble.message.startswith(HELD_UP):  # This node may be lagging.
+        if task is None or not task.trouble.message.startswith(BLOCKED_MESSAGE):  # This node may be lagging.
             free_at = time.monotonic()
         elif time.monotonic() > free_at + timeout_s:
             try:

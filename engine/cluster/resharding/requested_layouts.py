@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 _SAMPLE_ROWS = 1001
 """The median of this many rows is within a few percent of the table's."""
-_WHICH = "Use SHOW SHARDS FROM the table to see the keys of each shard."
+_SHOW_SHARDS_HINT = "Use SHOW SHARDS FROM the table to see the keys of each shard."
 
 
 def requested_layout(sites: Sites, request: Request, name: TableKey) -> Layout:
@@ -42,14 +42,16 @@ def requested_layout(sites: Sites, request: Request, name: TableKey) -> Layout:
     current = layouts.linked_layout(sites.context.gateway, names)
     match request.verb:
         case Verb.ALTER:
-            return clauses.altered(sites, current, request.clause, is_new=request.is_new)
+            return clauses.altered_layout(sites, current, request.clause, is_new=request.is_new)
         case Verb.SPLIT:
             return _split(sites, current, request)
         case Verb.MERGE:
-            return _merged(current, *(_shard(current, number) for number in request.numbers))
+            return _merged(current, *(_checked_shard(current, number) for number in request.numbers))
         case Verb.MOVE:
-            mine = _parts_of(_require_distributed(current), _shard(current, request.numbers[0]))
-            return _with_parts_in(current, mine, _group(sites, request.clause))
+            shard_parts = _parts_of(
+                _require_distributed(current), _checked_shard(current, request.numbers[0])
+            )
+            return _with_parts_in(current, shard_parts, _group(sites, request.clause))
         case Verb.MOVE_VALUES:
             return _with_values(sites, current, request)
         case Verb.ADD_BOUND:
@@ -87,12 +89,12 @@ def rebalanced(sites: Sites, name: TableKey | None) -> Iterator[Layout]:
         current = _unpinned(layouts.linked_layout(gateway, free))
         seen.update(one.key for one in current.tables)
         if current.groups:
-            yield _evened(sites, current, groups)
+            yield _balanced(sites, current, groups)
         elif has_share:
             count = (
                 table.strategy.shard_count if table.strategy.kind in ("range", "directory") else len(groups)
             )
-            yield _unpinned(clauses.altered(sites, current, ShardClause(groups=tuple(groups[:count]))))
+            yield _unpinned(clauses.altered_layout(sites, current, ShardClause(groups=tuple(groups[:count]))))
 
 
 def usable_groups(gateway: Gateway) -> list[str]:
@@ -103,7 +105,7 @@ def usable_groups(gateway: Gateway) -> list[str]:
     return [group.name for group in gateway.groups.states() if active.intersection(group.nodes)]
 
 
-def _evened(sites: Sites, current: Layout, groups: Sequence[str]) -> Layout:
+def _balanced(sites: Sites, current: Layout, groups: Sequence[str]) -> Layout:
     """Return a layout that spreads distributed tables evenly over `groups`.
 
     Hash parts are balanced by count, and ranges and entries by rows. If a group would stay empty, the largest range is
@@ -113,7 +115,7 @@ def _evened(sites: Sites, current: Layout, groups: Sequence[str]) -> Layout:
     if strategy.kind in ("reference", "spread"):
         if set(groups) == set(current.groups):
             return current
-        return _unpinned(clauses.altered(sites, current, ShardClause(groups=tuple(groups))))
+        return _unpinned(clauses.altered_layout(sites, current, ShardClause(groups=tuple(groups))))
     if "hash" in strategy.kind:
         return parts.with_strategy(current, strategy, parts.balance_by_count(current.groups, groups))
     names, rows = [table.key for table in current.tables], [0] * strategy.shard_count
@@ -143,10 +145,12 @@ def _unpinned(layout: Layout) -> Layout:
 def _split(sites: Sites, current: Layout, request: Request) -> Layout:
     """Return the layout after SPLIT SHARD: a range, directory values or a group's hash parts are divided."""
     strategy, name = layouts.strategy_of(current), current.tables[0].name
-    number = _shard(current, request.numbers[0])
-    mine, group = _parts_of(current, number), _group_for_half(sites, current, number, request.clause)
+    number = _checked_shard(current, request.numbers[0])
+    shard_parts, group = _parts_of(current, number), _group_for_half(sites, current, number, request.clause)
     if isinstance(strategy, RangeStrategy):
-        bound = _bound(sites, current, request.values) if request.values else _median(sites, current, mine)
+        bound = (
+            _bound(sites, current, request.values) if request.values else _median(sites, current, shard_parts)
+        )
         if not bound:
             raise _cannot_split(
                 name,
@@ -154,21 +158,21 @@ def _split(sites: Sites, current: Layout, request: Request) -> Layout:
                 "it has too few keys to choose a split point",
                 "Specify the split point with AT (…).",
             )
-        if strategy.shard_of(bound) not in mine:
+        if strategy.shard_of(bound) not in shard_parts:
             raise _cannot_split(
-                name, number, f"({', '.join(request.values)}) belongs to another shard", _WHICH
+                name, number, f"({', '.join(request.values)}) belongs to another shard", _SHOW_SHARDS_HINT
             )
         return parts.with_bound(current, bound, group)
     if isinstance(strategy, DirectoryStrategy):
-        listed = [value for value, part in strategy.entries if part in mine]
+        listed = [value for value, part in strategy.entries if part in shard_parts]
         values = _values(sites, current, request.values) or listed[len(listed) // 2 :]
-        if not values or any(strategy.shard_of([value]) not in mine for value in values):
-            raise _cannot_split(name, number, "it does not contain these values", _WHICH)
+        if not values or any(strategy.shard_of([value]) not in shard_parts for value in values):
+            raise _cannot_split(name, number, "it does not contain these values", _SHOW_SHARDS_HINT)
         return parts.with_entries(current, values, strategy.shard_count, group or _group_of(current, number))
-    if request.values or not group or len(mine) < 2 or not strategy.key:
+    if request.values or not group or len(shard_parts) < 2 or not strategy.key:
         hint = f"Use ALTER TABLE {quote_identifier(name)} SHARDS n to add shards."
         raise _cannot_split(name, number, f"the table is sharded by {strategy.kind}", hint)
-    return parts.in_group(current, mine[1::2], group)
+    return parts.in_group(current, shard_parts[1::2], group)
 
 
 def _merged(current: Layout, kept: int, gone: int) -> Layout:
@@ -187,7 +191,9 @@ def _merged(current: Layout, kept: int, gone: int) -> Layout:
         )
     if abs(kept - gone) > 1:
         raise ProgrammingError(
-            f"the ranges of shards {kept} and {gone} are not adjacent", sqlstate="22023", hint=_WHICH
+            f"the ranges of shards {kept} and {gone} are not adjacent",
+            sqlstate="22023",
+            hint=_SHOW_SHARDS_HINT,
         )
     return parts.without_bound(current, min(kept, gone))
 
@@ -209,17 +215,17 @@ def _with_values(sites: Sites, current: Layout, request: Request) -> Layout:
     values = _values(sites, current, request.values)
     if not current.groups and number == directory.shard_count:
         return parts.with_entries(current, values, number)
-    return parts.with_entries(current, values, _parts_of(current, _shard(current, number))[0])
+    return parts.with_entries(current, values, _parts_of(current, _checked_shard(current, number))[0])
 
 
-def _shard(layout: Layout, number: int) -> int:
+def _checked_shard(layout: Layout, number: int) -> int:
     """Validate and return a shard number. Raises ProgrammingError (22023)."""
     count = layouts.place_count(layout)
     if number >= count:
         raise ProgrammingError(
             f'shard {number} does not exist: table "{layout.tables[0].name}" has shards 0 to {count - 1}',
             sqlstate="22023",
-            hint=_WHICH,
+            hint=_SHOW_SHARDS_HINT,
         )
     return number
 

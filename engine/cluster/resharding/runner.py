@@ -33,7 +33,7 @@ _FOLLOW_S = 1.0
 """The old layout catches up at this interval while a task is reversible."""
 _TRANSIENT = ("08", "40", "55", "57")
 """Errors of these SQLSTATE classes are transient, since other nodes and sessions cause them."""
-_TRIES = 5
+_MAX_RETRIES = 5
 """Any other error is retried this many times in a row before the task fails."""
 
 
@@ -114,7 +114,7 @@ class _Runner:
             with suppress(Error):
                 self._record_failure(error)
             self._closing.wait(min(0.05 * 2 ** min(self._failures, 30), 2.0))
-            self._failures = min(self._failures + 1, 2 * _TRIES)
+            self._failures = min(self._failures + 1, 2 * _MAX_RETRIES)
 
     def _task(self) -> Task | None:
         """Return the task's current state, or None if this thread should stop."""
@@ -155,28 +155,28 @@ class _Runner:
 
         After a reversible cutover, it instead keeps the old layout up to date, and switches back on request.
         """
-        sites, is_back = self._sites, task.stage is Stage.REVERSIBLE
+        sites, is_reversible = self._sites, task.stage is Stage.REVERSIBLE
         sites.epoch, sites.checked_version = tasks.next_epoch(self._gateway), -1
         source = layouts.layout_of(self._gateway.catalog, task.names)
         plan = planner.plan_from_schema(sites, source, task.target)
-        plan = replace(plan, kept=() if is_back else task.kept, progress=task.progress)
+        plan = replace(plan, kept=() if is_reversible else task.kept, progress=task.progress)
         mover: Mover = Mover(sites, task, plan, lambda duration_s: self._rest(mover.task, duration_s))
-        mover.carry_out(rules.claim(mover.move))  # Even a paused task may have left fences.
+        mover.run_steps(rules.claim(mover.move))  # Even a paused task may have left fences.
         while self._rest(task, 0.0, may_be_paused=True).is_paused:
             self._closing.wait(10 * _POLL_S)
         cutover.check_schema(sites, task, plan)
         if task.stage is Stage.COPYING:
             mover.fill()
-        elif is_back:
+        elif is_reversible:
             # Wait first, so that a program that opens the database for one statement has exited.
             self._idle(mover, _FOLLOW_S)
-        mover.carry_out(rules.catch_up(mover.move))
-        while is_back and not self._idle(mover, _FOLLOW_S):
+        mover.run_steps(rules.catch_up(mover.move))
+        while is_reversible and not self._idle(mover, _FOLLOW_S):
             cutover.check_schema(sites, task, plan)
             with mover.throttled():
-                mover.carry_out(rules.follow(mover.move))
+                mover.run_steps(rules.copy_recent_writes(mover.move))
             self._failures = self._faults = 0
-        mover.carry_out(rules.switch(mover.move))
+        mover.run_steps(rules.switch(mover.move))
 
     def _idle(self, mover: Mover, duration_s: float) -> bool:
         """Wait for up to `duration_s`, and return whether REVERSE TASK has asked to restore the old layout."""
@@ -207,22 +207,22 @@ class _Runner:
         task = self._task()
         if task is None:
             return
-        trouble = TaskProblem(error.message, error.sqlstate, error.hint or "")
+        problem = TaskProblem(error.message, error.sqlstate, error.hint or "")
         is_certain = error.sqlstate in (NoShardError.sqlstate, "0A000")
         is_transient = error.sqlstate.startswith(_TRANSIENT)
         if not is_transient:
             self._faults += 1
-            is_transient = self._faults <= _TRIES and not is_certain
+            is_transient = self._faults <= _MAX_RETRIES and not is_certain
         changes: dict[str, Any] = {"trouble": TaskProblem(error.message)}
         if task.stage in UNDECIDED and is_outdated(error):
             changes = {"stage": Stage.PLANNING}
         elif task.stage in UNDECIDED and not is_transient:
-            changes = {"stage": Stage.CLEANING, "outcome": Outcome.FAILED, "trouble": trouble}
+            changes = {"stage": Stage.CLEANING, "outcome": Outcome.FAILED, "trouble": problem}
         elif task.stage is Stage.REVERSIBLE and (is_outdated(error) or error.sqlstate in ("42P01", "0A000")):
             gone = TaskProblem("the old layout was discarded because of a schema change", "55000")
             changes = {"stage": Stage.CLEANING, "is_reversing": False, "trouble": gone}
         elif task.stage is Stage.REVERSIBLE and not is_transient:
-            changes = {"is_paused": True, "is_reversing": False, "trouble": trouble}
+            changes = {"is_paused": True, "is_reversing": False, "trouble": problem}
         tasks.update(self._gateway, task, lambda now: replace(now, **changes))
 
 
@@ -242,5 +242,5 @@ def _cleaned(task: Task) -> Task:
     task = replace(task, target=Layout(), kept=(), groups=(), is_detour=False)
     if task.outcome is Outcome.OPEN:
         return replace(task, stage=Stage.PLANNING)
-    trouble = task.trouble if task.trouble.sqlstate else TaskProblem()
-    return replace(task, stage=Stage.ENDED, wanted=Layout(), trouble=trouble, is_paused=False)
+    problem = task.trouble if task.trouble.sqlstate else TaskProblem()
+    return replace(task, stage=Stage.ENDED, wanted=Layout(), trouble=problem, is_paused=False)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from ...gateway.results.result import Result
     from ...types import Parameters
 
-_LATELY_S = 2.0
+_LOAD_TTL_S = 2.0
 _MIN_IDLE_SHARE = 0.25
 """If less than this share of a machine's CPU is idle, statements have to wait for it."""
 
@@ -38,19 +38,21 @@ class Sites:
         self.epoch = 0
         self.checked_version = -1
         self._execute = execute
-        self._at_work_until = 0.0
-        self._crowded_until: dict[str, float] = {}
-        self._elsewhere_s = 0.0
+        self._clients_active_until = 0.0
+        self._cpu_busy_until: dict[str, float] = {}
+        self._remote_cpu_s = 0.0
 
     @property
     def are_busy(self) -> bool:
         """Return whether the groups being resharded have recently reported both active clients and a CPU shortage."""
-        return time.monotonic() < min(self._at_work_until, max(self._crowded_until.values(), default=0.0))
+        return time.monotonic() < min(
+            self._clients_active_until, max(self._cpu_busy_until.values(), default=0.0)
+        )
 
     @property
-    def worked_s(self) -> float:
+    def cpu_time_s(self) -> float:
         """Return the CPU time used so far by this thread and by its remote requests."""
-        return time.thread_time() + self._elsewhere_s
+        return time.thread_time() + self._remote_cpu_s
 
     def ask(self, site: str, name: str, *arguments: Any) -> Any:
         """Send a named resharding request to a group's primary, record its CPU load, and return its answer.
@@ -62,12 +64,12 @@ class Sites:
             return getattr(Site(self.context, 0, 0), name)(*arguments)
         request = [packed((name, self.task, self.epoch, *arguments))]
         ((reply,),) = self.execute(site, STEP, request).fetchall()
-        answer, worked_s, is_at_work, idle_share = read_value(reply, 0)[0]
-        self._elsewhere_s += 0.0 if site == HOME else worked_s
-        until = time.monotonic() + _LATELY_S
-        if is_at_work:
-            self._at_work_until = until
-        self._crowded_until[site] = until if idle_share < _MIN_IDLE_SHARE else 0.0
+        answer, worked_s, has_active_clients, idle_share = read_value(reply, 0)[0]
+        self._remote_cpu_s += 0.0 if site == HOME else worked_s
+        until = time.monotonic() + _LOAD_TTL_S
+        if has_active_clients:
+            self._clients_active_until = until
+        self._cpu_busy_until[site] = until if idle_share < _MIN_IDLE_SHARE else 0.0
         return answer
 
     def execute(self, site: str, sql: str, parameters: Parameters = None) -> Result:

@@ -75,19 +75,19 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
         tasks.control(context.gateway, request.numbers[0], request.verb)
         rows = [_row(tasks.find(context.gateway.catalog.resharding, request.numbers[0]))]
     else:
-        rows = _enter(context, request)
+        rows = _start_tasks(context, request)
     return rows_result(COLUMNS, rows, "ALTER TABLE" if request.verb in ALTER_VERBS else request.verb.value)
 
 
-def _enter(context: Context, request: Request) -> list[Row]:
+def _start_tasks(context: Context, request: Request) -> list[Row]:
     """Start the resharding tasks that a statement requests, and return a row for each; a dry run only estimates."""
     gateway, rows = context.gateway, []
     sites = Sites(context, context.run, 0)
-    for wanted in _wanted(sites, request):
+    for wanted in _target_layouts(sites, request):
         current = layouts.layout_of(gateway.catalog, [table.key for table in wanted.tables])
         reversible_s = _reversible_s(sites, request, current, wanted)
         if request.is_check:
-            progress = preparation.planned(sites, wanted, reversible_s)[0].progress
+            progress = preparation.plan_for_layout(sites, wanted, reversible_s)[0].progress
             rows.append(
                 _result_row(
                     None,
@@ -107,7 +107,7 @@ def _enter(context: Context, request: Request) -> list[Row]:
     return rows
 
 
-def _wanted(sites: Sites, request: Request) -> list[Layout]:
+def _target_layouts(sites: Sites, request: Request) -> list[Layout]:
     """Return the requested layouts that their tables do not have yet. Raises errors.Error."""
     context, catalog = sites.context, sites.context.gateway.catalog
     name = _find(context, request) if request.table else None
@@ -157,7 +157,7 @@ def _pin(gateway: Gateway, wanted: Layout) -> None:
         catalog = gateway.catalog
         for name in (table.key for table in wanted.tables if table.is_pinned):
             if (one := catalog.grouped.get(name)) is not None and not one.table.is_pinned:
-                catalog = catalog.with_grouped(replace(one, table=replace(one.table, is_pinned=True)))
+                catalog = catalog.with_distributed(replace(one, table=replace(one.table, is_pinned=True)))
             elif (table := catalog.table(*name)) is not None and not table.is_pinned:
                 catalog = catalog.with_table(replace(table, is_pinned=True))
         if catalog is not gateway.catalog:
@@ -235,7 +235,7 @@ def _wait(context: Context, statement: Statement, request: Request) -> list[Row]
         if request.verb in (Verb.PAUSE, Verb.RESUME):
             return rows
     return [
-        row if row[0] is None else _row(_checked(_wait_for_task(context.gateway, row[0]), request.verb))
+        row if row[0] is None else _row(_check_outcome(_wait_for_task(context.gateway, row[0]), request.verb))
         for row in rows
     ]
 
@@ -259,7 +259,7 @@ def _wait_for_task(gateway: Gateway, number: int) -> Task:
         time.sleep(_POLL_S)
 
 
-def _checked(task: Task, verb: Verb) -> Task:
+def _check_outcome(task: Task, verb: Verb) -> Task:
     """Return `task`, or raise errors.Error if its outcome is not the one that the statement requested."""
     trouble = task.trouble
     if task.outcome is Outcome.FAILED or (verb is Verb.REVERSE and task.outcome is not Outcome.REVERSED):

@@ -16,12 +16,12 @@ from ...catalog.resharding import UNDECIDED, Layout, Outcome, Resharding, Stage,
 from ...errors import OperationalError, ProgrammingError
 from ...parser.resharding import Verb
 from . import layouts
-from .site.shadows import amend
+from .site.shadows import update_resharding
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
-HELD_UP = "the switch waits for a transaction"
+BLOCKED_MESSAGE = "the switch waits for a transaction"
 """A task's status message begins with this text when its fences have timed out."""
 
 log = logging.getLogger("duckraft.tasks")
@@ -62,7 +62,7 @@ def register(gateway: Gateway, wanted: Layout, reversible_s: float) -> Task:
 
     with gateway.write_lock:
         check_idle(gateway.catalog.resharding, names)
-        amend(gateway, entered)
+        update_resharding(gateway, entered)
         return gateway.catalog.resharding.tasks[-1]
 
 
@@ -96,7 +96,7 @@ def update(gateway: Gateway, task: Task, changed: Callable[[Task], Task]) -> Tas
         return resharding.with_task(changed(now))
 
     with gateway.write_lock:
-        amend(gateway, updated)
+        update_resharding(gateway, updated)
         now = find(gateway.catalog.resharding, task.number)
     if now.stage is not task.stage:
         log.info("task %d is %s", now.number, now.state)
@@ -109,7 +109,7 @@ def next_epoch(gateway: Gateway) -> int:
     Raises errors.Error.
     """
     with gateway.write_lock:
-        amend(gateway, lambda resharding: replace(resharding, epoch=resharding.epoch + 1))
+        update_resharding(gateway, lambda resharding: replace(resharding, epoch=resharding.epoch + 1))
         return gateway.catalog.resharding.epoch
 
 
@@ -118,7 +118,9 @@ def control(gateway: Gateway, number: int, verb: Verb) -> None:
 
     Raises errors.Error; OperationalError (55000) at the wrong stage.
     """
-    amend(gateway, lambda resharding: resharding.with_task(_after_command(find(resharding, number), verb)))
+    update_resharding(
+        gateway, lambda resharding: resharding.with_task(_after_command(find(resharding, number), verb))
+    )
 
 
 def _after_command(task: Task, verb: Verb) -> Task:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from ...catalog.model import Table
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
-from ...gateway.shards.definitions import children_of, indexes_of, keys_of, text_of
+from ...gateway.shards.definitions import indexes_of, keys_of, referencing_tables, table_ddl
 from ...parser.alter import Action, Alteration
 from ...parser.clauses import parse_create_table
 from ...parser.constraints import unique_keys_in
@@ -46,7 +46,7 @@ def add_primary_key(
 def _columns(gateway: Gateway, table: Table) -> str | None:
     """Return the table's parenthesized column list, or None if that is not enough to recreate the table."""
     with gateway.internal_connection() as connection:
-        text, indexes = text_of(connection, table), indexes_of(connection, table)
+        text, indexes = table_ddl(connection, table), indexes_of(connection, table)
     if text is None or indexes or table.indexes:
         return None
     columns = parse_create_table(text.rstrip().rstrip(";")).columns_sql
@@ -56,4 +56,4 @@ def _columns(gateway: Gateway, table: Table) -> str | None:
 def _has_foreign_keys(gateway: Gateway, table: Table) -> bool:
     """Return whether DuckDB enforces a foreign key from or to the table."""
     connection = gateway.instance
-    return bool(keys_of(connection, table, ["FOREIGN KEY"]) or children_of(connection, table))
+    return bool(keys_of(connection, table, ["FOREIGN KEY"]) or referencing_tables(connection, table))

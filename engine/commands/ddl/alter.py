@@ -32,7 +32,7 @@ from ...parser.alter import OPTION_ACTIONS, Action, Alteration, parse_alter
 from ...parser.clauses import parse_replication, parse_sort_change
 from ...parser.declared_types import as_duckdb
 from ...parser.names import folded
-from ...parser.sequences import may_advance_sequence, on_shards
+from ...parser.sequences import mask_nextval, may_advance_sequence
 from ...parser.statement import Statement
 from ...parser.target import find_target
 from ...sharding import KeyColumn
@@ -43,12 +43,12 @@ from .added_unique import added_unique
 from .altered_keys import AlteredKeys, alter_constraint, altered_keys
 from .catalog_foreign_keys import with_column_renamed, with_table_renamed
 from .catalog_indexes import with_indexes_rebound
-from .constraint_names import names_after, with_keys_in_place
+from .constraint_names import names_after, with_key_positions_updated
 from .conversions import with_checked_conversion
 from .declared_types import declared_enums, with_declared, with_enum_names
 from .distributed_tables import alter_in_groups
-from .foreign_keys import keys_to
-from .index_detachment import change_indexed
+from .foreign_keys import foreign_keys_to
+from .index_detachment import alter_indexed_table
 from .indexes import drop_index
 from .local_keys import with_default_names
 from .objects import run_and_publish
@@ -57,7 +57,7 @@ from .sequences import alter_sequence, with_owner_renamed
 from .shard_changes import Writers
 from .sort_keys import altered_sort_key, check_sort_key
 from .table_options import check_keeps_ttl_column, set_options, set_view_options
-from .table_rebuild import rebuilt
+from .table_rebuild import plan_rebuild
 from .volatile_defaults import filled_column
 
 _NO_INTEGER = frozenset({"DOUBLE", "FLOAT", "REAL", "DECIMAL", "NUMERIC", "VARCHAR", "TEXT"})
@@ -108,7 +108,7 @@ def alter(context: Context, statement: Statement) -> Result:
     if _keeps_labels(gateway, table, alteration):
         _record_enum_name(gateway, table, text)
         return Result((), "ALTER TABLE")
-    text, keys = _checked(context, table, sql if table.is_distributed else text)
+    text, keys = _validate_alter(context, table, sql if table.is_distributed else text)
     if table.is_distributed:
         _alter_groups(context, table, text, keys)
     else:
@@ -125,10 +125,10 @@ def alter(context: Context, statement: Statement) -> Result:
 def check_alter(context: Context, statement: Statement) -> None:
     """Validate an ALTER TABLE against the catalog without running it. The caller holds the write lock."""
     if (table := context.gateway.find_listed(statement.target or ("",))) is not None:
-        _checked(context, table, statement.text)
+        _validate_alter(context, table, statement.text)
 
 
-def _checked(context: Context, table: Table, sql: str) -> tuple[str, AlteredKeys]:
+def _validate_alter(context: Context, table: Table, sql: str) -> tuple[str, AlteredKeys]:
     """Validate an ALTER TABLE, and return its SQL for the shards and its effect on enforced keys.
 
     It rejects changes that each shard would accept but the whole table cannot, such as dropping the shard key.
@@ -145,7 +145,7 @@ def _checked(context: Context, table: Table, sql: str) -> tuple[str, AlteredKeys
             raise _cannot_change_key(table, key)
     if (name := alteration.renamed_table) is not None and name.lower() != table.name.lower():
         check_name(context.gateway, table.schema, name, or_replace=False)
-    _check_draws(context.connections, parse_alter(sql))
+    _check_sequence_use(context.connections, parse_alter(sql))
     return sql, keys
 
 
@@ -167,7 +167,7 @@ def _record_enum_name(gateway: Gateway, table: Table, sql: str) -> None:
 def _alter_groups(context: Context, table: Table, sql: str, keys: AlteredKeys) -> None:
     """Alter a distributed table. If keys change too, the coordinator has wrapped these steps in a transaction."""
     gateway = context.gateway
-    if keys.dropped and (table.enforced_keys or keys_to(gateway.catalog, table)):
+    if keys.dropped and (table.enforced_keys or foreign_keys_to(gateway.catalog, table)):
         gateway.views.publish(keys.before(gateway.catalog, table))
     alter_in_groups(context, table, sql)
     if (altered := gateway.catalog.listed_table(*table.key)) is not None:
@@ -212,7 +212,7 @@ def _alter_shards(
         changed = replace(changed, columns=with_declared(changed.columns, table.columns, declared, renamed))
         changed = replace(changed, constraint_names=names_after(gateway, connection, table, alteration))
         if alteration.action in (Action.DROP_COLUMN, Action.DROP_CONSTRAINT):
-            changed = with_keys_in_place(gateway, connection, changed)
+            changed = with_key_positions_updated(gateway, connection, changed)
         if not set(table.columns) <= set(changed.columns):
             changed = with_indexes_rebound(gateway, changed, renamed)
         retyped = keys.retyped or _retyped_column(table, changed)
@@ -223,7 +223,7 @@ def _alter_shards(
     before = gateway.catalog.version
     filled = filled_column(gateway, table, alteration)
     unique = added_unique(table, alteration)
-    change_indexed(
+    alter_indexed_table(
         gateway,
         connections,
         table,
@@ -232,7 +232,7 @@ def _alter_shards(
         filled=filled,
         renamed=renamed,
         unique=unique,
-        rebuild=lambda: rebuilt(gateway, table, alteration),
+        rebuild=lambda: plan_rebuild(gateway, table, alteration),
     )
     gateway.views.refresh_since(before)
 
@@ -249,9 +249,9 @@ def _on_shard(gateway: Gateway, sql: str, table: Table, number: int) -> Composed
     """Return the user's SQL with the table's name replaced by that of one of its shards."""
     _, start, end = find_target(sql) or ((), 0, 0)
     rest = sql[end:]
-    there = full_type_names(gateway, on_shards(rest))
+    shard_sql = full_type_names(gateway, mask_nextval(rest))
     # Error positions in rewritten SQL would not match the user's text.
-    tail = (rest, end) if there == rest else (there, None)
+    tail = (rest, end) if shard_sql == rest else (shard_sql, None)
     return ComposedSql(((sql[:start], 0), (shard_table(table, number), None), tail))
 
 
@@ -275,7 +275,7 @@ def _rename_table(
         return with_owner_renamed(with_table_renamed(catalog, table, renamed), table, renamed)
 
     before = gateway.catalog.version
-    change_indexed(gateway, connections, table, statements, catalog_after, name=name)
+    alter_indexed_table(gateway, connections, table, statements, catalog_after, name=name)
     gateway.views.hide(table)
     gateway.views.refresh_since(before)
 
@@ -309,14 +309,14 @@ def with_columns(
             raise _cannot_change_key(table, key.name)
         if kind != key.type:  # The shard depends only on an integer's value or an enum's label.
             strategy = with_key_column(strategy, key.name, KeyColumn(key.name, kind))
-    kept = next((key.columns for key in table.unique_keys if key.kind is KeyKind.PRIMARY), ())
+    catalog_key = next((key.columns for key in table.unique_keys if key.kind is KeyKind.PRIMARY), ())
     sort_key = altered_sort_key(table.sort_key, columns, renamed)
     return replace(
-        table, columns=columns, primary_key=primary_key or kept, strategy=strategy, sort_key=sort_key
+        table, columns=columns, primary_key=primary_key or catalog_key, strategy=strategy, sort_key=sort_key
     )
 
 
-def _check_draws(connections: SessionConnections, alteration: Alteration) -> None:
+def _check_sequence_use(connections: SessionConnections, alteration: Alteration) -> None:
     """Refuse an ALTER TABLE that names a sequence, unless it sets a default from one that exists."""
     if not may_advance_sequence(sql := alteration.text):
         return

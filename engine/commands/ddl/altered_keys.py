@@ -35,8 +35,8 @@ from ...types import quote_identifier
 from .catalog_foreign_keys import check_types, with_keys
 from .catalog_indexes import check_local_index, uses_column, with_index_for, without_catalog_index
 from .distributed_tables import alter_in_groups
-from .foreign_keys import keys_to, without_keys_on
-from .index_detachment import change_indexed
+from .foreign_keys import foreign_keys_to, without_keys_on
+from .index_detachment import alter_indexed_table
 from .indexes import drop_unique_index
 from .local_keys import with_name
 from .shard_changes import Writers
@@ -125,7 +125,7 @@ class AlteredKeys:
             own = foreign.columns + (foreign.parent_columns if parent is changed else ())
             if foreign not in table.foreign_keys or self._retypes(own):
                 _check_foreign(finder, changed, foreign, parent)
-        for child, foreign in keys_to(gateway.catalog, table):
+        for child, foreign in foreign_keys_to(gateway.catalog, table):
             if self._retypes(foreign.parent_columns):
                 _check_foreign(finder, child, foreign, changed)
         return changed
@@ -156,7 +156,7 @@ def altered_keys(table: Table, alteration: Alteration) -> tuple[str, AlteredKeys
     Raises errors.Error.
     """
     if alteration.item:
-        return _of_added(table, alteration)
+        return _split_added_keys(table, alteration)
     nullable = alteration.column_of(Action.DROP_NOT_NULL)
     if any(key.kind is KeyKind.PRIMARY and nullable in columns_in(table, key) for key in table.unique_keys):
         raise ProgrammingError(f'column "{alteration.path[0]}" is in a primary key', sqlstate="42P16")
@@ -179,7 +179,7 @@ def alter_constraint(context: Context, table: Table, alteration: Alteration) -> 
     return False
 
 
-def _of_added(table: Table, alteration: Alteration) -> tuple[str, AlteredKeys]:
+def _split_added_keys(table: Table, alteration: Alteration) -> tuple[str, AlteredKeys]:
     """Return an ALTER TABLE … ADD for the shards, and the new column's keys that duckraft enforces instead."""
     sql, item = alteration.text, alteration.item
     if alteration.action is Action.ADD_CONSTRAINT:
@@ -237,11 +237,13 @@ def _publish(context: Context, table: Table, catalog: Catalog, columns: Sequence
         for number, home in enumerate(table.placements)
     }
     before = gateway.catalog.version
-    change_indexed(gateway, context.connections, table, statements, lambda _: replace(catalog, pending=None))
+    alter_indexed_table(
+        gateway, context.connections, table, statements, lambda _: replace(catalog, pending=None)
+    )
     gateway.views.refresh_since(before)
 
 
-def _key_called(table: Table, name: str) -> UniqueKey | None:
+def _key_by_name(table: Table, name: str) -> UniqueKey | None:
     """Return a table's primary key or unique constraint by its stored or displayed name, or None."""
     keys = [key for key in reversed(table.unique_keys) if key.kind is not KeyKind.INDEX]
     by_name = {listed_name(table, key).lower(): key for key in keys}
@@ -265,7 +267,7 @@ def _drop(context: Context, table: Table, alteration: Alteration) -> bool:
     if foreign != table.foreign_keys:
         gateway.views.publish(gateway.catalog.with_table(replace(table, foreign_keys=foreign)))
         return True
-    if (key := _key_called(table, name)) is not None:
+    if (key := _key_by_name(table, name)) is not None:
         catalog = unneeded(key.columns)
         catalog = catalog.with_table(without_key(catalog.table_of(table.key), key))
         _publish(context, table, catalog, key.implied_not_null, "DROP NOT NULL")
@@ -278,7 +280,7 @@ def _drop(context: Context, table: Table, alteration: Alteration) -> bool:
             gateway.views.publish(catalog)
         return False  # The table has to be altered itself.
     if not drop_unique_index(context, table, name) and not alteration.is_conditional:
-        raise _missing(table, name)
+        raise _missing_constraint_error(table, name)
     return True
 
 
@@ -295,12 +297,12 @@ def _rename(gateway: Gateway, table: Table, before: str, new_name: str) -> bool:
         table,
         foreign_keys=tuple(replace(key, name=named(key.name)) for key in table.foreign_keys),
         unique_keys=tuple(
-            with_name(key, after) if key is _key_called(table, before) else key for key in table.unique_keys
+            with_name(key, after) if key is _key_by_name(table, before) else key for key in table.unique_keys
         ),
         constraint_names=tuple(map(named, names)) if after in map(named, names) else table.constraint_names,
     )
     if changed == table:
-        raise _missing(table, before)
+        raise _missing_constraint_error(table, before)
     if table.is_distributed and changed.enforced_keys == table.enforced_keys:
         return False  # The groups have this constraint.
     gateway.views.publish(gateway.catalog.with_table(changed))
@@ -325,7 +327,7 @@ def _check_stored(clauses: Sequence[UniqueClause], generated: dict[str, str]) ->
         raise NotSupportedError("Constraints on generated columns are not supported yet")
 
 
-def _missing(table: Table, name: str) -> ProgrammingError:
+def _missing_constraint_error(table: Table, name: str) -> ProgrammingError:
     """Return the error for a constraint name that the table does not have."""
     return ProgrammingError(
         f'constraint "{name}" of relation "{table.name}" does not exist', sqlstate="42704"

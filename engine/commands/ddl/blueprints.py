@@ -13,15 +13,15 @@ from ...catalog.model import KeyKind
 from ...errors import InternalError
 from ...gateway.gateway import Gateway
 from ...gateway.names import full_type_names
-from ...gateway.shards.declarations import declared_constraints, declared_text, local_constraints
-from ...gateway.shards.definitions import comments_of, indexes_of, text_of
+from ...gateway.shards.declarations import declared_constraints, declared_ddl, local_constraints
+from ...gateway.shards.definitions import comments_of, indexes_of, table_ddl
 from ...gateway.shards.names import schema_on, table_on
 from ...gateway.shards.shapes import shape_on
 from ...lazy import dataclass
 from ...parser.collations import collations_in
 from ...parser.constraints import is_table_constraint, items_of, text_after_name, unique_keys_in
 from ...parser.lexer import significant
-from ...parser.sequences import at_gateway, from_groups
+from ...parser.sequences import unmask_group_nextval, unmask_nextval
 from ...types import quote_identifier, quote_string
 from .catalog_indexes import with_catalog_index
 from .constraint_names import stored_names
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from ...catalog.model import Table
     from ...storage import duck
 
-_ASIDE = "__duckraft_rewritten"
+_STAGING_NAME = "__duckraft_rewritten"
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,18 +68,18 @@ class Blueprint:
             made.append(f"COMMENT ON {about} IS {quote_string(text)}")
         return made
 
-    def rewriting(self, gateway: Gateway, home: int) -> list[str]:
+    def rewrite_statements(self, gateway: Gateway, home: int) -> list[str]:
         """Return the SQL that recreates a table on one shard with this definition, keeping its rows through a copy."""
         table, generated = self.table, {name.lower() for name in self.generated}
-        live, aside = (table_on(home, table.schema, name) for name in (table.name, _ASIDE))
+        live, staging = (table_on(home, table.schema, name) for name in (table.name, _STAGING_NAME))
         names = ", ".join(
             quote_identifier(one.name) for one in table.columns if one.name.lower() not in generated
         )
         create, *rest = (
             full_type_names(gateway, sql) for sql in self.statements(schema_on(home, table.schema))
         )
-        copy = [f"CREATE TABLE {aside} AS SELECT {names} FROM {live}", f"DROP TABLE {live}", create]
-        return [*copy, f"INSERT INTO {live} ({names}) FROM {aside}", f"DROP TABLE {aside}", *rest]
+        copy = [f"CREATE TABLE {staging} AS SELECT {names} FROM {live}", f"DROP TABLE {live}", create]
+        return [*copy, f"INSERT INTO {live} ({names}) FROM {staging}", f"DROP TABLE {staging}", *rest]
 
     def bare(self) -> Blueprint:
         """Return this table definition reduced to columns and collations, as CREATE TABLE AS would produce it."""
@@ -113,7 +113,7 @@ def blueprint_of(connection: duck.Connection, table: Table) -> Blueprint:
 
     Raises errors.Error.
     """
-    text = text_of(connection, table)
+    text = table_ddl(connection, table)
     if text is None:
         raise InternalError(f'table "{table.name}" is in the catalog but is missing on its first shard')
     columns_sql = text_after_name(text, "TABLE")
@@ -137,7 +137,7 @@ def declared_blueprint(connection: duck.Connection, table: Table) -> Blueprint:
     did. Raises errors.Error.
     """
     stored = blueprint_of(connection, table)
-    columns_sql = from_groups(at_gateway(declared_text(connection, table, stored.columns_sql)))
+    columns_sql = unmask_group_nextval(unmask_nextval(declared_ddl(connection, table, stored.columns_sql)))
     unique = {key.name for key in table.declared_local_keys if key.kind is KeyKind.INDEX}
     indexes = sorted((one.name, one.name in unique, one.definition, one.comment) for one in table.indexes)
     keys = local_constraints(table)

@@ -19,8 +19,8 @@ from ...parser.clauses import CreateTable
 from ...parser.constraints import (
     ForeignKeyClause,
     constraint_names,
-    cut_foreign_keys,
-    without_timing,
+    extract_foreign_keys,
+    without_deferrability,
     without_unique_keys,
 )
 from ...types import INTEGER_TYPES, Column
@@ -30,9 +30,9 @@ from .unique_keys import free_name, is_global, with_constraints, with_renamed
 _NUMBERS = INTEGER_TYPES | {"FLOAT", "DOUBLE"}
 
 
-def without_keys(create: CreateTable) -> tuple[CreateTable, list[ForeignKeyClause]]:
+def strip_foreign_keys(create: CreateTable) -> tuple[CreateTable, list[ForeignKeyClause]]:
     """Return a CREATE TABLE with its foreign keys blanked out, and their clauses. Raises errors.Error."""
-    text, found = cut_foreign_keys(create.columns_sql, blanks=True)
+    text, found = extract_foreign_keys(create.columns_sql, blanks=True)
     moved = [replace(clause, position=clause.position + create.columns_start) for clause in found]
     return replace(create, columns_sql=text), moved
 
@@ -46,11 +46,11 @@ def with_declared_keys(
 ) -> tuple[Table, str]:
     """Move a new table's foreign and cross-shard unique keys from its column list into its catalog entry.
 
-    Return the entry and the remaining SQL. `columns_sql` and `clauses` come from `without_keys`. `keys` holds the
+    Return the entry and the remaining SQL. `columns_sql` and `clauses` come from `strip_foreign_keys`. `keys` holds the
     columns of all its unique constraints. Raises errors.Error.
     """
     columns_sql, unique = without_unique_keys(columns_sql, partial(is_global, table))
-    columns_sql = without_timing(columns_sql)
+    columns_sql = without_deferrability(columns_sql)
     names = constraint_names(columns_sql)
     table = with_constraints(gateway, table, unique, names)
     deferrable = [set(key.columns) for key in table.unique_keys if key.deferrable]
@@ -77,8 +77,8 @@ def with_keys(
 
 def check_types(child: Table, key: ForeignKey, parent: Table, position: int | None = None) -> None:
     """Raise ProgrammingError unless the columns at the two ends of a key can be compared."""
-    for name, theirs in zip(key.columns, key.parent_columns, strict=True):
-        own, other = _column(child, name, position), _column(parent, theirs, position)
+    for name, referenced in zip(key.columns, key.parent_columns, strict=True):
+        own, other = _column(child, name, position), _column(parent, referenced, position)
         if own.type != other.type and not (_is_number(own) and _is_number(other)):
             raise ProgrammingError(
                 f'foreign key constraint "{key.name}" cannot be implemented',
@@ -105,7 +105,7 @@ def with_table_renamed(catalog: Catalog, old: Table, new: Table) -> Catalog:
     def renamed(key: ForeignKey) -> ForeignKey:
         return replace(key, parent=(new.schema, new.name)) if key.parent_key == old.key else key
 
-    return _with_each_key(catalog, renamed, renamed, new)
+    return _map_foreign_keys(catalog, renamed, renamed, new)
 
 
 def with_column_renamed(catalog: Catalog, table: Table, before: str, after: str) -> Catalog:
@@ -120,12 +120,12 @@ def with_column_renamed(catalog: Catalog, table: Table, before: str, after: str)
     unique = tuple(with_renamed(key, before, after) for key in table.unique_keys)
     renamed = replace(table, unique_keys=unique, primary_key=of(table.primary_key))
     catalog = catalog.with_table(with_default_names(renamed))
-    return _with_each_key(
+    return _map_foreign_keys(
         catalog, parent_renamed, lambda key: parent_renamed(replace(key, columns=of(key.columns))), table
     )
 
 
-def _with_each_key(
+def _map_foreign_keys(
     catalog: Catalog,
     changed: Callable[[ForeignKey], ForeignKey],
     own_changed: Callable[[ForeignKey], ForeignKey],
@@ -173,8 +173,8 @@ def _resolved(
             position=clause.position,
         )
     columns = [_column(table, column, clause.position) for column in clause.columns]
-    theirs = [_column(parent, column, clause.position) for column in named]
-    if len(columns) != len(theirs):
+    referenced = [_column(parent, column, clause.position) for column in named]
+    if len(columns) != len(referenced):
         raise ProgrammingError(
             "number of referencing and referenced columns for foreign key disagree",
             sqlstate="42830",
@@ -184,7 +184,9 @@ def _resolved(
     if parent.state is TableState.READY:
         unique += unique_keys(gateway.instance, parent)
     unique += [key.columns for key in parent.unique_keys if key.is_plain]
-    if {column.name.lower() for column in theirs} not in [{name.lower() for name in key} for key in unique]:
+    if {column.name.lower() for column in referenced} not in [
+        {name.lower() for name in key} for key in unique
+    ]:
         raise ProgrammingError(
             f'there is no unique constraint matching given keys for referenced table "{parent.name}"',
             sqlstate="42830",
@@ -196,7 +198,7 @@ def _resolved(
         free_name(table, clause.name, default_name(table.name, "FOREIGN KEY", names), taken),
         names,
         (parent.schema, parent.name),
-        tuple(column.name for column in theirs),
+        tuple(column.name for column in referenced),
         deferrable=clause.deferrable,
         deferred=clause.deferred,
         on_delete=clause.on_delete,

@@ -16,7 +16,7 @@ from ...gateway.gateway import Gateway
 from ...gateway.participants.unique_checks import duplicate_error
 from ...gateway.shards.definitions import default_name, owners_of_index
 from ...gateway.shards.names import shard_table
-from ...parser.constraints import UniqueClause, index_clause, text_after_name, with_columns
+from ...parser.constraints import UniqueClause, index_clause, substitute_columns, text_after_name
 from ...parser.lexer import significant
 from ...storage import duck, settings
 from ...types import quote_identifier
@@ -83,7 +83,7 @@ def without_catalog_index(table: Table, name: str) -> Table:
 
 def uses_column(sql: str, column: str) -> bool:
     """Return whether an expression, or a list of them, uses the column of this folded name."""
-    return with_columns(sql, {column: ""}) != sql
+    return substitute_columns(sql, {column: ""}) != sql
 
 
 def with_indexes_rebound(gateway: Gateway, table: Table, renamed: tuple[str, str] | None) -> Table:
@@ -105,7 +105,7 @@ def check_local_index(
 
     As in a write, the session's settings do not apply.
     """
-    with at_position(None), settings.overridden(connection, (), settings.deviating(connection)):
+    with at_position(None), settings.overridden(connection, (), settings.current_overrides(connection)):
         values = bind_unique_key(gateway, table, key, connection).key
         texts = ", ".join(f"CAST(system.main.any_value({part}) AS VARCHAR)" for part in key.parts)
         found = duck.rows(

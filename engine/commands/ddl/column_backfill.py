@@ -17,7 +17,7 @@ from ...catalog.model import Table
 from ...executor.context import Context
 from ...executor.dml import changes
 from ...executor.dml.steps import one_transaction
-from ...executor.dml.temporary import is_about_temporary
+from ...executor.dml.temporary import targets_temporary
 from ...executor.dml.volatility import volatile_call
 from ...gateway.composed import at_position
 from ...gateway.connections.table_locks import Uses
@@ -25,7 +25,7 @@ from ...gateway.results.result import Result
 from ...gateway.shards.names import user_table
 from ...parser.alter import Action, Alteration
 from ...parser.brackets import find_word, outermost
-from ...parser.determinism import instants
+from ...parser.determinism import clock_calls
 from ...parser.edits import blanked
 from ...parser.lexer import Lexeme, significant
 from ...parser.sequences import may_advance_sequence
@@ -44,7 +44,7 @@ def backfill_steps(context: Context, statement: Statement) -> Callable[[], Resul
     """
     alteration = statement.alteration
     table = context.gateway.find_listed(alteration.table or ("",))
-    if table is None or alteration.is_field or is_about_temporary(context, statement):
+    if table is None or alteration.is_field or targets_temporary(context, statement):
         return None
     if alteration.using is not None:
         value = alteration.sql(alteration.expression)
@@ -65,7 +65,9 @@ def _added_column(context: Context, table: Table, alteration: Alteration) -> Cal
         return None  # This is a foreign key's SET DEFAULT, or a syntax error.
     end = _end_of_default(lexemes, first + 1)
     default = alteration.sql(lexemes[first + 1 : end])
-    if not (may_advance_sequence(default) or instants(default) or _differs_by_copy(context, table, default)):
+    if not (
+        may_advance_sequence(default) or clock_calls(default) or _differs_by_copy(context, table, default)
+    ):
         return None
     not_null = [(at, at + 2) for at in _not_null(lexemes) if not first <= at < end]
     spans = [(lexemes[one].start, lexemes[stop - 1].end) for one, stop in [(first, end), *not_null]]
@@ -74,13 +76,15 @@ def _added_column(context: Context, table: Table, alteration: Alteration) -> Cal
     def add() -> Result:
         with one_transaction(context, lambda: Uses(written={table.key})):
             now = context.gateway.find_listed(alteration.table) or table
-            is_there = any(one.name.lower() == column.identifier.lower() for one in now.columns)
+            exists = any(one.name.lower() == column.identifier.lower() for one in now.columns)
             context.run(sql)
             with at_position(lexemes[first].start + 1):
-                if not is_there:
-                    changes.step(context, Statement(f"UPDATE {target} SET {column.text} = {default}"), None)
+                if not exists:
+                    changes.run_step(
+                        context, Statement(f"UPDATE {target} SET {column.text} = {default}"), None
+                    )
                     context.run(f"ALTER TABLE {target} ALTER {column.text} SET DEFAULT {default}")
-                if not is_there and not_null:
+                if not exists and not_null:
                     context.run(f"ALTER TABLE {target} ALTER {column.text} SET NOT NULL")
         return Result((), "ALTER TABLE")
 
@@ -105,7 +109,7 @@ def _retype(context: Context, table: Table, alteration: Alteration, using: Lexem
     target, sql = user_table(table), alteration.text
     with one_transaction(context), at_position(using.start + 1):
         context.run(f"ALTER TABLE {target} ADD COLUMN {_NEW_VALUE} {alteration.sql(alteration.type)}")
-        changes.step(context, Statement(f"UPDATE {target} SET {_NEW_VALUE} = {sql[using.end :]}"), None)
+        changes.run_step(context, Statement(f"UPDATE {target} SET {_NEW_VALUE} = {sql[using.end :]}"), None)
         context.run(f"{sql[: using.end]} {_NEW_VALUE}")
         context.run(f"ALTER TABLE {target} DROP COLUMN {_NEW_VALUE}")
     return Result((), "ALTER TABLE")

@@ -42,7 +42,7 @@ def comment_on(context: Context, statement: Statement) -> Result:
         run_and_publish(gateway, connections, sql, None, None)
         return Result((), "COMMENT")
     distributed = (
-        distributed_table_of_index(gateway, owner) if kind == "INDEX" else gateway.find_grouped(owner)
+        distributed_table_of_index(gateway, owner) if kind == "INDEX" else gateway.find_distributed(owner)
     )
     if distributed is not None and kind in ("INDEX", "TABLE", "VIEW", "COLUMN"):
         alter_in_groups(context, distributed.table, sql)
@@ -104,16 +104,16 @@ def _catalog_with_comment(
     catalog = gateway.catalog
     schema, last = gateway.schema_and_name(owner)
     if kind == "SEQUENCE":
-        is_kept = catalog.sequence(schema, last) is not None
+        is_in_catalog = catalog.sequence(schema, last) is not None
     else:
         stored = "VIEW" if kind in ("COLUMN", "TABLE") else _KINDS.get(kind, kind)
         kind = stored if column is None else kind
         key = (stored, schema.lower(), last.lower())
-        is_kept = any(definition.key == key for definition in catalog.definitions)
-    if not is_kept:
+        is_in_catalog = any(definition.key == key for definition in catalog.definitions)
+    if not is_in_catalog:
         return None
-    is_taken_back = text.upper() == "NULL"
-    if not is_taken_back:
+    is_removal = text.upper() == "NULL"
+    if not is_removal:
         text = str(duck.rows(connections.gateway, f"SELECT {text}")[0][0])
     comment = Comment(kind, schema, last, column or "", text)
-    return catalog.without_comment(comment) if is_taken_back else catalog.with_comment(comment)
+    return catalog.without_comment(comment) if is_removal else catalog.with_comment(comment)

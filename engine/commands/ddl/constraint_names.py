@@ -11,7 +11,7 @@ from ...gateway.gateway import Gateway
 from ...gateway.shards.declarations import local_constraints
 from ...gateway.shards.definitions import constraints_of
 from ...parser.alter import Alteration
-from ...parser.constraints import names_in
+from ...parser.constraints import constraint_names_in
 from ...storage import duck
 
 
@@ -25,7 +25,7 @@ def names_after(
     gateway: Gateway, connection: duck.Connection, table: Table, alteration: Alteration
 ) -> tuple[str, ...]:
     """Return the constraint names after an ALTER TABLE. `connection` must see the altered table."""
-    added = names_in(alteration.item) if alteration.item else []
+    added = constraint_names_in(alteration.item) if alteration.item else []
     if not table.constraint_names and not any(added):
         return ()
     with gateway.internal_connection() as before:
@@ -38,7 +38,7 @@ def names_after(
     return stored_names(named[text] if text in named else next(new, "") for text in now)
 
 
-def with_keys_in_place(gateway: Gateway, connection: duck.Connection, table: Table) -> Table:
+def with_key_positions_updated(gateway: Gateway, connection: duck.Connection, table: Table) -> Table:
     """Return a table with its unique keys' positions among its CHECK constraints updated after a DROP.
 
     This preserves the declared order of constraints. `connection` must see the uncommitted DROP.

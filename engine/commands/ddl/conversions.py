@@ -34,7 +34,7 @@ def with_checked_conversion(
     converted = f"CAST(({value}) AS {alteration.uncollated_type})"
     on_shard = full_type_names(gateway, converted)
     try:
-        with connections.transactions.atomic(table.homes) as writers:
+        with connections.transactions.atomic(table.shard_numbers) as writers:
             for number, home in enumerate(table.placements):
                 connection, rows = writers[home].connection, shard_table(table, number)
                 if volatile_call(alteration.expression) is not None:  # TRY accepts now(), but not random().

@@ -22,11 +22,11 @@ from .comments import comment_on
 from .distributed_tables import check_leaves_no_copy
 from .indexes import create_index, drop_index
 from .objects import create_definition, drop_definition
-from .row_versions import despite_old_versions
+from .row_versions import retry_on_old_versions
 from .schemas import drop_schema
 from .sequences import create_sequence, drop_sequence
 from .tables import check_create, create_table, drop_tables
-from .triggers import define_trigger, following_triggers
+from .triggers import define_trigger, maintaining_triggers
 
 
 def check(context: Context, statement: Statement, parameters: Parameters) -> None:
@@ -43,7 +43,7 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
     gateway, connections = context.gateway, context.connections
     if statement.object_kind == "TRIGGER":
         return define_trigger(gateway, connections, statement)
-    with nullcontext() if statement.is_temporary else following_triggers(gateway, statement):
+    with nullcontext() if statement.is_temporary else maintaining_triggers(gateway, statement):
         return _run(context, statement, parameters)
 
 
@@ -51,7 +51,7 @@ def _run(context: Context, statement: Statement, parameters: Parameters) -> Resu
     """Dispatch CREATE, ALTER, COMMENT or DROP to the handler of its kind, and return the result."""
     gateway, connections, sql = context.gateway, context.connections, statement.text
     if statement.kind is StatementKind.CREATE_DEFINITION or statement.is_temporary:
-        gateway.sequences.note_definition(sql)
+        gateway.sequences.record_ddl(sql)
     match statement.kind:
         case StatementKind.CREATE_TABLE:
             return create_table(gateway, connections, sql, parameters)
@@ -60,7 +60,7 @@ def _run(context: Context, statement: Statement, parameters: Parameters) -> Resu
         case StatementKind.CREATE_INDEX | StatementKind.ALTER:
             change = alter if statement.kind is StatementKind.ALTER else create_index
             table = gateway.find_table(statement.target or ("",))
-            return despite_old_versions(gateway, table, partial(change, context, statement))
+            return retry_on_old_versions(gateway, table, partial(change, context, statement))
         case StatementKind.CREATE_SEQUENCE:
             return create_sequence(gateway, connections, statement)
         case StatementKind.COMMENT:
@@ -83,15 +83,15 @@ def _drop(context: Context, statement: Statement) -> Result:
         return drop_definition(gateway, connections, statement)
     names = statement.listed_names
     tables = [gateway.find_listed(name) for name in names or ()]
-    ours = [table for table in tables if table is not None]
+    catalog_tables = [table for table in tables if table is not None]
     if names is None or len(names) == 1:
-        if not ours:
+        if not catalog_tables:
             duck.execute(connections.gateway, statement.text)
     else:
         others = [name for name, table in zip(names, tables, strict=True) if table is None]
         _drop_others(connections, others, if_exists=statement.if_exists)
-    if ours:
-        drop_tables(gateway, ours, cascade=statement.cascades)
+    if catalog_tables:
+        drop_tables(gateway, catalog_tables, cascade=statement.cascades)
     return Result((), "DROP TABLE")
 
 

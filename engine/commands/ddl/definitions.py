@@ -8,15 +8,15 @@ from functools import partial
 
 from ...admin.system_tables.population import fill_system_tables
 from ...catalog.standby import standby_write_error
-from ...catalog.uncommitted import redefined
+from ...catalog.uncommitted import redefined_objects
 from ...errors import Notice
 from ...executor.context import Context
 from ...executor.dml.temporary import (
     check_names_no_temporary,
     check_shadows_no_table_macro,
-    is_about_temporary,
+    targets_temporary,
 )
-from ...executor.queries.own_rows import run_with_own_writes
+from ...executor.queries.own_writes import run_with_own_writes
 from ...executor.queries.row_numbers import created_with_rowids
 from ...gateway.connections.table_locks import DdlScope
 from ...gateway.connections.undo_log import INTERNAL_PREFIXES, KINDS
@@ -28,7 +28,7 @@ from ...transactions.locks import Mode
 from ...transactions.transactions import CATALOG
 from ...types import Parameters
 
-_STAYS = Notice(
+_NOT_TRANSACTIONAL = Notice(
     "this statement cannot be rolled back because attached databases are not part of the transaction",
     sqlstate="01000",
     severity="WARNING",
@@ -46,7 +46,7 @@ def define(context: Context, statement: Statement, parameters: Parameters) -> Re
         elif context.temporaries:
             check_names_no_temporary(context, statement)
     is_own = statement.is_temporary or (
-        statement.kind is StatementKind.DROP and is_about_temporary(context, statement)
+        statement.kind is StatementKind.DROP and targets_temporary(context, statement)
     )
     is_outside_catalog = context.connections.transactions.explicit is not None and _is_outside_catalog(
         context, statement
@@ -60,22 +60,22 @@ def define(context: Context, statement: Statement, parameters: Parameters) -> Re
             else groups.locked()
         ):
             is_table = statement.kind is StatementKind.CREATE_TABLE
-            worded = (
+            rewritten = (
                 statement.with_text(created_with_rowids(context, statement.text)) if is_table else statement
             )
-            return ddl.run(context, worded, parameters)
+            return ddl.run(context, rewritten, parameters)
 
     result = _run_outside_catalog(context, statement, run) if is_outside_catalog else run()
-    context.binder.forget_functions()
+    context.binder.invalidate_functions()
     if statement.is_temporary and statement.kind is StatementKind.CREATE_DEFINITION:
         context.has_own_macros = True
-        _note_text(context, (statement.target or ("",))[-1], statement.text)
-    elif statement.alteration.renamed_table and is_about_temporary(context, statement):
-        _note_text(context, statement.alteration.new_name, statement.text)
+        _record_temporary_sql(context, (statement.target or ("",))[-1], statement.text)
+    elif statement.alteration.renamed_table and targets_temporary(context, statement):
+        _record_temporary_sql(context, statement.alteration.new_name, statement.text)
     return result
 
 
-def _note_text(context: Context, name: str, sql: str) -> None:
+def _record_temporary_sql(context: Context, name: str, sql: str) -> None:
     """Remember the SQL that defined or renamed a temporary object, to find later which tables it uses."""
     context.connections.transactions.definitions.temporary_texts[name.lower()] = sql
 
@@ -84,7 +84,7 @@ def _is_outside_catalog(context: Context, statement: Statement) -> bool:
     """Return whether a statement's target is temporary or in an attached database."""
     if statement.is_temporary:
         return True
-    if statement.kind not in CREATE_OBJECT and is_about_temporary(context, statement):
+    if statement.kind not in CREATE_OBJECT and targets_temporary(context, statement):
         return True
     name = statement.target or ("",)
     return context.gateway.is_elsewhere(
@@ -100,11 +100,11 @@ def _run_outside_catalog(context: Context, statement: Statement, run: Callable[[
     if name.startswith(INTERNAL_PREFIXES):
         return run()
     kind = statement.object_kind if statement.kind in CREATE_OBJECT else ""
-    is_temporary = statement.is_temporary or is_about_temporary(context, statement)
-    with connections.transactions.beside.defining(connections.gateway, kind, name):
+    is_temporary = statement.is_temporary or targets_temporary(context, statement)
+    with connections.transactions.undo_log.defining(connections.gateway, kind, name):
         result = run()
     if kind not in KINDS and not is_temporary:
-        context.notices.append(_STAYS)
+        context.notices.append(_NOT_TRANSACTIONAL)
     return result
 
 
@@ -159,7 +159,7 @@ def _notifying_snapshots(gateway: Gateway, scope: DdlScope) -> Iterator[None]:
         yield
         has_succeeded = True
     finally:
-        changed = redefined(before, gateway.catalog)
+        changed = redefined_objects(before, gateway.catalog)
         if has_succeeded or gateway.catalog.version != before.version:
             changed |= scope.changed
         if changed:

@@ -23,7 +23,7 @@ def alter_in_groups(context: Context, table: Table, sql: str) -> None:
     context.group_ddl.alter(table, sql)
 
 
-def uncovers_built_in(gateway: Gateway, statement: Statement) -> bool:
+def drops_shadowing_macro(gateway: Gateway, statement: Statement) -> bool:
     """Return whether a statement drops a macro that shadows a built-in function."""
     if statement.kind is not StatementKind.DROP or statement.object_kind not in ("MACRO", "FUNCTION"):
         return False
@@ -35,7 +35,7 @@ def check_leaves_no_copy(gateway: Gateway, statement: Statement) -> None:
     """Refuse to drop a macro that shadows a built-in while a table moves to an empty group, which would keep a copy."""
     moving = {group for task in gateway.catalog.resharding.unfinished for group in task.groups}
     empty = moving.difference(*(one.groups for one in gateway.catalog.grouped.values()))
-    if empty and uncovers_built_in(gateway, statement):
+    if empty and drops_shadowing_macro(gateway, statement):
         raise OperationalError(
             "cannot drop a macro with the name of a built-in function while a table moves between replication groups",
             sqlstate="55006",
@@ -61,4 +61,4 @@ def without_distributed_table(catalog: Catalog, one: DistributedTable) -> Catalo
     """Return the catalog without a distributed table, and with its tables in the groups listed for dropping."""
     names = [one.table.name] if one.change is None else [one.table.name, staging_name(one.table)]
     left = {Stray(group, one.table.schema, name) for group in one.groups for name in names}
-    return catalog.without_grouped(one).with_strays(catalog.strays | left)
+    return catalog.without_distributed(one).with_strays(catalog.strays | left)

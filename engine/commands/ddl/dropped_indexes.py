@@ -35,7 +35,7 @@ def drop_everywhere(gateway: Gateway, indexes: Iterable[ExpressionIndex]) -> Non
                 # index.
                 statements = {
                     home: [ComposedSql(((f"DROP INDEX IF EXISTS {index.on(home).qualified}", None),))]
-                    for home in table.homes
+                    for home in table.shard_numbers
                 }
                 change_shards(gateway, connections, statements, lambda _: gateway.catalog.next_version())
             warn(index)

@@ -12,7 +12,7 @@ from dataclasses import replace
 from ...catalog.model import Catalog, ForeignKey, Table
 from ...errors import ProgrammingError
 from ...gateway.gateway import Gateway
-from ...gateway.shards.definitions import children_of
+from ...gateway.shards.definitions import referencing_tables
 
 
 def check_is_not_parent(gateway: Gateway, tables: Sequence[Table], *, cascade: bool = False) -> None:
@@ -22,9 +22,9 @@ def check_is_not_parent(gateway: Gateway, tables: Sequence[Table], *, cascade: b
     """
     dropped = {table.key for table in tables}
     for table in tables:
-        kept = [] if cascade else keys_to(gateway.catalog, table)
-        children = [(child.schema, child.name) for child, _ in kept]
-        children += [(table.schema, child) for child in children_of(gateway.instance, table)]
+        referencing = [] if cascade else foreign_keys_to(gateway.catalog, table)
+        children = [(child.schema, child.name) for child, _ in referencing]
+        children += [(table.schema, child) for child in referencing_tables(gateway.instance, table)]
         for schema, child in children:
             if (schema.lower(), child.lower()) not in dropped:
                 raise ProgrammingError(
@@ -34,7 +34,7 @@ def check_is_not_parent(gateway: Gateway, tables: Sequence[Table], *, cascade: b
                 )
 
 
-def keys_to(catalog: Catalog, table: Table) -> list[tuple[Table, ForeignKey]]:
+def foreign_keys_to(catalog: Catalog, table: Table) -> list[tuple[Table, ForeignKey]]:
     """Return (child, key) for each foreign key, enforced by duckraft, from another table to this one."""
     return [
         (child, key)
@@ -45,27 +45,32 @@ def keys_to(catalog: Catalog, table: Table) -> list[tuple[Table, ForeignKey]]:
 
 
 def without_keys_on(
-    catalog: Catalog, table: Table, is_hit: Callable[[set[str]], bool], what: str, *, cascade: bool = False
+    catalog: Catalog,
+    table: Table,
+    is_affected: Callable[[set[str]], bool],
+    what: str,
+    *,
+    cascade: bool = False,
 ) -> Catalog:
     """Return the catalog without the foreign keys that reference a dropped column or key of `table`.
 
-    `is_hit` gets a key's case-folded parent columns and returns whether it is affected. Without `cascade`, an affected
-    key raises ProgrammingError.
+    `is_affected` gets a key's case-folded parent columns and returns whether it is affected. Without `cascade`, an
+    affected key raises ProgrammingError.
     """
     for child in list(catalog.listed_tables()):
-        hit = [
+        affected = [
             key
             for key in child.foreign_keys
-            if key.parent_key == table.key and is_hit({name.lower() for name in key.parent_columns})
+            if key.parent_key == table.key and is_affected({name.lower() for name in key.parent_columns})
         ]
-        if hit and not cascade:
+        if affected and not cascade:
             raise ProgrammingError(
-                f'cannot drop {what} of table "{table.name}" because foreign key "{hit[0].name}" of table '
+                f'cannot drop {what} of table "{table.name}" because foreign key "{affected[0].name}" of table '
                 f'"{child.name}" references it',
                 sqlstate="2BP01",
-                hint=f"ALTER TABLE {child.name} DROP CONSTRAINT {hit[0].name} first.",
+                hint=f"ALTER TABLE {child.name} DROP CONSTRAINT {affected[0].name} first.",
             )
-        if hit:
-            left = tuple(key for key in child.foreign_keys if key not in hit)
+        if affected:
+            left = tuple(key for key in child.foreign_keys if key not in affected)
             catalog = catalog.with_table(replace(child, foreign_keys=left))
     return catalog

@@ -15,21 +15,21 @@ from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.shards.definitions import indexes_of
 from ...gateway.shards.names import schema_on
-from ...parser.constraints import with_columns
+from ...parser.constraints import substitute_columns
 from ...parser.index_options import CONDITION
 from ...parser.lexer import significant
 from ...parser.names import folded, name_at
-from ...transactions.expression_indexes import check_indexes_made
+from ...transactions.expression_indexes import check_new_indexes
 from ...types import quote_identifier, quote_string
 from .added_unique import AddedUnique
 from .shard_changes import Writers, change_shards
-from .table_rebuild import Rebuilt, is_refused
+from .table_rebuild import RebuildPlan, is_unsupported
 from .volatile_defaults import FilledColumn
 
 _HAS_DEPENDENTS = "2BP01"
 
 
-def change_indexed(
+def alter_indexed_table(
     gateway: Gateway,
     connections: SessionConnections,
     table: Table,
@@ -40,7 +40,7 @@ def change_indexed(
     name: str | None = None,
     renamed: tuple[str, str] | None = None,
     unique: AddedUnique | None = None,
-    rebuild: Callable[[], Rebuilt | None] = lambda: None,
+    rebuild: Callable[[], RebuildPlan | None] = lambda: None,
 ) -> None:
     """Alter all shards of a table atomically, dropping and recreating its indexes if DuckDB requires that.
 
@@ -53,14 +53,14 @@ def change_indexed(
         # While a table rename is uncommitted, DuckDB cannot list the indexes of any database.
         if name is None and renamed is None:
             for writer in writers.values():
-                check_indexes_made(writer)
+                check_new_indexes(writer)
         return catalog_after(writers)
 
     try:
         change_shards(gateway, connections, statements, catalog_after, filled)
         return
     except (ProgrammingError, NotSupportedError) as error:
-        if not is_refused(error):
+        if not is_unsupported(error):
             raise
         refusal: Error = error
     if refusal.sqlstate == _HAS_DEPENDENTS:
@@ -77,11 +77,11 @@ def change_indexed(
             change_shards(gateway, connections, around, checked, filled)
             return
         except (ProgrammingError, NotSupportedError) as error:
-            if not is_refused(error):
+            if not is_unsupported(error):
                 raise
     rebuild_plan = None if name is not None else rebuild()
     if rebuild_plan is None:
-        raise _explained(refusal)
+        raise _with_foreign_key_hint(refusal)
     copying = {
         home: _with_indexes(gateway, table, number, rebuild_plan, table.name, renamed)
         for number, home in enumerate(table.placements)
@@ -89,10 +89,10 @@ def change_indexed(
     try:
         change_shards(gateway, connections, copying, checked)
     except (ProgrammingError, IntegrityError) as error:
-        raise _explained(error) from None
+        raise _with_foreign_key_hint(error) from None
 
 
-def _explained(error: Error) -> Error:
+def _with_foreign_key_hint(error: Error) -> Error:
     """Return an ALTER TABLE's error, with a hint to drop the foreign keys if they have caused it."""
     if error.sqlstate == _HAS_DEPENDENTS:
         error.hint = "DuckDB cannot alter a table that other tables reference. Drop their foreign keys first."
@@ -108,22 +108,22 @@ def _with_indexes(
     gateway: Gateway,
     table: Table,
     number: int,
-    change: list[ComposedSql] | Rebuilt,
+    change: list[ComposedSql] | RebuildPlan,
     name: str,
     renamed: tuple[str, str] | None,
 ) -> list[ComposedSql]:
     """Return the statements that drop a shard's indexes, alter it, and recreate the indexes."""
     renaming = (name, renamed)
-    if isinstance(change, Rebuilt):
-        before, behind = around_indexes(gateway, table, number, renaming, change.keeps)
+    if isinstance(change, RebuildPlan):
+        before, following = drop_and_recreate_sql(gateway, table, number, renaming, change.keeps)
         schema = schema_on(table.placements[number], table.schema)
-        change = list(map(_ours, change.statements(schema, table.name)))
+        change = list(map(_generated_sql, change.statements(schema, table.name)))
     else:
-        before, behind = around_indexes(gateway, table, number, renaming)
-    return [*before, *change, *behind]
+        before, following = drop_and_recreate_sql(gateway, table, number, renaming)
+    return [*before, *change, *following]
 
 
-def around_indexes(
+def drop_and_recreate_sql(
     gateway: Gateway,
     table: Table,
     number: int,
@@ -138,19 +138,19 @@ def around_indexes(
     with gateway.internal_connection() as connection:
         indexes = indexes_of(connection, table, number)
     schema = schema_on(table.placements[number], table.schema)
-    dropping = [f"DROP INDEX {schema}.{quote_identifier(index.name)}" for index in indexes]
+    drops = [f"DROP INDEX {schema}.{quote_identifier(index.name)}" for index in indexes]
     indexes = [index for index in indexes if keeps(index.sql)]
     target = f"{schema}.{quote_identifier(name or table.name)}"
-    making = [retarget_index_sql(index.sql, target, renamed) for index in indexes]
-    making += [
+    creates = [retarget_index_sql(index.sql, target, renamed) for index in indexes]
+    creates += [
         f"COMMENT ON INDEX {schema}.{quote_identifier(index.name)} IS {quote_string(index.comment)}"
         for index in indexes
         if index.comment is not None
     ]
-    return list(map(_ours, dropping)), list(map(_ours, making))
+    return list(map(_generated_sql, drops)), list(map(_generated_sql, creates))
 
 
-def _ours(text: str) -> ComposedSql:
+def _generated_sql(text: str) -> ComposedSql:
     """Wrap generated SQL as a `ComposedSql` whose errors have no position in the user's statement."""
     return ComposedSql(((text, None),))
 
@@ -159,11 +159,11 @@ def retarget_index_sql(sql: str, table: str, renamed: tuple[str, str] | None) ->
     """Rewrite a CREATE INDEX for the qualified name `table`, and for a renamed column, if any."""
     lexemes = significant(sql.rstrip("; "))
     at = next(index + 1 for index, lexeme in enumerate(lexemes) if lexeme.upper == "ON")
-    _, behind = name_at(lexemes, at) or ((), at + 1)
+    _, following = name_at(lexemes, at) or ((), at + 1)
     pieces = [sql[: lexemes[at].start], table]
-    position = lexemes[behind - 1].end
+    position = lexemes[following - 1].end
     for before, lexeme, after in zip(
-        lexemes[behind - 1 :], lexemes[behind:], lexemes[behind + 1 :], strict=False
+        lexemes[following - 1 :], lexemes[following:], lexemes[following + 1 :], strict=False
     ):
         # A field of a struct, a type or a function may have the column's name.
         is_other = before.text == "." or before.upper == "AS" or after.text == "("
@@ -171,7 +171,7 @@ def retarget_index_sql(sql: str, table: str, renamed: tuple[str, str] | None) ->
             pieces += [sql[position : lexeme.start], quote_identifier(renamed[1])]
             position = lexeme.end
         elif renamed is not None and before.text == CONDITION and after.string is not None:
-            condition = with_columns(after.string, {renamed[0].lower(): quote_identifier(renamed[1])})
+            condition = substitute_columns(after.string, {renamed[0].lower(): quote_identifier(renamed[1])})
             pieces += [sql[position : after.start], quote_string(condition)]
             position = after.end
     return "".join(pieces) + sql[position : lexemes[-1].end]

@@ -17,11 +17,11 @@ from ...errors import DataError, Error, IntegrityError, ProgrammingError
 from ...gateway.composed import ComposedSql
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
-from ...gateway.shards.definitions import texts_of, texts_of_indexed
+from ...gateway.shards.definitions import ddl_by_table, indexed_table_ddl
 from ...parser.mentions import identifiers
 from ...storage import duck
 from .catalog_indexes import check_local_index, without_catalog_index
-from .index_detachment import around_indexes
+from .index_detachment import drop_and_recreate_sql
 from .shard_changes import change_shards
 
 _DROPPED = (
@@ -31,14 +31,14 @@ _DROPPED = (
 
 
 @contextmanager
-def indexes_renewed(
+def rebuilding_indexes(
     gateway: Gateway, connections: SessionConnections, definition: Definition
 ) -> Iterator[None]:
     """Rebuild or recheck the indexes that use a macro or type, around a block that creates or replaces it.
 
     An index that cannot be rebuilt is dropped, and errors.Error is raised. The caller holds the write lock.
     """
-    tables = tables_naming(gateway, definition)
+    tables = tables_with_indexes_using(gateway, definition)
     bare, legacy = ([one for one in tables if one.has_bare_shards == is_bare] for is_bare in (True, False))
     with _verified(gateway, bare, definition), _rebuilt(gateway, connections, legacy, definition):
         yield
@@ -49,22 +49,22 @@ def _rebuilt(
     gateway: Gateway, connections: SessionConnections, tables: Sequence[Table], definition: Definition
 ) -> Iterator[None]:
     """Drop these tables' DuckDB indexes on all shards before the block, and create them again after it."""
-    dropping: dict[int, list[ComposedSql]] = {}
-    making: dict[int, list[ComposedSql]] = {}
+    drops: dict[int, list[ComposedSql]] = {}
+    creates: dict[int, list[ComposedSql]] = {}
     for table in tables:
         for number, home in enumerate(table.placements):
-            before, after = around_indexes(gateway, table, number)
-            dropping.setdefault(home, []).extend(before)
-            making.setdefault(home, []).extend(after)
-    if not dropping:
+            before, after = drop_and_recreate_sql(gateway, table, number)
+            drops.setdefault(home, []).extend(before)
+            creates.setdefault(home, []).extend(after)
+    if not drops:
         yield
         return
-    change_shards(gateway, connections, dropping, lambda _: gateway.catalog.next_version())
+    change_shards(gateway, connections, drops, lambda _: gateway.catalog.next_version())
     try:
         yield
     finally:
         try:
-            change_shards(gateway, connections, making, lambda _: gateway.catalog.next_version())
+            change_shards(gateway, connections, creates, lambda _: gateway.catalog.next_version())
         except Error as error:
             error.hint = _DROPPED.format(definition.name)
             raise
@@ -117,7 +117,7 @@ def _local_indexes(table: Table) -> list[UniqueKey]:
     return [key for key in table.local_keys if key.kind is KeyKind.INDEX]
 
 
-def tables_naming(gateway: Gateway, definition: Definition) -> list[Table]:
+def tables_with_indexes_using(gateway: Gateway, definition: Definition) -> list[Table]:
     """Return the tables whose indexes may use a macro or type, also through generated columns."""
     if definition.kind not in ("MACRO", "TYPE") or definition in gateway.catalog.definitions:
         return []
@@ -126,9 +126,9 @@ def tables_naming(gateway: Gateway, definition: Definition) -> list[Table]:
     while more := {name for name, used in others if used & names} - names:
         names |= more  # One macro may call another.
     with gateway.internal_connection() as connection:
-        texts = texts_of_indexed(connection)
+        texts = indexed_table_ddl(connection)
         keyed = [table for table in gateway.catalog.ready_tables() if _local_indexes(table)]
-        for key, text in texts_of(connection, keyed).items():
+        for key, text in ddl_by_table(connection, keyed).items():
             indexes = _local_indexes(gateway.catalog.tables[key])
             texts.append((*key, " ".join([text or "", *(part for one in indexes for part in one.parts)])))
     found = {(schema.lower(), table.lower()) for schema, table, text in texts if identifiers(text) & names}

@@ -11,7 +11,13 @@ from dataclasses import replace
 from ...catalog.declarations import LocalDeclaration
 from ...catalog.model import KeyKind, Table, UniqueKey
 from ...gateway.shards.definitions import default_name
-from ...parser.constraints import UniqueClause, is_table_constraint, items_of, spans_of, without_unique_keys
+from ...parser.constraints import (
+    UniqueClause,
+    is_table_constraint,
+    items_of,
+    keyword_spans,
+    without_unique_keys,
+)
 from ...parser.lexer import significant
 from .constraint_names import stored_names
 
@@ -27,8 +33,10 @@ def with_bare_shards(table: Table, columns_sql: str) -> tuple[Table, str]:
     if not clauses:
         return table, columns_sql
     items = items_of(significant(columns_sql)[:-1])
-    checks = [start for item in items for start, _ in spans_of(item, "CHECK")]
-    required = {item[0].identifier.lower(): at for item in items for at, _ in spans_of(item, "NOT", "NULL")}
+    checks = [start for item in items for start, _ in keyword_spans(item, "CHECK")]
+    required = {
+        item[0].identifier.lower(): at for item in items for at, _ in keyword_spans(item, "NOT", "NULL")
+    }
     of_table = {item[0].start for item in items if is_table_constraint(item)}
     names = dict(
         zip(sorted([*checks, *(one.start for one in clauses)]), table.constraint_names, strict=False)

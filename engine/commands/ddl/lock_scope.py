@@ -26,12 +26,12 @@ from ...gateway.shards.definitions import linked_tables, owners_of_index
 from ...parser.classify import StatementKind
 from ...parser.statement import Statement
 from .distributed_tables import distributed_table_of_index
-from .index_rebuild import tables_naming
-from .objects import is_named_in_logs
+from .index_rebuild import tables_with_indexes_using
+from .objects import may_appear_in_wal
 from .sequences import dependents_of
 
 _GLOBAL = DdlScope(is_global=True)
-_CALLED = frozenset({"MACRO", "FUNCTION", "MACRO TABLE", "FUNCTION TABLE", "TYPE"})
+_MACRO_AND_TYPE_KINDS = frozenset({"MACRO", "FUNCTION", "MACRO TABLE", "FUNCTION TABLE", "TYPE"})
 
 
 def scope_of(context: Context, statement: Statement) -> DdlScope:
@@ -57,27 +57,29 @@ def scope_of(context: Context, statement: Statement) -> DdlScope:
 def _own_scope(context: Context, statement: Statement) -> DdlScope:
     """Return the objects that DDL must lock for its own target, or a global lock if it is not recognized."""
     gateway, name = context.gateway, statement.target or ("",)
-    about = statement.target_kind
+    target_kind = statement.target_kind
     if statement.kind in (StatementKind.ACCESS, StatementKind.FILES):
         return DdlScope()
-    if about == "SCHEMA":
-        return _of_schema(gateway, name[-1].lower()) if statement.kind is StatementKind.DROP else DdlScope()
-    if about in ("TABLE", "COLUMN", "VIEW", "TRIGGER") or statement.kind is StatementKind.CREATE_INDEX:
-        return _of_relations(context, statement, name)
+    if target_kind == "SCHEMA":
+        return (
+            _schema_scope(gateway, name[-1].lower()) if statement.kind is StatementKind.DROP else DdlScope()
+        )
+    if target_kind in ("TABLE", "COLUMN", "VIEW", "TRIGGER") or statement.kind is StatementKind.CREATE_INDEX:
+        return _relation_scope(context, statement, name)
     if gateway.is_elsewhere(name):
         return DdlScope()
-    if about == "INDEX":
-        return DdlScope(_owners(gateway, name))
+    if target_kind == "INDEX":
+        return DdlScope(_tables_with_index(gateway, name))
     if statement.kind is StatementKind.COMMENT:
         return DdlScope()
-    if about == "SEQUENCE":
+    if target_kind == "SEQUENCE":
         sequence = gateway.catalog.sequence(*key_of(gateway, name))
         is_kept = statement.kind is StatementKind.CREATE_SEQUENCE and not statement.or_replace
-        return DdlScope(set() if sequence is None or is_kept else _drawing(gateway, [sequence]))
-    return _of_called(gateway, statement, name) if about in _CALLED else _GLOBAL
+        return DdlScope(set() if sequence is None or is_kept else _sequences_and_users(gateway, [sequence]))
+    return _macro_or_type_scope(gateway, statement, name) if target_kind in _MACRO_AND_TYPE_KINDS else _GLOBAL
 
 
-def _of_relations(context: Context, statement: Statement, name: Name) -> DdlScope:
+def _relation_scope(context: Context, statement: Statement, name: Name) -> DdlScope:
     """Return the tables and views to lock for DDL on them, or on their columns, indexes or triggers."""
     gateway, text = context.gateway, statement.text
     drops_tables = statement.kind is StatementKind.DROP and statement.object_kind == "TABLE"
@@ -102,17 +104,17 @@ def _of_relations(context: Context, statement: Statement, name: Name) -> DdlScop
     return DdlScope(changed, {key for key in frozen if gateway.catalog.listed_table(*key)}, is_global)
 
 
-def _of_schema(gateway: Gateway, schema: str) -> DdlScope:
+def _schema_scope(gateway: Gateway, schema: str) -> DdlScope:
     """Return what DROP SCHEMA locks: its tables, views, sequences and their users, or everything."""
     catalog = gateway.catalog
     definitions = [one for one in catalog.definitions if one.key[1] == schema and one.kind != "SCHEMA"]
     changed = {table.key for table in catalog.listed_tables() if table.key[0] == schema}
     changed |= {one.key[1:] for one in definitions if one.kind == "VIEW"}
-    changed |= _drawing(gateway, [one for one in catalog.sequences if one.key[0] == schema])
-    return DdlScope(changed, is_global=schema == capture.SCHEMA or any(map(is_named_in_logs, definitions)))
+    changed |= _sequences_and_users(gateway, [one for one in catalog.sequences if one.key[0] == schema])
+    return DdlScope(changed, is_global=schema == capture.SCHEMA or any(map(may_appear_in_wal, definitions)))
 
 
-def _of_called(gateway: Gateway, statement: Statement, name: Name) -> DdlScope:
+def _macro_or_type_scope(gateway: Gateway, statement: Statement, name: Name) -> DdlScope:
     """Return what DDL on a macro or type locks: everything if it replaces or drops one, or shadows a built-in."""
     key, is_type = key_of(gateway, name), statement.object_kind == "TYPE"
     if statement.kind is StatementKind.ALTER or key[1] == GLOBAL_FENCE:
@@ -130,11 +132,14 @@ def _of_called(gateway: Gateway, statement: Statement, name: Name) -> DdlScope:
             return _GLOBAL
     # An index may still refer to an earlier macro or type of this name.
     return DdlScope(
-        {table.key for table in tables_naming(gateway, Definition(kinds[0], *key, statement.text))}
+        {
+            table.key
+            for table in tables_with_indexes_using(gateway, Definition(kinds[0], *key, statement.text))
+        }
     )
 
 
-def _owners(gateway: Gateway, index: Name) -> set[Key]:
+def _tables_with_index(gateway: Gateway, index: Name) -> set[Key]:
     """Return a set with the catalog key of the table that has the named index, or an empty set."""
     schema, name = key_of(gateway, index)
     with gateway.internal_connection(about_rows=False) as connection:
@@ -147,7 +152,7 @@ def _owners(gateway: Gateway, index: Name) -> set[Key]:
     }
 
 
-def _drawing(gateway: Gateway, sequences: Iterable[Sequence]) -> Set[Key]:
+def _sequences_and_users(gateway: Gateway, sequences: Iterable[Sequence]) -> Set[Key]:
     """Return these sequences, and the tables whose defaults or triggers draw from them."""
     catalog, keys = gateway.catalog, set[Key]()
     for sequence in sequences:

@@ -17,11 +17,11 @@ from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
 from ...gateway.participants.markers import TABLE_FENCE
 from ...gateway.results.result import Result
-from ...parser.names import check_spelling
+from ...parser.names import check_case_collision
 from ...parser.statement import Statement
 from ...storage import duck
 from ...types import Parameters, quote_identifier
-from .index_rebuild import indexes_renewed
+from .index_rebuild import rebuilding_indexes
 
 _TAGS = {"MACRO TABLE": "MACRO"}
 
@@ -51,26 +51,26 @@ def create_definition(
     if statement.is_temporary or is_elsewhere(gateway, kind, name):
         duck.execute(connections.gateway, sql, parameters)
         return Result((), tag)
-    schema, last = _place(gateway, kind, name)
+    schema, last = _catalog_name(gateway, kind, name)
     check_may_create_in(last if kind == "SCHEMA" else schema)
     definition = Definition(kind, schema, last, sql)
     same = [known.name for known in gateway.catalog.definitions if known.key == definition.key]
-    check_spelling(last, same)
+    check_case_collision(last, same)
     if same and statement.if_exists:
         return Result((), tag)
 
     def catalog_after() -> Catalog:
-        _fix_names(gateway, connections.gateway, definition)
+        _qualify_names(gateway, connections.gateway, definition)
         text = _type_text(connections.gateway, schema, last) if kind == "TYPE" else sql
         catalog = gateway.catalog.without_comments(kind, schema, last)
         return catalog.with_definition(replace(definition, sql=text))
 
-    with indexes_renewed(gateway, connections, definition):
+    with rebuilding_indexes(gateway, connections, definition):
         if same and statement.or_replace:
-            gateway.views.forget_waiting(definition.key)
+            gateway.views.discard_deferred(definition.key)
             checkpoint_before_drop(gateway, [definition])
         run_and_publish(gateway, connections, sql, parameters, catalog_after)
-    gateway.views.make_definitions()
+    gateway.views.retry_deferred()
     return Result((), tag)
 
 
@@ -83,13 +83,13 @@ def drop_definition(gateway: Gateway, connections: SessionConnections, statement
     if is_elsewhere(gateway, kind, name):
         duck.execute(connections.gateway, sql)
         return Result((), tag)
-    schema, last = _place(gateway, stored, name)
+    schema, last = _catalog_name(gateway, stored, name)
     if stored == "VIEW" and gateway.catalog.listed_table(schema, last) is not None:
         raise ProgrammingError(
             f'"{last}" is not a view', sqlstate="42809", hint=f"Use DROP TABLE {quote_identifier(last)}."
         )
     changed = gateway.catalog.without_definition(stored, schema, last)
-    if gateway.views.forget_waiting((stored, schema.lower(), last.lower())):
+    if gateway.views.discard_deferred((stored, schema.lower(), last.lower())):
         gateway.catalogs.publish(changed)
         return Result((), tag)
     gone = [each for each in gateway.catalog.definitions if each not in changed.definitions]
@@ -103,7 +103,7 @@ def checkpoint_before_drop(gateway: Gateway, gone: Iterable[Definition]) -> None
 
     Raises errors.Error, with 55006 if a reader blocks the checkpoint.
     """
-    needed = [known for known in gone if is_named_in_logs(known)]
+    needed = [known for known in gone if may_appear_in_wal(known)]
     if not needed:
         return
     try:
@@ -120,7 +120,7 @@ def checkpoint_before_drop(gateway: Gateway, gone: Iterable[Definition]) -> None
         ) from error
 
 
-def is_named_in_logs(definition: Definition) -> bool:
+def may_appear_in_wal(definition: Definition) -> bool:
     """Return whether the WAL may refer to an object, such as a type in CREATE TABLE or a macro in ALTER."""
     return definition.kind in ("TYPE", "MACRO") and definition.name != TABLE_FENCE
 
@@ -148,7 +148,7 @@ def run_and_publish(
     duck.execute(connection, "COMMIT")
 
 
-def _fix_names(gateway: Gateway, connection: duck.Connection, definition: Definition) -> None:
+def _qualify_names(gateway: Gateway, connection: duck.Connection, definition: Definition) -> None:
     """Recreate a new object with qualified names if they could resolve differently in another session."""
     (known,) = parse_definitions(connection, [definition])
     statements = qualified_ddl(connection, KnownNames.of(gateway.catalog), known)
@@ -166,7 +166,7 @@ def _type_text(connection: duck.Connection, schema: str, name: str) -> str:
     return f"CREATE TYPE {qualified} AS {described}"
 
 
-def _place(gateway: Gateway, kind: str, name: tuple[str, ...]) -> tuple[str, str]:
+def _catalog_name(gateway: Gateway, kind: str, name: tuple[str, ...]) -> tuple[str, str]:
     """Return an object's (schema, name) in the catalog. Schemas are stored as if they were in main."""
     return ("main", name[-1]) if kind == "SCHEMA" else gateway.schema_and_name(name)
 

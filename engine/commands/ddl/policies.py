@@ -28,7 +28,7 @@ from ...parser.policies import (
     SESSION_USER,
     PolicyStatement,
     SecuritySwitch,
-    cut_invoker_option,
+    extract_invoker_option,
 )
 from ...parser.references import ReferenceKind
 from ...parser.session_functions import SessionValue, with_session_values
@@ -83,7 +83,7 @@ def _in_duckdb(context: Context, table: Object, condition: str) -> str:
 
 def create_invoker_view(context: Context, statement: Statement) -> Result | None:
     """Run a CREATE VIEW … WITH (security_invoker), or return None if it has no such option."""
-    if (found := cut_invoker_option(statement.text)) is None:
+    if (found := extract_invoker_option(statement.text)) is None:
         return None
     (sql, is_invoker), name = found, ".".join(map(quote_identifier, statement.name))
     with atomic_block(context):
@@ -178,13 +178,13 @@ def _with_policy(
     roles = tuple(dict.fromkeys(own.get(name, name).lower() for name in parsed.roles))
     context.gateway.catalog.access.check_grantees(roles)
     with at_position(None):
-        using = _stored(context, table, parsed.using.text) if parsed.using else new.using
-        check = _stored(context, table, parsed.check.text) if parsed.check else new.check
+        using = _validated_condition(context, table, parsed.using.text) if parsed.using else new.using
+        check = _validated_condition(context, table, parsed.check.text) if parsed.check else new.check
     new = replace(new, name=parsed.new_name or new.name, roles=roles or new.roles, using=using, check=check)
     return security.replacing(old, new)
 
 
-def _stored(context: Context, table: Object, condition: str) -> str:
+def _validated_condition(context: Context, table: Object, condition: str) -> str:
     """Check that a policy's condition is Boolean, permitted and supported; return it with qualified names."""
     if parameter_names(condition):
         raise ProgrammingError("a policy cannot have parameters", sqlstate="42P02")

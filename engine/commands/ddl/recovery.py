@@ -35,16 +35,16 @@ def recover(gateway: Gateway, directory: DataDirectory, *, loads_prepared: bool 
     """
     attach_shards(gateway, directory)
     dropped = gateway.transactions.recover(gateway.instance)
-    settle_tables(gateway)
+    resolve_unfinished_tables(gateway)
     create_gateway_objects(gateway, lambda: redo(gateway))
     if dropped:
         drop_everywhere(gateway, dropped)
     if loads_prepared and gateway.catalog.prepares and gateway.catalog.standby is None:
         gateway.transactions.prepared.load(gateway.instance)
-    settle_definitions(gateway)
+    resolve_uncommitted_ddl(gateway)
 
 
-def settle_definitions(gateway: Gateway) -> None:
+def resolve_uncommitted_ddl(gateway: Gateway) -> None:
     """Commit or undo the DDL of a transaction that has ended. If that fails, the next write tries again."""
     uncommitted = gateway.catalog.uncommitted
     if uncommitted is None or gateway.catalog.standby is not None:
@@ -66,10 +66,10 @@ def attach_shards(gateway: Gateway, directory: DataDirectory) -> None:
     for known in catalog.shards:
         if known.file is not None:
             gateway.shard_files.attach(known.number, directory.path / known.file)
-    _show_schemas(gateway)
+    _create_schemas(gateway)
     for definition in catalog.definitions:
-        gateway.sequences.note_definition(definition.sql)
-    gateway.views.await_definitions(known for known in catalog.definitions if known.kind in ("TYPE", "MACRO"))
+        gateway.sequences.record_ddl(definition.sql)
+    gateway.views.create_or_defer(known for known in catalog.definitions if known.kind in ("TYPE", "MACRO"))
 
 
 def create_gateway_objects(
@@ -88,16 +88,16 @@ def create_gateway_objects(
         gateway.sequences.restore()
     definitions = gateway.catalog.definitions
     gateway.views.create_stubs(gateway.catalog.grouped.values())
-    if is_changing or gateway.catalogs.noted is not None:
+    if is_changing or gateway.catalogs.saved_ahead is not None:
         for table in tables_with_views(gateway.catalog):
             with suppress(ProgrammingError):
                 gateway.views.show(table)
     else:
-        gateway.views.show_all(tables_with_views(gateway.catalog))
-    gateway.views.await_definitions(known for known in definitions if known.kind in ("MACRO TABLE", "VIEW"))
+        gateway.views.create_all(tables_with_views(gateway.catalog))
+    gateway.views.create_or_defer(known for known in definitions if known.kind in ("MACRO TABLE", "VIEW"))
 
 
-def _show_schemas(gateway: Gateway) -> None:
+def _create_schemas(gateway: Gateway) -> None:
     """Create the catalog's schemas in the gateway's DuckDB database, if they are missing."""
     schemas = [known.name for known in gateway.catalog.definitions if known.kind == "SCHEMA"]
     schemas += [table.schema for table in gateway.catalog.ready_tables()]
@@ -105,16 +105,16 @@ def _show_schemas(gateway: Gateway) -> None:
         duck.execute(gateway.instance, f"CREATE SCHEMA IF NOT EXISTS {HOME}.{quote_identifier(schema)}")
 
 
-def settle_tables(gateway: Gateway) -> None:
+def resolve_unfinished_tables(gateway: Gateway) -> None:
     """Finish decided table replacements, and remove tables that were being created or dropped."""
     if gateway.catalog.standby is not None:
         return
     unfinished: list[Table] = []
     for table in list(gateway.catalog.tables.values()):
         if table.state is TableState.DROPPING:
-            aside = replacement(gateway, table)
-            if aside is not None:
-                finish_replacement(gateway, table, aside)
+            staged = replacement(gateway, table)
+            if staged is not None:
+                finish_replacement(gateway, table, staged)
                 continue
         if table.state is not TableState.READY:
             unfinished.append(table)

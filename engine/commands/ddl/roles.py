@@ -41,7 +41,7 @@ from ...storage import duck
 from ...types import Parameters
 from .definitions import locked_for_ddl
 
-_SELF = frozenset({"password"})
+_SELF_SERVICE_ATTRIBUTES = frozenset({"password"})
 """Every role may change these attributes of itself."""
 _OTHER_KINDS = {
     "FUNCTION": "MACRO",
@@ -72,15 +72,15 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
     control = context.gateway.access
     if not is_of_objects:
         control = control.role_source
-    everything = control.is_unrestricted(context.client)
-    who = None if everything else context.client.current_user
+    is_unrestricted = control.is_unrestricted(context.client)
+    acting_role = None if is_unrestricted else context.client.current_user
 
     def changed(access: Access) -> Access:
         # The client's role may have been dropped since the statement began.
         control.restricted_role(context.client)
-        after = _Change(context.gateway.catalog, access, who).after(context, change)
+        after = _Change(context.gateway.catalog, access, acting_role).after(context, change)
         _check_built_in(access, after)
-        if who is not None and (option := after.raised_allowance(access, context.client.identity)):
+        if acting_role is not None and (option := after.raised_limit(access, context.client.identity)):
             raise _denied(f"a role cannot raise its own {option}")
         _check_format(context, access, after)
         if access.has_users and context.gateway.server is not None:
@@ -91,7 +91,7 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
     # Compute the verifier before taking the lock, since that is deliberately slow.
     change = _with_verifier(change)
     if isinstance(change, SetForRole) and change.setting is not None and change.value is not None:
-        change = replace(change, value=_checked(context, change.setting, change.value))
+        change = replace(change, value=_validated_setting(context, change.setting, change.value))
     if is_of_objects:
         change_privileges(context, statement, changed)
     else:
@@ -106,16 +106,16 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
 
 def change_privileges(context: Context, statement: Statement, change: Callable[[Access], Access]) -> None:
     """Change grants, owners or policies, as a part of the session's transaction. Raises errors.Error."""
-    control, is_alone = context.gateway.access, context.connections.transactions.explicit is None
+    control, is_autocommit = context.gateway.access, context.connections.transactions.explicit is None
 
     def checked(access: Access) -> Access:
         _check_format(context, access, after := change(access))
         return after
 
-    if not is_alone:
+    if not is_autocommit:
         checked(control.rules)  # Check first, so that an unauthorized statement does not block other DDL.
     # In autocommit mode, wait for uncommitted DDL, whose ROLLBACK would undo this change too.
-    with all_committed(context) if is_alone else locked_for_ddl(context, statement):
+    with all_committed(context) if is_autocommit else locked_for_ddl(context, statement):
         control.change(checked)
 
 
@@ -150,7 +150,7 @@ def _with_verifier(statement: AccessStatement) -> AccessStatement:
     return replace(statement, changes={**statement.changes, "password": verifier})
 
 
-def _checked(context: Context, name: str, value: str) -> str:
+def _validated_setting(context: Context, name: str, value: str) -> str:
     """Validate a role's setting and return its normalized value. Raises ProgrammingError."""
     if name in SESSION_SETTINGS and not SESSION_SETTINGS[name].is_global:
         return SESSION_SETTINGS[name].checked(value)
@@ -189,10 +189,10 @@ _FIRST_USER = (
 class _Change:
     """This class applies a role statement on behalf of the role `who`, which is None if it is unrestricted."""
 
-    def __init__(self, catalog: Catalog, access: Access, who: str | None) -> None:
+    def __init__(self, catalog: Catalog, access: Access, acting_role: str | None) -> None:
         self.catalog = catalog
         self.access = access
-        self.who = who
+        self.who = acting_role
 
     def after(self, context: Context, statement: AccessStatement) -> Access:
         """Authorize a role or privilege statement, and return the resulting roles and grants.
@@ -207,11 +207,11 @@ class _Change:
                 return self._rename(statement.name, new_name)
             case AlterRole():
                 if context.client.role:  # A member must not be able to take over the role's login.
-                    self._check_manages()
+                    self._check_manages_users()
                 return self._alter(statement)
             case SetForRole():
                 if context.client.role:
-                    self._check_manages()
+                    self._check_manages_users()
                 return self._set(statement)
             case DropRoles():
                 return self._drop(statement, context.client.user)
@@ -223,7 +223,7 @@ class _Change:
             case GrantOnTables():
                 return self._grant_tables(context, statement)
             case AlterDefaultPrivileges():
-                return self._grant_new(statement, context.client.current_user or NO_USER)
+                return self._alter_default_privileges(statement, context.client.current_user or NO_USER)
             case RedundantGrant():
                 self.access.check_grantees(statement.roles)
                 return self.access
@@ -232,7 +232,7 @@ class _Change:
 
     def _create(self, statement: CreateRole) -> Access:
         """Authorize CREATE ROLE, and return the access rules with the new role and its memberships."""
-        self._check_manages()
+        self._check_manages_users()
         if self.access.find(statement.name) is not None:
             if statement.if_not_exists:
                 return self.access
@@ -241,7 +241,7 @@ class _Change:
                 sqlstate="42710",
                 hint="Use ALTER USER to change it.",
             )
-        self._check_gives(statement.changes)
+        self._check_granted_attributes(statement.changes)
         changed = self.access.with_new_role(statement.name)
         changed = changed.with_role(_role_with(changed.role(statement.name), statement.changes))
         for group in statement.in_roles:
@@ -252,18 +252,18 @@ class _Change:
     def _alter(self, statement: AlterRole) -> Access:
         """Authorize ALTER ROLE, and return the access rules with the role's new attributes or password."""
         is_self = self.who is not None and self.who.lower() == statement.name.lower()
-        if not (is_self and statement.changes.keys() <= _SELF):
-            self._check_manages()
+        if not (is_self and statement.changes.keys() <= _SELF_SERVICE_ATTRIBUTES):
+            self._check_manages_users()
         role = self.access.role(statement.name)
         self._check_no_escalation(role)
-        self._check_gives(statement.changes)
+        self._check_granted_attributes(statement.changes)
         return self.access.with_role(_role_with(role, statement.changes))
 
     def _set(self, statement: SetForRole) -> Access:
         """Authorize ALTER ROLE … SET or RESET, and return the access rules with the role's new settings."""
         is_self = self.who is not None and self.who.lower() == statement.name.lower()
         if not is_self:
-            self._check_manages()
+            self._check_manages_users()
         role = self.access.role(statement.name)
         self._check_no_escalation(role)
         settings, locked = (
@@ -280,7 +280,7 @@ class _Change:
 
     def _rename(self, name: str, new_name: str) -> Access:
         """Authorize renaming a role, and return the access rules with the new name, also in memberships."""
-        self._check_manages()
+        self._check_manages_users()
         role = self.access.role(name)
         self._check_no_escalation(role)
         if self.access.find(new_name) is not None:
@@ -299,7 +299,7 @@ class _Change:
 
     def _drop(self, statement: DropRoles, user: str) -> Access:
         """Authorize DROP ROLE, and return the access rules without the roles. The current user is refused."""
-        self._check_manages()
+        self._check_manages_users()
         changed = self.access
         for name in statement.names:
             if statement.if_exists and changed.find(name) is None:
@@ -313,11 +313,11 @@ class _Change:
 
     def _grant_system(self, statement: GrantOnSystem) -> Access:
         """Return the access rules after GRANT or REVOKE of system privileges, which the grantor must have."""
-        self._check_manages()
+        self._check_manages_users()
         changed = self.access
-        for right in statement.rights:
-            if self.who is not None and not self.access.may(self.who, right):
-                raise _denied(f"must have privilege {right} to grant or revoke it")
+        for privilege in statement.rights:
+            if self.who is not None and not self.access.may(self.who, privilege):
+                raise _denied(f"must have privilege {privilege} to grant or revoke it")
         for name in statement.roles:
             role = changed.role(name)
             self._check_no_escalation(role)
@@ -328,7 +328,7 @@ class _Change:
 
     def _grant_roles(self, statement: GrantRoles) -> Access:
         """Authorize GRANT or REVOKE of role memberships, and return the resulting access rules."""
-        self._check_manages()
+        self._check_manages_users()
         changed = self.access
         for group in statement.groups:
             self._check_no_escalation(self.access.role(group))
@@ -356,8 +356,8 @@ class _Change:
                 # As in PostgreSQL, revoking a privilege on a table also revokes it on each column.
                 for one in [target] if statement.gives else [target, *changed.columns_of(target)]:
                     changed = step(changed, one, name, statement.rights)
-                for right, column in statement.columns:
-                    changed = step(changed, self._column(target, column), name, [right])
+                for privilege, column in statement.columns:
+                    changed = step(changed, self._column(target, column), name, [privilege])
         return changed
 
     def _column(self, target: Object, name: str) -> Object:
@@ -373,21 +373,21 @@ class _Change:
             )
         return column_of(target, name)
 
-    def _grant_new(self, statement: AlterDefaultPrivileges, user: str) -> Access:
+    def _alter_default_privileges(self, statement: AlterDefaultPrivileges, user: str) -> Access:
         """Authorize ALTER DEFAULT PRIVILEGES, and return the access rules with the grants on future objects."""
-        makers = [self.access.role(name).name for name in statement.makers] or [user.lower()]
-        for maker in makers:
+        creators = [self.access.role(name).name for name in statement.makers] or [user.lower()]
+        for creator in creators:
             if (
                 self.who is not None
                 and self.access.has_users
-                and maker not in self.access.acting_as(self.who)
+                and creator not in self.access.effective_roles(self.who)
             ):
-                raise _denied(f'must be member of role "{maker}"')
+                raise _denied(f'must be member of role "{creator}"')
         schemas = [self._schema(name) for name in statement.schemas] or [""]
         changed = self.access
-        for schema, maker, name in product(schemas, makers, statement.roles):
+        for schema, creator, name in product(schemas, creators, statement.roles):
             step = changed.with_grant if statement.gives else changed.without_grant
-            changed = step((statement.kind, schema, maker), name, statement.rights)
+            changed = step((statement.kind, schema, creator), name, statement.rights)
         return changed
 
     def _schema(self, name: str) -> str:
@@ -406,21 +406,21 @@ class _Change:
             if statement.only_sequences:
                 return sorted((RELATION, *one.key) for one in self.catalog.sequences if one.key[0] == schema)
             return sorted(target for target in known if target[0] == RELATION and target[1] == schema)
-        return [_known(context, known, RELATION, name) for name in statement.tables]
+        return [_resolve_object(context, known, RELATION, name) for name in statement.tables]
 
     def _change_owner(self, context: Context, statement: ChangeOwner) -> Access:
         """Return the access rules after OWNER TO. The caller must own the object and belong to the new owner."""
         kind = _OTHER_KINDS.get(statement.kind, RELATION)
-        target = _known(context, self.catalog.objects(), kind, statement.target)
+        target = _resolve_object(context, self.catalog.objects(), kind, statement.target)
         owner = self.access.role(statement.owner).name
         if self.who is not None:
             if not self.access.owns(self.who, target):
                 raise _denied(f'must be owner of "{target[2]}"')
-            if owner not in self.access.acting_as(self.who):
+            if owner not in self.access.effective_roles(self.who):
                 raise _denied(f'must be member of role "{owner}"')
         return self.access.with_owner(target, owner)
 
-    def _check_manages(self) -> None:
+    def _check_manages_users(self) -> None:
         """Raise a permission error unless the acting role is unrestricted or has MANAGE USERS."""
         if self.who is not None and not self.access.may(self.who, Privilege.MANAGE_USERS):
             granted = f"Use GRANT {Privilege.MANAGE_USERS} ON SYSTEM to grant the privilege."
@@ -434,11 +434,16 @@ class _Change:
             return
         groups = [self.access.role(name) for name in self.access.memberships(role.name) - {PUBLIC}]
         of_super = any(one.superuser or one.bypasses_policies for one in groups)
-        more = [right for one in groups for right in one.system if not self.access.may(self.who, right)]
+        more = [
+            privilege
+            for one in groups
+            for privilege in one.system
+            if not self.access.may(self.who, privilege)
+        ]
         if of_super or more:
             raise _denied(f'role "{role.name}" has privileges that role "{self.who}" does not have')
 
-    def _check_gives(self, changes: Mapping[str, Any]) -> None:
+    def _check_granted_attributes(self, changes: Mapping[str, Any]) -> None:
         """Raise a permission error if a role other than a superuser gives out SUPERUSER or BYPASSRLS."""
         if self.who is not None and changes.get("superuser"):
             raise _denied("must be superuser to create superusers")
@@ -452,7 +457,7 @@ def _role_with(role: Role, changes: Mapping[str, Any]) -> Role:
     return replace(role, **fields)
 
 
-def _known(context: Context, known: frozenset[Object], kind: str, name: tuple[str, ...]) -> Object:
+def _resolve_object(context: Context, known: frozenset[Object], kind: str, name: tuple[str, ...]) -> Object:
     """Resolve a name to a (kind, schema, name) object. Raises ProgrammingError unless it is in `known`."""
     if kind == "SCHEMA":
         schema, last = "main", name[-1]

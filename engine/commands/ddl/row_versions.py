@@ -24,7 +24,7 @@ _OUTSTANDING_UPDATES = "with outstanding updates"
 _SHORT_TRANSACTION_S = 0.05
 
 
-def despite_old_versions(gateway: Gateway, table: Table | None, run: Callable[[], Result]) -> Result:
+def retry_on_old_versions(gateway: Gateway, table: Table | None, run: Callable[[], Result]) -> Result:
     """Run DDL on an exclusively locked table, and retry it if old row versions may have made it fail.
 
     The first retry follows a pause, and the second a rewrite of the table. Raises errors.Error.
@@ -71,7 +71,7 @@ def rewrite(gateway: Gateway, table: Table) -> bool:
                 return False
             blueprint = blueprint_of(connection, table)
         gateway.transactions.note_ddl({table.key})
-        for home in table.homes:
+        for home in table.shard_numbers:
             _rewrite_shard(gateway, blueprint, home)
         return True
     return False
@@ -83,7 +83,7 @@ def _rewrite_shard(gateway: Gateway, blueprint: Blueprint, home: int) -> None:
         settings.apply_baseline(connection)
         use_shard(connection, home)
         # After an error, closing the connection rolls back.
-        for sql in ("BEGIN", *blueprint.rewriting(gateway, home)):
+        for sql in ("BEGIN", *blueprint.rewrite_statements(gateway, home)):
             duck.execute(connection, sql)
         with gateway.transactions.stores[home].key_maps.committing([blueprint.table.key[1]]):
             duck.execute(connection, "COMMIT")

@@ -64,7 +64,7 @@ def _without_definitions(gateway: Gateway, schema: str) -> Catalog:
     changed = gateway.catalog.without_definition("SCHEMA", "main", schema)
     for definition in gateway.catalog.definitions:
         if definition.schema.lower() == schema:
-            gateway.views.forget_waiting(definition.key)
+            gateway.views.discard_deferred(definition.key)
             changed = changed.without_definition(definition.kind, definition.schema, definition.name)
     for sequence in gateway.catalog.sequences:
         if sequence.schema.lower() == schema:

@@ -22,11 +22,11 @@ from ...parser.alter_sequence import Option
 from ...storage import duck
 from ...types import quote_identifier, quote_string
 
-_LARGEST = (1 << 63) - 1
+_MAX_BIGINT = (1 << 63) - 1
 
 
 @dataclass(frozen=True, slots=True)
-class _Shape:
+class _SequenceState:
     """This is a sequence's options and position. `last` is the last value drawn; if it is None, `first` is the next."""
 
     start: int
@@ -50,7 +50,7 @@ def change_options(
     gateway: Gateway, connections: SessionConnections, sequence: Sequence, options: Iterable[Option]
 ) -> None:
     """Apply ALTER SEQUENCE options to a sequence. The caller holds the write lock. Raises errors.Error."""
-    before = _shape_of(gateway, sequence)
+    before = _read_state(gateway, sequence)
     after = _changed(before, options)
     name = f"{quote_identifier(sequence.schema)}.{quote_identifier(sequence.name)}"
     made = replace(
@@ -73,7 +73,7 @@ def change_options(
     gateway.sequences.forget(made)
 
 
-def _shape_of(gateway: Gateway, sequence: Sequence) -> _Shape:
+def _read_state(gateway: Gateway, sequence: Sequence) -> _SequenceState:
     """Read a sequence's current options and position from DuckDB."""
     with gateway.internal_connection() as connection:
         ((start, minimum, maximum, step, cycles, last),) = duck.rows(
@@ -84,10 +84,10 @@ def _shape_of(gateway: Gateway, sequence: Sequence) -> _Shape:
             [HOME, *sequence.key],
         )
     first = start if sequence.first is None else sequence.first
-    return _Shape(start, minimum, maximum, step, cycles, last, first)
+    return _SequenceState(start, minimum, maximum, step, cycles, last, first)
 
 
-def _changed(shape: _Shape, options: Iterable[Option]) -> _Shape:
+def _changed(state: _SequenceState, options: Iterable[Option]) -> _SequenceState:
     """Return a sequence's state after ALTER SEQUENCE options. Raises DataError if its value is out of range."""
     restart: int | None = None
     restarts = False
@@ -95,25 +95,27 @@ def _changed(shape: _Shape, options: Iterable[Option]) -> _Shape:
         if option == "RESTART":
             restarts, restart = True, number
         elif option == "CYCLE":
-            shape = replace(shape, cycles=number is not None)
+            state = replace(state, cycles=number is not None)
         elif option == "MINVALUE":
-            shape = replace(
-                shape, minimum=(1 if shape.step > 0 else -_LARGEST - 1) if number is None else number
+            state = replace(
+                state, minimum=(1 if state.step > 0 else -_MAX_BIGINT - 1) if number is None else number
             )
         elif option == "MAXVALUE":
-            shape = replace(shape, maximum=(_LARGEST if shape.step > 0 else -1) if number is None else number)
+            state = replace(
+                state, maximum=(_MAX_BIGINT if state.step > 0 else -1) if number is None else number
+            )
         elif option == "START" and number is not None:
-            shape = replace(shape, start=number)
+            state = replace(state, start=number)
         elif option == "INCREMENT" and number is not None:
-            shape = replace(shape, step=number)
+            state = replace(state, step=number)
     if restarts:
-        shape = replace(shape, last=None, first=shape.start if restart is None else restart)
-    value = shape.first if shape.last is None else shape.last
-    if not shape.minimum <= value <= shape.maximum:
-        what = "RESTART" if shape.last is None else "last"
+        state = replace(state, last=None, first=state.start if restart is None else restart)
+    value = state.first if state.last is None else state.last
+    if not state.minimum <= value <= state.maximum:
+        what = "RESTART" if state.last is None else "last"
         raise DataError(
-            f"{what} value ({value}) is not between MINVALUE ({shape.minimum}) and MAXVALUE ({shape.maximum})",
+            f"{what} value ({value}) is not between MINVALUE ({state.minimum}) and MAXVALUE ({state.maximum})",
             sqlstate="22023",
             hint="Use RESTART WITH and a value in that range.",
         )
-    return shape
+    return state

@@ -15,7 +15,7 @@ from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
 from ...gateway.shards.definitions import defaults_of
-from ...parser.sequences import at_gateway, sequence_names
+from ...parser.sequences import sequence_names, unmask_nextval
 from ...parser.statement import Statement
 from ...storage import duck
 from .objects import run_and_publish
@@ -120,24 +120,26 @@ def dependents_of(gateway: Gateway, sequence: Sequence, among: Iterable[Table] |
     return [
         table
         for table in (gateway.catalog.listed_tables() if among is None else among)
-        if table.key == sequence.owner or sequence.key in _drawn_by_defaults(gateway, table)
+        if table.key == sequence.owner or sequence.key in _sequences_in_defaults(gateway, table)
     ]
 
 
 def sequences_used_by(gateway: Gateway, tables: Iterable[Table]) -> list[Sequence]:
     """Return the sequences that the defaults of these tables use."""
-    keys = {key for table in tables for key in _drawn_by_defaults(gateway, table)}
+    keys = {key for table in tables for key in _sequences_in_defaults(gateway, table)}
     return [sequence for sequence in gateway.catalog.sequences if sequence.key in keys]
 
 
-def _drawn_by_defaults(gateway: Gateway, table: Table) -> set[_Key]:
+def _sequences_in_defaults(gateway: Gateway, table: Table) -> set[_Key]:
     """Return the keys of the sequences that a table's column defaults draw from."""
     grouped = gateway.catalog.grouped.get(table.key)
     found = defaults_of(gateway.instance, table) if grouped is None else grouped.made_by[:1]
-    return _placed(gateway, [name for default in found for name in sequence_names(at_gateway(default))])
+    return _resolve_names(
+        gateway, [name for default in found for name in sequence_names(unmask_nextval(default))]
+    )
 
 
-def _placed(gateway: Gateway, names: Iterable[tuple[str, ...]]) -> set[_Key]:
+def _resolve_names(gateway: Gateway, names: Iterable[tuple[str, ...]]) -> set[_Key]:
     """Resolve possibly unqualified names to case-folded (schema, name) keys."""
     placed = [gateway.schema_and_name(name) for name in names]
     return {(schema.lower(), name.lower()) for schema, name in placed}

@@ -18,7 +18,7 @@ from ...gateway.shards.aggregate_states import empty_query_like
 from ...gateway.shards.shapes import read_columns
 from ...parser.clauses import CreateTable
 from ...parser.collations import collations_in
-from ...parser.constraints import cut_foreign_keys, items_of, unique_keys_in
+from ...parser.constraints import extract_foreign_keys, items_of, unique_keys_in
 from ...parser.lexer import matching_parenthesis, significant
 from ...sharding import Strategy
 from ...sharding.keys import find_key_type
@@ -35,9 +35,9 @@ def shape_of(connections: SessionConnections, create: CreateTable, parameters: P
     Raises ProgrammingError or NotSupportedError.
     """
     connection = connections.gateway
-    _check_draws(create)
+    _check_sequence_use(create)
     _check_deterministic(create)
-    columns = (cut_foreign_keys(create.columns_sql, blanks=True)[0], create.columns_start)
+    columns = (extract_foreign_keys(create.columns_sql, blanks=True)[0], create.columns_start)
     pieces: tuple[tuple[str, int | None], ...]
     if create.query is not None:
         query = (create.query, create.query_start)
@@ -84,7 +84,7 @@ def _with_keys(shape: Shape, columns_sql: str) -> Shape:
 
 def _check_binds_anywhere(connections: SessionConnections, columns: tuple[str, int]) -> None:
     """Refuse a constraint or a generated column that only this session's settings let DuckDB bind."""
-    settings = connections.deviating(connections.settings_version())
+    settings = connections.nondefault_settings(connections.settings_version())
     if settings == for_tables(settings):
         return
     with closing(connections.instance.cursor()) as connection:
@@ -117,7 +117,7 @@ def strategy_of(gateway: Gateway, connection: duck.Connection, create: CreateTab
     clause = create.clause
     other = None
     if clause.colocate_with is not None:
-        grouped = gateway.find_grouped(clause.colocate_with) if clause.groups else None
+        grouped = gateway.find_distributed(clause.colocate_with) if clause.groups else None
         other = gateway.find_table(clause.colocate_with) if grouped is None else grouped.table
         if other is None:
             raise ProgrammingError(
@@ -136,7 +136,7 @@ def strategy_of(gateway: Gateway, connection: duck.Connection, create: CreateTab
     return strategy
 
 
-def can_place_rows(create: CreateTable, shape: Shape) -> bool:
+def can_shard_by_primary_key(create: CreateTable, shape: Shape) -> bool:
     """Return whether the primary key can be the shard key. If not, the default is a reference table."""
     key = {name.lower() for name in shape.primary_key}
     items = (
@@ -148,7 +148,7 @@ def can_place_rows(create: CreateTable, shape: Shape) -> bool:
     return has_types and not any(lexeme.upper == "COLLATE" for item in items for lexeme in item)
 
 
-def _check_draws(create: CreateTable) -> None:
+def _check_sequence_use(create: CreateTable) -> None:
     """Refuse a sequence in a generated column or a CHECK, since only defaults are evaluated at the gateway."""
     within = ""
     lexemes = significant(create.columns_sql)

@@ -23,10 +23,10 @@ from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.shards.definitions import last_change, record_schema_change
 from ...storage.operations import Operation
-from ...storage.settings import Settings, deviating, for_tables, overridden, restore_deviations
+from ...storage.settings import Settings, current_overrides, for_tables, overridden, restore_overrides
 from ...transactions.expression_indexes import is_create_index
 from ...transactions.writer import ShardWriter
-from .volatile_defaults import FilledColumn, filled_again
+from .volatile_defaults import FilledColumn, filled_column_for_redo
 
 Writers = dict[int, ShardWriter]
 
@@ -47,12 +47,12 @@ def change_shards(
     before = gateway.catalog
     number = before.version + 1
     recorded: Catalog | None = None
-    settings = connections.deviating(gateway.settings_version)
+    settings = connections.nondefault_settings(gateway.settings_version)
     writers: Writers = {}
     try:
         with connections.transactions.atomic(sorted(statements)) as writers:
             for home, texts in statements.items():
-                _make(writers[home], texts, settings, filled)
+                _execute_and_log(writers[home], texts, settings, filled)
                 record_schema_change(writers[home], number)
             after = catalog_after(writers)
             invariant(after.version >= number, "a change of definitions makes a new version")
@@ -65,7 +65,7 @@ def change_shards(
     except Error as error:
         for writer in writers.values():
             with suppress(Error):
-                restore_deviations(writer.connection, settings)
+                restore_overrides(writer.connection, settings)
         if recorded is not None and error.is_undone:
             with suppress(Error):
                 gateway.catalogs.publish(gateway.sequences.with_reserved(before))
@@ -78,7 +78,7 @@ def change_shards(
     gateway.catalogs.conclude(gateway.sequences.with_reserved(after))
 
 
-def _make(
+def _execute_and_log(
     writer: ShardWriter, texts: Iterable[ComposedSql], settings: Settings, filled: FilledColumn | None
 ) -> None:
     """Run statements on a shard, and log them together with any non-deterministic values."""
@@ -114,13 +114,13 @@ def redo(gateway: Gateway) -> None:
         for home, texts in pending.statements:
             if last_change(gateway.instance, home) < pending.number:
                 with transactions.atomic([home]) as writers:
-                    settings = deviating(writers[home].connection)
+                    settings = current_overrides(writers[home].connection)
                     for text in texts:
-                        _make(
+                        _execute_and_log(
                             writers[home],
                             [ComposedSql(((text, None),))],
                             settings,
-                            filled_again(gateway, text),
+                            filled_column_for_redo(gateway, text),
                         )
                     record_schema_change(writers[home], pending.number)
     gateway.catalogs.publish(replace(gateway.catalog, pending=None))

@@ -106,7 +106,7 @@ def set_view_options(context: Context, view: Definition, alteration: Alteration)
         permission.check(context, Statement(query_of(view)))
         with at_position(None):
             sort_key = parse_sort_key(settings.get("sorted_by", ""))
-        deviating = context.connections.transactions.deviating()
+        deviating = context.connections.transactions.nondefault_settings()
         definition = analyze(gateway, view, deviating)
         check_view_sort_key(gateway, definition, sort_key)
         keeps_expired = _boolean("keep_expired", settings.get("keep_expired") or "false")

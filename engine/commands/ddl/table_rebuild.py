@@ -20,13 +20,13 @@ from ...executor.dml.volatility import volatile_call
 from ...gateway.columns import insertable_columns
 from ...gateway.gateway import Gateway
 from ...gateway.names import full_type_names
-from ...gateway.shards.definitions import Constraint, comments_of, find_constraint, text_of
+from ...gateway.shards.definitions import Constraint, comments_of, find_constraint, table_ddl
 from ...lazy import dataclass
 from ...parser.alter import Action, Alteration
-from ...parser.constraints import columns_at, is_table_constraint, items_of
+from ...parser.constraints import column_list_offset, is_table_constraint, items_of
 from ...parser.lexer import significant
 from ...parser.names import folded
-from ...parser.sequences import on_shards
+from ...parser.sequences import mask_nextval
 from ...types import quote_identifier, quote_string
 
 _REFUSED = re.compile(
@@ -35,11 +35,11 @@ _REFUSED = re.compile(
 )
 _AFTER_TYPE = frozenset({"DEFAULT", "NOT", "NULL", "UNIQUE", "PRIMARY", "CHECK", "GENERATED", "REFERENCES"})
 """These keywords end a column's type. A collation is part of the type, as in PostgreSQL and DuckDB."""
-_ASIDE = "__duckraft_altered"
+_STAGING_NAME = "__duckraft_altered"
 
 
 @dataclass(frozen=True, slots=True)
-class Rebuilt:
+class RebuildPlan:
     """This is the target definition of a table that is rebuilt.
 
     `items` holds the SQL of its columns and constraints, and `values` the expression that fills each column from the
@@ -58,14 +58,14 @@ class Rebuilt:
         `schema` is quoted and includes its database. The rows are staged, not the new table: after a rename, tables
         referenced by DuckDB's own foreign keys would keep looking for its original name.
         """
-        table, aside = f"{schema}.{quote_identifier(name)}", f"{schema}.{_ASIDE}"
+        table, staging = f"{schema}.{quote_identifier(name)}", f"{schema}.{_STAGING_NAME}"
         names = ", ".join(map(quote_identifier, self.values))
         return [
-            f"CREATE TABLE {aside} AS FROM {table}",
+            f"CREATE TABLE {staging} AS FROM {table}",
             f"DROP TABLE {table}",
             f"CREATE TABLE {table} ({', '.join(self.items)})",
-            f"INSERT INTO {table} ({names}) SELECT {', '.join(self.values.values())} FROM {aside}",
-            f"DROP TABLE {aside}",
+            f"INSERT INTO {table} ({names}) SELECT {', '.join(self.values.values())} FROM {staging}",
+            f"DROP TABLE {staging}",
             *(
                 f"COMMENT ON COLUMN {table}.{quote_identifier(column)} IS {quote_string(text)}"
                 if column
@@ -80,12 +80,12 @@ class Rebuilt:
         return self.gone is None or all(folded(one.identifier) != self.gone for one in significant(index))
 
 
-def is_refused(error: Error) -> bool:
+def is_unsupported(error: Error) -> bool:
     """Return whether an error means that DuckDB does not support a statement, rather than that it is wrong."""
     return _REFUSED.search(error.message) is not None
 
 
-def rebuilt(gateway: Gateway, table: Table, alteration: Alteration) -> Rebuilt | None:
+def plan_rebuild(gateway: Gateway, table: Table, alteration: Alteration) -> RebuildPlan | None:
     """Return the columns, constraints and fill expressions for running an ALTER TABLE by recreating the table.
 
     Return None if a rebuild cannot implement the statement.
@@ -93,46 +93,46 @@ def rebuilt(gateway: Gateway, table: Table, alteration: Alteration) -> Rebuilt |
     if alteration.is_field or volatile_call(alteration.item or alteration.expression) is not None:
         return None
     with gateway.internal_connection() as connection:
-        text, comments = text_of(connection, table) or "", comments_of(connection, table)
-    text = text[columns_at(text) : text.rindex(")")]
+        text, comments = table_ddl(connection, table) or "", comments_of(connection, table)
+    text = text[column_list_offset(text) : text.rindex(")")]
     items = [text[item[0].start : item[-1].end] for item in items_of(significant(text))]
     values = {
         one.column.name: quote_identifier(one.column.name) for one in insertable_columns(gateway, table)
     }
-    now = Rebuilt(tuple(items), values, comments)
+    current = RebuildPlan(tuple(items), values, comments)
     match alteration.action:
         case Action.ADD_COLUMN | Action.ADD_CONSTRAINT:
-            added = full_type_names(gateway, on_shards(alteration.sql(alteration.item)))
-            return replace(now, items=(*now.items, added))
+            added = full_type_names(gateway, mask_nextval(alteration.sql(alteration.item)))
+            return replace(current, items=(*current.items, added))
         case Action.DROP_CONSTRAINT:
             with gateway.internal_connection() as connection:
                 found = find_constraint(connection, table, alteration.path[0])
-            return None if found is None else _without_constraint(now, found)
+            return None if found is None else _without_constraint(current, found)
         case Action.DROP_COLUMN:
-            return _without_column(now, folded(alteration.path[0]))
+            return _without_column(current, folded(alteration.path[0]))
         case Action.SET_TYPE if alteration.type:
-            return _with_type(gateway, now, alteration)
+            return _with_type(gateway, current, alteration)
     return None
 
 
-def _without_column(now: Rebuilt, name: str) -> Rebuilt:
+def _without_column(current: RebuildPlan, name: str) -> RebuildPlan:
     """Return a table's definition without a column and without the table constraints that name it."""
     kept = []
-    for item in now.items:
+    for item in current.items:
         lexemes = significant(item)
         named = lexemes if is_table_constraint(lexemes) else lexemes[:1]
         if all(folded(one.identifier) != name for one in named):
             kept.append(item)
-    values = {column: value for column, value in now.values.items() if folded(column) != name}
-    return replace(now, items=tuple(kept), values=values, gone=name)
+    values = {column: value for column, value in current.values.items() if folded(column) != name}
+    return replace(current, items=tuple(kept), values=values, gone=name)
 
 
-def _with_type(gateway: Gateway, now: Rebuilt, alteration: Alteration) -> Rebuilt:
+def _with_type(gateway: Gateway, current: RebuildPlan, alteration: Alteration) -> RebuildPlan:
     """Return a table's definition with a column's new type, filled by the USING expression or a cast."""
     name, kind = folded(alteration.path[0]), full_type_names(gateway, alteration.sql(alteration.type))
     cast = f"CAST({quote_identifier(name)} AS {full_type_names(gateway, alteration.uncollated_type)})"
     value = alteration.sql(alteration.expression) or cast
-    is_generated = all(folded(column) != name for column in now.values)
+    is_generated = all(folded(column) != name for column in current.values)
     if is_generated and alteration.using is not None:
         raise ProgrammingError(
             "cannot specify USING when altering the type of a generated column",
@@ -148,20 +148,20 @@ def _with_type(gateway: Gateway, now: Rebuilt, alteration: Alteration) -> Rebuil
         type_end = next((one.start for one in lexemes[2:] if one.upper in _AFTER_TYPE), len(item))
         return f"{lexemes[0].text} {kind} {item[type_end:]}"
 
-    values = {column: value if folded(column) == name else old for column, old in now.values.items()}
-    return replace(now, items=tuple(map(retyped, now.items)), values=values)
+    values = {column: value if folded(column) == name else old for column, old in current.values.items()}
+    return replace(current, items=tuple(map(retyped, current.items)), values=values)
 
 
-def _without_constraint(now: Rebuilt, constraint: Constraint) -> Rebuilt | None:
+def _without_constraint(current: RebuildPlan, constraint: Constraint) -> RebuildPlan | None:
     """Return a table's definition without a constraint, or None if it is not found there.
 
     DuckDB prints a single-column key inline, and other constraints after the columns.
     """
-    text = _bare(constraint.text)
-    items = tuple(item for item in now.items if _bare(item) != text)
-    if len(items) == len(now.items) and len(constraint.columns) == 1:
-        items = tuple(_without_key(item, constraint) for item in now.items)
-    return None if items == now.items else replace(now, items=items)
+    text = _without_whitespace(constraint.text)
+    items = tuple(item for item in current.items if _without_whitespace(item) != text)
+    if len(items) == len(current.items) and len(constraint.columns) == 1:
+        items = tuple(_without_key(item, constraint) for item in current.items)
+    return None if items == current.items else replace(current, items=items)
 
 
 def _without_key(item: str, constraint: Constraint) -> str:
@@ -181,6 +181,6 @@ def _without_key(item: str, constraint: Constraint) -> str:
     return item if at is None else item[: lexemes[at].start] + item[lexemes[at + len(words) - 1].end :]
 
 
-def _bare(text: str) -> str:
+def _without_whitespace(text: str) -> str:
     """Return SQL without whitespace and comments, for comparing texts."""
     return "".join(lexeme.text for lexeme in significant(text))

@@ -39,22 +39,22 @@ from ...gateway.shards.definitions import exists_on_shard
 from ...gateway.shards.names import schema_on, shard_table, table_on
 from ...lazy import dataclass
 from ...parser.clauses import CreateTable, ShardClause, parse_create_table
-from ...parser.constraints import constraint_names, without_timing
+from ...parser.constraints import constraint_names, without_deferrability
 from ...parser.declared_types import as_duckdb
 from ...parser.fingerprint import number_parameters
-from ...parser.sequences import on_shards
+from ...parser.sequences import mask_nextval
 from ...sharding import Strategy
 from ...storage import duck
 from ...storage.operations import Operation
 from ...types import Parameters, quote_identifier
-from .catalog_foreign_keys import with_declared_keys, without_keys, without_keys_to
+from .catalog_foreign_keys import strip_foreign_keys, with_declared_keys, without_keys_to
 from .constraint_names import stored_names
 from .declared_types import copied_columns, with_declared, with_enum_names
 from .distributed_tables import without_distributed_table
 from .foreign_keys import check_is_not_parent
 from .local_keys import with_bare_shards
 from .replication_mode import checked_mode
-from .shape import can_place_rows, column_list, shape_of, strategy_of
+from .shape import can_shard_by_primary_key, column_list, shape_of, strategy_of
 from .sort_keys import check_sort_key
 
 
@@ -77,18 +77,18 @@ def create_table(
         text, declared = as_duckdb(number_parameters(sql))
         create = parse_create_table(text)
         if create.temporary or gateway.is_elsewhere(create.name):
-            return _create_elsewhere(gateway, connections, as_duckdb(sql)[0], create, parameters)
+            return _create_temporary_or_attached(gateway, connections, as_duckdb(sql)[0], create, parameters)
         if create.clause.groups or create.clause.nodes:
             cluster_of(gateway)  # This raises outside a cluster, where there are no groups or nodes.
         if not should_create(gateway, create):
-            return created(None)
+            return create_table_result(None)
         creation, table = plan_table(Creation(gateway, connections, create, parameters), declared)
         if table_format.allows_bare_shards(gateway):
             table, columns_sql = with_bare_shards(table, creation.create.columns_sql)
             creation = replace(creation, create=replace(creation.create, columns_sql=columns_sql))
         gateway.shard_files.ensure(table.placements)
-        if (over_groups := gateway.catalog.grouped.get(table.key)) is not None:
-            return _replace_distributed(creation, over_groups, table)
+        if (distributed := gateway.catalog.grouped.get(table.key)) is not None:
+            return _replace_distributed(creation, distributed, table)
         existing = gateway.catalog.table(*table.key)
         return _build(creation, table) if existing is None else _replace(creation, existing, table)
 
@@ -128,13 +128,15 @@ def plan_table(
     gateway, connections = creation.gateway, creation.connections
     if (replaced := gateway.find_listed(creation.create.name)) is not None:
         check_is_not_parent(gateway, [replaced])
-    create, clauses = without_keys(creation.create)
+    create, clauses = strip_foreign_keys(creation.create)
     written, clause = create.columns_sql, create.clause
-    create = replace(create, columns_sql=without_timing(written))
+    create = replace(create, columns_sql=without_deferrability(written))
     shape = shape_of(connections, create, creation.parameters)
     columns = with_declared(shape.columns, copied_columns(gateway, create.query), declared)
     shape = replace(shape, columns=with_enum_names(gateway, columns, f"CREATE TABLE t {written}"))
-    if clause.is_unspecified and (connections.prefers_reference or not can_place_rows(create, shape)):
+    if clause.is_unspecified and (
+        connections.prefers_reference or not can_shard_by_primary_key(create, shape)
+    ):
         clause = replace(clause, kind="reference")
     sharded = replace(create, clause=placed(clause, shape))
     strategy = strategy_of(gateway, connections.gateway, sharded, replace(shape, keys=()))
@@ -284,7 +286,7 @@ def sweep(gateway: Gateway, tables: Sequence[Table]) -> None:
 
 def _drop_from_shards(gateway: Gateway, table: Table) -> None:
     """Drop a table on all shards that have it."""
-    with gateway.writing() as transactions, transactions.atomic(table.homes) as writers:
+    with gateway.writing() as transactions, transactions.atomic(table.shard_numbers) as writers:
         for number, writer in writers.items():
             writer.execute(f"DROP TABLE IF EXISTS {table_on(number, table.schema, table.name)}")
 
@@ -294,26 +296,26 @@ def replacement(gateway: Gateway, existing: Table) -> Table | None:
     return gateway.catalog.table(existing.schema, existing.name + REPLACEMENT)
 
 
-def finish_replacement(gateway: Gateway, existing: Table, aside: Table) -> Table:
+def finish_replacement(gateway: Gateway, existing: Table, staged: Table) -> Table:
     """Finish CREATE OR REPLACE: drop the old table, rename the new one on shards and catalog, and return it.
 
     This can resume after a crash: a shard that no longer has the temporary name is already done.
     """
-    table = replace(aside, name=existing.name)
+    table = replace(staged, name=existing.name)
     with gateway.writing() as transactions:
-        numbers = sorted({*existing.placements, *aside.placements})
+        numbers = sorted({*existing.placements, *staged.placements})
         with transactions.atomic(numbers) as writers:
             for number, writer in writers.items():
                 old = table_on(number, existing.schema, existing.name)
-                if number not in aside.placements:
+                if number not in staged.placements:
                     writer.execute(f"DROP TABLE IF EXISTS {old}")
-                elif exists_on_shard(gateway.instance, aside, number):
-                    new = table_on(number, aside.schema, aside.name)
+                elif exists_on_shard(gateway.instance, staged, number):
+                    new = table_on(number, staged.schema, staged.name)
                     writer.execute(f"DROP TABLE IF EXISTS {old}")
                     writer.execute(f"ALTER TABLE {new} RENAME TO {quote_identifier(table.name)}")
-    gateway.views.hide(aside)
+    gateway.views.hide(staged)
     gateway.views.show(table)
-    gateway.catalogs.conclude(gateway.catalog.without_table(aside).with_table(table))
+    gateway.catalogs.conclude(gateway.catalog.without_table(staged).with_table(table))
     return table
 
 
@@ -322,32 +324,32 @@ def _build(creation: Creation, table: Table) -> Result:
     gateway = creation.gateway
     gateway.catalogs.publish(gateway.catalog.with_table(table))
     try:
-        count = _make(creation, table)
+        count = _create_on_shards(creation, table)
         gateway.views.show(table)
         gateway.catalogs.publish(gateway.catalog.with_table(replace(table, state=TableState.READY)))
     except BaseException as error:
         gateway.views.hide(table)
         _undo_creation(gateway, table, error)
         raise
-    return created(count)
+    return create_table_result(count)
 
 
 def _replace(creation: Creation, existing: Table, table: Table) -> Result:
     """Run CREATE OR REPLACE by building the new table under a temporary name, and then swapping it in."""
     gateway = creation.gateway
-    aside = replace(table, name=table.name + REPLACEMENT)
-    gateway.catalogs.publish(gateway.catalog.with_table(aside))
+    staged = replace(table, name=table.name + REPLACEMENT)
+    gateway.catalogs.publish(gateway.catalog.with_table(staged))
     try:
-        with shown_as(aside.name, table.name):
-            count = _make(creation, aside)
-        aside = replace(aside, state=TableState.READY)
-        decided = gateway.catalog.with_table(aside).with_table(replace(existing, state=TableState.DROPPING))
+        with shown_as(staged.name, table.name):
+            count = _create_on_shards(creation, staged)
+        staged = replace(staged, state=TableState.READY)
+        decided = gateway.catalog.with_table(staged).with_table(replace(existing, state=TableState.DROPPING))
         gateway.catalogs.publish(decided)
     except BaseException as error:
-        _undo_creation(gateway, aside, error)
+        _undo_creation(gateway, staged, error)
         raise
-    finish_replacement(gateway, existing, aside)
-    return created(count)
+    finish_replacement(gateway, existing, staged)
+    return create_table_result(count)
 
 
 def _replace_distributed(creation: Creation, existing: DistributedTable, table: Table) -> Result:
@@ -358,7 +360,7 @@ def _replace_distributed(creation: Creation, existing: DistributedTable, table: 
     gateway = creation.gateway
     gateway.catalogs.publish(gateway.catalog.with_table(table))
     try:
-        count = _make(creation, table)
+        count = _create_on_shards(creation, table)
         ready = replace(table, state=TableState.READY)
         gateway.catalogs.publish(without_distributed_table(gateway.catalog, existing).with_table(ready))
     except BaseException as error:
@@ -366,7 +368,7 @@ def _replace_distributed(creation: Creation, existing: DistributedTable, table: 
         raise
     gateway.views.drop_stub(existing)
     gateway.views.show(table)
-    return created(count)
+    return create_table_result(count)
 
 
 def _undo_creation(gateway: Gateway, table: Table, failure: BaseException) -> None:
@@ -377,14 +379,16 @@ def _undo_creation(gateway: Gateway, table: Table, failure: BaseException) -> No
         sweep(gateway, [table])
 
 
-def _make(creation: Creation, table: Table) -> int | None:
+def _create_on_shards(creation: Creation, table: Table) -> int | None:
     """Create and fill a table on its shards. Return the number of rows, or None if there is no query."""
     gateway, connections, create = creation.gateway, creation.connections, creation.create
-    columns = full_type_names(gateway, on_shards(create.columns_sql))
+    columns = full_type_names(gateway, mask_nextval(create.columns_sql))
     if creation.pattern is not None:
         columns = f"AS {creation.pattern}"
-    settings = connections.transactions.deviating()  # Replay must bind the expressions in the same way.
-    with connections.transactions.atomic(table.homes) as writers:
+    settings = (
+        connections.transactions.nondefault_settings()
+    )  # Replay must bind the expressions in the same way.
+    with connections.transactions.atomic(table.shard_numbers) as writers:
         for number in range(table.strategy.shard_count):
             home = table.placements[number]
             writers[home].execute(f"CREATE SCHEMA IF NOT EXISTS {schema_on(home, table.schema)}")
@@ -403,14 +407,14 @@ def _make(creation: Creation, table: Table) -> int | None:
             return load(connections, participant_of(gateway, connections, table), job).count
 
 
-def created(count: int | None) -> Result:
+def create_table_result(count: int | None) -> Result:
     """Return the result of CREATE TABLE. `count` is its query's row count, or None if it has no query."""
     if count is None:
         return Result((), "CREATE TABLE")
     return Result((), f"SELECT {count}", rowcount=count)
 
 
-def _create_elsewhere(
+def _create_temporary_or_attached(
     gateway: Gateway,
     connections: SessionConnections,
     sql: str,
@@ -427,4 +431,4 @@ def _create_elsewhere(
     with single_stream_scans_for(gateway, connections, create.query or "", parameters):
         connection = duck.execute(connections.gateway, create.without_storage(sql), parameters)
         counted = duck.guarded(connection.fetchall) if create.query is not None else []
-    return created(counted[0][0] if counted else None)
+    return create_table_result(counted[0][0] if counted else None)

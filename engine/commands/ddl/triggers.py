@@ -26,13 +26,13 @@ from ...gateway.results.result import Result
 from ...parser.alter import Action, Alteration
 from ...parser.classify import CREATE_OBJECT, StatementKind
 from ...parser.lexer import significant
-from ...parser.names import check_spelling, name_at
+from ...parser.names import check_case_collision, name_at
 from ...parser.statement import Statement
 from ...parser.triggers import parse_trigger, with_column_renamed
 from ...storage import duck
 from ...types import quote_identifier
 
-_MADE = f"""
+_TRIGGER_INFO_SQL = f"""
     WITH made AS (
         FROM system.main.duckdb_triggers()
         WHERE database_name = '{NAME}' AND schema_name = $1 AND table_name = $2 AND trigger_name = $3),
@@ -64,7 +64,7 @@ def define_trigger(gateway: Gateway, connections: SessionConnections, statement:
         return done
     key = (TRIGGER, table.schema.lower(), trigger_catalog_name(name, table.name).lower())
     same = [one for one in triggers_of(gateway.catalog) if one.definition.key == key]
-    check_spelling(name, (one.parts.name for one in same))
+    check_case_collision(name, (one.parts.name for one in same))
     if statement.kind is StatementKind.DROP:
         if same:
             gateway.catalogs.publish(gateway.catalog.without_definition(*key))
@@ -75,7 +75,12 @@ def define_trigger(gateway: Gateway, connections: SessionConnections, statement:
                 hint="Use duckdb_triggers() to list the triggers.",
             )
     else:
-        text = Definition(TRIGGER, table.schema, trigger_catalog_name(name, table.name), _bare(gateway, sql))
+        text = Definition(
+            TRIGGER,
+            table.schema,
+            trigger_catalog_name(name, table.name),
+            _without_database_name(gateway, sql),
+        )
         made = _validated(gateway, text)
         if not same or statement.or_replace:
             gateway.catalogs.publish(gateway.catalog.with_definition(made))
@@ -85,7 +90,7 @@ def define_trigger(gateway: Gateway, connections: SessionConnections, statement:
                 sqlstate="42710",
                 hint="Use CREATE OR REPLACE TRIGGER to replace it.",
             )
-    gateway.views.show_triggers()
+    gateway.views.refresh_triggers()
     return done
 
 
@@ -106,13 +111,13 @@ def _validated(gateway: Gateway, definition: Definition) -> Definition:
                 "this form of CREATE TRIGGER is not supported",
                 hint="Write names unquoted or in double quotes.",
             )
-        ((shown, found),) = duck.rows(connection, _MADE, [table.schema, table.name, parts.name])
+        ((shown, found),) = duck.rows(connection, _TRIGGER_INFO_SQL, [table.schema, table.name, parts.name])
     named = {(kind, schema.lower(), name.lower()) for kind, schema, name in found or ()}
     needs = tuple(sorted(named & gateway.catalog.objects()))
     return replace(definition, needs=needs, shown=shown)
 
 
-def _bare(gateway: Gateway, sql: str) -> str:
+def _without_database_name(gateway: Gateway, sql: str) -> str:
     """Return a trigger's SQL with this database's name blanked out of qualified names.
 
     The trigger is validated in a schema-only copy of the database, whose name differs.
@@ -129,7 +134,7 @@ def _bare(gateway: Gateway, sql: str) -> str:
 
 
 @contextmanager
-def following_triggers(gateway: Gateway, statement: Statement) -> Iterator[None]:
+def maintaining_triggers(gateway: Gateway, statement: Statement) -> Iterator[None]:
     """Keep triggers consistent around DDL on a permanent object other than a trigger.
 
     Raises ProgrammingError (2BP01) if a trigger prevents the DDL. Afterwards, the triggers of dropped objects are
@@ -150,7 +155,7 @@ def following_triggers(gateway: Gateway, statement: Statement) -> Iterator[None]
             owned = [
                 one for one in gateway.catalog.sequences if one.owner and (RELATION, *one.owner) in targets
             ]
-            _check_unneeded(others, targets | {(RELATION, *one.key) for one in owned})
+            _check_no_dependent_triggers(others, targets | {(RELATION, *one.key) for one in owned})
     yield
     _publish_triggers(gateway, triggers_of(with_triggers(gateway.catalog, left)))
 
@@ -160,7 +165,7 @@ def _publish_triggers(gateway: Gateway, triggers: list[Trigger]) -> None:
     changed = with_triggers(gateway.catalog, triggers)
     if changed is not gateway.catalog:
         gateway.catalogs.publish(changed)
-    gateway.views.show_triggers()
+    gateway.views.refresh_triggers()
 
 
 def _targets(gateway: Gateway, statement: Statement) -> set[Object]:
@@ -176,7 +181,7 @@ def _targets(gateway: Gateway, statement: Statement) -> set[Object]:
     return {(_KINDS.get(kind, kind), schema.lower(), name.lower()) for schema, name in places}
 
 
-def _check_unneeded(triggers: list[Trigger], targets: set[Object]) -> None:
+def _check_no_dependent_triggers(triggers: list[Trigger], targets: set[Object]) -> None:
     """Refuse to drop or replace objects on which any of these triggers depends (2BP01)."""
     for target in sorted(targets):
         needing = [one for one in triggers if target in one.definition.needs]

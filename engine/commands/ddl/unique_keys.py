@@ -19,7 +19,7 @@ from ...executor.dml.volatility import volatile_call
 from ...gateway.composed import at_position, shown_as
 from ...gateway.gateway import Gateway
 from ...gateway.shards.definitions import default_name, nullable_columns
-from ...parser.constraints import IndexClause, UniqueClause, with_columns
+from ...parser.constraints import IndexClause, UniqueClause, substitute_columns
 from ...parser.lexer import significant
 from ...storage import duck
 from ...types import quote_identifier
@@ -92,14 +92,14 @@ def check_index(gateway: Gateway, table: Table, clause: IndexClause) -> None:
         duck.execute(own, f"CREATE INDEX trial ON {_SCRATCH} ({parts})")
 
 
-def free_name(table: Table, given: str | None, usual: str, taken: Collection[str] = ()) -> str:
-    """Return a new constraint's name: `given` or, as in PostgreSQL, `usual` with a number if necessary.
+def free_name(table: Table, given: str | None, default: str, taken: Collection[str] = ()) -> str:
+    """Return a new constraint's name: `given` or, as in PostgreSQL, `default` with a number if necessary.
 
     `taken` holds the names of DuckDB's constraints. Raises ProgrammingError.
     """
     known = {name.lower() for name in (*taken, *(key.name for key in table.enforced_keys))}
     if given is None:
-        return next(name for number in count() if (name := f"{usual}{number or ''}").lower() not in known)
+        return next(name for number in count() if (name := f"{default}{number or ''}").lower() not in known)
     if given.lower() in known:
         raise ProgrammingError(
             f'constraint "{given}" for relation "{table.name}" already exists', sqlstate="42710"
@@ -121,8 +121,8 @@ def with_renamed(key: UniqueKey, before: str, after: str) -> UniqueKey:
     return replace(
         key,
         columns=tuple(after if name.lower() == before.lower() else name for name in key.columns),
-        expressions=tuple(with_columns(part, written) for part in key.expressions),
-        condition=with_columns(key.condition, written),
+        expressions=tuple(substitute_columns(part, written) for part in key.expressions),
+        condition=substitute_columns(key.condition, written),
     )
 
 

@@ -52,7 +52,10 @@ def with_types_replaced(
     if not any(name in lowered for _, name in types):
         return text
     reader = Reader(text)
-    starts = {*_of_casts(reader), *(_of_columns(reader) if is_columns else _of_alteration(reader))}
+    starts = {
+        *_cast_type_starts(reader),
+        *(_column_type_starts(reader) if is_columns else _altered_type_starts(reader)),
+    }
     pieces, position = [], 0
     for first, end, name in sorted(found for start in starts for found in _names_in(reader, start)):
         schema, last = gateway.schema_and_name(name if name[1:] else (default_schema, *name))
@@ -62,7 +65,7 @@ def with_types_replaced(
     return "".join([*pieces, text[position:]])
 
 
-def _of_casts(reader: Reader) -> Iterator[int]:
+def _cast_type_starts(reader: Reader) -> Iterator[int]:
     """Yield the index of the lexeme at which the target type of each cast begins."""
     for index in range(reader.end):
         if reader.symbol(index) == "::":
@@ -73,14 +76,14 @@ def _of_casts(reader: Reader) -> Iterator[int]:
             yield from (at + 1 for at in inside if reader.word(at) == "AS" and reader.depths[at] == depth)
 
 
-def _of_columns(reader: Reader) -> Iterator[int]:
+def _column_type_starts(reader: Reader) -> Iterator[int]:
     """Yield the index of the lexeme at which each column's type begins in a CREATE TABLE column list."""
     for first, _ in reader.listed(1, reader.end - 1):
         if reader.word(first) != "CONSTRAINT":
             yield first + 1
 
 
-def _of_alteration(reader: Reader) -> Iterator[int]:
+def _altered_type_starts(reader: Reader) -> Iterator[int]:
     """Yield the index of the type that an ALTER TABLE gives a column or a field."""
     alteration = parse_alter(reader.text)
     added = alteration.item[2 * len(alteration.path) - 1 :] if alteration.action is Action.ADD_COLUMN else ()

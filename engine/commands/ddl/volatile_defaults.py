@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from ...catalog.model import Table
 from ...errors import NotSupportedError
-from ...executor.dml.identity import Identity, identity_of, matched, old_name
+from ...executor.dml.identity import Identity, identity_of, match_join, old_name
 from ...executor.dml.volatility import volatile_call
 from ...gateway.columns import insertable_columns
 from ...gateway.gateway import Gateway
@@ -48,7 +48,7 @@ class FilledColumn:
         rows = next(logged_rows(connection, query, types, is_open=True, whole=True), None)
         if rows is None:
             return None
-        source, found = matched(self.identity, ROWS_NAME, target, "true", ("s", "t"))
+        source, found = match_join(self.identity, ROWS_NAME, target, "true", ("s", "t"))
         sql = f"UPDATE {target} AS t SET {column} = s.{_VALUE} FROM {source} WHERE {found}"
         return Operation(sql, None, rows, settings)
 
@@ -71,7 +71,7 @@ def filled_column(gateway: Gateway, table: Table, alteration: Alteration) -> Fil
     return FilledColumn(table, name, identity_of(gateway, others, known))
 
 
-def filled_again(gateway: Gateway, text: str) -> FilledColumn | None:
+def filled_column_for_redo(gateway: Gateway, text: str) -> FilledColumn | None:
     """Return the column that a redone ALTER fills non-deterministically, or None.
 
     `text` is a shard's statement, whose change is already in the catalog.

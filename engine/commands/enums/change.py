@@ -89,7 +89,7 @@ class EnumChange:
         if not (is_value or self.is_named_in(sql) or (ours and (ours & named or not has_twin))):
             return sql
         if has_twin and self.before in sql:
-            raise self.obstacle(what)
+            raise self.dependency_error(what)
         sql = sql.replace(self.before, self.name)
         if isinstance(self.action, RenameValue):
             owners = {name: name in ours for name in ours ^ {one.name.lower() for one in others}}
@@ -109,7 +109,7 @@ class EnumChange:
         for at, lexeme in enumerate(lexemes):
             if lexeme.string != label:
                 if is_value and lexeme.string and lexeme.string[0] in "[{" and label in lexeme.string:
-                    raise self.obstacle(what)  # It is the text of an array.
+                    raise self.dependency_error(what)  # It is the text of an array.
                 continue
             cast = self._cast_to(lexemes, at)
             is_label = (
@@ -118,7 +118,7 @@ class EnumChange:
                 else is_value or owners.get(_compared_column(lexemes, at))
             )
             if is_label is None:
-                raise self.obstacle(what)
+                raise self.dependency_error(what)
             if is_label:
                 yield lexeme.start, lexeme.end
 
@@ -131,7 +131,7 @@ class EnumChange:
         key = schema.lower(), name.lower()
         return key if any(one.key == ("TYPE", *key) for one in self.gateway.catalog.definitions) else None
 
-    def obstacle(self, what: str) -> Error:
+    def dependency_error(self, what: str) -> Error:
         """Return the error for a dependent object that cannot be rewritten for the ALTER TYPE."""
         return ProgrammingError(
             f'cannot alter type "{self.definition.name}" because {what} depends on it',

@@ -88,7 +88,7 @@ def _statements(change: EnumChange) -> list[str]:
     for table in gateway.catalog.listed_tables():
         _check_table(change, table)
         _add_table(change, table, steps)
-    steps.after += _definitions(change)
+    steps.after += _recreate_views_and_macros(change)
     steps.after.append(_comment_on(gateway, definition, change.name))
     if not isinstance(change.action, RenameType):
         replacing = f"CREATE OR REPLACE TYPE {change.name} AS {change.after}"
@@ -158,10 +158,10 @@ def _check_table(change: EnumChange, table: Table) -> None:
         texts[f'generated column "{name}" of table "{table.name}"'] = expression
     for what, text in texts.items():
         if change.rewritten(text, [table], what) != text:
-            raise change.obstacle(what)
+            raise change.dependency_error(what)
 
 
-def _definitions(change: EnumChange) -> Iterator[str]:
+def _recreate_views_and_macros(change: EnumChange) -> Iterator[str]:
     """Yield the DDL that recreates the views and macros affected by an ALTER TYPE, with their comments.
 
     Raises ProgrammingError if a trigger or a materialized view is affected.
@@ -173,7 +173,7 @@ def _definitions(change: EnumChange) -> Iterator[str]:
 
     for (_, name), options in catalog.options.items():
         if rewritten(options.query, what := f'materialized view "{name}"') != options.query:
-            raise change.obstacle(what)
+            raise change.dependency_error(what)
     for one in (one for one in catalog.definitions if one.kind not in ("SCHEMA", "TYPE")):
         # A type name is resolved in the object's own schema first.
         types = (other for other in catalog.definitions if other.key[:2] == ("TYPE", one.key[1]))
@@ -181,7 +181,7 @@ def _definitions(change: EnumChange) -> Iterator[str]:
         sql = with_types_replaced(change.gateway, one.sql, names, default_schema=one.schema)
         text = rewritten(sql, what := f'{one.kind.lower()} "{one.name}"')
         if text != sql and (one.kind == "TRIGGER" or one.key[1:] in catalog.options):
-            raise change.obstacle(what)
+            raise change.dependency_error(what)
         # Replication groups have copies of macros, with the labels in place of the type's name.
         if text != sql or (one.kind == "MACRO" and change.is_named_in(text)):
             yield _or_replace(text)

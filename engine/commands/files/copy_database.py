@@ -48,8 +48,8 @@ def _copy_out(context: Context, target: str, parts: set[str]) -> None:
     """Copy this database's schema, rows or both to an attached one, from one snapshot and atomically."""
     with all_committed(context), outline(context.gateway) as made:
         connection = made.connection
-        _, tables = _written(connection)
-        said = comments(context.gateway, connection)
+        _, tables = _export_schema(connection)
+        object_comments = comments(context.gateway, connection)
         context.connections.snapshots.begin_snapshot(connection)
         try:
             filled = tables if "DATA" in parts else []
@@ -59,7 +59,7 @@ def _copy_out(context: Context, target: str, parts: set[str]) -> None:
                         connection, f"COPY FROM DATABASE {NAME} TO {quote_identifier(target)} (SCHEMA)"
                     )
                     duck.execute(connection, f"USE {quote_identifier(target)}")
-                    for comment in said:
+                    for comment in object_comments:
                         duck.execute(connection, comment.sql)
                 for table in filled:
                     with rows_of(context, connection, table) as source:
@@ -74,19 +74,19 @@ def _copy_in(context: Context, source: str, parts: set[str]) -> None:
     """Copy an attached database's schema, rows or both into this one. A failure undoes the copy."""
     with scratch(context.gateway) as connection:
         duck.execute(connection, f"COPY FROM DATABASE {quote_identifier(source)} TO {NAME} (SCHEMA)")
-        schema, tables = _written(connection)
-        said = _comments(connection, source)
+        schema, tables = _export_schema(connection)
+        object_comments = _comments(connection, source)
     with all_or_nothing(context) as made:
         if "SCHEMA" in parts:
             run_schema(context, schema, made)
-            run_all(context, said)
+            run_all(context, object_comments)
         if "DATA" in parts:
             inserts = [_insert(table, _name(table), _name(table, source)) for table in tables]
             # New tables are dropped on failure, so their rows need no transaction.
             run_all(context, inserts if "SCHEMA" in parts else ["BEGIN", *inserts, "COMMIT"])
 
 
-def _written(connection: duck.Connection) -> tuple[str, list[OutlineTable]]:
+def _export_schema(connection: duck.Connection) -> tuple[str, list[OutlineTable]]:
     """Export a schema-only database to a temporary directory, and return its DDL script and its tables."""
     with tempfile.TemporaryDirectory() as folder:
         return export_outline(connection, Path(folder))

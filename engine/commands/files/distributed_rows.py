@@ -14,7 +14,7 @@ from ...executor.context import Context
 from ...gateway.connections.transport import decoding_list, encoding_list
 from ...gateway.home import HOME
 from ...gateway.outline import OutlineTable
-from ...gateway.results.query_start import exactly
+from ...gateway.results.query_start import exact_arrow
 from ...storage import duck
 from ...storage.input_stream import registered_stream
 from ...storage.rows import INPUT_ROWS
@@ -31,7 +31,7 @@ def database_snapshot(
     block, have locked the distributed tables. Raises errors.Error.
     """
     if context.connections.transactions.explicit is not None or not any(
-        context.gateway.find_grouped(table.name) for table in tables
+        context.gateway.find_distributed(table.name) for table in tables
     ):
         yield
         return
@@ -59,10 +59,10 @@ def rows_of(context: Context, connection: duck.Connection, table: OutlineTable) 
     The statement runs on `connection`, which must not be one of the session's.
     """
     name = ".".join(map(quote_identifier, table.name))
-    if context.gateway.find_grouped(table.name) is None:
+    if context.gateway.find_distributed(table.name) is None:
         yield f"{HOME}.{name}"
         return
-    result = context.run_for(exactly, f"SELECT {encoding_list(table.columns)} FROM {name}")
+    result = context.run_with_format(exact_arrow, f"SELECT {encoding_list(table.columns)} FROM {name}")
     with (
         closing(result),
         result.fetch_record_batch() as rows,

@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from ...admin.system_tables.distributed import clause_of
+from ...admin.system_tables.distributed import sharding_clause_of
 from ...errors import NotSupportedError, ProgrammingError
 from ...executor.context import Context
 from ...executor.uncommitted_ddl import all_committed
@@ -37,7 +37,7 @@ from ...gateway.results.result import Result
 from ...gateway.shards.names import user_table
 from ...parser.classify import StatementKind
 from ...parser.configuration import Configuration
-from ...parser.declared_types import declared_types, redeclared
+from ...parser.declared_types import declared_types, with_declared_types
 from ...parser.lexer import matching_parenthesis, significant
 from ...parser.names import object_name
 from ...parser.sort_keys import sort_clause
@@ -63,14 +63,14 @@ from .import_database import (
     type_comment,
 )
 
-_MARK = re.compile(r"\*(?=/)|/(?=\*)")
+_COMMENT_DELIMITER = re.compile(r"\*(?=/)|/(?=\*)")
 """This matches the first character of a comment delimiter."""
 _LONG = re.compile(
     r"(?!(?:DECIMAL|ENUM)[^\]]*$).*?(?:VARCHAR|BLOB|JSON|BIT|BIGNUM|GEOMETRY|VARIANT|[\[(])", re.DOTALL
 )
 """This matches the types whose text form may exceed `_SHORT_BYTES`."""
 _SHORT_BYTES = 64
-_LONGEST_ROW_BYTES = 2_000_000
+_MAX_ROW_BYTES = 2_000_000
 """DuckDB rejects longer CSV rows unless `max_line_size` is given."""
 
 
@@ -80,7 +80,7 @@ def transfer(context: Context, statement: Statement, parameters: Parameters) -> 
         raise ProgrammingError("this statement takes no parameters", sqlstate="42P02")
     transaction = context.connections.transactions.explicit
     if transaction is not None and statement.verb == "EXPORT":
-        return _export_own(context, transaction, statement)
+        return _export_in_transaction(context, transaction, statement)
     if transaction is not None and statement.verb != "IMPORT":
         raise NotSupportedError(
             f"{statement.verb} cannot run inside a transaction block",
@@ -111,7 +111,7 @@ def pragma(context: Context, parsed: Configuration) -> Result | None:
     return result
 
 
-def _export_own(context: Context, transaction: Transaction, statement: Statement) -> Result:
+def _export_in_transaction(context: Context, transaction: Transaction, statement: Statement) -> Result:
     """Export the database as a transaction sees it. Like DDL, the export reads through other connections."""
     if context.at_primary.transaction is not None or not transaction.isolation.has_statement_snapshots:
         raise NotSupportedError(
@@ -140,21 +140,21 @@ def _export(context: Context, statement: Statement) -> Result:
         outline(context.gateway) as made,
         _staging_directory(directory) as folder,
     ):
-        reading, suffix = _load_options(context, folder, parts.options_sql)
+        read_options, suffix = _load_options(context, folder, parts.options_sql)
         schema, tables = export_outline(made.connection, folder)
-        said = "".join(f"{comment.sql};\n" for comment in comments(context.gateway, made.connection))
+        sql = "".join(f"{comment.sql};\n" for comment in comments(context.gateway, made.connection))
         missing = "".join(f"{missing_view_comment(view)}\n" for view in made.missing)
         loads = _write_rows(context, made.connection, folder, tables, suffix, parts.copy_options)
         (folder / LOAD).write_text(
             "".join(
                 f"COPY {table.sql} FROM {quote_string(f'{directory}/{table.stem}{suffix}')}"
-                f" {_with_max_line_size(reading, size)}{mark};\n"
+                f" {_with_max_line_size(read_options, size)}{mark};\n"
                 for table, size, mark in loads
             )
         )
         keys = "".join(key_comment(key.sql) for key in foreign_keys(context.gateway))
-        fired = "".join(trigger_comment(trigger.sql) for trigger in triggers(context.gateway))
-        (folder / SCHEMA).write_text(_with_clauses(context, schema) + said + missing + keys + fired)
+        trigger_comments = "".join(trigger_comment(trigger.sql) for trigger in triggers(context.gateway))
+        (folder / SCHEMA).write_text(_with_clauses(context, schema) + sql + missing + keys + trigger_comments)
     return Result((), "EXPORT")
 
 
@@ -174,10 +174,10 @@ def _staging_directory(directory: Path) -> Iterator[Path]:
             yield folder
             (directory / SCHEMA).unlink(missing_ok=True)
             for file in sorted(folder.iterdir(), key=lambda file: file.name == SCHEMA):
-                there = directory / file.name
-                if there.is_dir():  # Some options export a table as a directory.
-                    shutil.rmtree(there)
-                file.replace(there)
+                destination = directory / file.name
+                if destination.is_dir():  # Some options export a table as a directory.
+                    shutil.rmtree(destination)
+                file.replace(destination)
         finally:
             shutil.rmtree(folder, ignore_errors=True)
     except BaseException as error:
@@ -201,11 +201,11 @@ def _load_options(context: Context, folder: Path, options: str) -> tuple[str, st
     return load.text[parts.file_start + len(parts.file) :].strip(), Path(parts.file[1:-1]).name[1:]
 
 
-def _with_max_line_size(reading: str, longest_bytes: int) -> str:
+def _with_max_line_size(read_options: str, longest_bytes: int) -> str:
     """Add `max_line_size` to COPY FROM options if CSV rows need it. `longest_bytes` is 0 for other formats."""
-    if longest_bytes <= _LONGEST_ROW_BYTES:
-        return reading
-    return f"{reading.removesuffix(')')}, max_line_size {longest_bytes})"
+    if longest_bytes <= _MAX_ROW_BYTES:
+        return read_options
+    return f"{read_options.removesuffix(')')}, max_line_size {longest_bytes})"
 
 
 def _write_rows(
@@ -220,7 +220,7 @@ def _write_rows(
 
     Return each table with a bound on its longest CSV row, and the suffix for its statement in `load.sql`.
     """
-    file_format, writing = options
+    file_format, write_options = options
     inexact = {
         table.sql for table in tables if any(is_lossy(column.type, file_format) for column in table.columns)
     }
@@ -232,7 +232,7 @@ def _write_rows(
         columns = ", ".join(export_expression(column, file_format) for column in table.columns)
         file = quote_string(f"{folder}/{table.stem}{suffix}")
         with rows_of(context, connection, table) as source:
-            duck.execute(connection, f"COPY (SELECT {columns} FROM {source}) TO {file} {writing}")
+            duck.execute(connection, f"COPY (SELECT {columns} FROM {source}) TO {file} {write_options}")
         sizes[table.sql] = _longest_row_bytes(context, connection, table) if file_format == "CSV" else 0
         if table.sql in inexact:
             schema, name = map(quote_identifier, table.name)
@@ -284,21 +284,23 @@ def _with_clauses(context: Context, schema: str) -> str:
         text = statement.text
         if Statement(text).kind is StatementKind.CREATE_TABLE:
             name = object_name(text, "TABLE")
-            grouped = context.gateway.find_grouped(name)
+            grouped = context.gateway.find_distributed(name)
             table = context.gateway.find_table(name) if grouped is None else grouped.table
             if table is not None:
-                text = redeclared(text, declared_types(table.columns), type_comment)
+                text = with_declared_types(text, declared_types(table.columns), type_comment)
             lexemes = significant(text)
             opening = next((at for at, lexeme in enumerate(lexemes) if lexeme.text == "("), None)
             closing = matching_parenthesis(lexemes, opening) if opening is not None else None
             if table is not None and closing is not None:
                 end = lexemes[closing].end
                 # A key value may contain a comment delimiter, as 'image/*' does.
-                said = table.strategy.clause() if grouped is None else clause_of(grouped)
-                clause = _MARK.sub(r"\g<0>' || '", said)
+                sql = table.strategy.clause() if grouped is None else sharding_clause_of(grouped)
+                clause = _COMMENT_DELIMITER.sub(r"\g<0>' || '", sql)
                 # A column name that would end the comment cannot be written, so the sort key is omitted.
                 order = sort_clause(table.sort_key)
-                order = f" /* duckraft order: {order}*/" if order and not _MARK.search(order) else ""
+                order = (
+                    f" /* duckraft order: {order}*/" if order and not _COMMENT_DELIMITER.search(order) else ""
+                )
                 text = f"{text[:end]} /* duckraft: {clause} */{order}{text[end:]}"
         lines.append(f"{text};\n")
     return "".join(lines)

@@ -26,13 +26,13 @@ from ...storage.text_files.sample import matching_files, take_sample
 from ...types import Column, Parameters, Row
 
 _DELIMITERS = ("delim", "delimiter", "sep", "separator")
-_ALL_OF_IT = re.compile(r"\s*(?:SELECT\s+\*\s+)?FROM\s*", re.IGNORECASE)
+_SELECT_STAR = re.compile(r"\s*(?:SELECT\s+\*\s+)?FROM\s*", re.IGNORECASE)
 
 
 def add_notices(context: Context, statement: Statement, parameters: Parameters) -> None:
     """Send the client notices about what DuckDB must guess in the CSV or JSON files that a statement reads."""
     try:
-        found = list(_readings(context, statement.with_text(statement.numbered.text), parameters))
+        found = list(_file_reads(context, statement.with_text(statement.numbered.text), parameters))
     except Error:
         return  # The statement itself reports the error.
     for name, reading in found:
@@ -42,7 +42,7 @@ def add_notices(context: Context, statement: Statement, parameters: Parameters) 
             context.notices.extend(notices(sample, reading))
 
 
-def _readings(
+def _file_reads(
     context: Context, statement: Statement, parameters: Parameters
 ) -> Iterator[tuple[str, FileRead]]:
     """Yield the name of each file that a statement reads, and how it is read."""
@@ -51,7 +51,7 @@ def _readings(
         copied = copied_file(gateway, context.connections.gateway, text, parameters)
         if copied is not None and copied.kind == "json":
             yield (
-                text_of(copied.file, parameters),
+                file_name_of(copied.file, parameters),
                 FileRead(
                     partial(_read, gateway, copied.query, parameters), frozenset(copied.options), is_json=True
                 ),
@@ -59,24 +59,27 @@ def _readings(
         elif copied is not None and copied.kind == "csv":
             read = partial(_read, gateway, copied.query, parameters)
             yield (
-                text_of(copied.file, parameters),
-                _reading(read, copied.options, copied.columns, has_types=True),
+                file_name_of(copied.file, parameters),
+                _csv_read(read, copied.options, copied.columns, has_types=True),
             )
         return
-    filled = _filled(gateway, text) if statement.kind is StatementKind.INSERT else ()
+    filled = _target_columns(gateway, text) if statement.kind is StatementKind.INSERT else ()
     for source in file_sources(text):
         read = partial(_read, gateway, f"FROM {source.sql}", parameters)
         if source.kind == "json":
             yield (
-                text_of(source.files[0].text, parameters),
+                file_name_of(source.files[0].text, parameters),
                 FileRead(read, frozenset(source.options), is_json=True),
             )
         else:
             options = {name: option.value for name, option in source.options.items()}
-            yield text_of(source.files[0].text, parameters), _reading(read, options, filled, has_types=False)
+            yield (
+                file_name_of(source.files[0].text, parameters),
+                _csv_read(read, options, filled, has_types=False),
+            )
 
 
-def _reading(
+def _csv_read(
     read: partial[tuple[Sequence[Column], Sequence[Row]]],
     options: Mapping[str, str],
     filled: Sequence[Column],
@@ -102,13 +105,13 @@ def _read(
         return columns_of(connection), duck.guarded(connection.fetchall)
 
 
-def _filled(gateway: Gateway, text: str) -> Sequence[Column]:
+def _target_columns(gateway: Gateway, text: str) -> Sequence[Column]:
     """Return the columns that an INSERT fills positionally from a single file, or () for any other INSERT."""
     parts = parse_insert(text)
     table = None if parts is None else gateway.find_listed(parts.name)
     if parts is None or table is None or parts.by_name:
         return ()
-    start = _ALL_OF_IT.match(parts.query)
+    start = _SELECT_STAR.match(parts.query)
     sources = list(file_sources(parts.query))
     if start is None or len(sources) != 1 or parts.query[start.end() :].strip() != sources[0].sql:
         return ()
@@ -118,7 +121,7 @@ def _filled(gateway: Gateway, text: str) -> Sequence[Column]:
     return [by_name[name.lower()] for name in parts.columns if name.lower() in by_name]
 
 
-def text_of(literal: str, parameters: Parameters) -> str:
+def file_name_of(literal: str, parameters: Parameters) -> str:
     """Return the file name given by a literal, a quoted identifier or a parameter."""
     given = parameters_in(literal, parameters)
     if isinstance(given, Mapping):

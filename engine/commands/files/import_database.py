@@ -52,9 +52,9 @@ _KEY = re.compile(r"/\* duckraft key: (.*?) \*/\n", re.DOTALL)
 _TRIGGER = re.compile(r'^/\* duckraft trigger: (".*") \*/\n', re.MULTILINE)
 _MISSING = ("42P01", "42883")
 """These SQLSTATEs report a missing relation or function."""
-_MAKING = CREATE_OBJECT | {StatementKind.CREATE_INDEX}
+_CREATE_KINDS = CREATE_OBJECT | {StatementKind.CREATE_INDEX}
 
-Made = list[tuple[str, tuple[str, ...]]]
+CreatedObjects = list[tuple[str, tuple[str, ...]]]
 """This lists the created objects in order, each with its kind (as in DROP) and its name."""
 
 
@@ -65,7 +65,7 @@ def import_database(context: Context, command: Statement) -> Result:
         duck.execute(context.connections.gateway, sql)  # Let DuckDB raise its own error.
         raise NotSupportedError("this form of IMPORT DATABASE is not supported")
     directory = command.transfer.source
-    schema, load = (_text(context, directory, name) for name in (SCHEMA, LOAD))
+    schema, load = (_read_file(context, directory, name) for name in (SCHEMA, LOAD))
     current = (context.search_path or SearchPath()).current
     if current.database.lower() not in ("", HOME) and EXACT_MARK not in load:
         # A session's own connection must never change its search path.
@@ -82,17 +82,17 @@ def import_database(context: Context, command: Statement) -> Result:
         )
     loads = [(piece, parse_load_statement(piece.text)) for piece in split_script(load).all_statements()]
     keys = _KEY.findall(schema)
-    keys_later = {_place(name_of_target(key) or ("",)) for key in keys}
+    keys_later = {_table_key(name_of_target(key) or ("",)) for key in keys}
     bare = _TRIGGER.sub("", _KEY.sub("", schema))
-    with all_or_nothing(context) as made:
+    with all_or_nothing(context) as created:
         had_groups = any(_GROUPS.search(clause) for clause in _CLAUSE.findall(schema))
-        run_schema(context, bare, made, keys_later, may_spread=not had_groups)
+        run_schema(context, bare, created, keys_later, may_spread=not had_groups)
         # Preexisting tables are not dropped on failure, so they are loaded in a transaction.
-        tables = {_place(name) for kind, name in made if kind == "TABLE"}
+        tables = {_table_key(name) for kind, name in created if kind == "TABLE"}
         for statement, parts in loads:
-            if _place(parts.name) in tables:
+            if _table_key(parts.name) in tables:
                 _load(context, directory, statement, parts)
-        others = [one for one in loads if _place(one[1].name) not in tables]
+        others = [one for one in loads if _table_key(one[1].name) not in tables]
         with atomic_block(context) if others else nullcontext():
             for statement, parts in others:
                 _load(context, directory, statement, parts)
@@ -137,17 +137,17 @@ def type_comment(declared: str, duckdb: str) -> str:
 
 
 @contextmanager
-def all_or_nothing(context: Context) -> Iterator[Made]:
+def all_or_nothing(context: Context) -> Iterator[CreatedObjects]:
     """Yield a list in which to record created objects, and drop them if the block fails."""
-    made: Made = []
+    created: CreatedObjects = []
     if context.connections.transactions.explicit is not None:
-        yield made  # A failure aborts the transaction, which undoes everything.
+        yield created  # A failure aborts the transaction, which undoes everything.
         return
     try:
-        yield made
+        yield created
     except BaseException as error:
         with interruption.uninterruptible():
-            left = _drop(context, made)
+            left = _drop(context, created)
         if isinstance(error, Error) and left:
             error.detail = f"{error.detail or ''}\nCould not drop: {', '.join(left)}.".strip()
         raise
@@ -156,7 +156,7 @@ def all_or_nothing(context: Context) -> Iterator[Made]:
 def run_schema(
     context: Context,
     schema: str,
-    made: Made,
+    created: CreatedObjects,
     keys_later: Container[tuple[str, str]] = frozenset(),
     *,
     may_spread: bool = True,
@@ -173,7 +173,7 @@ def run_schema(
         for statement in waiting:
             try:
                 with under_savepoint(context):
-                    _define(context, statement, made, keys_later, may_spread=may_spread)
+                    _define(context, statement, created, keys_later, may_spread=may_spread)
             except Error as error:
                 if error.sqlstate not in _MISSING:
                     raise
@@ -186,7 +186,7 @@ def run_schema(
 def _define(
     context: Context,
     statement: StatementText,
-    made: Made,
+    created: CreatedObjects,
     keys_later: Container[tuple[str, str]],
     *,
     may_spread: bool,
@@ -195,17 +195,17 @@ def _define(
     text = _TYPE.sub(rf"{POSTGRESQL}.\1", statement.text)
     text = _ORDER.sub(r"\1", text)
     text = _CLAUSE.sub(lambda found: _clause(context, found[1], stays=not may_spread), text)
-    said = Statement(text)
-    name = said.name if said.kind in _MAKING else ()
-    if said.kind is StatementKind.CREATE_TABLE and _place(name) in keys_later:
+    parsed = Statement(text)
+    name = parsed.name if parsed.kind in _CREATE_KINDS else ()
+    if parsed.kind is StatementKind.CREATE_TABLE and _table_key(name) in keys_later:
         text = without_foreign_keys(text)
-    is_there = said.if_exists and (
-        said.kind is not StatementKind.CREATE_TABLE or context.gateway.find_listed(name) is not None
+    exists = parsed.if_exists and (
+        parsed.kind is not StatementKind.CREATE_TABLE or context.gateway.find_listed(name) is not None
     )
-    with _named(statement, SCHEMA):
+    with _with_error_context(statement, SCHEMA):
         _run(context, text)
-    if name and not is_there and not said.or_replace:
-        made.append((said.object_kind, name))
+    if name and not exists and not parsed.or_replace:
+        created.append((parsed.object_kind, name))
 
 
 def _clause(context: Context, text: str, *, stays: bool) -> str:
@@ -231,10 +231,10 @@ def run_all(context: Context, statements: Iterable[str]) -> None:
         _run(context, sql)
 
 
-def _drop(context: Context, made: Made) -> list[str]:
+def _drop(context: Context, created: CreatedObjects) -> list[str]:
     """Drop the created objects in reverse order, and return the names of those that could not be dropped."""
     left = []
-    for kind, name in reversed(made):
+    for kind, name in reversed(created):
         written = ".".join(map(quote_identifier, name))
         cascade = " CASCADE" if kind == "TABLE" else ""  # Foreign keys may form a cycle.
         try:
@@ -246,7 +246,7 @@ def _drop(context: Context, made: Made) -> list[str]:
 
 def _load(context: Context, directory: str, statement: StatementText, parts: CopyParts) -> None:
     """Load one table by its COPY in `load.sql`, or from `exact.duckdb` if the statement is marked so."""
-    with _named(statement, LOAD):
+    with _with_error_context(statement, LOAD):
         if statement.text.endswith(EXACT_MARK):
             _load_exactly(context, directory, parts.name)
             return
@@ -266,7 +266,7 @@ def _load_exactly(context: Context, directory: str, name: tuple[str, ...]) -> No
     place = quote_string(str(PurePath(directory) / EXACT))
     duck.execute(connection, f"ATTACH {place} AS {source} (READ_ONLY)")
     try:
-        table = ".".join(map(quote_identifier, _place(name)))
+        table = ".".join(map(quote_identifier, _table_key(name)))
         columns = ", ".join(
             quote_identifier(column) for column, *_ in duck.rows(connection, f"DESCRIBE {source}.{table}")
         )
@@ -275,13 +275,13 @@ def _load_exactly(context: Context, directory: str, name: tuple[str, ...]) -> No
         duck.clean_up(connection, f"DETACH {source}")
 
 
-def _place(name: tuple[str, ...]) -> tuple[str, str]:
+def _table_key(name: tuple[str, ...]) -> tuple[str, str]:
     """Return a table's case-folded (schema, name)."""
     *above, last = name
     return (folded(above[-1]) if above else "main", folded(last))
 
 
-def _text(context: Context, directory: str, name: str) -> str:
+def _read_file(context: Context, directory: str, name: str) -> str:
     """Read a text file of an export. Raises errors.Error."""
     path = str(PurePath(directory) / name)
     query = f"SELECT content FROM system.main.read_text({quote_string(path)})"
@@ -296,7 +296,7 @@ def _text(context: Context, directory: str, name: str) -> str:
 
 
 @contextmanager
-def _named(statement: StatementText, file: str) -> Iterator[None]:
+def _with_error_context(statement: StatementText, file: str) -> Iterator[None]:
     """Add the failing statement and its location in `file` to any error raised in the block."""
     try:
         yield

@@ -35,7 +35,7 @@ from ...storage.text_files.encoding import FALLBACK_ENCODING, UTF_8, codec_of, d
 from ...storage.text_files.grid import parse_csv_grid
 from ...storage.text_files.sample import Sample, local_name, matching_files, take_sample
 from ...types import Parameters, quote_identifier, quote_string
-from .file_notices import add_notices, delimiter_of, text_of
+from .file_notices import add_notices, delimiter_of, file_name_of
 
 _WRONG_ENCODING = re.compile(r"not utf-8|invalid unicode|invalid utf-8", re.IGNORECASE)
 
@@ -94,8 +94,8 @@ class _Files:
         for source in file_sources(text):
             option = source.options.get("encoding")
             options = {name: given.value for name, given in source.options.items()}
-            names = [text_of(file.text, parameters) for file in source.files]
-            copies = self._readable(
+            names = [file_name_of(file.text, parameters) for file in source.files]
+            copies = self._write_clean_copies(
                 names, {blank_lines.OPTION: "false", **options}, is_json=source.kind == "json"
             )
             if blank_lines.OPTION in options and source.kind == "csv":
@@ -134,11 +134,11 @@ class _Files:
         matches = options.get("header", "").strip("'").lower() == "match"
         if matches:
             options["header"] = "true"
-        file = quote_string(text_of(parts.file, parameters))
+        file = quote_string(file_name_of(parts.file, parameters))
         kind = format_of(file, options)
         copy = None
         if kind != "parquet":
-            copy = self._readable([text_of(file, None)], options, is_json=kind == "json")
+            copy = self._write_clean_copies([file_name_of(file, None)], options, is_json=kind == "json")
         options.pop(blank_lines.OPTION, None)
         if copy is not None:
             file = quote_string(copy[0])
@@ -167,7 +167,7 @@ class _Files:
         if option is None or option.value.lower() == "false":
             return []
         is_name = option.value.startswith("'") and option.value.lower() != "'true'"
-        column = quote_identifier(text_of(option.value, None) if is_name else "filename")
+        column = quote_identifier(file_name_of(option.value, None) if is_name else "filename")
         known = column
         for copy, name in self._renamed:
             known = f"replace({known}, {quote_string(copy)}, {quote_string(name)})"
@@ -225,7 +225,7 @@ class _Files:
             )
         return parts.columns
 
-    def _readable(
+    def _write_clean_copies(
         self, names: Sequence[str], options: Mapping[str, str], *, is_json: bool
     ) -> list[str] | None:
         """Write cleaned UTF-8 copies of input files that DuckDB would misread, and return the paths to read instead.
@@ -243,7 +243,7 @@ class _Files:
                     sqlstate="58030",
                     hint=f"Specify the files in it, for example '{name.rstrip('/')}/*.csv'.",
                 )
-            flawed.update((file, _is_flawed(file, codec, options, is_json=is_json)) for file in files)
+            flawed.update((file, _needs_cleaning(file, codec, options, is_json=is_json)) for file in files)
         self._read += names
         self._files += flawed
         self._paths = {str(file): str(file) for file in flawed}
@@ -272,7 +272,9 @@ class _Files:
         return [_copy_path(root, local_name(name)) for name in names]
 
 
-def _is_flawed(path: Path, codec: str | None, options: Mapping[str, str], *, is_json: bool) -> bool | None:
+def _needs_cleaning(
+    path: Path, codec: str | None, options: Mapping[str, str], *, is_json: bool
+) -> bool | None:
     """Return whether DuckDB would misread a file, or None if it cannot be copied. Raises DataError."""
     sample = take_sample(path)
     if sample is None:
@@ -286,7 +288,7 @@ def _is_flawed(path: Path, codec: str | None, options: Mapping[str, str], *, is_
         return True
     blanks = None if is_json else _blank_lines(sample, options)
     try:
-        return blanks is not None and blanks.are_in(path)
+        return blanks is not None and blanks.found_in(path)
     except OSError as error:
         raise file_error(error, f"could not read {path.name}") from None
 

@@ -18,16 +18,16 @@ from ...gateway.results.result import Result, columns_of
 from ...parser.copy_to import parse_copy_to
 from ...parser.parameters import parameters_in
 from ...storage import duck
-from ...storage.file_types import with_texts
+from ...storage.file_types import replace_with_varchar
 from ...types import Column, Parameters, quote_identifier, quote_string
 
-_CHANGED = "U?HUGEINT|INTERVAL|TIME WITH TIME ZONE"
+_LOSSY_TYPES = "U?HUGEINT|INTERVAL|TIME WITH TIME ZONE"
 _INTEGERS = re.compile(r"\bU?HUGEINT(?=[\[,)]|$)")
-_NOT_KEPT = r"-\d|\.\d{3}\d*[1-9]|[+-](?:0[1-9]|1\d|00:)"
+_LOSSY_TEXT = r"-\d|\.\d{3}\d*[1-9]|[+-](?:0[1-9]|1\d|00:)"
 """This matches a negative part, microseconds or an offset in the text of an INTERVAL or a time."""
 
 
-def copy_exactly(
+def copy_losslessly(
     context: Context, sql: str, parameters: Parameters, run: Callable[[str, Parameters], Result]
 ) -> Result:
     """Run COPY … TO through `run`, writing as text, with a notice, any column whose values Parquet would change.
@@ -44,7 +44,7 @@ def copy_exactly(
         columns = columns_of(duck.relation(connection, source, used))
     except Error:
         return run(sql, parameters)  # The original statement reports the error's position.
-    checks = {column: check for column in columns if (check := _check(column))}
+    checks = {column: check for column in columns if (check := _lossless_condition(column))}
     if not checks or len({column.name.lower() for column in columns}) < len(columns):
         return run(sql, parameters)
     rows = f"({source})"
@@ -52,9 +52,11 @@ def copy_exactly(
         rows = f"memory.duckraft.{quote_identifier(f'copy {uuid.uuid4().hex}')}"
         duck.execute(connection, f"CREATE TABLE {rows} AS {source}", used)
     try:
-        kept = ", ".join(f"bool_and({check})" for check in checks.values())
-        answers = duck.rows(connection, f"SELECT {kept} FROM {rows} AS copied", used if is_table else None)[0]
-        texts = {column for column, is_kept in zip(checks, answers, strict=True) if is_kept is False}
+        select_list = ", ".join(f"bool_and({check})" for check in checks.values())
+        answers = duck.rows(
+            connection, f"SELECT {select_list} FROM {rows} AS copied", used if is_table else None
+        )[0]
+        texts = {column for column, is_lossless in zip(checks, answers, strict=True) if is_lossless is False}
         if not texts and is_table:
             return run(sql, parameters)
         items = ", ".join(_item(column, column in texts) for column in columns)
@@ -67,22 +69,22 @@ def copy_exactly(
     return result
 
 
-def _check(column: Column) -> str:
+def _lossless_condition(column: Column) -> str:
     """Return an SQL condition for whether Parquet preserves a column's value, or "" if it always does."""
     name, kind = quote_identifier(column.name), column.type
     checks = []
     doubles = _INTEGERS.sub("DOUBLE", kind)
     if doubles != kind:
         checks.append(f"TRY_CAST(CAST({name} AS {doubles}) AS {kind}) IS NOT DISTINCT FROM {name}")
-    if with_texts(kind, "INTERVAL|TIME WITH TIME ZONE") != kind:
-        checks.append(f"NOT regexp_matches(CAST({name} AS VARCHAR), {quote_string(_NOT_KEPT)})")
+    if replace_with_varchar(kind, "INTERVAL|TIME WITH TIME ZONE") != kind:
+        checks.append(f"NOT regexp_matches(CAST({name} AS VARCHAR), {quote_string(_LOSSY_TEXT)})")
     return " AND ".join(checks)
 
 
 def _item(column: Column, as_text: bool) -> str:
     """Return a column's select item. With `as_text`, the types that Parquet would change are cast to text."""
     name = quote_identifier(column.name)
-    return f"CAST({name} AS {with_texts(column.type, _CHANGED)}) AS {name}" if as_text else name
+    return f"CAST({name} AS {replace_with_varchar(column.type, _LOSSY_TYPES)}) AS {name}" if as_text else name
 
 
 def _notice(name: str) -> Notice:

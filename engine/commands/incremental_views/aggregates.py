@@ -13,13 +13,22 @@ from contextlib import suppress
 from ...errors import NotSupportedError
 from ...gateway.shards.aggregate_states import empty_query_like
 from ...parser.lexer import matching_parenthesis, significant
-from ...planner.mergeable import BY_STATE, BY_VALUE, HOLISTIC, MEANS, has_count
+from ...planner.mergeable import BY_STATE, BY_VALUE, HOLISTIC, MEANS, is_top_n_form
 from ...storage import duck
 from ...storage.state_types import value_type
 from .core_builder import GROUPS, CoreBuilder
 from .definition import Aggregate, Input
 from .flattening import has_columns
-from .syntax import Node, all_of, arguments, function_name, literal, obstacle, refusal, signature
+from .syntax import (
+    Node,
+    all_of,
+    arguments,
+    function_name,
+    literal,
+    non_row_wise_part,
+    signature,
+    unsupported_error,
+)
 
 _SUMMABLE = re.compile(r"U?(?:TINY|SMALL|BIG|HUGE)INT|U?INTEGER|FLOAT|DOUBLE|DECIMAL\([\d,]+\)|BOOLEAN")
 _INTERPOLATED = re.compile(r"(?:TINY|SMALL|BIG)INT|INTEGER|DOUBLE|DECIMAL\((?:\d|1[0-5]),(\d+)\)")
@@ -58,7 +67,7 @@ class AggregateRewriter:
             call, filters = call | {"filter": None}, [self._parser.sql(condition)]
         if call["export_state"]:
             if (state := self._from_state(call | {"export_state": False}, filters)) is None:
-                raise refusal(f"EXPORT_STATE of this {function_name(call)}()")
+                raise unsupported_error(f"EXPORT_STATE of this {function_name(call)}()")
             return state
         sql = self._from_keys(call, filters) or self._from_totals(call, filters)
         if sql is None and (state := self._from_state(call, filters)):
@@ -80,7 +89,7 @@ class AggregateRewriter:
         name, parser = function_name(call), self._parser
         if not _is_plain(call) or name not in {*BY_VALUE, *MEANS} or name.startswith("bit_"):
             return None
-        value = self._where(call["filter"], (arguments(call) or [parser.expression("1")])[0])
+        value = self._case_when(call["filter"], (arguments(call) or [parser.expression("1")])[0])
         if name in ("sum", *MEANS) and not _SUMMABLE.fullmatch(self._select.type_of(value)):
             return None
         if name in ("min", "max"):
@@ -92,7 +101,7 @@ class AggregateRewriter:
             total = self._total("sum", value, filters)
             sql = total if name == "sum" else f"CAST({total} AS DOUBLE) / {count}"
         else:
-            true = self._total("count", self._where(value, parser.expression("1")), filters)
+            true = self._total("count", self._case_when(value, parser.expression("1")), filters)
             sql = {"bool_or": f"{true} > 0", "bool_and": f"{true} = {count}"}.get(name, true)
         return f"CASE WHEN {count} > 0 THEN {sql} END"
 
@@ -117,17 +126,21 @@ class AggregateRewriter:
         Return None if the call has no state of a bounded size.
         """
         name, parser = function_name(call), self._parser
-        if not _is_plain(call) or name not in {*BY_STATE, *BY_VALUE} - HOLISTIC or obstacle(arguments(call)):
+        if (
+            not _is_plain(call)
+            or name not in {*BY_STATE, *BY_VALUE} - HOLISTIC
+            or non_row_wise_part(arguments(call))
+        ):
             return None
         if (layout := self._state_layout(call)) is None:
             return None
         given = [
-            self._builder.argument(self._where(call["filter"], one)).name
+            self._builder.argument(self._case_when(call["filter"], one)).name
             if has_columns(one)
             else parser.sql(one)
             for one in arguments(call)
         ]
-        is_counted = self._builder.argument(self._where(call["filter"], parser.expression("1")))
+        is_counted = self._builder.argument(self._case_when(call["filter"], parser.expression("1")))
         self.parts.add(0)
         aggregate = Aggregate(
             "state", is_counted.name, layout[0], False, f"{name}({', '.join(given)})", layout[1]
@@ -156,7 +169,7 @@ class AggregateRewriter:
         """
         parser, condition, orders = self._parser, call["filter"], call["order_bys"]["orders"]
         if function_name(call) in _LISTING and not (orders or call["distinct"]):
-            raise refusal(
+            raise unsupported_error(
                 f"{function_name(call)}() without ORDER BY or DISTINCT", "Add ORDER BY to the call."
             )
         operands = {
@@ -164,9 +177,9 @@ class AggregateRewriter:
             for one in (*arguments(call), *(one["expression"] for one in orders))
             if has_columns(one)
         }
-        values = [self._where(condition, one) for one in operands.values()]
+        values = [self._case_when(condition, one) for one in operands.values()]
         part, inputs = self._builder.value_set(
-            [*values, *([self._where(condition, parser.expression("1"))] if condition else [])]
+            [*values, *([self._case_when(condition, parser.expression("1"))] if condition else [])]
         )
         self.parts.add(part)
         columns = dict(
@@ -253,7 +266,7 @@ class AggregateRewriter:
         """Register a window expression to compute before grouping, and return the name of its column."""
         return f"{GROUPS}.{self.windows.setdefault(sql, f'w{len(self.windows)}')}"
 
-    def _where(self, condition: Node | None, value: Node) -> Node:
+    def _case_when(self, condition: Node | None, value: Node) -> Node:
         """Return the parsed expression `CASE WHEN condition THEN value END`, or `value` if there is no condition."""
         if condition is None:
             return value
@@ -267,7 +280,7 @@ def _is_plain(call: Node) -> bool:
     return not (
         call["distinct"]
         or call["order_bys"]["orders"]
-        or has_count(function_name(call), len(call["arguments"]))
+        or is_top_n_form(function_name(call), len(call["arguments"]))
     )
 
 

@@ -13,14 +13,14 @@ from typing import TYPE_CHECKING, Any
 from ...errors import NotSupportedError
 from ...gateway.home import HOME
 from ...parser.bodies import view_body, view_query
-from ...storage.settings import Settings, deviating, set_deviating, without_time
+from ...storage.settings import Settings, current_overrides, switch_overrides, without_time
 from ...types import Column, Parameters, quote_identifier
 from .core_builder import CoreBuilder
-from .definition import Core, ViewDefinition, filled, null_row
+from .definition import Core, ViewDefinition, fill_slots, null_row
 from .flattening import FlatSelect, is_grouped
 from .inlining import Inliner
 from .select_rewrite import SelectRewriter
-from .syntax import Node, Parser, condition_signature, nodes, refusal, signature
+from .syntax import Node, Parser, condition_signature, nodes, signature, unsupported_error
 
 if TYPE_CHECKING:
     from ...catalog.model import Definition
@@ -106,7 +106,7 @@ def match(
 def _parser(gateway: Gateway, settings: Settings, parameters: Parameters = None) -> Iterator[Parser]:
     """Yield a parser and binder of queries on an internal DuckDB connection that has these settings."""
     with gateway.internal_connection(about_rows=False) as connection:
-        set_deviating(connection, settings, deviating(connection))
+        switch_overrides(connection, settings, current_overrides(connection))
         yield Parser(connection, parameters)
 
 
@@ -177,10 +177,12 @@ class _CoreFinder:
         """Check that a rewritten query keeps its columns, and return the distinct stored aggregations that it reads."""
         cores = {one.slot: one for one in self.cores}
         if (
-            self._parser.describe(filled(sql, {slot: null_row(one.columns) for slot, one in cores.items()}))
+            self._parser.describe(
+                fill_slots(sql, {slot: null_row(one.columns) for slot, one in cores.items()})
+            )
             != columns
         ):
-            raise refusal("this form of query, whose columns would change their types")
+            raise unsupported_error("this form of query, whose columns would change their types")
         return tuple(cores.values())
 
     def _rewrite(self, select: Node, flat: FlatSelect, given: Core | None) -> Node:

@@ -26,10 +26,10 @@ from .syntax import (
     condition_signature,
     function_name,
     nodes,
-    obstacle,
-    refusal,
-    replaced,
+    non_row_wise_part,
+    replace_expressions,
     signature,
+    unsupported_error,
 )
 from .time_buckets import ZONED, from_bucket
 
@@ -96,7 +96,7 @@ class CoreBuilder:
                 )
             return from_bucket(self.select, node, self._qualified_key, is_utc=self._is_utc)
 
-        found: Node = replaced(expression, stored)
+        found: Node = replace_expressions(expression, stored)
         return None if has_columns(found) else found
 
     def argument(self, expression: Node) -> Input:
@@ -133,8 +133,8 @@ class CoreBuilder:
         if self._core is not None:
             return self._core
         select, joins = self.select, [*self.select.left_joins.values()]
-        if found := obstacle(joins):
-            raise refusal(f"{found} in a LEFT JOIN")
+        if found := non_row_wise_part(joins):
+            raise unsupported_error(f"{found} in a LEFT JOIN")
         if not all(one.is_invertible for one in self._aggregates):
             self._add_bounds()
         computed = [one for one in self._expressions.values() if not is_column(one)]
@@ -146,7 +146,7 @@ class CoreBuilder:
             tuple(self._aggregates),
             tuple(self._value_sets),
             is_grouped,
-            self._is_zoned([computed, self._conditions, joins]),
+            self._uses_time_zone([computed, self._conditions, joins]),
             select.join_signature,
             frozenset(map(condition_signature, self._conditions)),
         )
@@ -161,13 +161,13 @@ class CoreBuilder:
         return (
             condition_signature(condition) in self._core.condition_signatures
             if self._core
-            else not obstacle(condition)
+            else not non_row_wise_part(condition)
         )
 
     def _check_may_add(self) -> None:
         """Raise NotSupportedError if a query is being matched to an existing view, which cannot store more values."""
         if self._core is not None:
-            raise refusal("a value that it does not store")
+            raise unsupported_error("a value that it does not store")
 
     def _input(self, name: str, expression: Node) -> Input:
         """Register an expression that a new view groups or aggregates, and return it with its name, type and SQL.
@@ -175,8 +175,8 @@ class CoreBuilder:
         Raises NotSupportedError if it cannot be stored.
         """
         self._check_may_add()
-        if found := obstacle(expression):
-            raise refusal(f"{found} in GROUP BY or inside an aggregate")
+        if found := non_row_wise_part(expression):
+            raise unsupported_error(f"{found} in GROUP BY or inside an aggregate")
         self._expressions[name] = expression
         return Input(
             name, self.select.type_of(expression), self.select.parser.sql(expression), signature(expression)
@@ -233,7 +233,7 @@ class CoreBuilder:
                 alias in select.left_joins,
             )
 
-    def _is_zoned(self, expressions: Any) -> bool:
+    def _uses_time_zone(self, expressions: Any) -> bool:
         """Return whether expressions may compute with the session's time zone."""
 
         def without_local_time(node: Node) -> Node | None:
@@ -241,11 +241,11 @@ class CoreBuilder:
             is_local = len(given) == 2 and is_column(given[1]) and self.select.type_of(given[1]) == ZONED
             return (
                 self.select.parser.expression("CAST(NULL AS TIMESTAMP)")
-                if is_local and not self._is_zoned(given[0])
+                if is_local and not self._uses_time_zone(given[0])
                 else None
             )
 
-        return any(map(self._may_have_zone, nodes(replaced(expressions, without_local_time))))
+        return any(map(self._may_have_zone, nodes(replace_expressions(expressions, without_local_time))))
 
     def _may_have_zone(self, node: Node) -> bool:
         """Return whether an expression node may have a type with a time zone. In doubt, return True."""
@@ -270,11 +270,13 @@ def _check_can_capture(gateway: Gateway, table: Table, columns: Sequence[Column]
     described = described_columns(gateway, table)
     for column in columns:
         if column.name in described.generated:
-            raise refusal(f'the generated column "{column.name}"')
+            raise unsupported_error(f'the generated column "{column.name}"')
         if "VARIANT" in column.type or _RESERVED.fullmatch(column.name):
-            raise refusal(f'the column "{column.name}", whose name is reserved or whose type is VARIANT')
+            raise unsupported_error(
+                f'the column "{column.name}", whose name is reserved or whose type is VARIANT'
+            )
     if described.like:
-        raise refusal(f'table "{table.name}", which has aggregate states')
+        raise unsupported_error(f'table "{table.name}", which has aggregate states')
     collations = Collations(gateway.internal_connection, lambda: gateway.catalog.grouped)
     if any("VARCHAR" in one.type for one in columns) and collations.has(table):
-        raise refusal(f'text columns of table "{table.name}", which has a collation')
+        raise unsupported_error(f'text columns of table "{table.name}", which has a collation')

@@ -146,7 +146,7 @@ class ViewDefinition:
         return usable_prefix(tuple(stored.values()), self.cores[0].identity)
 
 
-def filled(sql: str, queries: Mapping[str, str]) -> str:
+def fill_slots(sql: str, queries: Mapping[str, str]) -> str:
     """Return SQL with each placeholder for a view's stored rows replaced by the given query, in parentheses."""
     for slot, query in queries.items():
         sql = sql.replace(slot, f"({query})")

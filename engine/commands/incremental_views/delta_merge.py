@@ -27,13 +27,13 @@ _ROWS, _CHANGES, _MERGED = '"changed rows"', '"changed groups"', '"merged groups
 _NO_ID = "CAST(NULL AS BIGINT) AS id"
 
 
-def computed(core: Core) -> str:
+def full_compute_sql(core: Core) -> str:
     """Return SQL that computes the stored rows of an incremental view from scratch, from its base tables."""
-    rows = f"({_joined(core, [one.name for one in core.sources])})"
-    return " UNION ALL ".join(_grouped(core, rows, part) for part in range(len(core.value_sets) + 1))
+    rows = f"({_join_sql(core, [one.name for one in core.sources])})"
+    return " UNION ALL ".join(_group_sql(core, rows, part) for part in range(len(core.value_sets) + 1))
 
 
-def merging_list(core: Core) -> str:
+def merge_select_list(core: Core) -> str:
     """Return the select list that merges a view's partial rows of one group: keys, row count and aggregates."""
     aggregates = (
         f"CAST({one.merged(f's{at}')} AS {one.type}) AS s{at}" for at, one in enumerate(core.aggregates)
@@ -60,12 +60,15 @@ class DeltaMerge:
         """
         core, columns = self.core, _names(self.core.columns)
         if core.is_grouped and not core.value_sets:
-            current = self._current(self._changes(), self.state, is_guarded=is_guarded)
+            current = self._current_rows_sql(self._changes(), self.state, is_guarded=is_guarded)
             return f"SELECT {columns} FROM ({current}) WHERE n > 0"
         # This state may be as large as a table, so only its changed rows are grouped again.
-        changed = self._current(f"FROM {_CHANGES}", self._probed("SEMI"), is_guarded=is_guarded)
+        changed = self._current_rows_sql(
+            f"FROM {_CHANGES}", self._probe_state_sql("SEMI"), is_guarded=is_guarded
+        )
         return self._with_changes(
-            f"SELECT {columns} FROM ({changed}) WHERE n > 0 UNION ALL SELECT {columns} FROM {self._probed('ANTI')}"
+            f"SELECT {columns} FROM ({changed}) WHERE n > 0 UNION ALL SELECT {columns}"
+            f" FROM {self._probe_state_sql('ANTI')}"
         )
 
     def compacted(self) -> str:
@@ -73,12 +76,12 @@ class DeltaMerge:
 
         Its `id` column names the rows of the state and of the deltas that it has used.
         """
-        changed = self._current(f"FROM {_CHANGES}", self._probed("SEMI"), is_guarded=False)
+        changed = self._current_rows_sql(f"FROM {_CHANGES}", self._probe_state_sql("SEMI"), is_guarded=False)
         return self._with_delta_ids(self._with_changes(f"FROM ({changed})"))
 
-    def recomputed(self) -> str:
+    def recompute_sql(self) -> str:
         """Return SQL that recomputes a view's stored rows from the base tables, plus the ids of all deltas."""
-        return self._with_delta_ids(f"SELECT {_NO_ID}, * FROM ({computed(self.core)})")
+        return self._with_delta_ids(f"SELECT {_NO_ID}, * FROM ({full_compute_sql(self.core)})")
 
     def _with_delta_ids(self, groups: str) -> str:
         """Extend a query of groups with one row for each distinct delta id, whose other columns are NULL."""
@@ -90,9 +93,12 @@ class DeltaMerge:
         """Prefix a query with a materialized CTE of the deltas' changes to each group."""
         return f"WITH {_CHANGES} AS MATERIALIZED ({self._changes()}) FROM ({query})"
 
-    def _probed(self, join: str) -> str:
+    def _probe_state_sql(self, join: str) -> str:
         """Return a subquery of the state's rows that the deltas change (SEMI) or leave alone (ANTI)."""
-        return f"(SELECT old.* FROM {self.state} AS old {join} JOIN {_CHANGES} AS new ON {_same(self.core.identity)})"
+        return (
+            f"(SELECT old.* FROM {self.state} AS old {join} JOIN {_CHANGES} AS new"
+            f" ON {_equality_condition(self.core.identity)})"
+        )
 
     def _changes(self) -> str:
         """Return SQL that aggregates the pending deltas into the change of each of a view's groups.
@@ -100,32 +106,34 @@ class DeltaMerge:
         For aggregates that cannot be subtracted from, such as min, `lost` columns summarize the deleted values.
         """
         core = self.core
-        rows = " UNION ALL ".join(term for at in range(len(core.sources)) for term in self._terms(at))
+        rows = " UNION ALL ".join(
+            term for at in range(len(core.sources)) for term in self._delta_join_terms(at)
+        )
         if core.has_states:  # A state takes no weights.
             rows = f"SELECT * REPLACE (sign(w) AS w), unnest(range(abs(w))) AS copy FROM ({rows})"
         if not core.value_sets:
-            return _grouped(core, f"({rows})", 0, is_weighted=True)
-        parts = (_grouped(core, _ROWS, part, is_weighted=True) for part in range(len(core.value_sets) + 1))
+            return _group_sql(core, f"({rows})", 0, is_weighted=True)
+        parts = (_group_sql(core, _ROWS, part, is_weighted=True) for part in range(len(core.value_sets) + 1))
         return f"WITH {_ROWS} AS MATERIALIZED ({rows}) FROM ({' UNION ALL '.join(parts)})"
 
-    def _terms(self, changed: int) -> Iterator[str]:
+    def _delta_join_terms(self, changed: int) -> Iterator[str]:
         """Yield SQL for the rows that one table's deltas add to the view's join (weight > 0) or remove (< 0)."""
         core, source = self.core, self.core.sources[changed]
         earlier = [self._before_deltas(one) for one in core.sources[:changed]]
         later, delta = [one.name for one in core.sources[changed + 1 :]], self._delta(source)
         weights = [f"coalesce({one.alias}.{_WEIGHT}, 1)" for one in core.sources[: changed + 1]]
         if not source.is_left_joined:
-            yield _joined(core, [*earlier, delta, *later], weights)
+            yield _join_sql(core, [*earlier, delta, *later], weights)
             return
-        yield _joined(core, [*earlier, source.name, *later], weights[:-1], (source, delta))
-        yield _joined(
+        yield _join_sql(core, [*earlier, source.name, *later], weights[:-1], (source, delta))
+        yield _join_sql(
             core, [*earlier, self._before_deltas(source), *later], ["-1", *weights], (source, delta)
         )
 
     def _delta(self, source: Source) -> str:
         """Return the SQL relation of a table's deltas, without those that cancel out if `is_netted`."""
         name = self.deltas[source.table.key]
-        return _netted(source, name) if self.is_netted else name
+        return _net_deltas_sql(source, name) if self.is_netted else name
 
     def _before_deltas(self, source: Source) -> str:
         """Return SQL for a table as it was before its pending deltas: its rows plus the deltas, negated.
@@ -137,9 +145,9 @@ class DeltaMerge:
             f"(SELECT {columns}CAST(1 AS BIGINT) AS {_WEIGHT} FROM {source.name}"
             f" UNION ALL SELECT {columns}-{_WEIGHT} FROM {self._delta(source)})"
         )
-        return _netted(source, rows) if source.is_left_joined else rows
+        return _net_deltas_sql(source, rows) if source.is_left_joined else rows
 
-    def _current(self, changes: str, state: str, *, is_guarded: bool) -> str:
+    def _current_rows_sql(self, changes: str, state: str, *, is_guarded: bool) -> str:
         """Return SQL that applies changes to a view's stored groups, recomputing those that cannot be updated.
 
         With `is_guarded`, such a group raises an error instead. Rows have an `id`, and obsolete ones have no positive
@@ -150,32 +158,36 @@ class DeltaMerge:
             return merged
         if is_guarded:  # The guard is in the values, so a query that needs none of a dirty group is spared.
             guard = "CASE WHEN is_dirty THEN error('a group is dirty') ELSE"
-            guarded = ", ".join(f"{guard} s{at} END AS s{at}" for at, _ in _losing(core))
+            guarded = ", ".join(f"{guard} s{at} END AS s{at}" for at, _ in _non_invertible(core))
             return f"SELECT * REPLACE ({guarded}) FROM ({merged})"
-        dirty, rows = f"(FROM {_MERGED} WHERE is_dirty)", _joined(core, [one.name for one in core.sources])
-        rows = f"SELECT new.* FROM ({rows}) AS new SEMI JOIN {dirty} AS old ON {_same(core.keys)}"
+        dirty, rows = f"(FROM {_MERGED} WHERE is_dirty)", _join_sql(core, [one.name for one in core.sources])
+        rows = (
+            f"SELECT new.* FROM ({rows}) AS new SEMI JOIN {dirty} AS old ON {_equality_condition(core.keys)}"
+        )
         if bounds := [(at, one.argument) for at, one in enumerate(core.aggregates) if one.is_bound]:
             (low, time), (high, _) = bounds
             within = f"new.{time} >= old.s{low} AND new.{time} <= old.s{high}"
             rows = f"{rows} AND {within} UNION ALL {rows} WHERE new.{time} IS NULL"
         return (
             f"WITH {_MERGED} AS MATERIALIZED ({merged}) SELECT id, {columns} FROM {_MERGED} WHERE NOT is_dirty"
-            f" UNION ALL SELECT NULL, * FROM ({_grouped(core, f'({rows})', 0)})"
+            f" UNION ALL SELECT NULL, * FROM ({_group_sql(core, f'({rows})', 0)})"
             f" UNION ALL SELECT id{', NULL' * len(core.columns)} FROM {dirty}"
         )
 
     def _merged(self, changes: str, state: str) -> str:
         """Return a query that adds changes to a state by group, marking groups to recompute as `is_dirty`."""
-        core, losing = self.core, _losing(self.core)
-        rows = f"SELECT {_NO_ID}, * FROM ({changes}) UNION ALL SELECT *{', NULL' * len(losing)} FROM {state}"
+        core, non_invertible = self.core, _non_invertible(self.core)
+        rows = f"SELECT {_NO_ID}, * FROM ({changes}) UNION ALL SELECT *{', NULL' * len(non_invertible)} FROM {state}"
         tests = {"min": "min(lost{0}) <= min(parts.s{0})", "max": "max(lost{0}) >= max(parts.s{0})"}
-        losses = " OR ".join(tests.get(one.function, "sum(lost{0}) > 0").format(at) for at, one in losing)
-        dirty = f", coalesce(sum(parts.n) > 0 AND ({losses}), false) AS is_dirty" if losing else ""
-        listed = f"min(id) AS id, {merging_list(core)}{dirty}"
-        return f"SELECT {listed} FROM ({rows}) AS parts GROUP BY {_names(core.identity)}"
+        losses = " OR ".join(
+            tests.get(one.function, "sum(lost{0}) > 0").format(at) for at, one in non_invertible
+        )
+        dirty = f", coalesce(sum(parts.n) > 0 AND ({losses}), false) AS is_dirty" if non_invertible else ""
+        select_list = f"min(id) AS id, {merge_select_list(core)}{dirty}"
+        return f"SELECT {select_list} FROM ({rows}) AS parts GROUP BY {_names(core.identity)}"
 
 
-def _joined(
+def _join_sql(
     core: Core, relations: Sequence[str], weights: Sequence[str] = (), probe: tuple[Source, str] | None = None
 ) -> str:
     """Return SQL for a view's joined and filtered rows before grouping, reading `relations` for its tables.
@@ -193,7 +205,7 @@ def _joined(
     return f"SELECT {inputs}{' * '.join(weights) or 1} AS w FROM {joins} WHERE {core.condition}"
 
 
-def _grouped(core: Core, rows: str, part: int, *, is_weighted: bool = False) -> str:
+def _group_sql(core: Core, rows: str, part: int, *, is_weighted: bool = False) -> str:
     """Return SQL that groups a view's joined rows into the form in which they are stored.
 
     Part 0 has the aggregates, and each later part counts the rows per distinct value of some columns. With
@@ -205,16 +217,18 @@ def _grouped(core: Core, rows: str, part: int, *, is_weighted: bool = False) -> 
         "n": "sum(w)" if is_weighted else "count(*)",
     }
     for at, one in enumerate(() if part else core.aggregates):
-        values[f"s{at}"] = _partial(one, is_weighted=is_weighted)
-    listed = [f"CAST({values.get(one.name, 'NULL')} AS {one.type}) AS {one.name}" for one in core.columns]
-    for at, one in _losing(core) if is_weighted else ():
+        values[f"s{at}"] = _partial_aggregate_sql(one, is_weighted=is_weighted)
+    select_list = [
+        f"CAST({values.get(one.name, 'NULL')} AS {one.type}) AS {one.name}" for one in core.columns
+    ]
+    for at, one in _non_invertible(core) if is_weighted else ():
         function = one.function if one.function in ("min", "max") else "count"
-        listed.append(f"{'NULL' if part else f'{function}({one.argument}) FILTER (w < 0)'} AS lost{at}")
+        select_list.append(f"{'NULL' if part else f'{function}({one.argument}) FILTER (w < 0)'} AS lost{at}")
     clause = f"GROUP BY {_names(grouping)}" if grouping else "HAVING count(*) > 0"
-    return f"SELECT {', '.join(listed)} FROM {rows} {clause}"
+    return f"SELECT {', '.join(select_list)} FROM {rows} {clause}"
 
 
-def _partial(aggregate: Aggregate, *, is_weighted: bool) -> str:
+def _partial_aggregate_sql(aggregate: Aggregate, *, is_weighted: bool) -> str:
     """Return the SQL call for a view's partial aggregate, over plain rows or deltas with signed weights."""
     function, argument = aggregate.function, aggregate.argument
     if function == "state":
@@ -228,7 +242,7 @@ def _partial(aggregate: Aggregate, *, is_weighted: bool) -> str:
     return f"{function}({argument}) FILTER (w > 0)"
 
 
-def _netted(source: Source, rows: str) -> str:
+def _net_deltas_sql(source: Source, rows: str) -> str:
     """Return SQL that sums the signed weights of equal delta rows, and drops the rows that cancel out."""
     keys = [(quote_identifier(one.name), one.type) for one in source.columns]
     total = f"CAST(sum({_WEIGHT}) AS BIGINT)"
@@ -240,7 +254,7 @@ def _netted(source: Source, rows: str) -> str:
     return f"(FROM ({netted}) WHERE {_WEIGHT} <> 0)"
 
 
-def _losing(core: Core) -> list[tuple[int, Aggregate]]:
+def _non_invertible(core: Core) -> list[tuple[int, Aggregate]]:
     """Return (position, aggregate) for the aggregates, such as min, that cannot subtract a deleted row."""
     return [(at, one) for at, one in enumerate(core.aggregates) if not one.is_invertible]
 
@@ -250,6 +264,6 @@ def _names(columns: Iterable[Column | Input]) -> str:
     return ", ".join(one.name for one in columns)
 
 
-def _same(columns: Iterable[Column | Input]) -> str:
+def _equality_condition(columns: Iterable[Column | Input]) -> str:
     """Return a join condition that these columns are equal in `old` and `new`, with NULL equal to NULL."""
     return all_of([f"old.{one.name} IS NOT DISTINCT FROM new.{one.name}" for one in columns])

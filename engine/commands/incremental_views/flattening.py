@@ -26,9 +26,9 @@ from .syntax import (
     function_name,
     is_aggregate,
     nodes,
-    obstacle,
-    refusal,
-    replaced,
+    non_row_wise_part,
+    replace_expressions,
+    unsupported_error,
 )
 
 if TYPE_CHECKING:
@@ -121,19 +121,19 @@ class FlatSelect:
 
         def resolved(node: Node) -> Node | None:
             if node["class"] in ("STAR", "POSITIONAL_REFERENCE"):
-                raise refusal("COLUMNS, a positional reference, or * inside an expression")
+                raise unsupported_error("COLUMNS, a positional reference, or * inside an expression")
             if node["class"] == "LAMBDA" and node["syntax_type"] == "LAMBDA_KEYWORD":
                 names = (name for one in nodes(node["lhs"]) for name in column_names(one))
                 return node | {"expr": self.resolve(node["expr"], scope, bound.union(names))}
             if function_name(node) and name_in(node)[1:] and _find(scope.columns, name_in(node)[0]):
-                raise refusal(f"the call {'.'.join(name_in(node))}()")
+                raise unsupported_error(f"the call {'.'.join(name_in(node))}()")
             if function_name(node) in _NAMING_FIELDS:
                 return node | {"arguments": self.resolve(_with_field_names(node), scope, bound)}
             if not column_names(node) or column_names(node)[0] in bound:
                 return None
             return self._column(node, scope)
 
-        return replaced(part, resolved)
+        return replace_expressions(part, resolved)
 
     def _column(self, node: Node, scope: Scope) -> Node:
         """Resolve a reference to a column, alias or struct field. Refuse unknown or ambiguous names."""
@@ -142,24 +142,24 @@ class FlatSelect:
         for at in range(min(len(names) - 1, 3)):  # A database and a schema may precede the relation.
             if found := _find(scope.relations.get(names[at].lower(), []), names[at + 1]):
                 if at and (bare or names[0].lower() in scope.relations):
-                    raise refusal(f'the ambiguous name "{".".join(names)}"')
+                    raise unsupported_error(f'the ambiguous name "{".".join(names)}"')
                 return self._field(found, names[at + 2 :])
         if (
             names[0].lower() in scope.relations
             and not _find(scope.columns, names[0])
             and not (bare or names[1:])
         ):
-            raise refusal(f'the whole row "{names[0]}"')
+            raise unsupported_error(f'the whole row "{names[0]}"')
         if bare is not None:
             return self._field(bare, names[1:])
         if names[0].lower() not in CLOCK_VALUES:
-            raise refusal(f'"{".".join(names)}", which is not a column of its tables')
+            raise unsupported_error(f'"{".".join(names)}", which is not a column of its tables')
         return node
 
     def _field(self, value: Node, path: Sequence[str]) -> Node:
         """Return an expression that extracts a path of struct fields from a value. Refuse a huge value."""
         if next(islice(nodes(value), _MAX_NAMED_NODES, None), None):
-            raise refusal("a name for so large an expression")
+            raise unsupported_error("a name for so large an expression")
         for name in path:
             extract = self.parser.expression(f"(c).{quote_identifier(name)}")
             value = extract | {"children": [value | {"alias": ""}, extract["children"][1]]}
@@ -172,7 +172,7 @@ class FlatSelect:
         scope, items = replace(self._from(select["from_table"]), aliases=visible), list[tuple[str, Node]]()
         for item in select["select_list"]:
             if item["class"] == "STAR" and not item["columns"]:
-                items += self._star(item, scope)
+                items += self._expand_star(item, scope)
                 continue
             items.append((item["alias"] or item.get("column_names", [""])[-1], self.resolve(item, scope)))
             if item["alias"].lower() not in ("", "rowid"):
@@ -180,7 +180,7 @@ class FlatSelect:
         self.conditions += conjuncts(self.resolve(select["where_clause"], scope))
         return replace(scope, aliases=aliases), items
 
-    def _star(self, star: Node, scope: Scope) -> Iterator[tuple[str, Node]]:
+    def _expand_star(self, star: Node, scope: Scope) -> Iterator[tuple[str, Node]]:
         """Yield the name and expression of each column of a `*`, after EXCLUDE, REPLACE and RENAME."""
         relation = star["relation_name"]
         columns = scope.relations.get(relation.lower()) if relation else scope.columns
@@ -213,7 +213,7 @@ class FlatSelect:
             self.tables[alias := f"{table.key[1]} #{earlier}"] = table
             columns = [(one.name, self.parser.column(alias, one.name)) for one in table.columns]
         else:
-            raise refusal(
+            raise unsupported_error(
                 "a query without a table"
                 if node["type"] == "EMPTY"
                 else "a table function, VALUES or PIVOT as a source of its rows"
@@ -226,18 +226,18 @@ class FlatSelect:
     def _subquery(self, query: Node) -> Named:
         """Merge a subquery of FROM into this SELECT and return its columns, or refuse it if that is unsafe."""
         if query["type"] != "SELECT_NODE" or query["modifiers"] or query["qualify"] or is_grouped(query):
-            raise refusal("a subquery with UNION, ORDER BY, LIMIT or QUALIFY below its aggregates")
+            raise unsupported_error("a subquery with UNION, ORDER BY, LIMIT or QUALIFY below its aggregates")
         _, items = self._select(query)
-        if found := obstacle([value for _, value in items]):
-            raise refusal(f"{found} below its aggregates")
+        if found := non_row_wise_part([value for _, value in items]):
+            raise unsupported_error(f"{found} below its aggregates")
         names = [name.lower() for name, _ in items if name]
         if any(
             name.rpartition("_")[0] in names and names.count(name.rpartition("_")[0]) > 1 for name in names
         ):
-            raise refusal("a subquery whose duplicate column names hide others")
-        return [(name, self._typed(value)) for name, value in items]
+            raise unsupported_error("a subquery whose duplicate column names hide others")
+        return [(name, self._cast_literal(value)) for name, value in items]
 
-    def _typed(self, value: Node) -> Node:
+    def _cast_literal(self, value: Node) -> Node:
         """Cast a literal, which unlike a column would adapt its type to where it is used."""
         if value["class"] != "CONSTANT":
             return value
@@ -246,14 +246,14 @@ class FlatSelect:
     def _join(self, join: Node) -> Scope:
         """Collect the tables and conditions of an inner or left join, and return the scope of both sides."""
         if join["ref_type"] not in ("REGULAR", "CROSS", "NATURAL"):
-            raise refusal(f"{join['ref_type']} JOIN")
+            raise unsupported_error(f"{join['ref_type']} JOIN")
         if join["join_type"] not in ("INNER", "LEFT"):
-            raise refusal(f"{join['join_type']} JOIN")
+            raise unsupported_error(f"{join['join_type']} JOIN")
         left = self._from(join["left"])
         table_count, condition_count = len(self.tables), len(self.conditions)
         right = self._from(join["right"])
         if left.relations.keys() & right.relations.keys():
-            raise refusal("one alias for two relations")
+            raise unsupported_error("one alias for two relations")
         names = (
             [name for name, _ in right.columns] if join["ref_type"] == "NATURAL" else join["using_columns"]
         )
@@ -266,7 +266,7 @@ class FlatSelect:
             self.conditions.append(self.parser.expression("a = b") | sides)
         if join["join_type"] == "LEFT":
             if len(self.tables) > table_count + 1 or not all(is_column(value) for _, value in right.columns):
-                raise refusal("a LEFT JOIN to a join or to computed columns")
+                raise unsupported_error("a LEFT JOIN to a join or to computed columns")
             self.left_joins[[*self.tables][-1]] = self.conditions[condition_count:]
             del self.conditions[condition_count:]
         return scope

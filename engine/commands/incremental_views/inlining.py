@@ -18,7 +18,7 @@ from ...parser.determinism import STABLE_FUNCTIONS
 from ...parser.duckdb_tree import name_in
 from ...planner.mergeable import AGGREGATES
 from ...types import quote_identifier
-from .syntax import CLOCK_VALUES, SET_FUNCTIONS, Node, Parser, function_name, nodes, refusal
+from .syntax import CLOCK_VALUES, SET_FUNCTIONS, Node, Parser, function_name, nodes, unsupported_error
 
 if TYPE_CHECKING:
     from ...catalog.model import Catalog, Definition
@@ -93,10 +93,10 @@ class Inliner:
             ctes = {**ctes, entry["key"].lower(): (subquery, self._relation_count - before)}
             part = part | {"cte_map": {"map": []}}
         if "select_list" in part:
-            part = part | {"select_list": [*map(self._named, part["select_list"])]}
+            part = part | {"select_list": [*map(self._with_alias, part["select_list"])]}
         return {name: self._expand(one, schema, ctes) for name, one in part.items()}
 
-    def _named(self, item: Node) -> Node:
+    def _with_alias(self, item: Node) -> Node:
         """Give an unnamed select item that has a subquery its text as an alias, so inlining cannot rename it."""
         if (
             item["alias"]
@@ -112,7 +112,7 @@ class Inliner:
         found, count = ctes.get("" if name[1:] else name[0].lower(), (None, 1))
         self._relation_count += max(count, 1)
         if self._relation_count > _MAX_RELATIONS:
-            raise refusal(f"more than {_MAX_RELATIONS} references to tables, views and CTEs")
+            raise unsupported_error(f"more than {_MAX_RELATIONS} references to tables, views and CTEs")
         found, aliases = found or self._find(name, schema), node["column_name_alias"]
         return found | {
             "alias": node["alias"] or ("" if found["type"] == "BASE_TABLE" else name[-1]),
@@ -124,7 +124,9 @@ class Inliner:
         gateway, catalog, last = self._gateway, self._gateway.catalog, name[-1].lower()
         if not name[1:] and schema != "main" and (RELATION, schema, last) in catalog.objects():
             if (RELATION, "main", last) in catalog.objects():  # The older one may be meant.
-                raise refusal(f'"{last}" without a schema, since both "{schema}" and "main" have that name')
+                raise unsupported_error(
+                    f'"{last}" without a schema, since both "{schema}" and "main" have that name'
+                )
             name = (schema, *name)
         key = gateway.schema_and_name(name)[0].lower(), last
         if key[0] != SCHEMA and not gateway.is_elsewhere(name):
@@ -134,7 +136,7 @@ class Inliner:
                 return self._parser.relation(".".join(map(quote_identifier, key)))
             if (view := view_of(catalog, key)) is not None:
                 return self._subquery(self.expand(view_query(view.sql), view.schema))
-        raise refusal(f'"{name[-1]}", which is not a table or view of the database')
+        raise unsupported_error(f'"{name[-1]}", which is not a table or view of the database')
 
     def _subquery(self, query: Node) -> Node:
         """Wrap a query's tree in a subquery node that can stand in FROM."""
@@ -145,18 +147,18 @@ class Inliner:
         *path, name = [part.lower() for part in name_in(node)] or [""]
         self.names.add(name)
         if construct := _REFUSED_NODES.get(str(node.get("type"))):
-            raise refusal(construct)
+            raise unsupported_error(construct)
         if node.get("sample") or node.get("at_clause"):
-            raise refusal("a sample or AT")
+            raise unsupported_error("a sample or AT")
         if node.get("type") == "TABLE_FUNCTION" and function_name(node["function"]) not in _TABLE_FUNCTIONS:
-            raise refusal(f"the table function {function_name(node['function'])}()")
+            raise unsupported_error(f"the table function {function_name(node['function'])}()")
         if node.get("class") in ("FUNCTION", "WINDOW") and self._gateway.has_macro(name):
-            raise refusal(f"the macro {name}()")
+            raise unsupported_error(f"the macro {name}()")
         if not function_name(node) or node["is_operator"]:
             return
         if not {"system", "main"}.issuperset(path):
-            raise refusal(f"the call {'.'.join(path)}.{name}(); write {name}(…) instead")
+            raise unsupported_error(f"the call {'.'.join(path)}.{name}(); write {name}(…) instead")
         if name in _AGGREGATING_MACROS:
-            raise refusal(f"the macro {name}()", "Write it in terms of aggregate functions.")
+            raise unsupported_error(f"the macro {name}()", "Write it in terms of aggregate functions.")
         if name not in _ALLOWED_FUNCTIONS:
-            raise refusal(f"{name}(), which is not known to depend only on its arguments")
+            raise unsupported_error(f"{name}(), which is not known to depend only on its arguments")

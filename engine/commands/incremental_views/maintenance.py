@@ -23,8 +23,8 @@ if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
     from ...gateway.services.cluster import PrimarySession
 
-_WORK = 'temp."view compaction"'
-_FLAT = re.compile(r"[A-Z_ ]+|DECIMAL\([\d,]+\)")
+_WORK_TABLE = 'temp."view compaction"'
+_SCALAR_TYPE = re.compile(r"[A-Z_ ]+|DECIMAL\([\d,]+\)")
 _BATCH_IDS = 100_000
 
 
@@ -40,7 +40,7 @@ def maintain(gateway: Gateway, session: PrimarySession, key: Key) -> int:
             count += _build(gateway, session, key, slot)
         except ProgrammingError:
             # Otherwise another session has built it in the meantime.
-            if _missing(gateway, key, slot) is not None:
+            if _unbuilt_storage(gateway, key, slot) is not None:
                 raise
     return count
 
@@ -52,7 +52,7 @@ def _compact(gateway: Gateway, session: PrimarySession, storage: CoreStorage) ->
     )
     if not session.execute(any_delta).fetchall():
         return 0
-    _take_settings(gateway, session, storage)
+    _apply_settings(gateway, session, storage)
     try:
         return _fold(session, storage, storage.state, is_whole=False)
     except DataError:  # An expression may fail for a row that is gone.
@@ -92,17 +92,17 @@ def placement(gateway: Gateway, source: Table) -> str:
     return f"SHARD BY EVENLY SHARDS {len(groups)} ON GROUPS ({', '.join(map(quote_identifier, groups))})"
 
 
-def _take_settings(gateway: Gateway, session: PrimarySession, storage: CoreStorage) -> None:
+def _apply_settings(gateway: Gateway, session: PrimarySession, storage: CoreStorage) -> None:
     """Run SET in the session for the settings, such as the time zone, that a view's rows are computed with."""
     with gateway.internal_connection(about_rows=False) as connection:
-        defaults = storage.relevant(settings.deviating(connection))
+        defaults = storage.relevant_settings(settings.current_overrides(connection))
     if defaults != storage.settings:
         wanted = {name: settings.BASELINE[name] for name, _ in defaults} | dict(storage.settings)
         for name, value in wanted.items():
             session.execute(f"SET SESSION {name} = {quote_string(value)}")
 
 
-def _missing(gateway: Gateway, key: Key, slot: str) -> CoreStorage | None:
+def _unbuilt_storage(gateway: Gateway, key: Key, slot: str) -> CoreStorage | None:
     """Return the storage of one of a view's stored subqueries if it still has to be built, else None."""
     cores = gateway.shared(IncrementalViews).get(key).cores
     return next((one for one in cores if one.slot == slot and one.version is None), None)
@@ -113,22 +113,25 @@ def _build(gateway: Gateway, session: PrimarySession, key: Key, slot: str) -> in
 
     Return the number of deltas removed.
     """
-    if (before := _missing(gateway, key, slot)) is None:
+    if (before := _unbuilt_storage(gateway, key, slot)) is None:
         return 0
-    _take_settings(gateway, session, before)
+    _apply_settings(gateway, session, before)
     if not gateway.has_schema(SCHEMA):
         session.execute(f"CREATE SCHEMA IF NOT EXISTS {SCHEMA}")
     # Creating a delta table waits for the open writers in its databases. All later writers capture their rows.
     for source in before.core.sources:
         # Deltas are short-lived, and choosing a compression for them would take a third of their insertion.
-        listed = [*_declared(DELTA_COLUMNS, "rle"), *_declared(source.columns, "uncompressed")]
+        listed = [
+            *_column_definitions(DELTA_COLUMNS, "rle"),
+            *_column_definitions(source.columns, "uncompressed"),
+        ]
         _create(gateway, session, before.deltas[source.table.key], listed, source.table)
-    storage = _missing(gateway, key, slot)
+    storage = _unbuilt_storage(gateway, key, slot)
     if storage is None or storage.deltas != before.deltas:
         return _build(gateway, session, key, slot)  # Concurrent DDL has intervened.
     tables = [one.table for one in storage.core.sources]
     largest = max(tables, key=lambda table: (table.is_distributed, not table.is_reference))
-    columns = _declared([Column("id", "BIGINT"), *storage.core.columns])
+    columns = _column_definitions([Column("id", "BIGINT"), *storage.core.columns])
     _create(gateway, session, storage.unfinished, columns, largest, storage.sort_key)
     count = _fold(session, storage, storage.unfinished, is_whole=True)
     session.execute(
@@ -137,11 +140,11 @@ def _build(gateway: Gateway, session: PrimarySession, key: Key, slot: str) -> in
     return count
 
 
-def _declared(columns: Sequence[Column], compression: str = "") -> list[str]:
+def _column_definitions(columns: Sequence[Column], compression: str = "") -> list[str]:
     """Return column definitions for CREATE TABLE, with any given compression on those that are not nested."""
     clause = compression and f" USING COMPRESSION {compression}"
     return [
-        f"{quote_identifier(one.name)} {one.type}{clause if _FLAT.fullmatch(one.type) else ''}"
+        f"{quote_identifier(one.name)} {one.type}{clause if _SCALAR_TYPE.fullmatch(one.type) else ''}"
         for one in columns
     ]
 
@@ -184,7 +187,7 @@ def _move_deltas(session: PrimarySession, merge: DeltaMerge, *, is_whole: bool) 
     state = merge.state
     session.execute(f"LOCK TABLE {state}")
     session.execute(
-        f"CREATE OR REPLACE TEMP TABLE {_WORK} AS {merge.recomputed() if is_whole else merge.compacted()}"
+        f"CREATE OR REPLACE TEMP TABLE {_WORK_TABLE} AS {merge.recompute_sql() if is_whole else merge.compacted()}"
     )
     ((lowest,),) = session.execute(f"SELECT coalesce(min(id), 0) FROM {state}").fetchall()
     if is_whole:
@@ -192,7 +195,7 @@ def _move_deltas(session: PrimarySession, merge: DeltaMerge, *, is_whole: bool) 
     else:
         _delete(session, state, "id", _ids(session, "id < 0"))
     session.execute(
-        f"INSERT INTO {state} SELECT {lowest} - row_number() OVER (), * EXCLUDE (id) FROM {_WORK} WHERE n > 0"
+        f"INSERT INTO {state} SELECT {lowest} - row_number() OVER (), * EXCLUDE (id) FROM {_WORK_TABLE} WHERE n > 0"
     )
     ids = _ids(session, "id >= 0")
     return sum(_delete(session, delta, DELTA_ID, ids) for delta in merge.deltas.values())
@@ -200,7 +203,7 @@ def _move_deltas(session: PrimarySession, merge: DeltaMerge, *, is_whole: bool) 
 
 def _ids(session: PrimarySession, condition: str) -> list[int]:
     """Return the ids of the rows in the compaction's temporary table that meet a condition."""
-    return [id_ for (id_,) in session.execute(f"SELECT id FROM {_WORK} WHERE {condition}").fetchall()]
+    return [id_ for (id_,) in session.execute(f"SELECT id FROM {_WORK_TABLE} WHERE {condition}").fetchall()]
 
 
 def _delete(session: PrimarySession, table: str, column: str, ids: Sequence[int]) -> int:

@@ -22,7 +22,7 @@ from ...parser.statement import Statement
 from ...settings import VIEW_REWRITE
 from ...storage.rows import INPUT_ROWS
 from ...types import Parameters
-from .definition import filled
+from .definition import fill_slots
 from .substitution import Substitution, cached_statement, may_aggregate
 
 if TYPE_CHECKING:
@@ -95,7 +95,7 @@ def _split(statement: Statement) -> tuple[str, str, str] | None:
 def _statement(substitution: Substitution, sql: str, *, may_fail: bool) -> Statement:
     """Return a statement whose placeholders are replaced by queries of the views' state and delta tables."""
     return cached_statement(
-        filled(sql, {slot: one.read_sql(may_fail=may_fail) for slot, one in substitution.cores.items()})
+        fill_slots(sql, {slot: one.read_sql(may_fail=may_fail) for slot, one in substitution.cores.items()})
     )
 
 

@@ -22,8 +22,8 @@ from ...parser.references import ReferenceKind
 from ...storage.settings import Settings, without_time
 from ...types import quote_identifier
 from .analysis import analyze
-from .definition import Core, Source, filled
-from .delta_merge import computed, merging_list
+from .definition import Core, Source, fill_slots
+from .delta_merge import full_compute_sql, merge_select_list
 from .inlining import view_of
 from .maintenance import placement
 
@@ -52,7 +52,7 @@ def statements_to_keep_expired(gateway: Gateway, view: Definition, settings: Set
             )
         columns = ", ".join(f"{one.name} {one.type}" for one in core.columns)
         options = TableOptions(
-            rollup_of=source.name, rollup_query=computed(core), rollup_merge=merging_list(core)
+            rollup_of=source.name, rollup_query=full_compute_sql(core), rollup_merge=merge_select_list(core)
         )
         yield f"CREATE TABLE {name} ({columns}) {placement(gateway, source.table)}"
         yield f"ALTER TABLE {name} {set_clause(options.settings)}"
@@ -60,7 +60,7 @@ def statements_to_keep_expired(gateway: Gateway, view: Definition, settings: Set
             yield f"ALTER TABLE {name} OWNER TO {quote_identifier(owner)}"
         queries[core.slot] = f"{options.rollup_query} UNION ALL SELECT * FROM {name}"
     target = f"{quote_identifier(view.schema)}.{quote_identifier(view.name)}"
-    yield f"CREATE OR REPLACE VIEW {target} AS {filled(definition.sql, queries)}"
+    yield f"CREATE OR REPLACE VIEW {target} AS {fill_slots(definition.sql, queries)}"
 
 
 def rollup_tables(gateway: Gateway, key: Key) -> list[str]:

@@ -19,10 +19,10 @@ from .syntax import (
     is_aggregate,
     literal,
     nodes,
-    obstacle,
-    refusal,
-    replaced,
+    non_row_wise_part,
+    replace_expressions,
     signature,
+    unsupported_error,
 )
 
 if TYPE_CHECKING:
@@ -41,7 +41,9 @@ class SelectRewriter:
         self._items = [value for _, value in self._flat.items]
         self._is_grouped = is_grouped(select) or self._is_distinct()
         self._groups = self._grouping()
-        for one in self._groups if self._is_grouped else [one for one in self._items if not obstacle(one)]:
+        for one in (
+            self._groups if self._is_grouped else [one for one in self._items if not non_row_wise_part(one)]
+        ):
             builder.add_key(one)
         self._group_sql = [self._parser.sql(self._over_keys(one)) for one in self._groups]
         is_single = not select["group_sets"][1:]
@@ -49,7 +51,7 @@ class SelectRewriter:
         if any(
             inside.count(signature(one)) > 1 for one in self._groups
         ):  # Their spelling decides which is NULL.
-            raise refusal("grouping sets in which one expression contains another")
+            raise unsupported_error("grouping sets in which one expression contains another")
         has_all_keys = {one.name for one in builder.keys} <= {*map(builder.find_key, self._groups)}
         self._aggregates = AggregateRewriter(
             builder,
@@ -63,12 +65,12 @@ class SelectRewriter:
         conditions = [parser.sql(self._over_keys(one)) for one in self._builder.other_conditions]
         items = [self._group_column(one) or self._stored(one) for one in self._items]
         clauses = {
-            "having": replaced(select["having"], self._in_having),
+            "having": replace_expressions(select["having"], self._rewrite_having),
             "qualify": self._stored(self._resolve(select["qualify"])),
-            "modifiers": replaced(select["modifiers"], self._in_modifier),
+            "modifiers": replace_expressions(select["modifiers"], self._rewrite_modifier),
         }
         if len(columns := parser.describe(parser.query_sql(select))) != len(items):
-            raise refusal("an expression that gives several columns")
+            raise unsupported_error("an expression that gives several columns")
         for node in nodes([items, clauses, self._builder.other_conditions]):
             if "subquery" in node:  # A correlated subquery would lose its tables.
                 parser.describe(parser.query_sql(node["subquery"]["node"]))
@@ -88,12 +90,12 @@ class SelectRewriter:
         if (
             all(one.get("distinct_on_targets") != [] for one in modifiers)
             or self._select["qualify"]
-            or obstacle(self._items)
+            or non_row_wise_part(self._items)
         ):
             return False
         orders = [order["expression"] for one in modifiers for order in one.get("orders", ())]
         listed = {*map(signature, self._items)}
-        return all(self._output(one) or signature(self._resolve(one)) in listed for one in orders)
+        return all(self._output_position(one) or signature(self._resolve(one)) in listed for one in orders)
 
     def _grouping(self) -> list[Node]:
         """Return the resolved expressions that the SELECT groups by, also through DISTINCT, ALL or positions."""
@@ -105,7 +107,7 @@ class SelectRewriter:
                 one for one in self._items if has_columns(one) and not any(map(is_aggregate, nodes(one)))
             ]
             if not listed and not any(map(is_aggregate, nodes(self._items))):
-                raise refusal("GROUP BY ALL without columns or aggregates")
+                raise unsupported_error("GROUP BY ALL without columns or aggregates")
             return listed
         positions = {str(at): one for at, one in enumerate(self._items, 1)}
         return [
@@ -128,8 +130,8 @@ class SelectRewriter:
                 self._builder.add_key(column)
             found = self._builder.over_keys(expression)
         if found is None:
-            raise refusal(
-                f"{obstacle(expression)} in a filter that splits its groups",
+            raise unsupported_error(
+                f"{non_row_wise_part(expression)} in a filter that splits its groups",
                 "Filter on an expression of the GROUP BY, such as date_trunc('day', created) > now() - INTERVAL 7 DAY.",
             )
         return found
@@ -150,14 +152,16 @@ class SelectRewriter:
                 return self._parser.expression(self._aggregates.rewrite(node))
             found = self._group_column(node)
             if found is None and is_column(node):
-                raise refusal(f'"{node["column_names"][1]}" outside of its GROUP BY and its aggregates')
+                raise unsupported_error(
+                    f'"{node["column_names"][1]}" outside of its GROUP BY and its aggregates'
+                )
             if found is not None and not has_columns(node) and self._select["group_sets"][1:]:
-                raise refusal("a constant in a grouping set")
+                raise unsupported_error("a constant in a grouping set")
             return found if has_columns(node) else None
 
-        return replaced(part, stored)
+        return replace_expressions(part, stored)
 
-    def _in_having(self, node: Node) -> Node | None:
+    def _rewrite_having(self, node: Node) -> Node | None:
         """Rewrite a node of HAVING to read stored rows, or return None to have its children rewritten.
 
         In HAVING, an alias hides a column that is neither grouped nor aggregated.
@@ -168,7 +172,7 @@ class SelectRewriter:
             return None
         if not (names or is_aggregate(node)) and any(map(self._is_alias, nodes(node))):
             if node["class"] == "LAMBDA":
-                raise refusal("an alias inside a lambda or -> in HAVING")
+                raise unsupported_error("an alias inside a lambda or -> in HAVING")
             return None
         aliased = None if is_grouping or len(names) != 1 else self._flat.scope.aliases.get(names[0])
         found: Node = self._stored(aliased or resolved)
@@ -178,21 +182,21 @@ class SelectRewriter:
         """Return whether a node is an unqualified name that the select list defines as an alias."""
         return len(names := column_names(node)) == 1 and names[0] in self._flat.scope.aliases
 
-    def _output(self, node: Node) -> Node | None:
+    def _output_position(self, node: Node) -> Node | None:
         """Return a node for the select list position, or ALL, that an ORDER BY item means, or else None."""
         if node["class"] == "CONSTANT" or (node["class"] == "STAR" and node["columns"] and not node["expr"]):
             return node
         if node["class"] == "COLLATE":
-            raise refusal("COLLATE in ORDER BY")
+            raise unsupported_error("COLLATE in ORDER BY")
         names = column_names(node)
         found = [at for at, (name, _) in enumerate(self._flat.items) if (name.lower(),) == names]
         if len({signature(self._items[at]) for at in found}) > 1:
-            raise refusal(f'ORDER BY "{names[0]}", which is the name of several columns')
+            raise unsupported_error(f'ORDER BY "{names[0]}", which is the name of several columns')
         return self._parser.expression(str(found[0] + 1)) if found else None
 
-    def _in_modifier(self, node: Node) -> Node:
+    def _rewrite_modifier(self, node: Node) -> Node:
         """Rewrite an expression of ORDER BY, DISTINCT ON or LIMIT as an output position, or over stored rows."""
-        found: Node = self._output(node) or self._stored(self._resolve(node))
+        found: Node = self._output_position(node) or self._stored(self._resolve(node))
         return found
 
     def _source(self, core: Core, conditions: Sequence[str]) -> str:

@@ -24,9 +24,9 @@ from ...storage.settings import Settings, without_time
 from ...types import quote_identifier
 from .analysis import OWN_FUNCTIONS, analyze
 from .definition import Core, ViewDefinition
-from .delta_merge import DeltaMerge, computed
+from .delta_merge import DeltaMerge, full_compute_sql
 from .inlining import view_of
-from .syntax import refusal
+from .syntax import unsupported_error
 
 if TYPE_CHECKING:
     from ...catalog.model import Catalog, Table
@@ -40,11 +40,11 @@ class CoreStorage:
 
     def __init__(self, catalog: Catalog, core: Core, settings: Settings, sort_key: SortKey) -> None:
         self.core, self.slot = core, core.slot
-        self.settings = self.relevant(settings)
+        self.settings = self.relevant_settings(settings)
         self.sort_key = sort_key
         self._texts: dict[bool, str] = {}
         self._versions = {one.table.key: one.table.version for one in core.sources}
-        names = identifiers(computed(core))
+        names = identifiers(full_compute_sql(core))
         types = [one.sql for one in catalog.definitions if one.kind == "TYPE" and one.key[2] in names]
         meaning = core, self._versions, types, self.settings, duck.VERSION * core.has_states
         owner = digest((catalog.database_id, meaning, *map(astuple, sort_key)))
@@ -66,7 +66,7 @@ class CoreStorage:
             for key, version in self._versions.items()
         )
 
-    def relevant(self, settings: Settings) -> Settings:
+    def relevant_settings(self, settings: Settings) -> Settings:
         """Return the settings that may change a view's stored rows, without those for time if it uses no zone."""
         return settings if self.core.is_zoned else without_time(settings)
 
@@ -142,12 +142,15 @@ class IncrementalViews:
         if view is None or options is None:
             raise ProgrammingError(f'materialized view "{key[1]}" does not exist', sqlstate="42P01")
         if shadowed := sorted(filter(self._gateway.has_macro, OWN_FUNCTIONS)):
-            raise refusal(f"DuckDB's {shadowed[0]}(), which a macro hides")
+            raise unsupported_error(f"DuckDB's {shadowed[0]}(), which a macro hides")
         settings = tuple(map(tuple, json.loads(options.built_with)))
         basis, definition = self._analyzed.get(key, (None, None))
-        if definition is None or basis != (view, settings, _named(catalog, definition.names)):
+        if definition is None or basis != (view, settings, _dependency_versions(catalog, definition.names)):
             definition = analyze(self._gateway, view, settings)
-            self._analyzed[key] = (view, settings, _named(catalog, definition.names)), definition
+            self._analyzed[key] = (
+                (view, settings, _dependency_versions(catalog, definition.names)),
+                definition,
+            )
         sort_key = definition.state_sort_key(options.sort_key)
         cores = (
             CoreStorage(catalog, one, settings, () if at else sort_key)
@@ -166,7 +169,7 @@ def stored_tables(catalog: Catalog) -> list[Table]:
     return [table for table in catalog.listed_tables() if table.schema == SCHEMA]
 
 
-def _named(catalog: Catalog, names: Collection[str]) -> object:
+def _dependency_versions(catalog: Catalog, names: Collection[str]) -> object:
     """Return the table versions and definitions of the objects with these names, to detect DDL on them."""
     tables = [(table.key, table.version) for table in catalog.listed_tables() if table.key[1] in names]
     return tables, [one for one in catalog.definitions if one.key[2] in names]

@@ -33,16 +33,16 @@ if TYPE_CHECKING:
 
 cached_statement = cached_by_text(Statement)
 
-_BEGINNINGS = frozenset({"SELECT", "FROM", "WITH", "TABLE", "("})
-_REDUCING = frozenset({"group", "distinct", "percentile_cont", "percentile_disc", *AGGREGATES})
+_QUERY_STARTS = frozenset({"SELECT", "FROM", "WITH", "TABLE", "("})
+_AGGREGATING_WORDS = frozenset({"group", "distinct", "percentile_cont", "percentile_disc", *AGGREGATES})
 _WORD = re.compile(r"[a-z_]\w+")
-_LONGEST_MATCHED = 10_000
+_MAX_MATCH_CHARS = 10_000
 _MAX_EXPANSIONS = 64
 
 
 def may_aggregate(sql: str) -> bool:
     """Return whether SQL mentions GROUP, DISTINCT or an aggregate, and is short enough to match to a view."""
-    return len(sql) <= _LONGEST_MATCHED and not _REDUCING.isdisjoint(_WORD.findall(sql.lower()))
+    return len(sql) <= _MAX_MATCH_CHARS and not _AGGREGATING_WORDS.isdisjoint(_WORD.findall(sql.lower()))
 
 
 class Substitution:
@@ -71,9 +71,9 @@ class Substitution:
             for key, one in grouped
             if all(name in read for _, name in one.deltas) and self._can_read(one)
         }
-        if not usable or len(query) > _LONGEST_MATCHED:
+        if not usable or len(query) > _MAX_MATCH_CHARS:
             return query
-        settings = context.connections.transactions.deviating()
+        settings = context.connections.transactions.nondefault_settings()
         cache_key = query, repr(parameters), settings, self._catalog.version, *usable
         try:
             found = self._shared.matches[cache_key]
@@ -96,7 +96,7 @@ class Substitution:
         An ordinary view that reads an incremental one gets a CTE too.
         """
         lexemes = cached_statement(query).lexemes
-        if not lexemes or (lexemes[0].upper or lexemes[0].text) not in _BEGINNINGS:
+        if not lexemes or (lexemes[0].upper or lexemes[0].text) not in _QUERY_STARTS:
             return query
         relations = self._relations(query)
         bodies = {
@@ -167,7 +167,10 @@ class Substitution:
     def _can_read(self, storage: CoreStorage) -> bool:
         """Return whether the session's settings, snapshot and own writes let it read a view's stored rows."""
         transactions, sessions = self._context.connections.transactions, self._context.group_sessions
-        if storage.version is None or storage.relevant(transactions.deviating()) != storage.settings:
+        if (
+            storage.version is None
+            or storage.relevant_settings(transactions.nondefault_settings()) != storage.settings
+        ):
             return False
         if (transaction := transactions.explicit) is None:
             return True

@@ -34,7 +34,7 @@ _NOT_ROW_WISE = {
 }
 
 
-def refusal(construct: str, hint: str = "") -> NotSupportedError:
+def unsupported_error(construct: str, hint: str = "") -> NotSupportedError:
     """Return the NotSupportedError for an SQL construct that an incremental view cannot use."""
     return NotSupportedError(
         f"an incremental materialized view cannot use {construct}",
@@ -57,7 +57,7 @@ class Parser:
         if sql not in self._parsed:
             tree = duck.syntax_tree(self.connection, sql)
             if tree["error"]:
-                raise refusal("PIVOT without IN, or another statement than SELECT")
+                raise unsupported_error("PIVOT without IN, or another statement than SELECT")
             self._parsed[sql] = tree["statements"][0]["node"]
         return self._parsed[sql]
 
@@ -78,7 +78,7 @@ class Parser:
     def query_sql(self, query: Node) -> str:
         """Convert a query's syntax tree back to SQL. Refuse one that is nested too deeply."""
         if _depth(query) > _MAX_DEPTH:
-            raise refusal("so deeply nested a query")
+            raise unsupported_error("so deeply nested a query")
         tree = json.dumps({"error": False, "statements": [{"node": query, "named_param_map": []}]})
         return str(duck.rows(self.connection, "SELECT system.main.json_deserialize_sql(?)", [tree])[0][0])
 
@@ -92,7 +92,7 @@ class Parser:
         try:
             return duck.rows(self.connection, sql, parameters_in(sql, self._parameters))
         except ProgrammingError as error:
-            raise refusal(f"this form of query: {error.message.splitlines()[0]}") from None
+            raise unsupported_error(f"this form of query: {error.message.splitlines()[0]}") from None
 
     def describe(self, query: str) -> tuple[Column, ...]:
         """Return the names and types of a query's columns, from a cached DESCRIBE."""
@@ -119,15 +119,18 @@ def nodes(part: Any) -> Iterator[Node]:
         yield from nodes(inner)
 
 
-def replaced(part: Any, replacement: Callable[[Node], Node | None]) -> Any:
+def replace_expressions(part: Any, replacement: Callable[[Node], Node | None]) -> Any:
     """Copy a tree, replacing the outermost expressions that have a replacement. Subqueries are not entered."""
     if isinstance(part, list):
-        return [replaced(one, replacement) for one in part]
+        return [replace_expressions(one, replacement) for one in part]
     if not isinstance(part, dict):
         return part
     if "class" in part and (new := replacement(part)) is not None:
         return new | {"alias": part["alias"]}
-    return {name: one if name == "subquery" else replaced(one, replacement) for name, one in part.items()}
+    return {
+        name: one if name == "subquery" else replace_expressions(one, replacement)
+        for name, one in part.items()
+    }
 
 
 def signature(part: Any) -> str:
@@ -189,7 +192,7 @@ def is_aggregate(node: Node) -> bool:
     return function_name(node) in AGGREGATES
 
 
-def obstacle(expression: Any) -> str:
+def non_row_wise_part(expression: Any) -> str:
     """Name the first part of an expression that depends on more than one row's values, or return "".
 
     Examples are a subquery, an aggregate, a parameter and a volatile function.

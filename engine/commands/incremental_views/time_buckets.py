@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from .flattening import FlatSelect, has_columns
-from .syntax import Node, arguments, function_name, literal, obstacle, replaced
+from .syntax import Node, arguments, function_name, literal, non_row_wise_part, replace_expressions
 
 ZONED = "TIMESTAMP WITH TIME ZONE"
 
@@ -39,7 +39,7 @@ def from_bucket(
     """
     parser, (time_side, limit_side) = select.parser, _TIME_SIDES.get(node["type"], ("", ""))
     unit, time = ("", node[time_side]) if time_side else _granularity(node)
-    if time is None or not has_columns(time) or has_columns(node.get(limit_side)) or obstacle(time):
+    if time is None or not has_columns(time) or has_columns(node.get(limit_side)) or non_row_wise_part(time):
         return None
     for bucket_unit, bucket in _buckets(select, time):
         if (key := find_key(bucket)) is None or (kind := select.type_of(time)) not in (
@@ -62,7 +62,7 @@ def from_bucket(
 
 def _with_operand(node: Node, old: Node, new: Node) -> Node:
     """Return a copy of an expression with the node `old`, found by identity, replaced by `new`."""
-    changed: Node = replaced(node, lambda one: new if one is old else None)
+    changed: Node = replace_expressions(node, lambda one: new if one is old else None)
     return changed
 
 
@@ -129,4 +129,6 @@ def _is_aligned(select: FlatSelect, limit: Node, unit: str, time_type: str) -> b
 
 def _is_constant(value: Node) -> bool:
     """Return whether a value is fixed. A parameter is, because a rewrite is made for the values that it has."""
-    return not obstacle(replaced(value, lambda one: {} if one["class"] == "PARAMETER" else None))
+    return not non_row_wise_part(
+        replace_expressions(value, lambda one: {} if one["class"] == "PARAMETER" else None)
+    )

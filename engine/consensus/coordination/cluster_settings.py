@@ -67,10 +67,10 @@ def with_defaults(values: Mapping[str, str]) -> dict[str, str]:
 
     A value from a newer release that this one does not understand counts as unset.
     """
-    return {name: _known(setting, values.get(name)) for name, setting in CLUSTER_SETTINGS.items()}
+    return {name: _value_or_default(setting, values.get(name)) for name, setting in CLUSTER_SETTINGS.items()}
 
 
-def _known(setting: Setting, value: str | None) -> str:
+def _value_or_default(setting: Setting, value: str | None) -> str:
     """Return a setting's normalized value, or its default if the value is None or invalid."""
     try:
         return setting.default if value is None else setting.checked(value)
@@ -90,7 +90,7 @@ def setting_named(name: str) -> Setting:
     return found
 
 
-def checked(values: Mapping[str, str], name: str, value: str | None) -> str:
+def validate_setting(values: Mapping[str, str], name: str, value: str | None) -> str:
     """Validate a cluster setting's new value (None for the default), and return its normalized text.
 
     `values` has the current settings. Raises ProgrammingError: 42704 for an unknown setting, and 22023 for a value that

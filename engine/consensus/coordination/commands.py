@@ -120,7 +120,7 @@ def decode_command(data: bytes) -> tuple[Action, Retry | None]:
         version, guard, fields = json.loads(data)
         if version != FORMAT:
             raise ValueError(f"format {version}")
-        return _action(*fields), None if guard is None else Retry(*guard)
+        return _decode_action(*fields), None if guard is None else Retry(*guard)
     except (ValueError, TypeError, KeyError) as error:
         raise InternalError(
             f"a command of the coordination store cannot be read: {error}",
@@ -144,7 +144,9 @@ def decode_result(data: bytes) -> Result:
     """Parse the serialized result of a command into an `Outcome`, a `Number` or `Refused`."""
     match json.loads(data):
         case ["outcome", succeeded, revision, found]:
-            responses = tuple(Response(tuple(map(entry, entries)), deleted) for entries, deleted in found)
+            responses = tuple(
+                Response(tuple(map(decode_entry, entries)), deleted) for entries, deleted in found
+            )
             return Outcome(succeeded, revision, responses)
         case ["number", value]:
             return Number(value)
@@ -171,12 +173,12 @@ def dump(value: object) -> bytes:
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False).encode()
 
 
-def text(data: bytes) -> str:
+def bytes_to_text(data: bytes) -> str:
     """Convert bytes to a string that JSON can hold."""
     return data.decode("latin-1")
 
 
-def untext(data: str) -> bytes:
+def text_to_bytes(data: str) -> bytes:
     """Convert a JSON string of the code points 0 to 255 back to the bytes that it stands for."""
     return data.encode("latin-1")
 
@@ -184,8 +186,8 @@ def untext(data: str) -> bytes:
 def entry_fields(entry: KeyValue) -> list[object]:
     """Return a key-value entry as a list of JSON values."""
     return [
-        text(entry.key),
-        text(entry.value),
+        bytes_to_text(entry.key),
+        bytes_to_text(entry.value),
         entry.create_revision,
         entry.mod_revision,
         entry.version,
@@ -193,10 +195,10 @@ def entry_fields(entry: KeyValue) -> list[object]:
     ]
 
 
-def entry(fields: Sequence[Any]) -> KeyValue:
+def decode_entry(fields: Sequence[Any]) -> KeyValue:
     """Rebuild a key-value entry from its list of JSON values."""
     key, value, *numbers = fields
-    return KeyValue(untext(key), untext(value), *numbers)
+    return KeyValue(text_to_bytes(key), text_to_bytes(value), *numbers)
 
 
 def _action_fields(action: Action) -> list[object]:
@@ -218,15 +220,15 @@ def _action_fields(action: Action) -> list[object]:
             return ["open-session"]
 
 
-def _action(kind: str, *fields: Any) -> Action:
+def _decode_action(kind: str, *fields: Any) -> Action:
     """Rebuild a store command, such as a commit or lease grant, from its kind and its JSON fields."""
     if kind == "commit":
         compare, then, otherwise = fields
         return Commit(
             Transaction(
-                tuple(_compare(*each) for each in compare),
-                tuple(_operation(*each) for each in then),
-                tuple(_operation(*each) for each in otherwise),
+                tuple(_decode_compare(*each) for each in compare),
+                tuple(_decode_operation(*each) for each in then),
+                tuple(_decode_operation(*each) for each in otherwise),
             )
         )
     numbers = {"grant": Grant, "keep-alive": KeepAlive, "revoke": Revoke, "tick": Tick}
@@ -236,32 +238,32 @@ def _action(kind: str, *fields: Any) -> Action:
 def _compare_fields(compare: Compare) -> list[object]:
     """Return a transaction's condition as JSON values: key, aspect, relation and operand."""
     operand = compare.operand
-    shown = text(operand) if isinstance(operand, bytes) else operand
-    return [text(compare.key), compare.aspect.value, compare.relation.value, shown]
+    shown = bytes_to_text(operand) if isinstance(operand, bytes) else operand
+    return [bytes_to_text(compare.key), compare.aspect.value, compare.relation.value, shown]
 
 
-def _compare(key: str, aspect: str, relation: str, operand: int | str) -> Compare:
+def _decode_compare(key: str, aspect: str, relation: str, operand: int | str) -> Compare:
     """Rebuild a transaction's condition from its JSON fields."""
-    wanted = untext(operand) if isinstance(operand, str) else operand
-    return Compare(untext(key), Aspect(aspect), Relation(relation), wanted)
+    wanted = text_to_bytes(operand) if isinstance(operand, str) else operand
+    return Compare(text_to_bytes(key), Aspect(aspect), Relation(relation), wanted)
 
 
 def _operation_fields(operation: Operation) -> list[object]:
     """Return a Put, Delete or Get as a list of JSON values that begins with its kind."""
     match operation:
         case Put(key, value, lease):
-            return ["put", text(key), text(value), lease]
+            return ["put", bytes_to_text(key), bytes_to_text(value), lease]
         case Delete(key, prefix):
-            return ["delete", text(key), prefix]
+            return ["delete", bytes_to_text(key), prefix]
         case Get(key, prefix):
-            return ["get", text(key), prefix]
+            return ["get", bytes_to_text(key), prefix]
 
 
-def _operation(kind: str, key: str, *fields: Any) -> Operation:
+def _decode_operation(kind: str, key: str, *fields: Any) -> Operation:
     """Rebuild a Put, Delete or Get from its JSON fields."""
     if kind == "put":
         value, lease = fields
-        return Put(untext(key), untext(value), lease)
+        return Put(text_to_bytes(key), text_to_bytes(value), lease)
     (prefix,) = fields
     reading_or_deleting: dict[str, type[Get | Delete]] = {"delete": Delete, "get": Get}
-    return reading_or_deleting[kind](untext(key), prefix)
+    return reading_or_deleting[kind](text_to_bytes(key), prefix)

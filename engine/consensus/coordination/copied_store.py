@@ -46,7 +46,7 @@ class CopiedStore(Store):
         self._cluster = cluster
         self._file = file
         self._copy = _read(file)
-        self._copying = MirrorThread("store-copy", lambda: Mirror(store, b"", tuple), self._save_copy)
+        self._mirror_thread = MirrorThread("store-copy", lambda: Mirror(store, b"", tuple), self._save_copy)
 
     def get(self, key: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> KeyValue | None:
         """Return a key's entry or None, from the local copy if `serializable`, and otherwise from the store."""
@@ -85,7 +85,7 @@ class CopiedStore(Store):
     def close(self) -> None:
         """Close the wrapped store, and stop the thread that copies it."""
         self._store.close()
-        self._copying.close()
+        self._mirror_thread.close()
 
     def is_whole(self, *, timeout_s: float = TIMEOUT_S) -> bool:
         """Return whether the store has the cluster's keys, none of them older than the copy. Raises errors.Error."""

@@ -15,7 +15,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from .etcd_gateway import Gateway, Login
-from .etcd_responses import Code, RefusedError, refused
+from .etcd_responses import Code, RefusedError, translate_error
 from .etcd_watch import Watches, entry_of, revision_of
 from .store import (
     TIMEOUT_S,
@@ -60,19 +60,19 @@ _RESULTS = {
 class EtcdStore(Store):
     """An `EtcdStore` keeps its keys in an etcd cluster, to which it connects on first use.
 
-    `end_points` are the `http://host:port` or `https://…` URLs of its members; other URLs raise ProgrammingError. `tls`
+    `endpoints` are the `http://host:port` or `https://…` URLs of its members; other URLs raise ProgrammingError. `tls`
     overrides the system's TLS defaults, and `login` is needed if etcd requires authentication.
     """
 
     def __init__(
         self,
-        end_points: Sequence[str],
+        endpoints: Sequence[str],
         *,
         namespace: bytes = NAMESPACE,
         tls: ssl.SSLContext | None = None,
         login: Login | None = None,
     ) -> None:
-        self._gateway = Gateway(end_points, tls, login)
+        self._gateway = Gateway(endpoints, tls, login)
         self._namespace = namespace
         self._watches = Watches(self._gateway)
 
@@ -124,7 +124,7 @@ class EtcdStore(Store):
             self._gateway.call("/v3/lease/revoke", {"ID": lease}, repeatable=True, timeout_s=timeout_s)
         except RefusedError as error:
             if error.code != Code.NOT_FOUND:
-                raise refused(error) from None
+                raise translate_error(error) from None
 
     def watch(self, prefix: bytes, from_revision: int) -> Watch:
         """Start and return a watch on etcd's changes under a prefix, from a revision on."""
@@ -147,32 +147,32 @@ class EtcdStore(Store):
         except RefusedError as error:
             if error.code == Code.NOT_FOUND and lease:
                 raise lease_expired_error(lease) from None
-            raise refused(error) from None
+            raise translate_error(error) from None
 
     def _range(self, key: bytes, *, prefix: bool) -> dict[str, Any]:
         """Return the fields of an etcd request that select one key, or a whole prefix, in the namespace."""
         start = self._namespace + key
         if not prefix:
-            return {"key": _text(start)}
+            return {"key": _base64(start)}
         # A range that begins or ends with a zero byte is etcd's way to say: all keys from here on.
-        return {"key": _text(start or b"\0"), "range_end": _text(prefix_end(start) or b"\0")}
+        return {"key": _base64(start or b"\0"), "range_end": _base64(prefix_end(start) or b"\0")}
 
     def _compare(self, compare: Compare) -> dict[str, Any]:
         """Convert a transaction's condition to etcd's JSON form."""
         target, name = _TARGETS[compare.aspect]
         operand = compare.operand
         return {
-            "key": _text(self._namespace + compare.key),
+            "key": _base64(self._namespace + compare.key),
             "target": target,
             "result": _RESULTS[compare.relation],
-            name: _text(operand) if isinstance(operand, bytes) else operand,
+            name: _base64(operand) if isinstance(operand, bytes) else operand,
         }
 
     def _operation(self, operation: Operation) -> dict[str, Any]:
         """Convert a Put, Delete or Get to the JSON request for an etcd transaction."""
         match operation:
             case Put(key, value, lease):
-                put = {"key": _text(self._namespace + key), "value": _text(value), "lease": lease}
+                put = {"key": _base64(self._namespace + key), "value": _base64(value), "lease": lease}
                 return {"request_put": put}
             case Delete(key, prefix):
                 return {"request_delete_range": self._range(key, prefix=prefix)}
@@ -190,6 +190,6 @@ class EtcdStore(Store):
         return tuple(entry_of(each, self._namespace) for each in answer.get("kvs", ()))
 
 
-def _text(data: bytes) -> str:
+def _base64(data: bytes) -> str:
     """Encode bytes as base64, as etcd's JSON API requires."""
     return b64encode(data).decode()

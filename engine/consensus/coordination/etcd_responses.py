@@ -75,9 +75,9 @@ class Stream:
         """Yield the results. Raises RefusedError, or OSError or HTTPException if the stream breaks or is closed."""
         response = self._connection.getresponse()
         while line := response.readline():
-            answer = parsed(line)
+            answer = parse_response(line)
             if "result" not in answer:
-                raise refusal_in(answer)
+                raise error_in_response(answer)
             self.heard_s = time.monotonic()
             self._socket.settimeout(None)  # The stream may be idle for a long time.
             yield answer["result"]
@@ -94,7 +94,7 @@ class Stream:
         self._connection.close()
 
 
-def refused(error: RefusedError) -> Error:
+def translate_error(error: RefusedError) -> Error:
     """Translate an etcd error that the caller has not handled into a duckraft error."""
     if error.code in {Code.PERMISSION_DENIED, Code.UNAUTHENTICATED} or any(
         message in error.message for message in _UNKNOWN_USER
@@ -114,7 +114,7 @@ def refused(error: RefusedError) -> Error:
     return OperationalError(f"etcd rejected the request: {error.message}")
 
 
-def parsed(answer: bytes) -> Any:
+def parse_response(answer: bytes) -> Any:
     """Parse a response, or one line of a stream. Raises HTTPException if it is not JSON."""
     try:
         return json.loads(answer)
@@ -122,7 +122,7 @@ def parsed(answer: bytes) -> Any:
         raise http.client.HTTPException(f"expected JSON, got {answer[:80]!r}") from None
 
 
-def refusal_in(answer: Any) -> RefusedError:
+def error_in_response(answer: Any) -> RefusedError:
     """Return the error in a response that has no result. Unary calls and streams use different formats."""
     fields = answer.get("error", answer) if isinstance(answer, dict) else {}
     if isinstance(fields, str):

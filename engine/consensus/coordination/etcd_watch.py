@@ -26,15 +26,15 @@ from .etcd_gateway import Gateway
 from .etcd_responses import RefusedError, Stream
 from .store import Change, Event, KeyValue, Watch
 
-QUIET_S = 5.0
+PROBE_AFTER_S = 5.0
 """After a stream has been silent this long, its endpoint is probed to see whether it hangs."""
-_BEGIN_S = 5.0
+_START_TIMEOUT_S = 5.0
 """The first message of a stream must arrive within this time."""
-_AHEAD = 1024
+_MAX_BUFFERED_CHANGES = 1024
 """A watch buffers at most this many changes that have not been polled."""
 _PAUSE_S = 0.1
 """A watch pauses this long between attempts to open a stream."""
-_REFUSED_S, _REFUSED_MAX_S = 1.0, 30.0
+_MIN_BACKOFF_S, _MAX_BACKOFF_S = 1.0, 30.0
 """These bound the backoff after etcd rejects this client, because checking a password is expensive for etcd."""
 
 log = logging.getLogger("duckraft.coordination")
@@ -74,10 +74,10 @@ class Watches:
 
     def _close_stalled_streams(self) -> None:
         """Until shutdown, probe the etcd endpoints of silent watch streams, and close the streams of dead ones."""
-        while not self._closing.wait(QUIET_S):
+        while not self._closing.wait(PROBE_AFTER_S):
             answers: dict[str, bool] = {}
             for stream in [watch.stream for watch in self._all()]:
-                if stream is None or time.monotonic() - stream.heard_s < QUIET_S:
+                if stream is None or time.monotonic() - stream.heard_s < PROBE_AFTER_S:
                     continue
                 if stream.url not in answers:
                     answers[stream.url] = self._gateway.answers(stream.url)
@@ -95,13 +95,13 @@ class EtcdWatch(Watch):
         self._namespace = namespace
         self._range = key_range
         self._next = from_revision
-        self._seen = 0
+        self._highest_revision = 0
         """This is the highest revision that etcd has reported. A lower one later means that revisions were lost."""
         self._changed = threading.Condition()
         self._read: deque[Change] = deque()
         self._error: Error | None = None
         self.stream: Stream | None = None
-        self._refused_s = 0.0
+        self._backoff_s = 0.0
         """This is the current backoff after a rejection by etcd, or 0 if the watch was not rejected."""
         self._refusal = ""
         """This is the rejection reason that was logged last."""
@@ -139,23 +139,23 @@ class EtcdWatch(Watch):
         while not (self._closed or self._error):
             wanted = {**self._range, "start_revision": self._next, "progress_notify": True}
             try:
-                stream = self._gateway.stream("/v3/watch", {"create_request": wanted}, _BEGIN_S)
+                stream = self._gateway.stream("/v3/watch", {"create_request": wanted}, _START_TIMEOUT_S)
             except (OSError, http.client.HTTPException):
                 self._pause()
                 continue
             except RefusedError as error:
-                self._refused(error.message)
+                self._on_rejected(error.message)
                 continue
             except InterfaceError:
                 return  # The store was closed.
             try:
-                self._take_all(stream)
+                self._read_stream(stream)
             except (OSError, http.client.HTTPException, RefusedError):
                 self._pause()
             finally:
                 self._release(stream)
 
-    def _take_all(self, stream: Stream) -> None:
+    def _read_stream(self, stream: Stream) -> None:
         """Buffer a stream's changes until it ends. Fail the watch if etcd's revision has gone backwards."""
         with self._changed:
             self.stream = stream
@@ -165,15 +165,16 @@ class EtcdWatch(Watch):
             if result.get("canceled"):
                 self._cancelled(result)
                 return
-            if result.get("created") and revision_of(result) < self._seen:
+            if result.get("created") and revision_of(result) < self._highest_revision:
                 self._fail(
-                    f"etcd went back from revision {self._seen} to {revision_of(result)}: it has lost data, "
+                    f"etcd went back from revision {self._highest_revision} to {revision_of(result)}:"
+                    f" it has lost data, "
                     "or this member is lagging"
                 )
                 return
-            self._seen = max(self._seen, revision_of(result))
+            self._highest_revision = max(self._highest_revision, revision_of(result))
             if result.get("created"):
-                self._refused_s, self._refusal = 0.0, ""
+                self._backoff_s, self._refusal = 0.0, ""
             elif not result.get("events"):
                 # A progress notification: all watched changes up to this revision have been delivered.
                 self._next = max(self._next, revision_of(result) + 1)
@@ -183,7 +184,7 @@ class EtcdWatch(Watch):
     def _take(self, change: Change) -> None:
         """Queue a change for `poll`, waiting while the buffer is full, and advance the revision to resume at."""
         with self._changed:
-            while len(self._read) >= _AHEAD and not self._closed:
+            while len(self._read) >= _MAX_BUFFERED_CHANGES and not self._closed:
                 self._changed.wait()
             self._read.append(change)
             self._next = change.revision + 1
@@ -197,23 +198,25 @@ class EtcdWatch(Watch):
                 f"{result['compact_revision']}"
             )
         else:
-            self._refused(result.get("cancel_reason", "no reason was given"))
+            self._on_rejected(result.get("cancel_reason", "no reason was given"))
 
-    def _refused(self, why: str) -> None:
+    def _on_rejected(self, reason: str) -> None:
         """Log why etcd rejected the watch, and back off. A new login may be all that is needed."""
-        if self._gateway.log_out() and not self._refused_s:
-            self._refused_s = _PAUSE_S
+        if self._gateway.log_out() and not self._backoff_s:
+            self._backoff_s = _PAUSE_S
         else:
-            self._refused_s = min(max(_REFUSED_S, 2 * self._refused_s), _REFUSED_MAX_S)
-            if why != self._refusal:
-                self._refusal = why
-                log.warning("etcd rejected the watch, will retry: %s", why)
-        self._pause(self._refused_s)
+            self._backoff_s = min(max(_MIN_BACKOFF_S, 2 * self._backoff_s), _MAX_BACKOFF_S)
+            if reason != self._refusal:
+                self._refusal = reason
+                log.warning("etcd rejected the watch, will retry: %s", reason)
+        self._pause(self._backoff_s)
 
-    def _fail(self, why: str) -> None:
+    def _fail(self, reason: str) -> None:
         """End the watch, so that `poll` raises CompactedError once the buffered changes are delivered."""
         with self._changed:
-            self._error = CompactedError(why, hint="List the keys, then watch from the revision after that.")
+            self._error = CompactedError(
+                reason, hint="List the keys, then watch from the revision after that."
+            )
             self._changed.notify_all()
 
     def _release(self, stream: Stream) -> None:

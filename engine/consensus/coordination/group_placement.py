@@ -14,37 +14,38 @@ from functools import partial
 
 
 def new_groups(
-    alone: Sequence[str], zones: Mapping[str, str], groups: Iterable[Sequence[str]], replicas: int
+    unassigned: Sequence[str], zones: Mapping[str, str], groups: Iterable[Sequence[str]], replicas: int
 ) -> list[tuple[str, ...]]:
-    """Return the nodes of new replication groups, chosen so that every node in `alone` belongs to one.
+    """Return the nodes of new replication groups, chosen so that every node in `unassigned` belongs to one.
 
-    `alone` lists the nodes without a group. `zones` maps each eligible node to its zone, which is empty if unknown.
-    `groups` lists the nodes of the existing groups. Each new group has `replicas` nodes.
+    `unassigned` lists the nodes without a group. `zones` maps each eligible node to its zone, which is empty if
+    unknown. `groups` lists the nodes of the existing groups. Each new group has `replicas` nodes.
     """
     known = Counter(zone for zone in zones.values() if zone)
-    is_any_as_good = max(known.values(), default=0) <= 1 or len(set(zones.values())) == 1
-    if is_any_as_good and len(alone) >= replicas:
-        return _evenly_shared(alone, replicas)
+    ignores_zones = max(known.values(), default=0) <= 1 or len(set(zones.values())) == 1
+    if ignores_zones and len(unassigned) >= replicas:
+        return _round_robin_groups(unassigned, replicas)
     uses = Counter(node for nodes in groups for node in nodes)
     formed: list[tuple[str, ...]] = []
-    for first in alone:
+    for first in unassigned:
         if not uses[first]:
-            formed.append(_group_of(first, alone, zones, uses, replicas))
+            formed.append(_group_of(first, unassigned, zones, uses, replicas))
             uses.update(formed[-1])
     return formed
 
 
 def balanced_layout(
-    replicas: Mapping[str, int], now: Mapping[str, Sequence[str]], zones: Mapping[str, str]
+    replicas: Mapping[str, int], current: Mapping[str, Sequence[str]], zones: Mapping[str, str]
 ) -> dict[str, tuple[str, ...]]:
     """Spread groups evenly over the nodes in `zones`, and return the nodes of each group.
 
-    Each group gets its number of `replicas` if possible. Among equally good nodes, it keeps those that it has in `now`.
+    Each group gets its number of `replicas` if possible. Among equally good nodes, it keeps those that it has in
+    `current`.
     """
     uses = Counter[str]()
 
     def rank(node: str, nodes: Sequence[str], group: str) -> tuple[int, int, bool]:
-        return _neighbours(node, nodes, zones), uses[node], node not in now[group]
+        return _same_zone_count(node, nodes, zones), uses[node], node not in current[group]
 
     layout: dict[str, tuple[str, ...]] = {}
     for group, count in replicas.items():
@@ -58,12 +59,12 @@ def balanced_layout(
     return layout
 
 
-def _neighbours(node: str, nodes: Sequence[str], zones: Mapping[str, str]) -> int:
+def _same_zone_count(node: str, nodes: Sequence[str], zones: Mapping[str, str]) -> int:
     """Return how many of `nodes` are in the same zone as `node`."""
     return sum(zones[other] == zones[node] for other in nodes) if zones[node] else 0
 
 
-def _evenly_shared(nodes: Sequence[str], replicas: int) -> list[tuple[str, ...]]:
+def _round_robin_groups(nodes: Sequence[str], replicas: int) -> list[tuple[str, ...]]:
     """Assign nodes round robin to replication groups: each to one if that divides evenly, else to at most two.
 
     Exactly equal shares would need one group per node, and as many processes on every node as there are replicas.
@@ -74,13 +75,13 @@ def _evenly_shared(nodes: Sequence[str], replicas: int) -> list[tuple[str, ...]]
 
 
 def _group_of(
-    first: str, alone: Sequence[str], zones: Mapping[str, str], uses: Counter[str], replicas: int
+    first: str, unassigned: Sequence[str], zones: Mapping[str, str], uses: Counter[str], replicas: int
 ) -> tuple[str, ...]:
     """Choose a replication group's nodes, starting with `first`: prefer new zones, then the least used nodes."""
     nodes = [first]
 
     def rank(node: str) -> tuple[int, int, bool]:
-        return _neighbours(node, nodes, zones), uses[node], node not in alone
+        return _same_zone_count(node, nodes, zones), uses[node], node not in unassigned
 
     while len(nodes) < replicas:
         nodes.append(min((node for node in zones if node not in nodes), key=rank))

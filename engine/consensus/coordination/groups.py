@@ -115,10 +115,10 @@ class GroupRecords:
             entry = self._store.get(_key(name), timeout_s=timeout_s)
             if entry is None:
                 raise no_such_group(name)
-            group = _group(entry)
-            as_before, leaving = self._leave(group, group.nodes, timeout_s)
+            group = _decode_group(entry)
+            is_unchanged, leaving = self._leftover_update(group, group.nodes, timeout_s)
             ending = (Delete(entry.key), Delete(_ADDRESS + f"{group.id}/".encode(), prefix=True), leaving)
-            dropping = Transaction((unchanged(entry), as_before), ending)
+            dropping = Transaction((unchanged(entry), is_unchanged), ending)
             if self._store.commit(dropping, timeout_s=timeout_s).succeeded:
                 return
 
@@ -128,38 +128,38 @@ class GroupRecords:
             entry = self._store.get(_key(name), timeout_s=timeout_s)
             if entry is None:
                 raise no_such_group(name)
-            group = _group(entry)
+            group = _decode_group(entry)
             gone = [node for node in group.nodes if node not in nodes]
-            as_before, leaving = self._leave(group, gone, timeout_s)
+            is_unchanged, leaving = self._leftover_update(group, gone, timeout_s)
             changes: list[Operation] = [
                 _put(replace(group, nodes=tuple(nodes))),
                 *(Delete(_ADDRESS + f"{group.id}/{node}".encode()) for node in gone),
                 *([leaving] if gone else []),
             ]
-            placing = Transaction((unchanged(entry), as_before), tuple(changes))
+            placing = Transaction((unchanged(entry), is_unchanged), tuple(changes))
             if self._store.commit(placing, timeout_s=timeout_s).succeeded:
                 return
 
-    def _leave(self, group: Group, nodes: Sequence[str], timeout_s: float) -> tuple[Compare, Put]:
+    def _leftover_update(self, group: Group, nodes: Sequence[str], timeout_s: float) -> tuple[Compare, Put]:
         """Return a compare-and-set condition and `Put` that list nodes as still having a former group's files."""
         key = _LEFT + group.id.encode()
         before = self._store.get(key, timeout_s=timeout_s)
         known = [] if before is None else json.loads(before.value)
-        as_before = absent(key) if before is None else unchanged(before)
-        return as_before, Put(key, json.dumps(sorted({*known, *nodes})).encode())
+        is_unchanged = absent(key) if before is None else unchanged(before)
+        return is_unchanged, Put(key, json.dumps(sorted({*known, *nodes})).encode())
 
     def record_founded(self, group: Group, *, timeout_s: float = TIMEOUT_S) -> None:
         """Record that the first node has bootstrapped the group's cluster. From now on, nodes can only join it."""
         entry = self._store.get(_key(group.name), timeout_s=timeout_s)
-        if entry is not None and (known := _group(entry)).id == group.id:
+        if entry is not None and (known := _decode_group(entry)).id == group.id:
             founding = Transaction((unchanged(entry),), (_put(replace(known, is_founded=True)),))
             self._store.commit(founding, timeout_s=timeout_s)
 
     def record_address(self, group: Group, node: str, address: str, *, timeout_s: float = TIMEOUT_S) -> None:
         """Record the address on which a node of the group listens, unless the group has been dropped."""
-        is_there = Compare(_key(group.name), Aspect.VERSION, Relation.GREATER, 0)
+        exists = Compare(_key(group.name), Aspect.VERSION, Relation.GREATER, 0)
         putting = Put(_ADDRESS + f"{group.id}/{node}".encode(), address.encode())
-        self._store.commit(Transaction((is_there,), (putting,)), timeout_s=timeout_s)
+        self._store.commit(Transaction((exists,), (putting,)), timeout_s=timeout_s)
 
     def forget(self, id: str, node: str, *, timeout_s: float = TIMEOUT_S) -> None:  # noqa: A002
         """Record that a node has deleted its files of a group that it has left."""
@@ -172,11 +172,13 @@ class GroupRecords:
 
     def read(self, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> KnownGroups:
         """Return the current group records."""
-        return _known(self._store.list(PREFIX, serializable=serializable, timeout_s=timeout_s).entries)
+        return _decode_groups(
+            self._store.list(PREFIX, serializable=serializable, timeout_s=timeout_s).entries
+        )
 
     def follow(self) -> Mirror[KnownGroups]:
         """Return a local copy of the replication groups' records, which its `poll` keeps up to date."""
-        return Mirror(self._store, PREFIX, _known)
+        return Mirror(self._store, PREFIX, _decode_groups)
 
 
 def member_name(node: str, number: int) -> str:
@@ -207,7 +209,7 @@ def _put(group: Group) -> Put:
     return Put(_key(group.name), json.dumps(fields | {"is_formed": group.is_formed}).encode())
 
 
-def _group(entry: KeyValue, addresses: Mapping[str, str] | None = None) -> Group:
+def _decode_group(entry: KeyValue, addresses: Mapping[str, str] | None = None) -> Group:
     """Decode a group's stored record, and add the given addresses of its nodes."""
     fields = json.loads(entry.value)
     is_formed = fields.get("is_formed", False)
@@ -216,7 +218,7 @@ def _group(entry: KeyValue, addresses: Mapping[str, str] | None = None) -> Group
     )
 
 
-def _known(entries: Iterable[KeyValue]) -> KnownGroups:
+def _decode_groups(entries: Iterable[KeyValue]) -> KnownGroups:
     """Decode the store's entries into all groups, with their addresses and the nodes with leftover files."""
     records: list[KeyValue] = []
     addresses: dict[str, dict[str, str]] = {}
@@ -229,5 +231,5 @@ def _known(entries: Iterable[KeyValue]) -> KnownGroups:
             addresses.setdefault(id_, {})[node] = entry.value.decode()
         elif entry.key.startswith(_LEFT):
             left[entry.key.removeprefix(_LEFT).decode()] = tuple(json.loads(entry.value))
-    groups = (_group(record, addresses.get(json.loads(record.value)["id"])) for record in records)
+    groups = (_decode_group(record, addresses.get(json.loads(record.value)["id"])) for record in records)
     return KnownGroups(tuple(groups), left)

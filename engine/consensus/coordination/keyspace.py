@@ -32,9 +32,9 @@ from .commands import (
     Revoke,
     Tick,
     decode_command,
+    decode_entry,
     dump,
     encode_result,
-    entry,
     entry_fields,
 )
 from .leases import Leases
@@ -82,8 +82,8 @@ class KeySpace:
         """Apply a command of `commands.py` and return its encoded result. Raises InternalError if it is unreadable."""
         action, retry = decode_command(command)
         if retry is None:
-            return encode_result(self._do(action))
-        return self._sessions.once(retry, lambda: encode_result(self._do(action)))
+            return encode_result(self._apply_action(action))
+        return self._sessions.once(retry, lambda: encode_result(self._apply_action(action)))
 
     @property
     def clock_ms(self) -> int:
@@ -104,7 +104,7 @@ class KeySpace:
 
     def list(self, prefix: bytes) -> Listing:
         """Return the entries whose keys begin with `prefix`, in key order, with the current revision."""
-        return Listing(self.revision, self._under(prefix))
+        return Listing(self.revision, self._scan_prefix(prefix))
 
     def changes(self, prefix: bytes, from_revision: int) -> Iterable[Change]:
         """Return the changes to keys under `prefix`, starting at `from_revision`. Raises CompactedError."""
@@ -149,11 +149,13 @@ class KeySpace:
             if fields["format"] != SNAPSHOT_FORMAT:
                 raise ValueError(f"format {fields['format']}")
             space = cls()
-            for each in map(entry, fields["entries"]):
+            for each in map(decode_entry, fields["entries"]):
                 space._entries[each.key] = each
                 space._order.append(each.key)
             for revision, events in fields["history"]:
-                space._remember(Change(revision, tuple(Event(entry(each), gone) for gone, each in events)))
+                space._add_to_history(
+                    Change(revision, tuple(Event(decode_entry(each), gone) for gone, each in events))
+                )
             space.revision, space.compacted = fields["revision"], fields["compacted"]
             leased = ((each.key, each.lease) for each in space._entries.values() if each.lease)
             space._leases = Leases.from_fields(fields["leases"], leased)
@@ -165,7 +167,7 @@ class KeySpace:
             ) from error
         return space
 
-    def _do(self, action: Action) -> Result:
+    def _apply_action(self, action: Action) -> Result:
         """Apply a decoded transaction, lease action, tick or session opening, and return its result."""
         match action:
             case Commit(transaction):
@@ -191,7 +193,7 @@ class KeySpace:
             if isinstance(operation, Put) and operation.lease and not self._leases.has(operation.lease):
                 return Refused(lease=operation.lease)
         change = _PendingChange(self.revision + 1)
-        responses = tuple(self._operate(operation, change) for operation in branch)
+        responses = tuple(self._run_operation(operation, change) for operation in branch)
         self._finish(change)
         return Outcome(succeeded, self.revision, responses)
 
@@ -199,21 +201,21 @@ class KeySpace:
         """Return whether a transaction's comparison is true for the current state of its key."""
         found = self._entries.get(compare.key)
         if isinstance(compare.operand, bytes):
-            return found is not None and _related(found.value, compare.relation, compare.operand)
-        return _related(_number(found, compare.aspect), compare.relation, compare.operand)
+            return found is not None and _compare_values(found.value, compare.relation, compare.operand)
+        return _compare_values(_numeric_field(found, compare.aspect), compare.relation, compare.operand)
 
-    def _operate(self, operation: Operation, change: _PendingChange) -> Response:
+    def _run_operation(self, operation: Operation, change: _PendingChange) -> Response:
         """Run one Put, Delete or Get, add its events to the pending change, and return its response."""
         match operation:
             case Put(key, value, lease):
                 self._put(key, value, lease, change)
                 return Response()
             case Delete(key, prefix):
-                found = self._found(key, prefix)
+                found = self._lookup(key, prefix)
                 self._delete([each.key for each in found], change)
                 return Response(deleted=len(found))
             case Get(key, prefix):
-                return Response(self._found(key, prefix))
+                return Response(self._lookup(key, prefix))
 
     def _put(self, key: bytes, value: bytes, lease: int, change: _PendingChange) -> None:
         """Create or overwrite a key, attach it to its lease, and add the event to the pending change."""
@@ -249,9 +251,9 @@ class KeySpace:
         """Advance the revision and add a pending change to the history, unless it has no events."""
         if change.events:
             self.revision = change.revision
-            self._remember(Change(change.revision, tuple(change.events)))
+            self._add_to_history(Change(change.revision, tuple(change.events)))
 
-    def _remember(self, change: Change) -> None:
+    def _add_to_history(self, change: Change) -> None:
         """Append a change to the history for watches, and drop the oldest ones that exceed its limits."""
         self._history.append(change)
         self._history_bytes += _size(change)
@@ -263,14 +265,14 @@ class KeySpace:
             self._history_bytes -= _size(oldest)
             self.compacted = oldest.revision
 
-    def _found(self, key: bytes, prefix: bool) -> tuple[KeyValue, ...]:
+    def _lookup(self, key: bytes, prefix: bool) -> tuple[KeyValue, ...]:
         """Return the entry of a key, if any, or with `prefix` the entries of all keys that begin with it."""
         if prefix:
-            return self._under(key)
+            return self._scan_prefix(key)
         found = self._entries.get(key)
         return () if found is None else (found,)
 
-    def _under(self, prefix: bytes) -> tuple[KeyValue, ...]:
+    def _scan_prefix(self, prefix: bytes) -> tuple[KeyValue, ...]:
         """Return the entries whose keys begin with a prefix, in key order."""
         start, end = bisect_left(self._order, prefix), prefix_end(prefix)
         stop = len(self._order) if end is None else bisect_left(self._order, end)
@@ -285,7 +287,7 @@ class _PendingChange:
     events: list[Event] = field(default_factory=list)
 
 
-def _number(found: KeyValue | None, aspect: Aspect) -> int:
+def _numeric_field(found: KeyValue | None, aspect: Aspect) -> int:
     """Return an entry's create revision, mod revision or version, as `aspect` selects; 0 for no entry."""
     if found is None:
         return 0
@@ -298,7 +300,7 @@ def _number(found: KeyValue | None, aspect: Aspect) -> int:
             return found.version
 
 
-def _related(left: _Ordered, relation: Relation, right: _Ordered) -> bool:
+def _compare_values(left: _Ordered, relation: Relation, right: _Ordered) -> bool:
     """Return whether two values satisfy a comparison operator: =, !=, < or >."""
     match relation:
         case Relation.EQUAL:

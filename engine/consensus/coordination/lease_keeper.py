@@ -21,10 +21,10 @@ from .store import Store
 
 _RENEWALS = 3
 """A lease is renewed this many times per TTL."""
-_TRUSTED = 0.9
+_TRUSTED_FRACTION = 0.9
 """A lease is trusted for only this fraction of its TTL, because the store's clock may run faster than ours."""
 _RETRY_S = 0.05
-_LEAVE_S = 1.0
+_REVOKE_TIMEOUT_S = 1.0
 """Closing a lease waits at most this long for the store."""
 
 
@@ -47,19 +47,19 @@ class RenewedLease:
         lease = store.grant(ttl_s)
         self.id = lease.id
         self.ttl_s = lease.ttl_s
-        self._trusted_until_s = began_s + lease.ttl_s * _TRUSTED
+        self._trusted_until_s = began_s + lease.ttl_s * _TRUSTED_FRACTION
         self._lock = threading.Lock()
-        self._over = False
+        self._is_expired = False
         self._closing = threading.Event()
         # A daemon thread lets a program exit even if it forgets to close the lease, which then expires.
-        self._thread = start_thread(self._keep, name=f"duckraft-lease-{self.id}", daemon=True)
+        self._thread = start_thread(self._renew_loop, name=f"duckraft-lease-{self.id}", daemon=True)
 
     def is_alive(self) -> bool:
         """Return whether the lease is certainly unexpired, by the local clock. Once False, it stays False."""
         with self._lock:
             if self._clock() >= self._trusted_until_s:
-                self._over = True
-            return not self._over
+                self._is_expired = True
+            return not self._is_expired
 
     def close(self) -> None:
         """Revoke the lease and its keys, immediately if the store is reachable. This is idempotent."""
@@ -70,7 +70,7 @@ class RenewedLease:
         self._thread.join()
         # If the store is unreachable or already closed, the lease expires by itself.
         with suppress(OperationalError, InterfaceError):
-            self._store.revoke(self.id, timeout_s=min(_LEAVE_S, self.ttl_s))
+            self._store.revoke(self.id, timeout_s=min(_REVOKE_TIMEOUT_S, self.ttl_s))
 
     def __enter__(self) -> RenewedLease:
         return self
@@ -78,7 +78,7 @@ class RenewedLease:
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _keep(self) -> None:
+    def _renew_loop(self) -> None:
         """Renew the lease several times per TTL, until it is closed, expires or is rejected."""
         while self.is_alive() and not self._closing.wait(self.ttl_s / _RENEWALS):
             try:
@@ -102,11 +102,11 @@ class RenewedLease:
                 continue
             with self._lock:
                 # A lease that has meanwhile been reported as expired must stay expired.
-                if not self._over:
-                    self._trusted_until_s = began_s + self.ttl_s * _TRUSTED
+                if not self._is_expired:
+                    self._trusted_until_s = began_s + self.ttl_s * _TRUSTED_FRACTION
             return
 
     def _end(self) -> None:
         """Mark the lease as no longer alive, for good, without contacting the store."""
         with self._lock:
-            self._over = True
+            self._is_expired = True

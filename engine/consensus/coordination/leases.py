@@ -91,13 +91,13 @@ class Leases:
         elif keeper <= self._keeper:
             return []
         self._keeper, self._tick = keeper, number
-        over = []
+        expired = []
         for lease, held in self._held.items():
             if held.ends_ms is None:
                 held.ends_ms = self.clock_ms + held.ttl_ms
             elif held.ends_ms <= self.clock_ms:
-                over.append((held.ends_ms, lease))
-        return [lease for _, lease in sorted(over)]
+                expired.append((held.ends_ms, lease))
+        return [lease for _, lease in sorted(expired)]
 
     def next_end_ms(self) -> int | None:
         """Return the earliest expiry on the lease clock, or None if no tick has set one yet."""

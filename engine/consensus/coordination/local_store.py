@@ -65,7 +65,7 @@ class LocalStore(CommandStore):
         self._closed = True
         self._key_space.close()
 
-    def _do(self, action: Action, kind: type[ResultT], timeout_s: float) -> ResultT:
+    def _apply_action(self, action: Action, kind: type[ResultT], timeout_s: float) -> ResultT:
         """Apply an action to the in-memory key space, after expiring due leases, and return its result."""
         with self._key_space.lock:
             self._advance()

@@ -102,7 +102,7 @@ class Membership:
             entry = self.store.get(key, timeout_s=timeout_s)
             known = None if entry is None else _member(entry)
             if entry is None or known is None or known.id != member.id:
-                raise _another_node(member.name)
+                raise _name_conflict_error(member.name)
             record = replace(member, state=known.state, number=known.number)
             if record == known or self._replace(entry, record, timeout_s):
                 return record
@@ -117,7 +117,7 @@ class Membership:
         while True:
             entry = self.store.get(key, timeout_s=timeout_s)
             if entry is None or _member(entry).id != member.id:
-                raise _another_node(member.name)
+                raise _name_conflict_error(member.name)
             here = Put(_PRESENT + member.name.encode(), b"", lease.id)
             outcome = self.store.commit(Transaction((unchanged(entry),), (here,)), timeout_s=timeout_s)
             if outcome.succeeded:
@@ -198,7 +198,7 @@ def _member(entry: KeyValue) -> Member:
     )
 
 
-def _another_node(name: str) -> OperationalError:
+def _name_conflict_error(name: str) -> OperationalError:
     """Return the error (42710) for a node whose name belongs to another node or was removed."""
     return OperationalError(
         f'node name "{name}" does not belong to this node, or no longer does',

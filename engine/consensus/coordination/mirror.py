@@ -35,7 +35,7 @@ class Mirror(Generic[_Value]):
         self._read = read
         self._closed = False
         self._entries: dict[bytes, KeyValue] = {}
-        self._watch = self._begin(timeout_s)
+        self._watch = self._reload(timeout_s)
 
     @property
     def value(self) -> _Value:
@@ -48,7 +48,7 @@ class Mirror(Generic[_Value]):
             change = self._watch.poll(timeout_s)
         except CompactedError:
             # If this fails, the old watch remains and raises CompactedError again on the next call.
-            watch = self._begin(TIMEOUT_S)
+            watch = self._reload(TIMEOUT_S)
             self._watch.close()
             self._watch = watch
             if self._closed:
@@ -74,7 +74,7 @@ class Mirror(Generic[_Value]):
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _begin(self, timeout_s: float) -> Watch:
+    def _reload(self, timeout_s: float) -> Watch:
         """Reload the local copy from the store, and return a watch that starts at the next revision."""
         listing = self._store.list(self._prefix, timeout_s=timeout_s)
         self._entries = {entry.key: entry for entry in listing.entries}

@@ -26,14 +26,15 @@ log = logging.getLogger("duckraft.coordination")
 class MirrorThread(Generic[_Value]):
     """A `MirrorThread` follows a mirror from its creation until `close`.
 
-    `begin` creates the mirror. The thread calls `take` with the value, and retries if it raises errors.Error.
+    `create_mirror` creates the mirror. The thread calls `on_change` with the value, and retries if it raises
+    errors.Error.
     """
 
     def __init__(
-        self, name: str, begin: Callable[[], Mirror[_Value]], take: Callable[[_Value], object]
+        self, name: str, create_mirror: Callable[[], Mirror[_Value]], on_change: Callable[[_Value], object]
     ) -> None:
-        self._begin = begin
-        self._take = take
+        self._create_mirror = create_mirror
+        self._take = on_change
         self._mirror: Mirror[_Value] | None = None
         self._closing = threading.Event()
         self._thread = start_thread(self._run, name=f"duckraft-{name}", daemon=True)
@@ -47,22 +48,22 @@ class MirrorThread(Generic[_Value]):
 
     def _run(self) -> None:
         """Poll the mirror until closed, passing each new value to the callback and retrying after errors."""
-        is_owed = True
+        needs_callback = True
         while not self._closing.is_set():
             try:
                 if self._mirror is None:
-                    self._mirror = self._begin()
-                while not self._closing.is_set() and self._mirror.poll(0 if is_owed else _POLL_S):
-                    is_owed = True  # Changes that arrive together are reported in one call.
-                if is_owed:
+                    self._mirror = self._create_mirror()
+                while not self._closing.is_set() and self._mirror.poll(0 if needs_callback else _POLL_S):
+                    needs_callback = True  # Changes that arrive together are reported in one call.
+                if needs_callback:
                     self._take(self._mirror.value)
-                    is_owed = False
+                    needs_callback = False
             except InterfaceError:  # The store is closed.
                 break
             except Error:  # Callers that need the store get the error themselves.
                 self._closing.wait(_PAUSE_S)
             except Exception:  # For example, a newer version wrote the value. The next value may be usable.
                 log.exception("could not process a change in the coordination store")
-                is_owed = False
+                needs_callback = False
         if self._mirror is not None:
             self._mirror.close()

@@ -22,7 +22,7 @@ def begin_move(store: Store, move: Move) -> None:
     store.put(_KEY, json.dumps(asdict(move)).encode())
 
 
-def begun_move(store: Store) -> Move | None:
+def move_in_progress(store: Store) -> Move | None:
     """Read the move of replicas that is in progress from the coordination store, or return None."""
     entry = store.get(_KEY)
     return None if entry is None else msgspec.json.decode(entry.value, type=Move)

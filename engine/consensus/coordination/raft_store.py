@@ -108,7 +108,7 @@ class RaftStore(CommandStore):
         self._thread.join()
         self._key_space.close()
 
-    def _do(self, action: Action, kind: type[ResultT], timeout_s: float) -> ResultT:
+    def _apply_action(self, action: Action, kind: type[ResultT], timeout_s: float) -> ResultT:
         """Commit an action through Raft and return its result. The session makes retries take effect once."""
         deadline = time.monotonic() + timeout_s
         session = self._session.number or self._open_session(deadline)
@@ -119,7 +119,7 @@ class RaftStore(CommandStore):
             # Newer sessions have evicted this one, and with it the command's outcome. The next command opens a new
             # session.
             self._session.forget(session)
-            raise _no_answer("the session has expired", outcome_known=False)
+            raise _unavailable_error("the session has expired", outcome_known=False)
         return expect_result(result, kind)
 
     def _open_session(self, deadline: float) -> int:
@@ -151,11 +151,11 @@ class RaftStore(CommandStore):
             except StoreUnavailableError as error:
                 outcome_known = outcome_known and error.outcome_known
                 reason = error.message
-            is_led = self._node.status().leader is not None
-            if not is_led and time.monotonic() - self._leader_known_s > NO_LEADER_S:
+            has_leader = self._node.status().leader is not None
+            if not has_leader and time.monotonic() - self._leader_known_s > NO_LEADER_S:
                 break
             time.sleep(min(_PAUSE_S, max(0.0, deadline - time.monotonic())))
-        raise _no_answer(reason, outcome_known=outcome_known)
+        raise _unavailable_error(reason, outcome_known=outcome_known)
 
     def _propose_ticks(self) -> None:
         """Propose ticks that advance the lease clock while this node is the leader."""
@@ -223,7 +223,7 @@ class _Session:
                 self._in_flight.remove(sequence)
 
 
-def _no_answer(reason: str, *, outcome_known: bool) -> StoreUnavailableError:
+def _unavailable_error(reason: str, *, outcome_known: bool) -> StoreUnavailableError:
     """Return the error for an unanswered request: retryable, or 40003 if a write's outcome is unknown."""
     return StoreUnavailableError(
         "the coordination store has no reachable leader, or no quorum"

@@ -16,7 +16,7 @@ from dataclasses import field
 from typing import Any
 
 from ...lazy import dataclass
-from .commands import Refused, Retry, encode_result, text, untext
+from .commands import Refused, Retry, bytes_to_text, encode_result, text_to_bytes
 
 SESSIONS_MAX = 1024
 
@@ -44,8 +44,8 @@ class Sessions:
             del self._sessions[next(iter(self._sessions))]
         return self._last
 
-    def once(self, retry: Retry, do: Callable[[], bytes]) -> bytes:
-        """Return the cached result of a command, or call `do` and cache its result.
+    def once(self, retry: Retry, execute: Callable[[], bytes]) -> bytes:
+        """Return the cached result of a command, or call `execute` and cache its result.
 
         The result is `Refused` if the session was evicted or has already acknowledged the command.
         """
@@ -56,12 +56,12 @@ class Sessions:
         if retry.done_below > session.done_below:
             session.done_below = retry.done_below
             session.results = {
-                number: kept for number, kept in session.results.items() if number >= retry.done_below
+                number: cached for number, cached in session.results.items() if number >= retry.done_below
             }
         if retry.sequence < session.done_below:
             return encode_result(Refused(session=retry.session))
         if retry.sequence not in session.results:
-            session.results[retry.sequence] = do()
+            session.results[retry.sequence] = execute()
         return session.results[retry.sequence]
 
     def fields(self) -> list[object]:
@@ -70,7 +70,7 @@ class Sessions:
             [
                 number,
                 session.done_below,
-                [[sequence, text(kept)] for sequence, kept in sorted(session.results.items())],
+                [[sequence, bytes_to_text(cached)] for sequence, cached in sorted(session.results.items())],
             ]
             for number, session in self._sessions.items()
         ]
@@ -82,6 +82,6 @@ class Sessions:
         table = cls()
         table._last, sessions = fields
         for number, done_below, results in sessions:
-            kept = {sequence: untext(result) for sequence, result in results}
-            table._sessions[number] = _Session(done_below, kept)
+            cached = {sequence: text_to_bytes(result) for sequence, result in results}
+            table._sessions[number] = _Session(done_below, cached)
         return table

@@ -7,7 +7,7 @@ and vote before it creates a candidate, and handles the next role change.
 from __future__ import annotations
 
 from .messages import Message, VoteReply, VoteRequest
-from .state import Next, State
+from .state import NextRole, State
 
 
 class Candidate:
@@ -28,10 +28,10 @@ class Candidate:
                 VoteRequest(state.id, voter, state.term + pre, log.last_index, log.last_term, pre, transfer)
             )
 
-    def tick(self) -> Next | None:
+    def tick(self) -> NextRole | None:
         """Count down the election timeout. Return PRE_CANDIDATE to campaign again once it expires, else None."""
         self._ticks_left -= 1
-        return Next.PRE_CANDIDATE if self._ticks_left <= 0 else None
+        return NextRole.PRE_CANDIDATE if self._ticks_left <= 0 else None
 
     def wake(self) -> None:
         """Do nothing, because a candidate never quiesces."""
@@ -40,18 +40,18 @@ class Candidate:
         """Return False, because a candidate has no leader."""
         return False
 
-    def receive(self, message: Message) -> Next | None:
+    def receive(self, message: Message) -> NextRole | None:
         """Count a vote of this round, and return the next role if that decides the election, or else None."""
         if isinstance(message, VoteReply) and message.pre == self._pre:
             (self._granted if message.granted else self._rejected).add(message.sender)
             return self.outcome()
         return None
 
-    def outcome(self) -> Next | None:
+    def outcome(self) -> NextRole | None:
         """Return the next role if the votes so far decide the election, and otherwise None."""
         membership = self._state.log.memberships.latest
         if membership.is_quorum(self._granted):
-            return Next.CANDIDATE if self._pre else Next.LEADER
+            return NextRole.CANDIDATE if self._pre else NextRole.LEADER
         # The election is lost once the voters that have not rejected cannot form a majority.
-        hopeful = membership.voters - self._rejected
-        return None if membership.is_quorum(hopeful) else Next.FOLLOWER
+        not_rejected = membership.voters - self._rejected
+        return None if membership.is_quorum(not_rejected) else NextRole.FOLLOWER

@@ -12,9 +12,9 @@ socket, disk, thread or random source of its own. Its driver runs this loop:
         machine.apply(ready.committed)     # and serve ready.reads whose index is applied by then
         raft.advance()                     # before any other call, except as described below
 
-A leader accepts `propose` and `read_index` at any time. During a disk write, `step_light` and `tick_light` handle
-events that need no disk, and `light_messages` returns what may be sent. A server with a slow disk thus stays in
-contact.
+A leader accepts `propose` and `read_index` at any time. During a disk write, `step_during_write` and
+`tick_during_write` handle events that need no disk, and `messages_during_write` returns what may be sent. A server with
+a slow disk thus stays in contact.
 
 The design follows Diego Ongaro's dissertation (2014): PreVote and CheckQuorum (9.6, 6.2), so that partitioned servers
 depose no leader, ReadIndex (6.4), single-server membership changes with learners (4.1, 4.2.1), leadership transfer
@@ -60,10 +60,10 @@ from .messages import (
     VoteReply,
     VoteRequest,
 )
-from .state import Next, ReadState, Reason, Refused, Role, Settings, State
+from .state import NextRole, ReadState, Reason, Refused, Role, Settings, State
 
 _FROM_LEADER = (Append, Heartbeat, InstallSnapshot, Quiesce)
-_LIGHT = (Heartbeat, HeartbeatReply, AppendReply, ReadRequest, ReadReply)
+_DISKLESS_MESSAGES = (Heartbeat, HeartbeatReply, AppendReply, ReadRequest, ReadReply)
 """These messages change neither the log nor the term of a server that is in the sender's term."""
 
 
@@ -104,7 +104,7 @@ class Raft:
         self._durable = self._saved[:2]
         """This term and vote are known to be on disk."""
         self._role: Role = Follower(self._state)
-        self._handed_out: tuple[int, int] | None = None
+        self._pending_ready: tuple[int, int] | None = None
         """While a Ready is being processed, this holds the last log index and the commit index at its creation."""
 
     # State
@@ -153,15 +153,15 @@ class Raft:
         if not is_allowed:
             self._wake()
 
-    def tolerate(self, slack_ticks: int) -> None:
-        """Extend the timeouts by `slack_ticks` for slow servers. This does not apply after `lose_contact`."""
+    def set_timeout_slack(self, slack_ticks: int) -> None:
+        """Extend the timeouts by `slack_ticks` for slow servers. This does not apply after `report_unreachable`."""
         self._state.slack_ticks = slack_ticks
 
     def apply_settings(self, settings: Settings) -> None:
         """Switch to new settings and restart the timeout."""
         self._state.settings = settings
         if isinstance(self._role, Follower | Leader):
-            self._role.wait_again()
+            self._role.reset_timer()
 
     def shows(self, index: int | None) -> None:
         """Cap the commit index that this server announces as the leader at the last index its own readers see.
@@ -170,17 +170,17 @@ class Raft:
         """
         self._state.shown = index
 
-    def hesitate(self, hesitates: bool) -> None:
+    def set_low_priority(self, is_low_priority: bool) -> None:
         """Set whether this server should lead only if no other server campaigns."""
-        self._state.hesitates = hesitates
+        self._state.hesitates = is_low_priority
         if isinstance(self._role, Follower):
-            self._role.wait_again()
+            self._role.reset_timer()
 
-    def lose_contact(self, server: int) -> None:
+    def report_unreachable(self, server: int) -> None:
         """Report a lost connection to a server. This is a hint: no election starts before the minimum timeout."""
         self._wake()
         if isinstance(self._role, Follower) and self._state.leader == server:
-            self._role.miss_leader()
+            self._role.schedule_early_campaign()
 
     # Requests
 
@@ -266,17 +266,17 @@ class Raft:
             self._vote(message)
             return
         if isinstance(message, _FROM_LEADER) and isinstance(self._role, Candidate):
-            self._become(Next.FOLLOWER)
+            self._become(NextRole.FOLLOWER)
         self._become(self._role.receive(message))
 
-    def step_light(self, message: Message) -> bool:
+    def step_during_write(self, message: Message) -> bool:
         """Process a message that needs no disk, such as a heartbeat, while a disk write is in progress.
 
         Return False, with no effect, if it must wait for `step`.
         """
         if (
             message.term != self._state.term
-            or not isinstance(message, _LIGHT)
+            or not isinstance(message, _DISKLESS_MESSAGES)
             or isinstance(self._role, Candidate)
         ):
             return False
@@ -284,12 +284,12 @@ class Raft:
         self._become(self._role.receive(message))
         return True
 
-    def tick_light(self) -> None:
+    def tick_during_write(self) -> None:
         """Tick during a disk write. Only a leader does so, because its followers expect heartbeats."""
         if isinstance(self._role, Leader):
             self.tick()
 
-    def light_messages(self) -> Sequence[Message]:
+    def messages_during_write(self) -> Sequence[Message]:
         """Return and dequeue the messages that may be sent during a disk write."""
         state = self._state
         if self._durable != (state.term, state.vote):
@@ -342,38 +342,38 @@ class Raft:
         """
         state = self._state
         if request.pre and request.term > state.term:
-            may = True
+            may_vote = True
         else:
-            may = state.vote == request.sender or (state.vote is None and state.leader is None)
-        granted = may and state.log.is_up_to_date(request.last_index, request.last_term)
+            may_vote = state.vote == request.sender or (state.vote is None and state.leader is None)
+        granted = may_vote and state.log.is_up_to_date(request.last_index, request.last_term)
         if granted and not request.pre:
             state.vote = request.sender
             if isinstance(self._role, Follower):
-                self._role.wait_again()
+                self._role.reset_timer()
         # A grant carries the requested term. A rejection carries ours, in case the candidate's is stale.
         term = request.term if granted else state.term
         state.replies.append(VoteReply(state.id, request.sender, term, granted, request.pre))
 
-    def _become(self, next_: Next | None) -> None:
+    def _become(self, next_: NextRole | None) -> None:
         """Switch to the given Raft role, if any. A candidate starts an election, which a sole voter wins at once."""
         state = self._state
         while next_ is not None:
             # A follower skips PreVote only at its leader's request.
             transfer = isinstance(self._role, Follower)
             match next_:
-                case Next.FOLLOWER:
+                case NextRole.FOLLOWER:
                     state.leader = None
                     self._role = Follower(state)
                     next_ = None
-                case Next.PRE_CANDIDATE | Next.CANDIDATE:
-                    pre = next_ is Next.PRE_CANDIDATE
+                case NextRole.PRE_CANDIDATE | NextRole.CANDIDATE:
+                    pre = next_ is NextRole.PRE_CANDIDATE
                     state.leader = None
                     if not pre:
                         self._enter_term(state.term + 1, vote=state.id)
                     candidate = Candidate(state, pre=pre, transfer=transfer and not pre)
                     self._role = candidate
                     next_ = candidate.outcome()
-                case Next.LEADER:
+                case NextRole.LEADER:
                     state.leader = state.id
                     self._role = Leader(state)
                     next_ = None
@@ -391,7 +391,7 @@ class Raft:
         The driver must finish them before any other call. A leader still accepts `propose` and `read_index`, so that
         callers need not wait for its disk.
         """
-        invariant(self._handed_out is None, "one Ready is dealt with before the next")
+        invariant(self._pending_ready is None, "one Ready is dealt with before the next")
         state, log = self._state, self._state.log
         if isinstance(self._role, Leader):
             self._role.flush()
@@ -400,7 +400,7 @@ class Raft:
         voted = term != saved_term or vote != saved_vote
         # The hard state is written first. After a crash right then, a commit index beyond the durable log would commit
         # the old entries that this Ready replaces.
-        kept_commit = saved_commit if state.installed else min(commit, log.stable)
+        commit_to_save = saved_commit if state.installed else min(commit, log.stable)
         if not (
             state.messages
             or state.replies
@@ -409,12 +409,12 @@ class Raft:
             or voted
             or state.reads
             or state.installed
-            or kept_commit != saved_commit
+            or commit_to_save != saved_commit
         ):
             return None
         entries = log.entries(log.stable + 1, log.last_index)
         ready = Ready(
-            HardState(term, vote, kept_commit) if voted or kept_commit != saved_commit else None,
+            HardState(term, vote, commit_to_save) if voted or commit_to_save != saved_commit else None,
             state.installed,
             entries,
             # Nothing may be sent in a term that is not yet durable.
@@ -425,16 +425,16 @@ class Raft:
             bool(voted or entries or state.installed),
         )
         state.messages, state.replies, state.reads, state.installed = [], [], [], None
-        self._saved = (term, vote, kept_commit)
-        self._handed_out = (log.last_index, commit)
+        self._saved = (term, vote, commit_to_save)
+        self._pending_ready = (log.last_index, commit)
         return ready
 
     def advance(self) -> None:
         """Mark the last batch from `ready` as persisted and applied, which may let a leader commit more entries."""
-        invariant(self._handed_out is not None, "a Ready is advanced once")
+        invariant(self._pending_ready is not None, "a Ready is advanced once")
         log = self._state.log
-        log.stable, log.applied = self._handed_out or (0, 0)
-        self._handed_out = None
+        log.stable, log.applied = self._pending_ready or (0, 0)
+        self._pending_ready = None
         self._durable = self._saved[:2]
         if isinstance(self._role, Leader):
             self._role.advance_commit()

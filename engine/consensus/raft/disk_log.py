@@ -76,7 +76,7 @@ class DiskLog:
         the cluster's initial membership. A joining server starts without members, or with another server's snapshot if
         it already has that state. Raises LogDamagedError and OperationalError.
         """
-        with _explained(directory):
+        with _translated_errors(directory):
             directory.mkdir(parents=True, exist_ok=True)
             # Make the directory entry durable too. A server that lost it would start as new, and might vote twice.
             sync_directory(directory.parent)
@@ -92,8 +92,8 @@ class DiskLog:
             try:
                 self = cls(directory, log, sync)
                 if not self._replay():
-                    self._begin(first if isinstance(first, Snapshot) else Snapshot(0, 0, first, b""))
-                self._remove_all_but(self._snapshot.index)
+                    self._initialize(first if isinstance(first, Snapshot) else Snapshot(0, 0, first, b""))
+                self._remove_other_snapshots(self._snapshot.index)
             except BaseException:
                 log.close()
                 raise
@@ -111,12 +111,12 @@ class DiskLog:
         The hard state comes first, so that no crash leaves entries of a term that the server does not know. Raises
         OperationalError, after which the call may be retried, and LogFailedError.
         """
-        lacking = None if snapshot is None or self._has(snapshot) else snapshot
-        if hard_state not in (None, self._hard_state) or lacking is not None:
+        new_snapshot = None if snapshot is None or self._has_snapshot(snapshot) else snapshot
+        if hard_state not in (None, self._hard_state) or new_snapshot is not None:
             self._append_hard_state(hard_state or self._hard_state)
-        if lacking is not None:
-            self._append_snapshot(lacking)
-        for entry in self._lacking(entries):
+        if new_snapshot is not None:
+            self._append_snapshot(new_snapshot)
+        for entry in self._unsaved_entries(entries):
             sequence = self._append(_Record.ENTRY, encode_entry(entry), entry.term)
             self._track_entry(sequence, entry)
         if sync or snapshot is not None:
@@ -128,7 +128,7 @@ class DiskLog:
         """Make everything durable and close the files. Raises LogFailedError."""
         self._log.close()
 
-    def _begin(self, first: Snapshot) -> None:
+    def _initialize(self, first: Snapshot) -> None:
         """Initialize a new Raft log: write an empty hard state and the initial snapshot, and fsync them."""
         self._append_hard_state(self._hard_state)
         self._append_snapshot(first)
@@ -155,11 +155,11 @@ class DiskLog:
 
     def _delete_obsolete(self) -> None:
         """Delete older snapshot files and the log segments before the latest snapshot, which must be durable."""
-        self._remove_all_but(self._snapshot.index)
+        self._remove_other_snapshots(self._snapshot.index)
         needed = self._hard_state_at if self._covered_at is None else self._covered_at
         self._log.truncate(min(needed, self._hard_state_at))
 
-    def _remove_all_but(self, index: int) -> None:
+    def _remove_other_snapshots(self, index: int) -> None:
         """Delete all snapshot files except the one at `index`, and any half-written files."""
         kept = snapshot_path(self._directory, index)
         try:
@@ -201,11 +201,11 @@ class DiskLog:
             raise LogDamagedError(f'entry {found[0] + 1} is missing from the Raft log in "{self._directory}"')
         return True
 
-    def _has(self, snapshot: Snapshot) -> bool:
+    def _has_snapshot(self, snapshot: Snapshot) -> bool:
         """Return whether the snapshot is already saved, as when an earlier `save` then ran out of disk space."""
         return (snapshot.index, snapshot.term) == (self._snapshot.index, self._snapshot.term)
 
-    def _lacking(self, entries: Sequence[Entry]) -> Sequence[Entry]:
+    def _unsaved_entries(self, entries: Sequence[Entry]) -> Sequence[Entry]:
         """Return the entries that an earlier, interrupted `save` has not already written."""
         if not entries or not self._live:
             return entries
@@ -236,7 +236,7 @@ class DiskLog:
 
 
 @contextmanager
-def _explained(directory: Path) -> Iterator[None]:
+def _translated_errors(directory: Path) -> Iterator[None]:
     """Convert a block's OSError to a duckraft error, and give a damaged log's error the hint to rejoin."""
     try:
         yield

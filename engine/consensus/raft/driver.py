@@ -36,13 +36,13 @@ from .state import Reason, Refused, Settings
 
 TICK_S = 0.05
 """By default a leader sends heartbeats every 100 ms, and a follower campaigns after 500 to 1000 ms of silence."""
-WAITING_MAX = 10_000
+MAX_QUEUED_MESSAGES = 10_000
 """At most this many messages queue for the thread. Further ones are dropped, as the network might drop them."""
 _DISK_STALL_S = 2.0
 """If one disk write takes longer than this, the server falls silent, since another may have a better disk."""
 _QUIESCENT_TICK_S = 2.0
 """The application's deadlines pass even while the core ignores ticks."""
-_CHANGE_AGAIN_S = 0.1
+_CHANGE_RETRY_S = 0.1
 _DISK_FULL = "53100"
 
 
@@ -166,7 +166,7 @@ class Driver:
         self._settings = settings or Settings()
         self._tick_s = tick_s
         self._raft = Raft(id_, self._settings, random.Random(), storage.read())
-        self._core = threading.Lock()
+        self._core_lock = threading.Lock()
         """This lock guards every call into the core."""
         self._calls: SimpleQueue[Callable[[], None]] = SimpleQueue()
         self._failure: str | None = None
@@ -175,8 +175,8 @@ class Driver:
         self._end_lock = threading.Lock()
         """This lock serializes requests with the thread's exit, so that none is queued after the final drain."""
         self._votes_from_s = 0.0
-        self._hesitates = False
-        self._advice = (False, 0)
+        self._is_low_priority = False
+        self._liveness_hints = (False, 0)
         self._unsaved: Ready | None = None
         """This Ready could not be saved because the disk was full."""
         self._writes_since_s: float | None = None
@@ -184,7 +184,7 @@ class Driver:
         self._has_written = threading.Event()
         """This event wakes the thread that ticks during disk writes, which sleeps while there are none."""
         self._closed = threading.Event()
-        self._status = self._present_status()
+        self._status = self._build_status()
         self._id = id_
         self._threads: list[threading.Thread] = []
 
@@ -193,7 +193,7 @@ class Driver:
         """Return how long a follower refuses to help depose its leader after hearing from it."""
         return self._settings.election_ticks * self._tick_s
 
-    def set_times(self, heartbeat_s: float, failure_s: float) -> None:
+    def set_timeouts(self, heartbeat_s: float, failure_s: float) -> None:
         """Set the heartbeat interval and the election timeout, which must be the same on all servers."""
         self._tick_s = heartbeat_s / 2
         settings = replace(
@@ -203,27 +203,27 @@ class Driver:
             self._settings = settings
             self.call(lambda raft: raft.apply_settings(settings))
 
-    def hesitate(self, hesitates: bool) -> None:
+    def set_low_priority(self, is_low_priority: bool) -> None:
         """Set whether this server should lead only if no other server campaigns."""
-        if hesitates != self._hesitates:
-            self._hesitates = hesitates
-            self.call(lambda raft: raft.hesitate(hesitates))
+        if is_low_priority != self._is_low_priority:
+            self._is_low_priority = is_low_priority
+            self.call(lambda raft: raft.set_low_priority(is_low_priority))
 
     def advise(self, *, may_quiesce: bool, slack_s: float) -> None:
         """Pass on from the failure detector whether an idle group may quiesce, and how far to extend timeouts."""
         slack_ticks = round(slack_s / self._tick_s)
-        if (may_quiesce, slack_ticks) != self._advice:
-            self._advice = may_quiesce, slack_ticks
-            self.call(lambda raft: raft.tolerate(slack_ticks))
+        if (may_quiesce, slack_ticks) != self._liveness_hints:
+            self._liveness_hints = may_quiesce, slack_ticks
+            self.call(lambda raft: raft.set_timeout_slack(slack_ticks))
             self.call(lambda raft: raft.allow_quiescence(may_quiesce))
 
-    def lose_contact(self, server: int) -> None:
+    def report_unreachable(self, server: int) -> None:
         """Report a lost connection to a server. This ends quiescence, and hastens an election if it was the leader."""
-        self.call(lambda raft: raft.lose_contact(server))
+        self.call(lambda raft: raft.report_unreachable(server))
 
     def start(self) -> None:
         """Start the driver's threads."""
-        for work, name in ((self._run, "raft"), (self._beat, "pulse")):
+        for work, name in ((self._run, "raft"), (self._tick_during_writes, "pulse")):
             self._threads.append(start_thread(work, name=f"duckraft-{name}-{self._id}", daemon=True))
 
     def close(self) -> None:
@@ -248,47 +248,47 @@ class Driver:
     def receive(self, message: bytes) -> None:
         """Accept a message from another server. Raises Malformed, with no effect, if it is invalid."""
         decoded = decode_message(message)
-        if self._is_writing() and self._take_light(lambda raft: raft.step_light(decoded)):
+        if self._is_writing() and self._run_during_write(lambda raft: raft.step_during_write(decoded)):
             return
-        if self._calls.qsize() < WAITING_MAX:
+        if self._calls.qsize() < MAX_QUEUED_MESSAGES:
             self._calls.put(partial(self._step, decoded))
 
-    def append(self, data: bytes, term: int, note: Callable[[Entry], None]) -> None:
+    def append(self, data: bytes, term: int, on_appended: Callable[[Entry], None]) -> None:
         """Append a command as the leader of `term`. Raises Refused.
 
-        `note` is called with the new entry before it can be committed or lost, and must not call the driver.
+        `on_appended` is called with the new entry before it can be committed or lost, and must not call the driver.
         """
-        with self._core:
+        with self._core_lock:
             if self._unsaved is not None:
                 raise Refused(Reason.DISK_FULL)
             if self._ended or not self._raft.is_leader or self._raft.term != term:
                 raise Refused(Reason.NOT_LEADER)
             self._raft.propose(data)
             log = self._raft.log
-            note(log.entries(log.last_index, log.last_index)[0])
+            on_appended(log.entries(log.last_index, log.last_index)[0])
         self.wake()
 
     def uncommitted_bytes(self) -> int:
         """Return the size of the commands that this server has accepted as the leader but not yet committed."""
-        with self._core:
+        with self._core_lock:
             role = self._raft.role
             return role.uncommitted_bytes if isinstance(role, Leader) else 0
 
     def entry(self, index: int) -> Entry | None:
         """Return the log entry at `index`, or None if it has been compacted."""
-        with self._core:
+        with self._core_lock:
             log = self._raft.log
             return log.entries(index, index)[0] if index >= log.first_index else None
 
     def entries_after(self, index: int) -> Sequence[Entry]:
         """Return the entries after `index` that have not been compacted."""
-        with self._core:
+        with self._core_lock:
             log = self._raft.log
             return log.entries(max(index + 1, log.first_index), log.last_index)
 
     def snapshot(self) -> Snapshot:
         """Return the snapshot that replaces the start of the log."""
-        with self._core:
+        with self._core_lock:
             return self._raft.log.snapshot
 
     def call(self, call: Callable[[Raft], None]) -> bool:
@@ -301,7 +301,7 @@ class Driver:
 
     def wake(self) -> None:
         """Wake the driver's thread to check for work."""
-        self._calls.put(_nothing)
+        self._calls.put(_noop)
 
     def change_membership(self, change: Change, timeout_s: float) -> None:
         """Propose a membership change repeatedly until it is committed.
@@ -323,7 +323,7 @@ class Driver:
                     outcome_known=False,
                 )
             self.call(lambda raft: raft.propose_change(change))
-            time.sleep(_CHANGE_AGAIN_S)
+            time.sleep(_CHANGE_RETRY_S)
 
     def transfer_leadership(self, to: int) -> None:
         """Start a leadership transfer if this server leads. Check `status` to see whether it succeeds."""
@@ -336,7 +336,7 @@ class Driver:
         since_s = self._writes_since_s
         return since_s is not None and time.monotonic() - since_s < _DISK_STALL_S
 
-    def _beat(self) -> None:
+    def _tick_during_writes(self) -> None:
         """Tick a leader during a slow disk write, so that its followers do not start an election."""
         while self._has_written.wait():
             self._has_written.clear()
@@ -346,17 +346,17 @@ class Driver:
             if since_s is not None:
                 self._has_written.set()
                 if self._tick_s < time.monotonic() - since_s < _DISK_STALL_S:
-                    self._take_light(Raft.tick_light)
+                    self._run_during_write(Raft.tick_during_write)
 
-    def _take_light(self, call: Callable[[Raft], bool | None]) -> bool:
+    def _run_during_write(self, call: Callable[[Raft], bool | None]) -> bool:
         """Run a Raft step during a disk write, and send the messages, such as heartbeats, that need not wait.
 
         Return False if the step was declined, the disk is full or the driver has ended.
         """
-        with self._core:
+        with self._core_lock:
             if self._unsaved is not None or self._ended or call(self._raft) is False:
                 return False
-            messages = self._raft.light_messages()
+            messages = self._raft.messages_during_write()
         self._send(messages)
         return True
 
@@ -371,7 +371,7 @@ class Driver:
             tick_at_s = time.monotonic() + self._tick_s
             while not self._closing:
                 rest_s = _QUIESCENT_TICK_S if self._status.is_quiescent else 0.0
-                self._take_calls(tick_at_s + rest_s - time.monotonic())
+                self._run_queued_calls(tick_at_s + rest_s - time.monotonic())
                 if (now_s := time.monotonic()) >= tick_at_s:
                     # Missed ticks are skipped, because the messages that arrived meanwhile must be processed first.
                     tick_at_s = now_s + self._tick_s
@@ -386,13 +386,13 @@ class Driver:
     def _tick(self) -> None:
         """Advance Raft's timers, or retry the save that found the disk full, and then notify the application."""
         if self._unsaved is None:
-            with self._core:
+            with self._core_lock:
                 self._raft.tick()
         else:
             self._process_ready()  # Disk space may be available again.
         self._application.ticked(self._status)
 
-    def _take_calls(self, wait_s: float) -> None:
+    def _run_queued_calls(self, wait_s: float) -> None:
         """Wait for a call, then run only the calls queued by then, so that a steady stream cannot starve ticks."""
         with suppress(Empty):
             self._make(self._calls.get(timeout=max(0.0, wait_s)))
@@ -401,7 +401,7 @@ class Driver:
 
     def _make(self, call: Callable[[], None]) -> None:
         """Run a queued call under the lock of the Raft state, ignoring Refused."""
-        with self._core, suppress(Refused):
+        with self._core_lock, suppress(Refused):
             call()
 
     def _step(self, message: Message) -> None:
@@ -431,7 +431,7 @@ class Driver:
             if is_saved:
                 self._send(ready.replies)
                 self._application.deliver(ready)
-                with self._core:
+                with self._core_lock:
                     self._raft.advance()
                 if writes or ready.committed:
                     # More work may follow, but pending messages and ticks come first.
@@ -439,7 +439,7 @@ class Driver:
         if self._unsaved is None:
             self._compact()
         before = self._status
-        self._status = self._present_status()
+        self._status = self._build_status()
         if (before.term, before.leader) != (self._status.term, self._status.leader):
             self._application.ticked(self._status)
 
@@ -449,7 +449,7 @@ class Driver:
         The application is notified if the batch ends this server's leadership or installs a snapshot.
         """
         shown = self._application.shown()
-        with self._core:
+        with self._core_lock:
             self._raft.shows(shown)
             ready = self._raft.ready()
         if ready is not None:
@@ -464,7 +464,7 @@ class Driver:
         """Replace the start of the log with a snapshot and persist it, if the application offers one."""
         wanted = self._application.snapshot()
         if wanted is not None:
-            with self._core:
+            with self._core_lock:
                 snapshot = self._raft.compact(*wanted)
             # If the disk is full, the on-disk log stays uncompacted until the next snapshot.
             self._save(None, snapshot, (), sync=True)
@@ -504,12 +504,12 @@ class Driver:
                 # The fatal error may recur, but the remaining callers must still be answered.
                 with suppress(Error):
                     self._make(self._calls.get_nowait())
-        self._status = self._present_status()
+        self._status = self._build_status()
         self._application.ended()
 
-    def _present_status(self) -> Status:
+    def _build_status(self) -> Status:
         """Build a fresh `Status`: term, role, leader and log indexes. It names no leader while the disk is full."""
-        with self._core:
+        with self._core_lock:
             raft = self._raft
             role = raft.role
             return Status(
@@ -528,7 +528,7 @@ class Driver:
             )
 
 
-def _nothing() -> None:
+def _noop() -> None:
     """Do nothing. Queueing this call wakes the thread."""
 
 

@@ -23,9 +23,9 @@ from .messages import (
     SnapshotReply,
     TimeoutNow,
 )
-from .state import Next, ReadState, State
+from .state import NextRole, ReadState, State
 
-_TURN_TICKS = 4
+_STAGGER_TICKS = 4
 """This many ticks suffice for one election, including the disk writes of its votes."""
 
 
@@ -45,26 +45,26 @@ class Follower:
         self._state = state
         self._ticks_silent = 0
         self._timeout = state.election_timeout()
-        self._turn: int | None = None
+        self._early_timeout: int | None = None
         """This replaces the timeout while the leader seems to be down."""
         self._incoming: _Incoming | None = None
 
-    def tick(self) -> Next | None:
+    def tick(self) -> NextRole | None:
         """Count a tick of silence. On timeout, forget the leader, and return PRE_CANDIDATE if this is a voter."""
         self._ticks_silent += 1
-        if self._ticks_silent < (self._turn or self._timeout + self._state.slack_ticks):
+        if self._ticks_silent < (self._early_timeout or self._timeout + self._state.slack_ticks):
             return None
-        self.wait_again()
+        self.reset_timer()
         self._state.leader = None
-        return Next.PRE_CANDIDATE if self._state.may_campaign else None
+        return NextRole.PRE_CANDIDATE if self._state.may_campaign else None
 
-    def wait_again(self) -> None:
+    def reset_timer(self) -> None:
         """Restart the election timer with a new random timeout."""
         self._ticks_silent = 0
         self._timeout = self._state.election_timeout()
-        self._turn = None
+        self._early_timeout = None
 
-    def miss_leader(self) -> None:
+    def schedule_early_campaign(self) -> None:
         """Schedule a campaign for as soon as other servers may vote, staggered by ID. Hearing the leader cancels it."""
         state = self._state
         if state.may_campaign and not state.hesitates:
@@ -72,7 +72,7 @@ class Follower:
                 one < state.id and one != state.leader for one in state.log.memberships.latest.voters
             )
             ticks = state.settings.election_ticks
-            self._turn = min(ticks + 1 + _TURN_TICKS * before, 2 * ticks)
+            self._early_timeout = min(ticks + 1 + _STAGGER_TICKS * before, 2 * ticks)
 
     def wake(self) -> None:
         """Send the quiescent leader an unsolicited heartbeat reply, so that it resumes its heartbeats."""
@@ -84,48 +84,48 @@ class Follower:
         """Return whether a leader was heard from within the minimum election timeout."""
         return self._state.leader is not None and self._ticks_silent < self._state.settings.election_ticks
 
-    def receive(self, message: Message) -> Next | None:
+    def receive(self, message: Message) -> NextRole | None:
         """Handle a leader's message and queue any reply. Return CANDIDATE if a voter gets TimeoutNow, else None."""
         match message:
             case Heartbeat():
-                self._hear(message)
-                self._check_has(message.commit)
+                self._record_leader_contact(message)
+                self._check_has_entry(message.commit)
                 self._state.log.commit_to(message.commit)
                 self._state.messages.append(self._reply_to_heartbeat(message))
             case Quiesce():
                 self._quiesce(message)
             case Append():
-                self._hear(message)
+                self._record_leader_contact(message)
                 self._state.replies.append(self._append(message))
             case InstallSnapshot():
-                self._hear(message)
+                self._record_leader_contact(message)
                 self._state.replies.append(self._install(message))
             case ReadReply():
                 self._state.reads.append(ReadState(message.context, message.index))
             case TimeoutNow() if self._state.may_campaign:
-                return Next.CANDIDATE
+                return NextRole.CANDIDATE
             case _:
                 pass
         return None
 
-    def _hear(self, message: Message) -> None:
+    def _record_leader_contact(self, message: Message) -> None:
         """Record a message's sender as this term's leader, and reset the election timer."""
         state = self._state
         invariant(state.leader in (None, message.sender), "there is one leader in a term")
         state.leader = message.sender
-        self._ticks_silent, self._turn = 0, None
+        self._ticks_silent, self._early_timeout = 0, None
 
     def _quiesce(self, message: Quiesce) -> None:
         """Adopt the idle leader's commit index and stop ticking, or wake the leader if that is not allowed."""
-        self._hear(message)
-        self._check_has(message.commit)
+        self._record_leader_contact(message)
+        self._check_has_entry(message.commit)
         self._state.log.commit_to(message.commit)
         if self._state.may_quiesce:
             self._state.is_quiescent = True
         else:
             self.wake()
 
-    def _check_has(self, index: int) -> None:
+    def _check_has_entry(self, index: int) -> None:
         """Raise LogDamagedError if the log lacks an entry that this server has acknowledged as durable."""
         last = self._state.log.last_index
         if index > last:
@@ -145,7 +145,7 @@ class Follower:
         if message.previous_index < log.committed:
             return AppendReply(state.id, message.sender, state.term, accepted=True, index=log.committed)
         if not log.merge(message.previous_index, message.previous_term, message.entries):
-            hint_index, hint_term = log.last_agreeing(message.previous_index, message.previous_term)
+            hint_index, hint_term = log.last_possible_match(message.previous_index, message.previous_term)
             return AppendReply(
                 state.id,
                 message.sender,

@@ -27,7 +27,7 @@ from .messages import (
 )
 from .progress import Phase, Progress
 from .reads import Read, Reads
-from .state import Next, ReadState, Reason, Refused, Settings, State
+from .state import NextRole, ReadState, Reason, Refused, Settings, State
 
 _IDLE_TIMEOUTS = 2
 """A leader quiesces after this many election timeouts without work."""
@@ -45,7 +45,7 @@ class Leader:
         self._successor: int | None = None
         self._uncommitted_bytes = 0
         self._followers: dict[int, Progress] = {}
-        self._follow_membership()
+        self._sync_followers()
         state.append(EntryKind.EMPTY, b"")
 
     @property
@@ -74,25 +74,25 @@ class Leader:
         """Return True, because this server is the leader itself."""
         return True
 
-    def wait_again(self) -> None:
+    def reset_timer(self) -> None:
         """Restart the CheckQuorum timer."""
         self._check_ticks_left = self._settings.election_ticks + self._state.slack_ticks
 
     def wake(self) -> None:
         """Resume after quiescence: restart the idle and CheckQuorum timers, and send heartbeats."""
         self._idle_ticks = 0
-        self.wait_again()
+        self.reset_timer()
         self._send_heartbeats()
 
-    def tick(self) -> Next | None:
+    def tick(self) -> NextRole | None:
         """Send heartbeats or quiesce when due. Return FOLLOWER if no quorum was heard in time, else None."""
         self._idle_ticks = self._idle_ticks + 1 if self._is_idle() else 0
         self._check_ticks_left -= 1
         if self._check_ticks_left <= 0:
-            self.wait_again()
+            self.reset_timer()
             self._successor = None  # A transfer that took so long has failed (section 3.10).
-            if not self._hears_quorum():
-                return Next.FOLLOWER
+            if not self._check_quorum():
+                return NextRole.FOLLOWER
         self._heartbeat_ticks_left -= 1
         if self._heartbeat_ticks_left > 0:
             return None
@@ -107,7 +107,7 @@ class Leader:
         state, last = self._state, self._state.log.last_index
         return (
             state.may_quiesce
-            and state.told == last
+            and state.announced_commit == last
             and self._successor is None
             and not (self._reads.any_new or self._reads.any_waiting or state.log.memberships.latest.learners)
             and all(progress.match == last for progress in self._followers.values())
@@ -118,10 +118,10 @@ class Leader:
         state = self._state
         state.is_quiescent = True
         state.messages += [
-            Quiesce(state.id, follower, state.term, state.told) for follower in self._followers
+            Quiesce(state.id, follower, state.term, state.announced_commit) for follower in self._followers
         ]
 
-    def _hears_quorum(self) -> bool:
+    def _check_quorum(self) -> bool:
         """Return whether a quorum has been heard from since the last call (CheckQuorum, section 6.2)."""
         active = [follower for follower, progress in self._followers.items() if progress.active]
         for progress in self._followers.values():
@@ -162,7 +162,7 @@ class Leader:
         if change.kind is ChangeKind.PROMOTE and not self._has_caught_up(change.server):
             raise Refused(Reason.BEHIND)
         self.propose(EntryKind.MEMBERSHIP, after.encoded())
-        self._follow_membership()
+        self._sync_followers()
 
     def transfer(self, to: int) -> None:
         """Transfer leadership to another voter (section 3.10). Raises Refused."""
@@ -171,7 +171,7 @@ class Leader:
         if self._successor is not None:
             raise Refused(Reason.TRANSFER)
         self._successor = to
-        self.wait_again()
+        self.reset_timer()
         self._hand_over_if_ready(to, self._followers[to])
 
     def read(self, requester: int, context: int) -> None:
@@ -184,7 +184,7 @@ class Leader:
         progress = self._followers[learner]
         return progress.phase is Phase.REPLICATE and progress.match >= self._state.log.committed
 
-    def _follow_membership(self) -> None:
+    def _sync_followers(self) -> None:
         """Start tracking the replication progress of new members, and stop tracking removed ones."""
         others = self._state.log.memberships.latest.members - {self._state.id}
         for follower in self._followers.keys() - others:
@@ -195,7 +195,7 @@ class Leader:
 
     # Messages
 
-    def receive(self, message: Message) -> Next | None:
+    def receive(self, message: Message) -> NextRole | None:
         """Handle a member's reply or forwarded request, and mark it as active. Always return None."""
         progress = self._followers.get(message.sender)
         if progress is None:
@@ -203,18 +203,18 @@ class Leader:
         progress.active = True
         match message:
             case AppendReply(accepted=True):
-                self._accepted(message, progress)
+                self._on_append_accepted(message, progress)
             case AppendReply():
-                self._rejected(message, progress)
+                self._on_append_rejected(message, progress)
             case HeartbeatReply():
-                self._heartbeat_answered(message, progress)
+                self._on_heartbeat_reply(message, progress)
             case SnapshotReply():
-                self._chunk_requested(message, progress)
+                self._on_chunk_request(message, progress)
             case _:
-                self._serve(message)
+                self._handle_forwarded(message)
         return None
 
-    def _serve(self, request: Message) -> None:
+    def _handle_forwarded(self, request: Message) -> None:
         """Handle a request forwarded by a follower. A rejected request gets no reply, and will be retried."""
         try:
             match request:
@@ -229,19 +229,19 @@ class Leader:
         except Refused:
             pass
 
-    def _accepted(self, message: AppendReply, progress: Progress) -> None:
+    def _on_append_accepted(self, message: AppendReply, progress: Progress) -> None:
         """Advance a follower's match index and the commit index, and continue a leadership transfer to it."""
         progress.accepted(message.index)
         self.advance_commit()
         if message.sender == self._successor:
             self._hand_over_if_ready(message.sender, progress)
 
-    def _rejected(self, message: AppendReply, progress: Progress) -> None:
+    def _on_append_rejected(self, message: AppendReply, progress: Progress) -> None:
         """Move a follower's next index back after it rejected an Append, using its hint to skip whole terms."""
-        agreeing, _ = self._state.log.last_agreeing(message.hint_index, message.hint_term)
+        agreeing, _ = self._state.log.last_possible_match(message.hint_index, message.hint_term)
         progress.rejected(message.index, agreeing)
 
-    def _heartbeat_answered(self, message: HeartbeatReply, progress: Progress) -> None:
+    def _on_heartbeat_reply(self, message: HeartbeatReply, progress: Progress) -> None:
         """Count a heartbeat reply towards waiting reads, and resume sending to the follower if it lags."""
         progress.paused = False
         progress.round = max(progress.round, message.round)
@@ -252,7 +252,7 @@ class Leader:
             # An Append may have been lost. If so, the follower rejects this empty one.
             self._send_append(message.sender, progress, empty=True)
 
-    def _chunk_requested(self, message: SnapshotReply, progress: Progress) -> None:
+    def _on_chunk_request(self, message: SnapshotReply, progress: Progress) -> None:
         """Send the snapshot chunk at the offset that a follower asks for, unless the request is outdated."""
         snapshot = progress.snapshot
         if (
@@ -305,7 +305,7 @@ class Leader:
 
     def flush(self) -> None:
         """Send the pending entries, commit index and round of heartbeats."""
-        log, announced, settings = self._state.log, self._state.told, self._settings
+        log, announced, settings = self._state.log, self._state.announced_commit, self._settings
         for follower, progress in self._followers.items():
             while progress.is_due(log.last_index, settings):
                 self._send_append(follower, progress)
@@ -318,7 +318,7 @@ class Leader:
 
     def _send_heartbeats(self) -> None:
         """Queue a heartbeat with the commit index and read round for each follower, and restart the timer."""
-        state, commit, round_ = self._state, self._state.told, self._reads.round
+        state, commit, round_ = self._state, self._state.announced_commit, self._reads.round
         self._heartbeat_ticks_left = self._settings.heartbeat_ticks
         for follower, progress in self._followers.items():
             state.messages.append(
@@ -338,9 +338,11 @@ class Leader:
         is_probe = progress.phase is Phase.PROBE
         entries = () if empty or is_probe else log.batch(progress.next, self._settings.append_bytes_max)
         last = previous + len(entries)
-        state.messages.append(Append(state.id, to, state.term, previous, previous_term, state.told, entries))
+        state.messages.append(
+            Append(state.id, to, state.term, previous, previous_term, state.announced_commit, entries)
+        )
         progress.sent(last, sum(len(entry.data) for entry in entries))
-        progress.commit_sent = max(progress.commit_sent, min(last, state.told))
+        progress.commit_sent = max(progress.commit_sent, min(last, state.announced_commit))
 
     def _send_chunk(self, to: int, progress: Progress) -> None:
         """Send the snapshot chunk that the follower needs next."""

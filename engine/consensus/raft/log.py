@@ -28,7 +28,7 @@ class Log:
         self._base_term = snapshot.term
         self._entries = list(persisted.entries)
         self.memberships = Memberships(snapshot.index, snapshot.membership)
-        self._note_memberships(self._entries)
+        self._record_memberships(self._entries)
         self.last_index = snapshot.index + len(self._entries)
         self.last_term = self._entries[-1].term if self._entries else snapshot.term
         self.stable = self.last_index
@@ -71,7 +71,7 @@ class Log:
         if entries:
             self._entries.extend(entries)
             self.last_index, self.last_term = entries[-1].index, entries[-1].term
-            self._note_memberships(entries)
+            self._record_memberships(entries)
 
     def merge(self, previous_index: int, previous_term: int, entries: Sequence[Entry]) -> bool:
         """Merge the leader's entries into the log, removing conflicting ones (section 3.5).
@@ -87,7 +87,7 @@ class Log:
                 break
         return True
 
-    def last_agreeing(self, index: int, term: int) -> tuple[int, int]:
+    def last_possible_match(self, index: int, term: int) -> tuple[int, int]:
         """Return (index, term) of the last entry up to `index` whose term is at most `term`.
 
         No later entry can match a log that has `term` at `index` (section 5.3 of the paper). The term is 0 if the entry
@@ -143,7 +143,7 @@ class Log:
         self.stable = min(self.stable, self.last_index)
         self.memberships.truncate(first)
 
-    def _note_memberships(self, entries: Sequence[Entry]) -> None:
+    def _record_memberships(self, entries: Sequence[Entry]) -> None:
         """Add the membership changes among these entries to the log's membership history."""
         changes = [
             (each.index, decode_membership(each.data))

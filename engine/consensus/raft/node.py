@@ -86,14 +86,14 @@ class Node:
         """Propose a command for all servers to apply. The future yields the local state machine's result."""
         future: Future[bytes] = Future()
         deadline_s = time.monotonic() + timeout_s
-        self._ask(future, lambda raft: self._propose(raft, future, command, deadline_s))
+        self._submit(future, lambda raft: self._propose(raft, future, command, deadline_s))
         return future
 
     def read_barrier(self, timeout_s: float) -> Future[bytes]:
         """Return a future that completes once all commits before this call are applied locally (ReadIndex)."""
         future: Future[bytes] = Future()
         deadline_s = time.monotonic() + timeout_s
-        self._ask(future, lambda raft: self._read(raft, future, deadline_s))
+        self._submit(future, lambda raft: self._read(raft, future, deadline_s))
         return future
 
     def change_membership(self, change: Change, timeout_s: float) -> None:
@@ -103,13 +103,13 @@ class Node:
         """
         self._driver.change_membership(change, timeout_s)
 
-    def _ask(self, future: Future[bytes], call: Callable[[Raft], None]) -> None:
+    def _submit(self, future: Future[bytes], call: Callable[[Raft], None]) -> None:
         """Queue a call for the driver's thread, or fail its future at once if the driver has ended."""
         future.set_running_or_notify_cancel()
         if not self._driver.call(call):
-            future.set_exception(unavailable(self._why()))
+            future.set_exception(unavailable(self._stop_reason()))
 
-    def _why(self) -> str:
+    def _stop_reason(self) -> str:
         """Return why this node has stopped: the driver's failure, or that it was closed."""
         return self._driver.failure or "this member is closed"
 
@@ -134,7 +134,7 @@ class Node:
                     self._proposals.answer(number, answer)
             self._applied = entry.index
         for read in ready.reads:
-            self._reads.may_be_served_at(read.context, read.index)
+            self._reads.set_read_index(read.context, read.index)
         self._reads.serve(self._applied)
 
     def shown(self) -> int | None:
@@ -161,7 +161,7 @@ class Node:
     def ended(self) -> None:
         """Fail all pending requests."""
         for pending in (self._proposals, self._reads):
-            pending.give_up(self._why())
+            pending.give_up(self._stop_reason())
 
     def _propose(self, raft: Raft, future: Future[bytes], command: bytes, deadline_s: float) -> None:
         """Propose a command under a request number, and register its future, or fail that if Raft refuses."""

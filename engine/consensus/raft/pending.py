@@ -42,7 +42,7 @@ class Pending:
         """Register the caller that waits for a request."""
         self._callers[number] = caller
 
-    def may_be_served_at(self, number: int, index: int) -> None:
+    def set_read_index(self, number: int, index: int) -> None:
         """Record the index that a read needs applied, if its caller still waits."""
         if number in self._callers:
             self._callers[number].index = index
@@ -63,17 +63,17 @@ class Pending:
             for number in due:
                 self.answer(number, b"")
 
-    def give_up(self, why: str, hopeless: Callable[[Caller], bool] = lambda _: True) -> None:
-        """Fail the requests for which `hopeless` is true, by default all."""
-        for number in [number for number, caller in self._callers.items() if hopeless(caller)]:
+    def give_up(self, reason: str, should_fail: Callable[[Caller], bool] = lambda _: True) -> None:
+        """Fail the requests for which `should_fail` is true, by default all."""
+        for number in [number for number, caller in self._callers.items() if should_fail(caller)]:
             future = self._callers.pop(number).future
-            future.set_exception(unavailable(why, outcome_known=self._outcome_known))
+            future.set_exception(unavailable(reason, outcome_known=self._outcome_known))
 
 
-def unavailable(why: str, *, outcome_known: bool = True) -> StoreUnavailableError:
+def unavailable(reason: str, *, outcome_known: bool = True) -> StoreUnavailableError:
     """Return the error for a request that the cluster cannot serve."""
     return StoreUnavailableError(
-        f"the coordination store is not available: {why}",
+        f"the coordination store is not available: {reason}",
         hint="Check that a majority of its members are running and can reach each other.",
         outcome_known=outcome_known,
     )

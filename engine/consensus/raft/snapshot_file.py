@@ -14,7 +14,7 @@ from pathlib import Path
 from zlib import crc32
 
 from ...errors import LogDamagedError
-from ...storage.log_segment import write_whole
+from ...storage.log_segment import write_atomically
 from .membership import Malformed, decode_membership
 from .messages import Snapshot
 
@@ -36,7 +36,7 @@ def write_snapshot(directory: Path, snapshot: Snapshot, sync: Callable[[int], No
     members = snapshot.membership.encoded()
     fields = _FIELDS.pack(snapshot.index, snapshot.term, len(members)) + members
     parts = [_HEAD.pack(_MAGIC, FORMAT, crc32(snapshot.data, crc32(fields))), fields, snapshot.data]
-    write_whole(snapshot_path(directory, snapshot.index), parts, sync)
+    write_atomically(snapshot_path(directory, snapshot.index), parts, sync)
 
 
 def read_snapshot(directory: Path, index: int) -> Snapshot:

@@ -14,7 +14,7 @@ from ...lazy import dataclass
 from .log import Log
 from .messages import Entry, EntryKind, Message, Snapshot
 
-HESITATION = 3
+LOW_PRIORITY_TIMEOUTS = 3
 """A server that prefers not to lead waits this many extra election timeouts."""
 
 
@@ -78,8 +78,8 @@ class ReadState:
     index: int
 
 
-class Next(Enum):
-    """`Next` names the role that a server must switch to after an event."""
+class NextRole(Enum):
+    """`NextRole` names the role that a server must switch to after an event."""
 
     FOLLOWER = auto()
     PRE_CANDIDATE = auto()
@@ -90,11 +90,11 @@ class Next(Enum):
 class Role(Protocol):
     """A `Role` handles ticks and the messages of the current term."""
 
-    def tick(self) -> Next | None:
+    def tick(self) -> NextRole | None:
         """Advance time by one tick. Return the next role, or None to keep this one."""
         ...
 
-    def receive(self, message: Message) -> Next | None:
+    def receive(self, message: Message) -> NextRole | None:
         """Handle a message of the current term, or one to which terms do not apply. Return the next role, if any."""
         ...
 
@@ -139,7 +139,7 @@ class State:
     """If set, ticks are ignored: the leader sends no heartbeats, and followers expect none."""
 
     @property
-    def told(self) -> int:
+    def announced_commit(self) -> int:
         """Return the commit index that a leader may announce. No follower may expose a commit before the leader."""
         return self.log.committed if self.shown is None else min(self.shown, self.log.committed)
 
@@ -151,7 +151,9 @@ class State:
     def election_timeout(self) -> int:
         """Return the ticks to wait for a leader or for votes, randomized to avoid split votes (section 3.4)."""
         ticks = self.settings.election_ticks
-        return ticks + int(self.rng.random() * ticks) + (HESITATION * ticks if self.hesitates else 0)
+        return (
+            ticks + int(self.rng.random() * ticks) + (LOW_PRIORITY_TIMEOUTS * ticks if self.hesitates else 0)
+        )
 
     def append(self, kind: EntryKind, data: bytes) -> Entry:
         """Append an entry of the current term to the in-memory Raft log, and return it."""

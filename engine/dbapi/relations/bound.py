@@ -23,7 +23,7 @@ from ...types import Column, Parameters, Row
 from ..exceptions import InvalidInputException
 from ..fetch_methods import FetchMethods
 from . import files, snippets
-from .literals import with_values
+from .literals import inline_parameters
 from .query import Query
 from .substitution import Source
 
@@ -55,7 +55,7 @@ class BoundRelation(FetchMethods):
         """The next step's SQL refers to the relation by this name."""
         self.type = kind
         """This names the operation that created the relation, such as `FILTER_RELATION`."""
-        self._columns = self._described(query)
+        self._columns = self._describe_columns(query)
 
     @property
     def columns(self) -> list[str]:
@@ -82,7 +82,7 @@ class BoundRelation(FetchMethods):
     def __len__(self) -> int:
         query = self._query if self._query.is_limited else self._query.ordered("")
         counted = query if query.keeps_rows and not query.is_limited else query.nested(self.alias)
-        return int(self._all(counted.selecting("count(*)").text)[0][0])
+        return int(self._fetch_all(counted.selecting("count(*)").text)[0][0])
 
     def __contains__(self, name: str) -> bool:
         return name in self.columns
@@ -94,7 +94,7 @@ class BoundRelation(FetchMethods):
     def explain(self, type: Any = "standard", *, analyze: bool = False) -> str:  # noqa: A002  (the name is DuckDB's)
         """Return the EXPLAIN output. With `analyze` or `type="analyze"`, run the query and report its cost."""
         analyze = analyze or str(getattr(type, "name", type)).lower() in ("analyze", "1")
-        lines = self._all(f"EXPLAIN {'ANALYZE ' * analyze}{self._query.text}")
+        lines = self._fetch_all(f"EXPLAIN {'ANALYZE ' * analyze}{self._query.text}")
         return "".join(f"{line[-1]}\n" for line in lines)
 
     # Reading rows; `FetchMethods` has the other methods.
@@ -165,7 +165,7 @@ class BoundRelation(FetchMethods):
 
     def create(self, table_name: str) -> None:
         """Create a table from the relation's rows."""
-        self._all(f"CREATE TABLE {snippets.quoted(table_name)} AS {self._query.text}")
+        self._fetch_all(f"CREATE TABLE {snippets.quoted(table_name)} AS {self._query.text}")
 
     to_table = create
 
@@ -181,7 +181,7 @@ class BoundRelation(FetchMethods):
             with self._connection._between_statements():
                 self._connection._runner.create_view(name, self, replace=replace)
         else:
-            query = with_values(self._query.text, self._parameters)
+            query = inline_parameters(self._query.text, self._parameters)
             sql = f"CREATE {'OR REPLACE ' * replace}VIEW {snippets.quoted(view_name)} AS {query}"
             self._connection._run(sql, None, self._connection.messages)
         return self
@@ -190,15 +190,15 @@ class BoundRelation(FetchMethods):
 
     def insert_into(self, table_name: str) -> None:
         """Insert the relation's rows into a table."""
-        self._all(f"INSERT INTO {snippets.quoted(table_name)} {self._query.text}")
+        self._fetch_all(f"INSERT INTO {snippets.quoted(table_name)} {self._query.text}")
 
     def to_csv(self, file_name: Any, **options: Any) -> None:
         """Write the rows as CSV, with the options of DuckDB's method or of COPY."""
-        self._all(f"COPY ({self._query.text}) {files.copy_to_clause('csv', file_name, options)}")
+        self._fetch_all(f"COPY ({self._query.text}) {files.copy_to_clause('csv', file_name, options)}")
 
     def to_parquet(self, file_name: Any, **options: Any) -> None:
         """Write the rows as Parquet, with the options of DuckDB's method or of COPY."""
-        self._all(f"COPY ({self._query.text}) {files.copy_to_clause('parquet', file_name, options)}")
+        self._fetch_all(f"COPY ({self._query.text}) {files.copy_to_clause('parquet', file_name, options)}")
 
     write_csv, write_parquet = to_csv, to_parquet
 
@@ -238,15 +238,15 @@ class BoundRelation(FetchMethods):
         arrow = always if as_arrow else None
         return connection._run(sql, self._parameters, connection.messages, self._frames, arrow)
 
-    def _all(self, sql: str) -> list[Row]:
+    def _fetch_all(self, sql: str) -> list[Row]:
         """Run SQL with the relation's parameters and DataFrames, and return all its rows."""
         with self._lock:
             return self._run(sql).fetchall()
 
-    def _described(self, query: Query) -> Sequence[Column]:
+    def _describe_columns(self, query: Query) -> Sequence[Column]:
         """Return a query's column names and types by DESCRIBE, with error positions relative to the query."""
         try:
-            return [Column(row[0], row[1]) for row in self._all(_DESCRIBE + query.text)]
+            return [Column(row[0], row[1]) for row in self._fetch_all(_DESCRIBE + query.text)]
         except Error as error:
             is_inside = error.position is not None and error.position > len(_DESCRIBE)
             error.position = (error.position or 0) - len(_DESCRIBE) if is_inside else None
@@ -262,7 +262,9 @@ class BoundRelation(FetchMethods):
                 "the relation belongs to another connection",
                 hint="Create it on this connection, or transfer its rows with to_arrow_table().",
             )
-        return Source(with_values(self._query.nested(self.alias).source, self._parameters), self._frames)
+        return Source(
+            inline_parameters(self._query.nested(self.alias).source, self._parameters), self._frames
+        )
 
     def _without_parameters(self, connection: Connection) -> Query:
         """Return the query with its parameters inlined, for a statement that has another relation's parameters."""

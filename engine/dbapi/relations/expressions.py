@@ -223,7 +223,7 @@ def operand(value: Any) -> str:
 
 def type_text(kind: Any) -> str:
     """Return a type as SQL. Names are not resolved here, since only the database knows user-defined types."""
-    return snippets.checked(kind) if isinstance(kind, str) else str(DuckDBPyType(kind))
+    return snippets.checked_fragment(kind) if isinstance(kind, str) else str(DuckDBPyType(kind))
 
 
 def _operands(values: Iterable[Any]) -> str:
@@ -258,7 +258,7 @@ def ConstantExpression(value: Any) -> Expression:
 def FunctionExpression(function_name: str, *arguments: Any) -> Expression:
     """Return an expression that calls a function."""
     is_word = [lexeme.kind for lexeme in significant(function_name)] == [Kind.WORD]
-    name = snippets.checked(function_name) if is_word else snippets.quoted(function_name)
+    name = snippets.checked_fragment(function_name) if is_word else snippets.quoted(function_name)
     return Expression(f"{name}({_operands(arguments)})")
 
 
@@ -275,11 +275,11 @@ def StarExpression(*, exclude: Iterable[str | Expression] | None = None) -> Expr
 
 def SQLExpression(expression: str) -> Expression:
     """Return an expression from SQL text, which may end in `AS name`."""
-    text, alias = snippets.checked(expression), ""
+    text, alias = snippets.checked_fragment(expression), ""
     lexemes = significant(text)
     if len(lexemes) > 2 and lexemes[-2].upper == "AS":
-        text, alias = snippets.checked(text[: lexemes[-2].start]), lexemes[-1].identifier
-    if len(snippets.listed(text)) != 1:
+        text, alias = snippets.checked_fragment(text[: lexemes[-2].start]), lexemes[-1].identifier
+    if len(snippets.split_list(text)) != 1:
         raise InvalidInputException(f"expected one expression, got a list: {text}")
     is_closed = len(lexemes) == 1 or any(one.text == "*" for one in lexemes[:1] + lexemes[-1:])
     return Expression(text if is_closed else f"({text})", alias)

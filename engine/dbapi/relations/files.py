@@ -21,7 +21,7 @@ from .literals import literal
 if TYPE_CHECKING:
     import pyarrow as pa
 
-_IN_SQL = {
+_SQL_OPTION_NAMES = {
     "sep": "delim",
     "delimiter": "delim",
     "na_values": "nullstr",
@@ -35,17 +35,19 @@ _IN_SQL = {
     "decimal": "decimal_separator",
     "dtype": "types",
 }
-_OF_TYPES = frozenset({"types", "columns", "hive_types", "auto_type_candidates"})
+_TYPE_OPTIONS = frozenset({"types", "columns", "hive_types", "auto_type_candidates"})
 
 
-def reading(function: str, path: Any, options: Mapping[str, Any]) -> str:
+def reader_call(function: str, path: Any, options: Mapping[str, Any]) -> str:
     """Return the table function call that reads a file, a list of files or a glob pattern."""
     paths = path if isinstance(path, (list, tuple)) else [path]
     if not all(isinstance(one, (str, os.PathLike)) for one in paths):
         raise InvalidInputException(
             f"{function} requires a file name, a list of file names or an open file, not {path!r}"
         )
-    given = {name: _types(value) if name in _OF_TYPES else value for name, value in _renamed(options).items()}
+    given = {
+        name: _types(value) if name in _TYPE_OPTIONS else value for name, value in _renamed(options).items()
+    }
     if isinstance(given.get("header"), int):
         given["header"] = bool(given["header"])
     if isinstance(given.get("new_line"), str):
@@ -54,7 +56,7 @@ def reading(function: str, path: Any, options: Mapping[str, Any]) -> str:
     return f"{function}({literal(path)}{named})"
 
 
-def read_here(function: str, file: IO[Any], options: Mapping[str, Any]) -> pa.Table:
+def read_locally(function: str, file: IO[Any], options: Mapping[str, Any]) -> pa.Table:
     """Read an open Python file into an Arrow table, using a DuckDB reader function in this process.
 
     No server can access the file, and it can be read only once.
@@ -63,7 +65,7 @@ def read_here(function: str, file: IO[Any], options: Mapping[str, Any]) -> pa.Ta
     with NamedTemporaryFile() as copy, converter() as connection:
         copy.write(content.encode() if isinstance(content, str) else content)
         copy.flush()
-        rows = duck.relation(connection, f"FROM {reading(function, copy.name, options)}", None)
+        rows = duck.relation(connection, f"FROM {reader_call(function, copy.name, options)}", None)
         return duck.guarded(rows.to_arrow_table)
 
 
@@ -90,9 +92,9 @@ def _renamed(options: Mapping[str, Any]) -> dict[str, Any]:
     found: dict[str, Any] = {}
     for name, value in options.items():
         if value is not None:
-            if _IN_SQL.get(name, name) in found:
+            if _SQL_OPTION_NAMES.get(name, name) in found:
                 raise InvalidInputException(f"option {name} was also specified under another name")
-            found[_IN_SQL.get(name, name)] = value
+            found[_SQL_OPTION_NAMES.get(name, name)] = value
     return found
 
 

@@ -81,7 +81,7 @@ def _decimal(value: decimal.Decimal) -> str:
     return f"CAST('{value:f}' AS DECIMAL({width}, {len(fraction)}))" if width <= 38 else literal(float(value))
 
 
-def _as_bound(value: Any) -> str:
+def _parameter_literal(value: Any) -> str:
     """Return a parameter as an SQL literal. A list or dict is cast to the type that DuckDB would infer for it."""
     if isinstance(value, list | tuple | dict):
         # The remote client accepts some values that DuckDB's client does not.
@@ -92,7 +92,7 @@ def _as_bound(value: Any) -> str:
     return literal(value)
 
 
-def with_values(text: str, parameters: Parameters) -> str:
+def inline_parameters(text: str, parameters: Parameters) -> str:
     """Replace the parameters in `text` with literals. The text must already have been bound with them."""
     if not parameters:
         return text
@@ -105,6 +105,6 @@ def with_values(text: str, parameters: Parameters) -> str:
         if lexeme.kind is Kind.PARAMETER:
             name = lexeme.text[1:].lower() or str(count + 1)
             count = max(count, int(name)) if name.isdigit() else count
-            parts += [text[end : lexeme.start], f"({_as_bound(values[name])})"]
+            parts += [text[end : lexeme.start], f"({_parameter_literal(values[name])})"]
             end = lexeme.end
     return "".join([*parts, text[end:]])

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from ..connection import Connection
 
 
-def with_rows(result: Result) -> Result:
+def with_status_column(result: Result) -> Result:
     """Give a result without columns the Count or Success column that DuckDB's client returns."""
     if result.columns:
         return result
@@ -36,7 +36,7 @@ def with_rows(result: Result) -> Result:
 def outcome(connection: Connection, result: Result, alias: str) -> Relation:
     """Fetch all rows of a result, and return a relation that holds them in memory.
 
-    An Arrow result must have been requested with `exactly`.
+    An Arrow result must have been requested with `exact_arrow`.
     """
     return (_ArrowRelation if result.comes_as_arrow else _ValuesRelation)(connection, result, alias)
 
@@ -45,22 +45,22 @@ class _ValuesRelation(Relation):
     """This relation holds Python rows. Fetching needs no database, and further steps read a VALUES list."""
 
     def __init__(self, connection: Connection, result: Result, alias: str) -> None:
-        self._kept_columns, self._kept = result.columns, result.fetchall()
-        query = opaque(_values(result.columns, self._kept), alias)
+        self._stored_columns, self._stored_rows = result.columns, result.fetchall()
+        query = opaque(_values(result.columns, self._stored_rows), alias)
         super().__init__(connection, query, alias, "MATERIALIZED_RELATION")
 
     def __len__(self) -> int:
-        return len(self._kept)
+        return len(self._stored_rows)
 
-    def _described(self, query: Query) -> Sequence[Column]:  # noqa: ARG002  (there is only its own)
+    def _describe_columns(self, query: Query) -> Sequence[Column]:  # noqa: ARG002  (there is only its own)
         """Return the columns of the stored result, without asking the database."""
-        return self._kept_columns
+        return self._stored_columns
 
     def _execute(self, query: Query, *, as_arrow: bool = False) -> Result:
         """Answer a `SELECT *` from the stored rows, up to its limit. Run any other query in the database."""
         if query.items != "*":
             return super()._execute(query, as_arrow=as_arrow)
-        return Result(self._kept_columns, "SELECT", rows=self._kept[: query.limit])
+        return Result(self._stored_columns, "SELECT", rows=self._stored_rows[: query.limit])
 
 
 class _ArrowRelation(Relation):
@@ -68,26 +68,26 @@ class _ArrowRelation(Relation):
 
     def __init__(self, connection: Connection, result: Result, alias: str) -> None:
         table = result.fetch_arrow_table()
-        self._kept_columns = result.columns
-        self._kept = table.rename_columns([f"col{number}" for number in range(table.num_columns)])
-        source = frame_source(self._kept)
+        self._stored_columns = result.columns
+        self._stored_rows = table.rename_columns([f"col{number}" for number in range(table.num_columns)])
+        source = frame_source(self._stored_rows)
         query = opaque(f"SELECT {_items(result.columns)} FROM {source.sql}", alias)
         super().__init__(connection, query, alias, "MATERIALIZED_RELATION", None, source.frames)
 
     def __len__(self) -> int:
-        return len(self._kept)
+        return len(self._stored_rows)
 
-    def _described(self, query: Query) -> Sequence[Column]:  # noqa: ARG002  (there is only its own)
+    def _describe_columns(self, query: Query) -> Sequence[Column]:  # noqa: ARG002  (there is only its own)
         """Return the columns of the stored result, without asking the database."""
-        return self._kept_columns
+        return self._stored_columns
 
     def _execute(self, query: Query, *, as_arrow: bool = False) -> Result:
         """Run a query over the stored Arrow table in a local DuckDB connection, bypassing the session."""
         with ExitStack() as stack:
             connection = stack.enter_context(converter())
-            if (zone := zone_of(self._kept.schema)) is not None:
+            if (zone := zone_of(self._stored_rows.schema)) is not None:
                 duck.execute(connection, f"SET SESSION TimeZone = {quote_string(zone)}")
-            duck.register(connection, frame_source(self._kept).sql, self._kept)
+            duck.register(connection, frame_source(self._stored_rows).sql, self._stored_rows)
             opening = QueryStart(connection, query.text, wants_arrow=always if as_arrow else None)
             opening.run()
             return opening.result(on_close=stack.pop_all().close)

@@ -18,7 +18,7 @@ from ...types import quote_identifier
 from . import snippets
 
 _CLAUSES = ("SELECT", "FROM", "WHERE", "GROUP", "HAVING", "ORDER", "LIMIT")
-_BEYOND_CLAUSES = frozenset(
+_UNSUPPORTED_KEYWORDS = frozenset(
     {
         *("UNION", "EXCEPT", "INTERSECT", "DISTINCT", "QUALIFY", "WINDOW", "SAMPLE", "TABLESAMPLE"),
         *("OFFSET", "FETCH", "FOR", "INTO", "PIVOT", "UNPIVOT", "WITH"),
@@ -83,7 +83,7 @@ class Query:
         """Return whether the query reads one table, function or subquery unchanged."""
         return bool(self.alias) and replace(self, written="") == Query(self.source, self.alias)
 
-    def of_source(self) -> Query:
+    def source_only(self) -> Query:
         """Return `SELECT *` from this query's FROM clause, without its other clauses."""
         return Query(self.source, self.alias)
 
@@ -156,7 +156,7 @@ def _clauses(text: str) -> dict[str, str]:
         before = lexemes[index - 1].upper or lexemes[index - 1].text if index else ""
         if before in ("AS", ".", "WITHIN"):
             continue
-        if lexeme.upper in _BEYOND_CLAUSES:
+        if lexeme.upper in _UNSUPPORTED_KEYWORDS:
             return {}
         if lexeme.upper in _CLAUSES:
             starts.append(index)
@@ -173,7 +173,7 @@ def _clauses(text: str) -> dict[str, str]:
 def by_position(order: str, columns: list[str]) -> str | None:
     """Replace the result column names in an ORDER BY with positions. Return None if it sorts by anything else."""
     names, terms = [folded(column) for column in columns], []
-    for term in snippets.listed(order):
+    for term in snippets.split_list(order):
         first, *others = significant(term)
         direction = "".join(f"{lexeme.upper or '?'} " for lexeme in others)
         name = folded(first.identifier)
@@ -187,7 +187,8 @@ def by_position(order: str, columns: list[str]) -> str | None:
 def orders_by_position(order: str) -> bool:
     """Return whether an ORDER BY may depend on the set or positions of the result columns."""
     firsts = (
-        next(lexeme for lexeme in significant(term) if lexeme.text != "(") for term in snippets.listed(order)
+        next(lexeme for lexeme in significant(term) if lexeme.text != "(")
+        for term in snippets.split_list(order)
     )
     is_by_number = any(first.kind is Kind.NUMBER or first.upper == "ALL" for first in firsts)
     return is_by_number or snippets.depends_on_column_set(order)

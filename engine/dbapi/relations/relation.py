@@ -33,7 +33,7 @@ _NUMBERS = frozenset(
     }
 )
 _STATISTICS = ("count", "mean", "stddev", "min", "max", "median")
-_OF_NUMBERS_ONLY = frozenset({"mean", "stddev", "median"})
+_NUMERIC_STATISTICS = frozenset({"mean", "stddev", "median"})
 _VIRTUAL_COLUMNS = frozenset({"rowid", "filename", "file_index", "file_row_number"})
 """Tables or files have these columns in addition to those that DESCRIBE lists."""
 _unnamed = itertools.count(1)
@@ -101,7 +101,7 @@ class Relation(BoundRelation, Shortcuts):
 
     def limit(self, n: int, offset: int = 0) -> Relation:
         """Keep at most `n` rows after skipping the first `offset`."""
-        return self._derive("LIMIT", self._query.cut(_count(n), _count(offset)))
+        return self._derive("LIMIT", self._query.cut(_non_negative_int(n), _non_negative_int(offset)))
 
     def head(self, n: int = 5) -> Relation:
         """Keep the first `n` rows."""
@@ -109,7 +109,7 @@ class Relation(BoundRelation, Shortcuts):
 
     def offset(self, n: int) -> Relation:
         """Skip the first `n` rows."""
-        return self._derive("LIMIT", self._query.cut(None, _count(n)))
+        return self._derive("LIMIT", self._query.cut(None, _non_negative_int(n)))
 
     def distinct(self, on: Any = None) -> Relation:
         """Remove duplicate rows. With `on`, keep one row per distinct value of those columns."""
@@ -135,8 +135,10 @@ class Relation(BoundRelation, Shortcuts):
         """Take a random sample of `n` rows, or of `percent` percent of the rows."""
         if (n is None) == (percent is None):
             raise InvalidInputException("sample() takes either n or percent")
-        size = f"{float(percent or 0)} PERCENT" if n is None else f"{_count(n)} ROWS"
-        how = snippets.checked(method or "reservoir") + ("" if seed is None else f", {_count(seed)}")
+        size = f"{float(percent or 0)} PERCENT" if n is None else f"{_non_negative_int(n)} ROWS"
+        how = snippets.checked_fragment(method or "reservoir") + (
+            "" if seed is None else f", {_non_negative_int(seed)}"
+        )
         return self._derive_from_sql(
             "PROJECTION", f"SELECT * FROM {self._as_table()} USING SAMPLE {size} ({how})"
         )
@@ -206,7 +208,7 @@ class Relation(BoundRelation, Shortcuts):
                 values = [f"{function}({name})::DOUBLE" for function in _STATISTICS]
             else:
                 values = [
-                    "NULL" if one in _OF_NUMBERS_ONLY else f"{one}({name})::VARCHAR" for one in _STATISTICS
+                    "NULL" if one in _NUMERIC_STATISTICS else f"{one}({name})::VARCHAR" for one in _STATISTICS
                 ]
             items.append(f"unnest([{', '.join(values)}]) AS {name}")
         return self._derive_from_sql("PROJECTION", f"SELECT {', '.join(items)} FROM {self._as_table()}")
@@ -232,19 +234,19 @@ class Relation(BoundRelation, Shortcuts):
 
     def union(self, union_rel: Relation) -> Relation:
         """Combine with another relation by UNION ALL."""
-        return self._combined("UNION ALL", union_rel)
+        return self._set_operation("UNION ALL", union_rel)
 
     def union_by_name(self, other: Relation, all: bool = True) -> Relation:  # noqa: A002  (the name is DuckDB's)
         """Combine with another relation by UNION ALL BY NAME, or without `all` by UNION BY NAME."""
-        return self._combined(f"UNION {'ALL ' * all}BY NAME", other)
+        return self._set_operation(f"UNION {'ALL ' * all}BY NAME", other)
 
     def except_(self, other_rel: Relation) -> Relation:
         """Subtract another relation by EXCEPT ALL."""
-        return self._combined("EXCEPT ALL", other_rel)
+        return self._set_operation("EXCEPT ALL", other_rel)
 
     def intersect(self, other_rel: Relation) -> Relation:
         """Intersect with another relation by INTERSECT ALL."""
-        return self._combined("INTERSECT ALL", other_rel)
+        return self._set_operation("INTERSECT ALL", other_rel)
 
     def query(self, virtual_table_name: str, sql_query: str) -> Relation:
         """Return a relation for SQL that reads this relation under the name `virtual_table_name`."""
@@ -271,7 +273,9 @@ class Relation(BoundRelation, Shortcuts):
         """Update columns of the underlying table, in all rows or in those that satisfy `condition`."""
         changes = ", ".join(f"{quote_identifier(name)} = {operand(value)}" for name, value in set.items())
         where = "" if condition is None else f" WHERE ({_sql(condition, str)})"
-        self._all(f"UPDATE {self._table('update')} AS {quote_identifier(self.alias)} SET {changes}{where}")
+        self._fetch_all(
+            f"UPDATE {self._table('update')} AS {quote_identifier(self.alias)} SET {changes}{where}"
+        )
 
     def _table(self, method: str) -> str:
         """Return the SQL name of the table to write. Raises InvalidInputException unless made by `table()`."""
@@ -281,28 +285,32 @@ class Relation(BoundRelation, Shortcuts):
 
     # Building derived relations.
 
-    def _query_to_extend(self, piece: str, *, keeps_order: bool = True, keeps_cut: bool = False) -> Query:
+    def _query_to_extend(self, fragment: str, *, keeps_order: bool = True, keeps_cut: bool = False) -> Query:
         """Return the query to add a clause to: the relation's own if that is safe, else one with it as a subquery.
 
-        `piece` is the clause's SQL. `keeps_order` and `keeps_cut` say whether it commutes with ORDER BY and with LIMIT.
+        `fragment` is the clause's SQL. `keeps_order` and `keeps_cut` say whether it commutes with ORDER BY and with
+        LIMIT.
         """
-        query, names = self._query, snippets.mentioned(piece)
+        query, names = self._query, snippets.identifiers_in(fragment)
         fits = (
             query.keeps_rows
             and (keeps_order or not query.order)
             and (keeps_cut or not query.is_limited)
             and (query.alias == self.alias or folded(self.alias) not in names)
-            and (query.items == "*" or self._hides_nothing_of(piece))
+            and (query.items == "*" or self._can_bypass_projection(fragment))
         )
         return query if fits else query.nested(self.alias)
 
-    def _hides_nothing_of(self, piece: str) -> bool:
+    def _can_bypass_projection(self, fragment: str) -> bool:
         """Return whether an SQL fragment means the same if it can also see the columns that a projection dropped."""
         shown = set(map(folded, self.columns))
-        if len(shown) < len(self._columns) or snippets.depends_on_column_set(piece) or self._parameters:
+        if len(shown) < len(self._columns) or snippets.depends_on_column_set(fragment) or self._parameters:
             return False
-        hidden = {folded(column.name) for column in self._described(self._query.of_source())}
-        return not snippets.mentioned(piece) & {*(hidden | _VIRTUAL_COLUMNS) - shown, folded(self.alias)}
+        hidden = {folded(column.name) for column in self._describe_columns(self._query.source_only())}
+        return not snippets.identifiers_in(fragment) & {
+            *(hidden | _VIRTUAL_COLUMNS) - shown,
+            folded(self.alias),
+        }
 
     def _as_table(self) -> str:
         """Return the relation's query as a FROM item under the relation's alias."""
@@ -328,13 +336,13 @@ class Relation(BoundRelation, Shortcuts):
             )
         is_join = (
             self.type in ("JOIN_RELATION", "CROSS_PRODUCT_RELATION")
-            and self._query == self._query.of_source()
+            and self._query == self._query.source_only()
         )
-        is_open = is_join and folded(self.alias) not in snippets.mentioned(condition)
+        is_open = is_join and folded(self.alias) not in snippets.identifiers_in(condition)
         left = self._query.source if is_open else self._as_table()
         return self._derive_binary(kind, Query(f"{left} {words} {right}{condition}"), new_alias(), other)
 
-    def _combined(self, words: str, other: Relation) -> Relation:
+    def _set_operation(self, words: str, other: Relation) -> Relation:
         """Return a relation that applies a set operator, such as UNION ALL, to this relation and another."""
         right = _relation(other)._without_parameters(self._connection).text
         text = f"({self._query.text}) {words} ({right})"
@@ -355,15 +363,18 @@ class Groups:
 
     def agg(self, *aggregates: str | Expression) -> Relation:
         """Compute one row per group, with its keys and these aggregates."""
-        positions = ", ".join(str(number + 1) for number in range(len(snippets.listed(self.keys))))
+        positions = ", ".join(str(number + 1) for number in range(len(snippets.split_list(self.keys))))
         return self.relation.aggregate([self.keys, *aggregates], positions)
 
 
 def _sql(given: Any, of_expression: Callable[[Expression], str]) -> str:
     """Convert SQL text, an `Expression`, or a list of those into one comma-separated SQL string."""
     several = given if isinstance(given, (list, tuple)) else [given]
-    parts = [of_expression(one) if isinstance(one, Expression) else snippets.checked(one) for one in several]
-    return ", ".join(snippets.listed(snippets.checked(", ".join(parts))))
+    parts = [
+        of_expression(one) if isinstance(one, Expression) else snippets.checked_fragment(one)
+        for one in several
+    ]
+    return ", ".join(snippets.split_list(snippets.checked_fragment(", ".join(parts))))
 
 
 def _items(given: Sequence[Any]) -> str:
@@ -376,7 +387,7 @@ def _column(given: Any) -> Any:
     return ColumnExpression(given) if isinstance(given, str) else given
 
 
-def _count(number: Any) -> int:
+def _non_negative_int(number: Any) -> int:
     """Return a non-negative integer argument as an int. Raises InvalidInputException for anything else."""
     if not hasattr(number, "__index__") or number < 0:
         raise InvalidInputException(f"expected a non-negative number, got {number!r}")

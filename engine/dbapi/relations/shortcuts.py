@@ -31,7 +31,7 @@ def _aggregate(function: str) -> Callable[..., Relation]:
     return method
 
 
-def _by_position(function: str) -> Callable[..., Relation]:
+def _aggregate_without_window(function: str) -> Callable[..., Relation]:
     """Return a relation method for an aggregate that takes groups but no window, such as `first`."""
 
     def method(self: Shortcuts, expression: str, groups: str = "", projected_columns: str = "") -> Relation:
@@ -41,7 +41,7 @@ def _by_position(function: str) -> Callable[..., Relation]:
     return method
 
 
-def _of_two(function: str) -> Callable[..., Relation]:
+def _binary_aggregate(function: str) -> Callable[..., Relation]:
     """Return a relation method for an aggregate of two columns, such as `arg_max`."""
 
     def method(
@@ -52,8 +52,10 @@ def _of_two(function: str) -> Callable[..., Relation]:
         window_spec: str = "",
         projected_columns: str = "",
     ) -> Relation:
-        more = f", {snippets.checked(value_column)}"
-        return self._apply_function(function, arg_column, more, groups, window_spec, projected_columns)
+        extra_arguments = f", {snippets.checked_fragment(value_column)}"
+        return self._apply_function(
+            function, arg_column, extra_arguments, groups, window_spec, projected_columns
+        )
 
     method.__doc__ = f"Compute `{function}`: the value of one column in the row selected by the other."
     return method
@@ -70,9 +72,9 @@ def _quantile(function: str) -> Callable[..., Relation]:
         window_spec: str = "",
         projected_columns: str = "",
     ) -> Relation:
-        shares = f"[{', '.join(map(_format_quantile, q))}]" if isinstance(q, list) else _format_quantile(q)
+        fractions = f"[{', '.join(map(_format_quantile, q))}]" if isinstance(q, list) else _format_quantile(q)
         return self._apply_function(
-            function, expression, f", {shares}", groups, window_spec, projected_columns
+            function, expression, f", {fractions}", groups, window_spec, projected_columns
         )
 
     method.__doc__ = f"Compute `{function}` for each expression at one or more quantiles."
@@ -94,7 +96,7 @@ def _ranking(function: str) -> Callable[..., Relation]:
     return method
 
 
-def _at_edge(function: str) -> Callable[..., Relation]:
+def _first_or_last_value(function: str) -> Callable[..., Relation]:
     """Return a relation method for the window function `first_value` or `last_value`."""
 
     def method(
@@ -106,7 +108,7 @@ def _at_edge(function: str) -> Callable[..., Relation]:
     return method
 
 
-def _shifted(function: str) -> Callable[..., Relation]:
+def _lag_or_lead(function: str) -> Callable[..., Relation]:
     """Return a relation method for the window function `lag` or `lead`, with an offset and a default."""
 
     def method(
@@ -118,8 +120,10 @@ def _shifted(function: str) -> Callable[..., Relation]:
         ignore_nulls: bool = False,
         projected_columns: str = "",
     ) -> Relation:
-        more = f", {literal(offset)}, {snippets.checked(default_value)}{' IGNORE NULLS' * ignore_nulls}"
-        return self._apply_function(function, expression, more, "", window_spec, projected_columns)
+        extra_arguments = (
+            f", {literal(offset)}, {snippets.checked_fragment(default_value)}{' IGNORE NULLS' * ignore_nulls}"
+        )
+        return self._apply_function(function, expression, extra_arguments, "", window_spec, projected_columns)
 
     method.__doc__ = f"Compute `{function}`: the value of each expression in another row of the window."
     return method
@@ -145,9 +149,9 @@ class Shortcuts(ABC):
         """
         if groups and window:
             raise InvalidInputException("cannot specify both groups and window_spec")
-        arguments = [""] if expression is None else snippets.listed(snippets.checked(expression))
-        over = f" {snippets.checked(window)}" if window else ""
-        items = [snippets.checked(projected)] if projected else []
+        arguments = [""] if expression is None else snippets.split_list(snippets.checked_fragment(expression))
+        over = f" {snippets.checked_fragment(window)}" if window else ""
+        items = [snippets.checked_fragment(projected)] if projected else []
         items += [f"{function}({argument}{more}){over}" for argument in arguments]
         return self.project(", ".join(items)) if window else self.aggregate(", ".join(items), groups)
 
@@ -163,9 +167,14 @@ class Shortcuts(ABC):
 
         `function_parameter` holds the function's further arguments.
         """
-        more = f", {snippets.checked(function_parameter)}" if function_parameter else ""
+        extra_arguments = f", {snippets.checked_fragment(function_parameter)}" if function_parameter else ""
         return self._apply_function(
-            snippets.checked(function_name), function_aggr, more, group_expr, "", projected_columns
+            snippets.checked_fragment(function_name),
+            function_aggr,
+            extra_arguments,
+            group_expr,
+            "",
+            projected_columns,
         )
 
     def string_agg(
@@ -191,8 +200,10 @@ class Shortcuts(ABC):
         projected_columns: str = "",
     ) -> Relation:
         """Compute a bit string with one bit per number from `min` to `max`, set if the number occurs."""
-        more = "".join(f", {literal(bound)}" for bound in (min, max) if bound is not None)
-        return self._apply_function("bitstring_agg", expression, more, groups, window_spec, projected_columns)
+        extra_arguments = "".join(f", {literal(bound)}" for bound in (min, max) if bound is not None)
+        return self._apply_function(
+            "bitstring_agg", expression, extra_arguments, groups, window_spec, projected_columns
+        )
 
     def value_counts(self, expression: str, groups: str = "") -> Relation:
         """Count how often each value occurs."""
@@ -211,17 +222,23 @@ class Shortcuts(ABC):
         projected_columns: str = "",
     ) -> Relation:
         """Compute each expression for row number `offset` of the window."""
-        more = f", {literal(offset)}{' IGNORE NULLS' * ignore_nulls}"
-        return self._apply_function("nth_value", expression, more, "", window_spec, projected_columns)
+        extra_arguments = f", {literal(offset)}{' IGNORE NULLS' * ignore_nulls}"
+        return self._apply_function(
+            "nth_value", expression, extra_arguments, "", window_spec, projected_columns
+        )
 
     any_value = _aggregate("any_value")
-    arg_max, arg_min = _of_two("arg_max"), _of_two("arg_min")
+    arg_max, arg_min = _binary_aggregate("arg_max"), _binary_aggregate("arg_min")
     avg = mean = _aggregate("avg")
     bit_and, bit_or, bit_xor = _aggregate("bit_and"), _aggregate("bit_or"), _aggregate("bit_xor")
     bool_and, bool_or = _aggregate("bool_and"), _aggregate("bool_or")
     count, sum, product = _aggregate("count"), _aggregate("sum"), _aggregate("product")
     favg, fsum = _aggregate("favg"), _aggregate("fsum")
-    first, last, geomean = _by_position("first"), _by_position("last"), _by_position("geomean")
+    first, last, geomean = (
+        _aggregate_without_window("first"),
+        _aggregate_without_window("last"),
+        _aggregate_without_window("geomean"),
+    )
     histogram, list = _aggregate("histogram"), _aggregate("list")
     min, max, median, mode = _aggregate("min"), _aggregate("max"), _aggregate("median"), _aggregate("mode")
     quantile = quantile_disc = _quantile("quantile_disc")
@@ -233,5 +250,5 @@ class Shortcuts(ABC):
     row_number, rank = _ranking("row_number"), _ranking("rank")
     dense_rank = rank_dense = _ranking("dense_rank")
     percent_rank, cume_dist = _ranking("percent_rank"), _ranking("cume_dist")
-    first_value, last_value = _at_edge("first_value"), _at_edge("last_value")
-    lag, lead = _shifted("lag"), _shifted("lead")
+    first_value, last_value = _first_or_last_value("first_value"), _first_or_last_value("last_value")
+    lag, lead = _lag_or_lead("lag"), _lag_or_lead("lead")

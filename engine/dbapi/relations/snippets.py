@@ -1,7 +1,7 @@
 """This module inspects the SQL snippets passed to relation methods, such as conditions and column lists.
 
-A snippet that `checked` returns can be embedded without changing the meaning of the surrounding SQL. DuckDB checks
-whether it is valid.
+A snippet that `checked_fragment` returns can be embedded without changing the meaning of the surrounding SQL. DuckDB
+checks whether it is valid.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _OPENING, _CLOSING = frozenset("([{"), frozenset(")]}")
 _NAMES = (Kind.WORD, Kind.QUOTED)
 
 
-def checked(text: object) -> str:
+def checked_fragment(text: object) -> str:
     """Return an SQL fragment without surrounding comments, after checking that it is safe to embed.
 
     Raises ParserException if it is empty, or has a semicolon, unbalanced brackets or an unclosed quote.
@@ -46,22 +46,22 @@ def outermost(lexemes: list[Lexeme]) -> Iterator[tuple[int, Lexeme]]:
         depth -= lexeme.text in _CLOSING
 
 
-def listed(text: str) -> list[str]:
+def split_list(text: str) -> list[str]:
     """Split SQL text at the commas outside of brackets, and return the non-empty items."""
     commas = [lexeme.start for _, lexeme in outermost(significant(text)) if lexeme.text == ","]
     parts = (text[start + 1 : end] for start, end in pairwise([-1, *commas, len(text)]))
-    return [checked(part) for part in parts if significant(part)]
+    return [checked_fragment(part) for part in parts if significant(part)]
 
 
 def bare_names(text: str) -> list[str] | None:
     """Return the names in a list of bare identifiers, or None if it contains anything else."""
-    items = [significant(item) for item in listed(text)]
+    items = [significant(item) for item in split_list(text)]
     if all(len(item) == 1 and item[0].kind in _NAMES for item in items):
         return [item[0].identifier for item in items]
     return None
 
 
-def mentioned(text: str) -> set[str]:
+def identifiers_in(text: str) -> set[str]:
     """Return the set of words and quoted identifiers in an SQL fragment, in lower case."""
     return {folded(lexeme.identifier) for lexeme in significant(text) if lexeme.kind in _NAMES}
 

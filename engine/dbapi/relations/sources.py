@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, cast
 
-from ...gateway.results.query_start import WantsArrow, exactly
+from ...gateway.results.query_start import WantsArrow, exact_arrow
 from ...gateway.results.result import Result
 from ...parser.classify import StatementKind, classify
 from ...parser.lexer import significant
@@ -13,13 +13,13 @@ from ...parser.names import folded
 from ...parser.split import split_script
 from ...types import Parameters
 from ..exceptions import InvalidInputException, ParserException
-from ..frame_registry import no_frame
+from ..frame_registry import not_a_frame_error
 from ..variables import is_frame
 from . import files, snippets
 from .bound import BoundRelation
 from .expressions import Expression, operand
 from .literals import literal
-from .materialized import outcome, with_rows
+from .materialized import outcome, with_status_column
 from .query import Query, opaque, read_query
 from .relation import Relation, new_alias
 from .substitution import Source, frame_source, inline_sources, tables_in
@@ -51,11 +51,11 @@ class Sources:
 
     def table(self, table_name: str) -> Relation:
         """Return a relation for a table."""
-        return self._named(table_name, "TABLE_RELATION")
+        return self._from_name(table_name, "TABLE_RELATION")
 
     def view(self, view_name: str) -> Relation:
         """Return a relation for a view."""
-        return self._named(view_name, "VIEW_RELATION")
+        return self._from_name(view_name, "VIEW_RELATION")
 
     def values(self, *args: Any) -> Relation:
         """Return a relation of one row (a list or expressions) or several (tuples), with columns `col0`, `col1`, …"""
@@ -63,59 +63,59 @@ class Sources:
         if not rows or not all(isinstance(row, (list, tuple)) and row for row in rows):
             raise InvalidInputException("values() takes a list of values, or a tuple for each row")
         listed = ", ".join(f"({', '.join(map(operand, row))})" for row in rows)
-        return self._of(Source(f"(SELECT * FROM (VALUES {listed}))", {}), "VALUE_LIST_RELATION")
+        return self._from_source(Source(f"(SELECT * FROM (VALUES {listed}))", {}), "VALUE_LIST_RELATION")
 
     def table_function(self, name: str, parameters: Sequence[Any] | None = None) -> Relation:
         """Return a relation for a call of a table function."""
         call = f"{snippets.quoted(name)}({', '.join(map(literal, parameters or ()))})"
-        return self._of_call(call)
+        return self._from_call(call)
 
     def read_csv(self, path_or_buffer: Any, **options: Any) -> Relation:
         """Return a relation for CSV files, with the options of DuckDB's method or of the SQL function."""
-        return self._of_files("read_csv", path_or_buffer, options)
+        return self._from_files("read_csv", path_or_buffer, options)
 
     def read_parquet(self, path_or_buffer: Any, binary_as_string: bool = False, **options: Any) -> Relation:
         """Return a relation for Parquet files, with the options of the SQL function."""
         options["binary_as_string"] = binary_as_string or None
-        return self._of_files("read_parquet", path_or_buffer, options)
+        return self._from_files("read_parquet", path_or_buffer, options)
 
     def read_json(self, path_or_buffer: Any, **options: Any) -> Relation:
         """Return a relation for JSON files, with the options of the SQL function."""
-        return self._of_files("read_json", path_or_buffer, options)
+        return self._from_files("read_json", path_or_buffer, options)
 
     from_csv_auto, from_parquet = read_csv, read_parquet
 
     def from_df(self, df: object) -> Relation:
         """Return a relation for a DataFrame."""
-        return self._of(self._source_of(df), "VIEW_RELATION")
+        return self._from_source(self._source_of(df), "VIEW_RELATION")
 
     def from_arrow(self, arrow_object: object) -> Relation:
         """Return a relation for an Arrow table, dataset or stream."""
         return self.from_df(arrow_object)
 
-    def _of_files(self, function: str, path: Any, options: Mapping[str, Any]) -> Relation:
+    def _from_files(self, function: str, path: Any, options: Mapping[str, Any]) -> Relation:
         """Return a relation that reads paths with a table function. An open file is read locally at once."""
         if hasattr(path, "read"):
-            return self.from_arrow(files.read_here(function, path, options))
-        return self._of_call(files.reading(function, path, options))
+            return self.from_arrow(files.read_locally(function, path, options))
+        return self._from_call(files.reader_call(function, path, options))
 
-    def _of_call(self, call: str) -> Relation:
+    def _from_call(self, call: str) -> Relation:
         """Return a relation for a table function. The call gets no alias, which would rename a single column."""
         return Relation(self._self, Query(call), new_alias(), "TABLE_FUNCTION_RELATION")
 
-    def _of(self, source: Source, kind: str, alias: str = "") -> Relation:
+    def _from_source(self, source: Source, kind: str, alias: str = "") -> Relation:
         """Return a relation that selects all of a source, under the given alias or a generated one."""
         alias = alias or new_alias()
         return Relation(self._self, Query(source.sql, alias), alias, kind, None, source.frames)
 
-    def _named(self, name: str, kind: str) -> Relation:
+    def _from_name(self, name: str, kind: str) -> Relation:
         """Return a relation for the table, view, or caller's DataFrame or relation that has this name."""
         connection, table = self._self, snippets.quoted(name)
         with connection._between_statements():
             captured = connection._runner.capture(f"FROM {table}")
         if name in captured:
-            return self._of(self._source_of(captured[name]), "VIEW_RELATION", name)
-        return self._of(Source(table, captured), kind, snippets.qualified(name)[-1])
+            return self._from_source(self._source_of(captured[name]), "VIEW_RELATION", name)
+        return self._from_source(Source(table, captured), kind, snippets.qualified(name)[-1])
 
     def _sql(self, text: str, alias: str, parameters: Parameters, named: Mapping[str, object]) -> Relation:
         """Return a lazy relation for a query, or run any other statement now and return its result as one.
@@ -141,12 +141,12 @@ class Sources:
                 has_data = lexemes[0].upper in ("CALL", "EXECUTE") or any(
                     one.upper == "RETURNING" for one in lexemes
                 )
-                result = self._run_now(text, parameters, named, exactly if has_data else None)
+                result = self._run_now(text, parameters, named, exact_arrow if has_data else None)
                 return outcome(connection, result, alias)
             text, frames = self._inline_objects(text, {**connection._runner.capture(text), **named})
             # Copy the parameters, since the caller may change them before the relation runs.
-            kept = parameters.copy() if isinstance(parameters, (list, dict)) else parameters
-            relation = Relation(connection, opaque(text, alias), alias, "QUERY_RELATION", kept, frames)
+            copied = parameters.copy() if isinstance(parameters, (list, dict)) else parameters
+            relation = Relation(connection, opaque(text, alias), alias, "QUERY_RELATION", copied, frames)
         # A subquery would rename duplicate columns.
         if len(set(map(folded, relation.columns))) == len(relation.columns):
             relation._query = read_query(text.lstrip(), alias)
@@ -161,7 +161,7 @@ class Sources:
         """
         connection = self._self
         frames = {**connection._runner.capture(text), **named} if named else None
-        return with_rows(connection._run(text, parameters, connection.messages, frames, arrow))
+        return with_status_column(connection._run(text, parameters, connection.messages, frames, arrow))
 
     def _inline_objects(self, text: str, objects: Mapping[str, object]) -> tuple[str, dict[str, object]]:
         """Return SQL with relations' names replaced by subqueries and DataFrames' by unique names, and the DataFrames.
@@ -196,7 +196,7 @@ class Sources:
         if isinstance(named, BoundRelation):
             return named._as_query(self._self)
         if not is_frame(named):
-            raise no_frame(named)
+            raise not_a_frame_error(named)
         return frame_source(named)
 
     def append(self, table_name: str, df: object, *, by_name: bool = False) -> Connection:

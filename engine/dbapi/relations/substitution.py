@@ -136,7 +136,7 @@ def _check_unshadowed(name: str, source: Source, lexemes: list[Lexeme]) -> None:
     if any(lexeme.upper == "WITH" for lexeme in lexemes):
         read = tables_in(f"FROM {source.sql}")
         for index, lexeme in enumerate(lexemes):
-            if folded(lexeme.identifier) in read and _defines(lexemes, index):
+            if folded(lexeme.identifier) in read and _defines_cte(lexemes, index):
                 raise NotSupportedError(
                     f'relation "{name}" reads table "{lexeme.identifier}", which is hidden by a WITH query '
                     "of the same name",
@@ -144,7 +144,7 @@ def _check_unshadowed(name: str, source: Source, lexemes: list[Lexeme]) -> None:
                 )
 
 
-def _defines(lexemes: list[Lexeme], index: int) -> bool:
+def _defines_cte(lexemes: list[Lexeme], index: int) -> bool:
     """Return whether the name at `index` defines a common table expression."""
     if index == 0 or (lexemes[index - 1].upper or lexemes[index - 1].text) not in ("WITH", "RECURSIVE", ","):
         return False

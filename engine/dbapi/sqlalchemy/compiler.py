@@ -81,7 +81,7 @@ def _escaped(key: str) -> str:
     return key.replace("\\", "\\\\").replace('"', '\\"')
 
 
-def _called(name: str) -> Any:
+def _fixed_type_name(name: str) -> Any:
     """Return a type compiler method that always renders `name`."""
     return lambda self, type_, **kw: name
 
@@ -89,12 +89,12 @@ def _called(name: str) -> Any:
 class TypeCompiler(compiler.GenericTypeCompiler):
     """`TypeCompiler` renders DuckDB's type names."""
 
-    visit_FLOAT = _called("DOUBLE")
-    visit_BLOB = visit_BINARY = visit_VARBINARY = _called("BLOB")
-    visit_TEXT = visit_CLOB = visit_NVARCHAR = visit_NCHAR = visit_CHAR = _called("VARCHAR")
-    visit_UUID = _called("UUID")
-    visit_JSON = _called("JSON")
-    visit_interval = _called("INTERVAL")
+    visit_FLOAT = _fixed_type_name("DOUBLE")
+    visit_BLOB = visit_BINARY = visit_VARBINARY = _fixed_type_name("BLOB")
+    visit_TEXT = visit_CLOB = visit_NVARCHAR = visit_NCHAR = visit_CHAR = _fixed_type_name("VARCHAR")
+    visit_UUID = _fixed_type_name("UUID")
+    visit_JSON = _fixed_type_name("JSON")
+    visit_interval = _fixed_type_name("INTERVAL")
 
     def visit_DATETIME(self, type_: Any, **kw: Any) -> str:
         """Render a timestamp type, with or without a time zone."""

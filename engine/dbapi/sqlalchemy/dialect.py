@@ -51,7 +51,7 @@ _ISOLATION_LEVELS: tuple[IsolationLevel, ...] = (
     "SERIALIZABLE",
 )
 _EMBEDDED_OPTIONS = {"shards", "threads", "memory_limit"}
-_HUNG_UP = {"57P01", "57P02", "57P05"}
+_DISCONNECT_SQLSTATES = {"57P01", "57P02", "57P05"}
 """A server sends these SQLSTATEs before it disconnects: on shutdown, after a crash, or on an idle timeout."""
 
 
@@ -195,7 +195,9 @@ class DuckraftDialect(Reflection, DefaultDialect):
 
     def is_disconnect(self, e: Any, connection: Any, cursor: Any) -> bool:
         """Return whether an error means that the connection is lost."""
-        return isinstance(e, dbapi.Error) and (e.sqlstate.startswith("08") or e.sqlstate in _HUNG_UP)
+        return isinstance(e, dbapi.Error) and (
+            e.sqlstate.startswith("08") or e.sqlstate in _DISCONNECT_SQLSTATES
+        )
 
 
 @event.listens_for(schema.Table, "before_create")
@@ -203,7 +205,7 @@ def _make_sequence(table: Any, connection: Any, **kw: Any) -> None:
     """Create the sequence for a table's autoincrement key, before SQLAlchemy creates the table."""
     column = table._autoincrement_column
     if connection.dialect.name == DuckraftDialect.name and column is not None and uses_sequence(column):
-        _define(connection, f"CREATE SEQUENCE IF NOT EXISTS {sequence_of(table)}")
+        _run_ddl(connection, f"CREATE SEQUENCE IF NOT EXISTS {sequence_of(table)}")
 
 
 @event.listens_for(schema.Table, "after_drop")
@@ -211,10 +213,10 @@ def _drop_sequence(table: Any, connection: Any, **kw: Any) -> None:
     """Drop the sequence of a table's autoincrement key, after SQLAlchemy has dropped the table."""
     column = table._autoincrement_column
     if connection.dialect.name == DuckraftDialect.name and column is not None and uses_sequence(column):
-        _define(connection, f"DROP SEQUENCE IF EXISTS {sequence_of(table)}")
+        _run_ddl(connection, f"DROP SEQUENCE IF EXISTS {sequence_of(table)}")
 
 
-def _define(connection: Any, sql: str) -> None:
+def _run_ddl(connection: Any, sql: str) -> None:
     """Run a DDL statement, or emit it if Alembic is generating a script."""
     definition: schema.DDL = schema.DDL(sql.replace("%", "%%"))  # type: ignore[no-untyped-call]
     connection.execute(definition)

@@ -33,9 +33,9 @@ class DuckraftImpl(DefaultImpl):
         metadata_indexes: set[Any],
     ) -> None:
         """Exclude unique constraints that already exist from the comparison, since DuckDB names them itself."""
-        there = {tuple(one.columns.keys()): one for one in conn_uniques}
+        existing = {tuple(one.columns.keys()): one for one in conn_uniques}
         for wanted in list(metadata_unique_constraints):
-            found = there.get(tuple(wanted.columns.keys()))
+            found = existing.get(tuple(wanted.columns.keys()))
             if found is not None:
                 conn_uniques.discard(found)
                 metadata_unique_constraints.remove(wanted)

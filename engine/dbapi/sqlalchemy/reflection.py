@@ -74,7 +74,7 @@ class Reflection:
         """Return the given schema name, or the connection's default schema for None."""
         return schema or self.default_schema_name or "main"
 
-    def _of_table(self, connection: Any, sql: str, table: str, schema: str | None) -> list[Any]:
+    def _table_rows(self, connection: Any, sql: str, table: str, schema: str | None) -> list[Any]:
         """Run a catalog query about one table and return its rows. Raises NoSuchTableError."""
         rows = self._rows(connection, sql, schema, table)
         if not rows and not self.has_table(connection, table, schema):
@@ -164,7 +164,7 @@ class Reflection:
         self, connection: Any, view_name: str, schema: str | None = None, **kw: Any
     ) -> str:
         """Return the SQL of a view."""
-        rows = self._of_table(
+        rows = self._table_rows(
             connection,
             "SELECT sql FROM duckdb_views()"
             " WHERE database_name = system.main.current_database() AND schema_name = ? AND view_name = ?",
@@ -181,7 +181,7 @@ class Reflection:
     ) -> list[Any]:
         """Return the columns of a table or view. A key with an implicit sequence is autoincrement, with no default."""
         key = self.get_pk_constraint(connection, table_name, schema, **kw)["constrained_columns"]
-        rows = self._of_table(
+        rows = self._table_rows(
             connection,
             "SELECT column_name, data_type, is_nullable, column_default, comment FROM duckdb_columns()"
             " WHERE database_name = system.main.current_database() AND schema_name = ? AND table_name = ?"
@@ -192,14 +192,14 @@ class Reflection:
         found = []
         for row in rows:
             name, default = row["column_name"], row["column_default"]
-            draws = name in key and default == nextval_sql(sequence_name(table_name, name, schema))
+            is_autoincrement = name in key and default == nextval_sql(sequence_name(table_name, name, schema))
             found.append(
                 {
                     "name": name,
                     "type": type_of(row["data_type"]),
                     "nullable": row["is_nullable"],
-                    "default": None if draws else default,
-                    "autoincrement": draws,
+                    "default": None if is_autoincrement else default,
+                    "autoincrement": is_autoincrement,
                     "comment": row["comment"],
                 }
             )
@@ -207,7 +207,7 @@ class Reflection:
 
     def _constraints(self, connection: Any, table: str, schema: str | None, kind: str) -> list[Any]:
         """Return the rows of `duckdb_constraints()` for a table's constraints of one kind."""
-        return self._of_table(
+        return self._table_rows(
             connection,
             "SELECT constraint_name AS name, constraint_column_names AS columns, expression, referenced_table,"
             " referenced_column_names AS referenced FROM duckdb_constraints()"
@@ -264,7 +264,7 @@ class Reflection:
         self, connection: Any, table_name: str, schema: str | None = None, **kw: Any
     ) -> list[Any]:
         """Return a table's indexes, except those that back constraints."""
-        rows = self._of_table(
+        rows = self._table_rows(
             connection,
             "SELECT index_name, is_unique, expressions::VARCHAR[] AS expressions FROM duckdb_indexes()"
             " WHERE NOT is_primary AND database_name = system.main.current_database()"
@@ -280,7 +280,7 @@ class Reflection:
         self, connection: Any, table_name: str, schema: str | None = None, **kw: Any
     ) -> Any:
         """Return a table's comment."""
-        rows = self._of_table(
+        rows = self._table_rows(
             connection,
             "SELECT comment FROM duckdb_tables() WHERE database_name = system.main.current_database()"
             " AND schema_name = ? AND table_name = ?",
@@ -294,7 +294,7 @@ class Reflection:
         self, connection: Any, table_name: str, schema: str | None = None, **kw: Any
     ) -> dict[str, Any]:
         """Return a table's sharding as `Table` options."""
-        rows = self._of_table(
+        rows = self._table_rows(
             connection,
             "SELECT strategy, clause FROM duckraft.tables WHERE table_schema = ? AND table_name = ?",
             table_name,

@@ -16,20 +16,22 @@ from ...gateway.composed import at_position
 from ...parser.brackets import arguments
 from ...parser.edits import Edit
 from ...parser.lexer import Kind, Lexeme, significant
-from ...parser.references import Reference, ReferenceKind, References, in_string, reference_at
+from ...parser.references import Reference, ReferenceKind, References, reference_at, references_in_string
 from ...types import quote_string
 
 _TAKE_NAMES = frozenset({"query", "query_table", "nextval", "currval", "setval"})
-_OF_DUCKDB = {"histogram": [(0, "source")], "histogram_values": [(0, "source")]}
+_BUILTIN_TABLE_MACROS = {"histogram": [(0, "source")], "histogram_values": [(0, "source")]}
 """These built-in macros read a table that an argument names. Each maps to that argument's position and name."""
-_HARMLESS = frozenset({"GETVARIABLE", "CONCAT", "FORMAT", "LOWER", "CAST", "AS", "VARCHAR", "TEXT"})
-_IN_FULL = frozenset({"PG_GET_SERIAL_SEQUENCE", "PG_CATALOG", "DUCKRAFT_PG"})
+_EVALUABLE_WORDS = frozenset({"GETVARIABLE", "CONCAT", "FORMAT", "LOWER", "CAST", "AS", "VARCHAR", "TEXT"})
+_QUALIFIED_NAME_CALLS = frozenset({"PG_GET_SERIAL_SEQUENCE", "PG_CATALOG", "DUCKRAFT_PG"})
 """Calls that begin with these words return a schema-qualified name."""
 _NAMES = (Kind.WORD, Kind.QUOTED)
 _READ = re.compile(r"query_table\s*\(\s*\"?(\w+)", re.IGNORECASE)
 
 
-def computed(context: Context, sql: str, lexemes: list[Lexeme], found: References) -> Iterator[Edit]:
+def computed_name_edits(
+    context: Context, sql: str, lexemes: list[Lexeme], found: References
+) -> Iterator[Edit]:
     """Evaluate the expressions that name objects in calls such as `nextval`, and yield edits that inline them.
 
     Raises errors.Error.
@@ -38,13 +40,14 @@ def computed(context: Context, sql: str, lexemes: list[Lexeme], found: Reference
         if call.sort is not ReferenceKind.FUNCTION or call.name[-1].lower() not in _TAKE_NAMES:
             continue
         given = next(_arguments(lexemes, call), [])
-        if not given or given[0].upper in _IN_FULL or _is_plain(given):
+        if not given or given[0].upper in _QUALIFIED_NAME_CALLS or _is_plain(given):
             continue
         start, end = given[0].start, given[-1].end
         if call.name[-1].lower() == "query_table" and len(given) == 1 and given[0].kind in _NAMES:
             yield Edit(start, end, quote_string(given[0].text))
         elif all(
-            one.kind in (Kind.STRING, Kind.NUMBER, Kind.SYMBOL) or one.upper in _HARMLESS for one in given
+            one.kind in (Kind.STRING, Kind.NUMBER, Kind.SYMBOL) or one.upper in _EVALUABLE_WORDS
+            for one in given
         ):
             with at_position(start + 1):  # Run it as a statement, so that privileges are checked.
                 ((value,),) = context.run(f"SELECT {sql[start:end]}").fetchall()
@@ -67,17 +70,17 @@ def tables_of_macros(
     calls = [one for one in found.names if one.sort is ReferenceKind.FUNCTION and one.receiver is None]
     called = {one.name[-1].lower() for one in calls}
     reading = {
-        one.name.lower(): _read_parameters(one.sql)
+        one.name.lower(): _table_parameters(one.sql)
         for one in definitions
         if one.kind.startswith("MACRO") and one.name.lower() in called
     }
     names: list[Reference] = []
     for call in calls:
-        builtin = _OF_DUCKDB.get(call.name[-1].lower(), []) if call.is_source else []
-        for place, name in reading.get(call.name[-1].lower(), builtin):
+        builtin = _BUILTIN_TABLE_MACROS.get(call.name[-1].lower(), []) if call.is_source else []
+        for position, name in reading.get(call.name[-1].lower(), builtin):
             for number, given in enumerate(_arguments(lexemes, call)):
                 is_named = len(given) > 2 and given[1].text in (":=", "=>")
-                if given[0].identifier.lower() == name if is_named else number == place:
+                if given[0].identifier.lower() == name if is_named else number == position:
                     names += _relation(given[2 * is_named :])
     return names
 
@@ -92,25 +95,27 @@ def _is_plain(given: list[Lexeme]) -> bool:
 def _relation(given: list[Lexeme]) -> list[Reference]:
     """Return a one-item list of the table that an argument names as a string or identifier, or else []."""
     if len(given) == 1 and given[0].kind is Kind.STRING:
-        return in_string(given[0], ReferenceKind.RELATION)
+        return references_in_string(given[0], ReferenceKind.RELATION)
     name = reference_at(given, 0, ReferenceKind.RELATION)
     return [name[0]] if name is not None and name[1] == len(given) else []
 
 
-def _read_parameters(definition: str) -> list[tuple[int, str]]:
+def _table_parameters(definition: str) -> list[tuple[int, str]]:
     """Return the position and name of each macro parameter that names a table."""
     read = {name.lower() for name in _READ.findall(definition)}
     lexemes = significant(definition) if read else []
     opening = next((index for index, one in enumerate(lexemes) if one.text == "("), len(lexemes))
-    names = [given[0].identifier.lower() for given in _between(lexemes, opening)]
-    return [(place, name) for place, name in enumerate(names) if name in read]
+    names = [given[0].identifier.lower() for given in _parenthesized_items(lexemes, opening)]
+    return [(position, name) for position, name in enumerate(names) if name in read]
 
 
 def _arguments(lexemes: list[Lexeme], call: Reference) -> Iterator[list[Lexeme]]:
     """Yield the lexemes of each argument of a function call."""
-    return _between(lexemes, next(index for index, one in enumerate(lexemes) if one.start >= call.end))
+    return _parenthesized_items(
+        lexemes, next(index for index, one in enumerate(lexemes) if one.start >= call.end)
+    )
 
 
-def _between(lexemes: list[Lexeme], opening: int) -> Iterator[list[Lexeme]]:
+def _parenthesized_items(lexemes: list[Lexeme], opening: int) -> Iterator[list[Lexeme]]:
     """Yield the comma-separated items in the parentheses that open at index `opening`."""
     return (lexemes[first:end] for first, end in arguments(lexemes, opening) if first < end)

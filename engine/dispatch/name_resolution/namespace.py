@@ -25,7 +25,7 @@ _LISTS = {
     ReferenceKind.SCHEMA: f"schema_name FROM {LISTS}.duckdb_schemas()",
 }
 """These queries read the user-facing catalog functions, which show the shards' indexes as those of the tables."""
-_SORTS = {
+_REFERENCE_KINDS = {
     "VIEW": ReferenceKind.RELATION,
     "MACRO": ReferenceKind.FUNCTION,
     "MACRO TABLE": ReferenceKind.FUNCTION,
@@ -40,9 +40,9 @@ class Namespace:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._catalog: Catalog | None = None
-        self._of_catalog: dict[ReferenceKind, Names] = {}
+        self._catalog_names: dict[ReferenceKind, Names] = {}
         self._epoch: object = None
-        self._asked: dict[ReferenceKind, Names] = {}
+        self._duckdb_names: dict[ReferenceKind, Names] = {}
 
     def has(self, sort: ReferenceKind, database: str, schema: str, name: str) -> bool:
         """Return whether an object exists. Raises errors.Error."""
@@ -67,29 +67,31 @@ class Namespace:
         """Return the names of the catalog's objects of one kind, cached until the catalog changes."""
         catalog = self._context.gateway.catalog
         if catalog is not self._catalog:
-            self._catalog, self._of_catalog = catalog, _of_catalog(catalog)
-        return self._of_catalog[sort]
+            self._catalog, self._catalog_names = catalog, _names_by_kind(catalog)
+        return self._catalog_names[sort]
 
     def _in_duckdb(self, sort: ReferenceKind) -> Names:
         """Return the names of one kind that DuckDB lists in all databases, cached until the next DDL."""
         epoch = (self._context.gateway.names_epoch, self._context.gateway.catalog.version)
         if epoch != self._epoch:
-            self._epoch, self._asked = epoch, {}
-        if sort not in self._asked:
+            self._epoch, self._duckdb_names = epoch, {}
+        if sort not in self._duckdb_names:
             rows = duck.rows(
                 self._context.connections.gateway, f"SELECT database_name, schema_name, {_LISTS[sort]}"
             )
-            self._asked[sort] = frozenset((one.lower(), two.lower(), name.lower()) for one, two, name in rows)
-        return self._asked[sort]
+            self._duckdb_names[sort] = frozenset(
+                (one.lower(), two.lower(), name.lower()) for one, two, name in rows
+            )
+        return self._duckdb_names[sort]
 
 
-def _of_catalog(catalog: Catalog) -> dict[ReferenceKind, Names]:
+def _names_by_kind(catalog: Catalog) -> dict[ReferenceKind, Names]:
     """Return the lowercase (database, schema, name) of the catalog's objects, grouped by kind."""
     names: dict[ReferenceKind, set[tuple[str, str]]] = {sort: set() for sort in ReferenceKind}
     names[ReferenceKind.RELATION].update(catalog.tables, catalog.grouped)
     names[ReferenceKind.SEQUENCE].update(sequence.key for sequence in catalog.sequences)
     names[ReferenceKind.SCHEMA].update((("main", "main"), ("duckraft", "duckraft")))
     for kind, schema, name in (definition.key for definition in catalog.definitions):
-        if kind in _SORTS:
-            names[_SORTS[kind]].add((name if kind == "SCHEMA" else schema, name))
+        if kind in _REFERENCE_KINDS:
+            names[_REFERENCE_KINDS[kind]].add((name if kind == "SCHEMA" else schema, name))
     return {sort: frozenset((HOME, *key) for key in keys) for sort, keys in names.items()}

@@ -31,49 +31,51 @@ def is_default_path(path: SearchPath) -> bool:
 class Qualifier:
     """A `Qualifier` qualifies the names of one statement."""
 
-    def __init__(self, path: SearchPath, known: Namespace, head: Head) -> None:
-        self._known = known
+    def __init__(self, path: SearchPath, namespace: Namespace, head: Head) -> None:
+        self._known = namespace
         self._head = head
         self._places = [PathEntry(place.database or HOME, place.schema) for place in path.searched]
-        self._named = {place.database.lower() for place in path.places}
+        self._path_databases = {place.database.lower() for place in path.places}
         """The path names these databases. Only for them is `database.name` resolved through the path."""
         self._database = path.current.database or HOME
-        self._own: PathEntry | None = None
+        self._target_schema: PathEntry | None = None
         """This is the database and schema of the object that a DDL statement creates or alters."""
 
     def edits(self, references: Sequence[Reference]) -> Iterator[Edit]:
         """Yield the text edits that schema-qualify the objects a statement creates or uses. Raises errors.Error."""
-        made, used = self._head.made, self._head.used
-        if made is not None:
-            self._own = self._place_for(made)
-            if self._own is not None and (len(made.name) > 1 or not _same(self._own, _HOME)):
-                yield from self._at(self._own, made)
+        created, used = self._head.made, self._head.used
+        if created is not None:
+            self._target_schema = self._creation_schema(created)
+            if self._target_schema is not None and (
+                len(created.name) > 1 or not _same(self._target_schema, _HOME)
+            ):
+                yield from self._qualify_with(self._target_schema, created)
         elif used and used[0].sort is ReferenceKind.RELATION:
-            self._own = self._find(used[0], self._places)
+            self._target_schema = self._find(used[0], self._places)
         for reference in (*used, *references):
             yield from (
-                self._of_schema(reference)
+                self._qualify_schema(reference)
                 if reference.sort is ReferenceKind.SCHEMA
-                else self._of_use(reference)
+                else self._qualify_reference(reference)
             )
 
-    def _place_for(self, made: Reference) -> PathEntry | None:
+    def _creation_schema(self, created: Reference) -> PathEntry | None:
         """Return the schema in which to create an object, or None if its name needs no qualification."""
-        if made.sort is ReferenceKind.SCHEMA:
-            return PathEntry(self._database, MAIN) if len(made.name) == 1 else None
-        there = (one for one in self._candidates(made, self._places) if self._has_schema(one))
-        place = next(there, None)
-        if place is None and len(made.name) == 1:
+        if created.sort is ReferenceKind.SCHEMA:
+            return PathEntry(self._database, MAIN) if len(created.name) == 1 else None
+        existing = (one for one in self._candidates(created, self._places) if self._has_schema(one))
+        place = next(existing, None)
+        if place is None and len(created.name) == 1:
             raise ProgrammingError(
                 "no schema has been selected to create in",
                 sqlstate="3F000",
                 hint="None of the schemas in the search path exists.",
-                position=made.start + 1,
+                position=created.start + 1,
             )
-        is_unknown = place is None and len(made.name) == 2 and not self._known.is_database(made.name[0])
+        is_unknown = place is None and len(created.name) == 2 and not self._known.is_database(created.name[0])
         return (
-            PathEntry(self._database, made.name[0])
-            if is_unknown and made.name[0].lower() != "temp"
+            PathEntry(self._database, created.name[0])
+            if is_unknown and created.name[0].lower() != "temp"
             else place
         )
 
@@ -81,22 +83,24 @@ class Qualifier:
         """Return whether the schema of a search path entry exists. `temp.main` always does."""
         return _same(place, _TEMPORARY) or self._known.has_schema(place.database, place.schema)
 
-    def _of_schema(self, schema: Reference) -> Iterator[Edit]:
+    def _qualify_schema(self, schema: Reference) -> Iterator[Edit]:
         """Yield the edit that prefixes a bare schema name with the current database, if that is an attached one."""
         if len(schema.name) == 1:
-            yield from self._at(PathEntry(self._database, MAIN), schema)
+            yield from self._qualify_with(PathEntry(self._database, MAIN), schema)
 
-    def _of_use(self, reference: Reference) -> Iterator[Edit]:
+    def _qualify_reference(self, reference: Reference) -> Iterator[Edit]:
         """Look up a referenced name in the search path, and yield the edits that qualify it, if it needs any."""
-        is_read_there = self._is_read_at_own_place(reference)
-        places = [self._own, *self._places] if self._own and is_read_there else self._places
+        in_target_schema = self._resolves_in_target_schema(reference)
+        places = (
+            [self._target_schema, *self._places] if self._target_schema and in_target_schema else self._places
+        )
         if self._is_temporary(reference) and not reference.is_parent:
             return
         place = self._find(reference, places)
         if place is None:
-            yield from self._of_missing(reference)
-        elif not self._is_found_anyway(reference, place, is_read_there=is_read_there):
-            yield from self._at(place, reference)
+            yield from self._qualify_missing(reference)
+        elif not self._resolves_as_written(reference, place, is_read_there=in_target_schema):
+            yield from self._qualify_with(place, reference)
 
     def _is_temporary(self, reference: Reference) -> bool:
         """Return whether a name, bare or qualified by `main`, refers to a temporary object of the session."""
@@ -104,16 +108,16 @@ class Qualifier:
         may_be = [part.lower() for part in qualifiers] in ([], [MAIN])
         return may_be and self._known.has(reference.sort, _TEMPORARY.database, MAIN, last)
 
-    def _is_read_at_own_place(self, reference: Reference) -> bool:
+    def _resolves_in_target_schema(self, reference: Reference) -> bool:
         """Return whether DuckDB resolves a name in the schema of the view or table that contains it, for any caller."""
         is_default = reference.sort is ReferenceKind.SEQUENCE and self._head.kind == "TABLE"
-        is_attached = self._own is not None and self._own.database.lower() != HOME
+        is_attached = self._target_schema is not None and self._target_schema.database.lower() != HOME
         is_in_view = self._head.kind == "VIEW" and self._head.made is not None
         return is_in_view or reference.is_parent or (is_default and is_attached)
 
-    def _is_found_anyway(self, reference: Reference, place: PathEntry, *, is_read_there: bool) -> bool:
+    def _resolves_as_written(self, reference: Reference, place: PathEntry, *, is_read_there: bool) -> bool:
         """Return whether DuckDB would resolve a name to `place` as written, so that it needs no qualification."""
-        own = self._own
+        own = self._target_schema
         if own is None or not is_read_there:
             return len(reference.name) == 1 and _same(place, _HOME)
         if own.database.lower() == HOME:
@@ -124,7 +128,7 @@ class Qualifier:
         is_relative = len(reference.name) == 1 or reference.name[0].lower() == place.schema.lower()
         return is_relative and _same(place, own)
 
-    def _of_missing(self, reference: Reference) -> Iterator[Edit]:
+    def _qualify_missing(self, reference: Reference) -> Iterator[Edit]:
         """Yield the text edits for a name that the search path does not find.
 
         A method call `x.f()` of a macro becomes `schema.f(x)`. The name of an object outside the path is qualified so
@@ -136,14 +140,16 @@ class Qualifier:
             is_full = len(qualifiers) == 2 and self._known.has(ReferenceKind.FUNCTION, *reference.name)
             if place is not None and not _same(place, _HOME) and not is_full:
                 start, dot, end = reference.receiver
-                yield Edit(start, start, f"{self._written(place, ReferenceKind.FUNCTION, (last,))}(")
+                yield Edit(start, start, f"{self._qualified_sql(place, ReferenceKind.FUNCTION, (last,))}(")
                 yield Edit(dot, end, ", ")  # DuckDB accepts a trailing comma after the last argument.
                 return
         schema = qualifiers[0] if qualifiers else MAIN
         if len(qualifiers) < 2 and self._known.has(reference.sort, HOME, schema, last):
             is_builtin = reference.sort in (ReferenceKind.FUNCTION, ReferenceKind.TYPE) or not self._places
             first = PathEntry("system", MAIN) if is_builtin else self._places[0]
-            yield from self._at(PathEntry(self._database, schema) if qualifiers else first, reference)
+            yield from self._qualify_with(
+                PathEntry(self._database, schema) if qualifiers else first, reference
+            )
 
     def _find(self, reference: Reference, places: Sequence[PathEntry]) -> PathEntry | None:
         """Return the first schema that contains the named object, or None."""
@@ -158,13 +164,13 @@ class Qualifier:
             return places if len(reference.name) == 1 else ()
         first = reference.name[0]
         found = [place for place in places if first.lower() == place.schema.lower()]
-        if first.lower() in self._named:
+        if first.lower() in self._path_databases:
             found += [place for place in places if first.lower() == place.database.lower()]
         if self._known.is_database(first):
             return [*found, PathEntry(first, MAIN)]
         return [*found, PathEntry(self._database, first)]
 
-    def _at(self, place: PathEntry, reference: Reference) -> Iterator[Edit]:
+    def _qualify_with(self, place: PathEntry, reference: Reference) -> Iterator[Edit]:
         """Yield the text edit that qualifies a name with a given database and schema, unless it already is."""
         *qualifiers, last = reference.name
         is_home = place.database.lower() == HOME
@@ -173,13 +179,15 @@ class Qualifier:
             if not is_home:
                 yield Edit(reference.start, reference.end, text)
         elif not (is_home and qualifiers and qualifiers[0].lower() == place.schema.lower()):
-            text = self._written(place, reference.sort, (last, *reference.behind), bare=reference.in_string)
+            text = self._qualified_sql(
+                place, reference.sort, (last, *reference.behind), bare=reference.in_string
+            )
             # In this position a type name cannot be qualified.
             if reference.sort is ReferenceKind.TYPE and reference.is_source:
                 text = f"(SELECT unnest(enum_range(CAST(NULL AS {text}))))"
             yield Edit(reference.start, reference.end, quote_string(text) if reference.in_string else text)
 
-    def _written(
+    def _qualified_sql(
         self, place: PathEntry, sort: ReferenceKind, name: Sequence[str], *, bare: bool = False
     ) -> str:
         """Return a qualified name as SQL. `bare` omits needless quotes, for a string, in which no word is a keyword."""

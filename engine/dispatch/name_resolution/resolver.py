@@ -37,9 +37,9 @@ from .namespace import Namespace
 from .qualification import Qualifier, is_default_path
 from .targets import Head, head_of
 
-_REMEMBERED = 256
-_LONG = 4096
-_KEPT_AS_TEXT = frozenset({"VIEW", "MACRO", "FUNCTION", "TRIGGER", "INDEX"})
+_CACHE_SIZE = 256
+_MAX_CACHED_CHARS = 4096
+_STORED_SQL_KINDS = frozenset({"VIEW", "MACRO", "FUNCTION", "TRIGGER", "INDEX"})
 _TAKES_NAMES = re.compile(r"(?:query|query_table|val)\"?\s*\(", re.IGNORECASE)
 _DISTINCT_ON = re.compile(r"on\s*\(", re.IGNORECASE)
 
@@ -63,9 +63,9 @@ class Resolver:
         self._context = context
         self._prepare = prepare
         self._known = Namespace(context)
-        self._texts: BoundedCache[tuple[str, bool], _Resolved] = BoundedCache(_REMEMBERED)
+        self._texts: BoundedCache[tuple[str, bool], _Resolved] = BoundedCache(_CACHE_SIZE)
         self._has_names = False
-        self._aliases: BoundedCache[str, str] = BoundedCache(_REMEMBERED)
+        self._aliases: BoundedCache[str, str] = BoundedCache(_CACHE_SIZE)
         """This maps the text of a select item to the alias clause that preserves its column name."""
 
     def resolved(self, sql: str, *, only_names: bool = False) -> Translation | None:
@@ -112,19 +112,19 @@ class Resolver:
 
     def _resolve(self, sql: str, *, only_names: bool) -> _Resolved:
         """Rewrite a statement for the search path, and cache that unless it is long or has computed names."""
-        self._has_names, circumstances = False, self._dependencies()
+        self._has_names, dependencies = False, self._dependencies()
         if only_names and first_word(sql) == "PREPARE":
-            return _Resolved(None, False, circumstances)  # A prepared statement is stored as written.
-        before = self._with_values(sql)
+            return _Resolved(None, False, dependencies)  # A prepared statement is stored as written.
+        before = self._inline_computed_names(sql)
         text = sql if before is None else before.text
         translation = translation_of(text, self._edits(text, only_names=only_names))
         translation = before if translation is None else replace(translation, before=before)
-        known = _Resolved(translation, self._has_names, circumstances)
-        if len(sql) <= _LONG and before is None:
+        known = _Resolved(translation, self._has_names, dependencies)
+        if len(sql) <= _MAX_CACHED_CHARS and before is None:
             self._texts[sql, only_names] = known
         return known
 
-    def _with_values(self, sql: str) -> Translation | None:
+    def _inline_computed_names(self, sql: str) -> Translation | None:
         """Return SQL with computed object names, as in `nextval('a' || 'b')`, evaluated to literals.
 
         Return None if there is nothing to evaluate.
@@ -137,7 +137,7 @@ class Resolver:
             return None  # A macro's names are only known at each call.
         self._prepare()
         found = references(lexemes, head.rest, has_columns=head.has_columns)
-        return translation_of(sql, list(arguments.computed(self._context, sql, lexemes, found)))
+        return translation_of(sql, list(arguments.computed_name_edits(self._context, sql, lexemes, found)))
 
     def renew_prepared(self, sql: str) -> None:
         """Resolve a prepared statement's names again before an EXECUTE. Raises errors.Error."""
@@ -171,18 +171,18 @@ class Resolver:
         found = references(lexemes, head.rest, has_columns=head.has_columns)
         edits: list[Edit] = []
         if not is_default_path(path):
-            whole = schema_statements.listing(lexemes, path, self._known)
+            whole = schema_statements.search_path_edit(lexemes, path, self._known)
             if whole is not None:
                 return [whole]
-            edits += self._of_names(lexemes, path, head, found)
-        edits += list(_without_strings(lexemes, head, found, edits))
-        if not only_names and not _is_kept_as_text(lexemes, head):
-            edits += setting_functions.answers(lexemes, path, values)
+            edits += self._qualification_edits(lexemes, path, head, found)
+        edits += list(_string_target_edits(lexemes, head, found, edits))
+        if not only_names and not _stores_expressions(lexemes, head):
+            edits += setting_functions.inlining_edits(lexemes, path, values)
         # PostgreSQL names a column after the last part of a name, which does not change.
         if self._context.dialect is Dialect.DUCKDB:
-            edits += list(self._names_of_columns(sql, found.items, edits))
+            edits += list(self._column_alias_edits(sql, found.items, edits))
         case = values.get("preserve_identifier_case")
-        return edits if case is None else [*_in_case(lexemes, case.text, edits), *edits]
+        return edits if case is None else [*_case_edits(lexemes, case.text, edits), *edits]
 
     def _shows_table(self, lexemes: list[Lexeme]) -> bool:
         """Return whether this is a SHOW command whose keyword is shadowed by an existing table or view."""
@@ -196,7 +196,9 @@ class Resolver:
         self._has_names = True
         return not self.undefined([name])
 
-    def _of_names(self, lexemes: list[Lexeme], path: SearchPath, head: Head, found: References) -> list[Edit]:
+    def _qualification_edits(
+        self, lexemes: list[Lexeme], path: SearchPath, head: Head, found: References
+    ) -> list[Edit]:
         """Return the edits that qualify object names by the search path, also in SQL passed as a string."""
         if not (found.names or head.used or head.made):
             return []
@@ -212,7 +214,7 @@ class Resolver:
             edits += [Edit(query.start, query.end, quote_string(edited(text, inner)))] if inner else []
         return edits
 
-    def _names_of_columns(
+    def _column_alias_edits(
         self, sql: str, items: Sequence[tuple[int, int]], edits: Sequence[Edit]
     ) -> Iterator[Edit]:
         """Yield aliases for the columns that DuckDB would otherwise name after rewritten text."""
@@ -229,7 +231,7 @@ class Resolver:
         return self._aliases[item]
 
 
-def _without_strings(
+def _string_target_edits(
     lexemes: list[Lexeme], head: Head, found: References, edits: Sequence[Edit]
 ) -> Iterator[Edit]:
     """Yield an edit that turns a statement's target table from a string literal into an identifier."""
@@ -245,10 +247,10 @@ def _is_duckraft_show(lexemes: list[Lexeme]) -> bool:
     return Statement(" ".join(lexeme.text for lexeme in lexemes)).kind is not StatementKind.QUERY
 
 
-def _is_kept_as_text(lexemes: list[Lexeme], head: Head) -> bool:
+def _stores_expressions(lexemes: list[Lexeme], head: Head) -> bool:
     """Return whether a statement stores expressions that are evaluated later, when its object is used."""
     if head.kind != "TABLE":
-        return head.kind in _KEPT_AS_TEXT
+        return head.kind in _STORED_SQL_KINDS
     return any(lexeme.upper in ("DEFAULT", "CHECK", "GENERATED") for lexeme in lexemes)
 
 
@@ -267,7 +269,7 @@ def _name_of_column(connection: duck.Connection, item: str) -> str | None:
     return str(text).removeprefix("SELECT ")
 
 
-def _in_case(lexemes: list[Lexeme], case: str, edits: Sequence[Edit]) -> Iterator[Edit]:
+def _case_edits(lexemes: list[Lexeme], case: str, edits: Sequence[Edit]) -> Iterator[Edit]:
     """Yield the edits that apply `preserve_identifier_case` to the words that no other edit replaces."""
     for lexeme in lexemes if case != "preserve_case" else ():
         text = folded(lexeme.text) if case == "lowercase" else lexeme.text.encode().upper().decode()

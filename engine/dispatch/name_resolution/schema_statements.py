@@ -12,7 +12,7 @@ from .namespace import Namespace
 _PLACE = "system.main.lower(database_name || '.' || schema_name)"
 
 
-def listing(lexemes: list[Lexeme], path: SearchPath, known: Namespace) -> Edit | None:
+def search_path_edit(lexemes: list[Lexeme], path: SearchPath, known: Namespace) -> Edit | None:
     """Return the edit that makes a statement such as SHOW TABLES honor the search path, or None for others."""
     words = [lexeme.upper or lexeme.text for lexeme in lexemes[:6] if lexeme.text != ";"]
     database = path.current.database or HOME

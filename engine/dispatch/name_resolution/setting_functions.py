@@ -19,7 +19,7 @@ from .schema_statements import searched_sql
 _BARE = frozenset({"CURRENT_SCHEMA", "CURRENT_CATALOG"})
 
 
-def answers(lexemes: list[Lexeme], path: SearchPath, emulated: Mapping[str, Value]) -> Iterator[Edit]:
+def inlining_edits(lexemes: list[Lexeme], path: SearchPath, emulated: Mapping[str, Value]) -> Iterator[Edit]:
     """Yield text edits that replace calls such as `current_schema()` by their values in the session."""
     for index, lexeme in enumerate(lexemes):
         word = lexeme.upper
@@ -31,12 +31,12 @@ def answers(lexemes: list[Lexeme], path: SearchPath, emulated: Mapping[str, Valu
             continue
         closing = matching_parenthesis(lexemes, index + 1) if text_at(lexemes, index + 1) == "(" else None
         if closing is not None:
-            yield from _of_call(word, lexemes[first].start, lexemes[index : closing + 1], path, emulated)
+            yield from _inline_call(word, lexemes[first].start, lexemes[index : closing + 1], path, emulated)
         elif word in _BARE and not is_default_path(path):
             yield Edit(lexemes[first].start, lexeme.end, _text(_current(word, path)))
 
 
-def _of_call(
+def _inline_call(
     function: str, start: int, call: list[Lexeme], path: SearchPath, emulated: Mapping[str, Value]
 ) -> Iterator[Edit]:
     """Yield the edits that replace one call, such as `current_schema()`, by its value in the session."""

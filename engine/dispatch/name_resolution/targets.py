@@ -9,10 +9,10 @@ from dataclasses import field, replace
 
 from ...lazy import dataclass
 from ...parser.lexer import Kind, Lexeme
-from ...parser.references import Reference, ReferenceKind, in_string, reference_at
+from ...parser.references import Reference, ReferenceKind, reference_at, references_in_string
 from ...parser.target import start_of_target
 
-_SORTS = {
+_REFERENCE_KINDS = {
     "TABLE": ReferenceKind.RELATION,
     "VIEW": ReferenceKind.RELATION,
     "COLUMN": ReferenceKind.RELATION,
@@ -24,8 +24,8 @@ _SORTS = {
     "SCHEMA": ReferenceKind.SCHEMA,
 }
 _ON_TABLES = frozenset({"INDEX", "TRIGGER"})
-_DEFINING = frozenset({"CREATE", "DROP", "ALTER", "COMMENT", "REFRESH"})
-_OF_SHARDS = frozenset({"SPLIT", "MERGE", "MOVE", "SHOW"})
+_DDL_VERBS = frozenset({"CREATE", "DROP", "ALTER", "COMMENT", "REFRESH"})
+_SHARD_VERBS = frozenset({"SPLIT", "MERGE", "MOVE", "SHOW"})
 _PRAGMAS = frozenset({"TABLE_INFO", "STORAGE_INFO", "SHOW"})
 
 
@@ -53,31 +53,31 @@ def head_of(lexemes: list[Lexeme]) -> Head:
     words = [lexeme.upper for lexeme in lexemes]
     first, second = [*words[:2], "", ""][:2]
     if first == "EXPLAIN":
-        at = next((at for at, word in enumerate(words[:12]) if word in _DEFINING), 0)
+        at = next((at for at, word in enumerate(words[:12]) if word in _DDL_VERBS), 0)
         is_body = at > 0 and "SELECT" not in words[:at] and "FROM" not in words[:at]
         inner = head_of(lexemes[at:]) if is_body else Head()
         return replace(inner, rest=inner.rest + at * is_body)
-    if first in _DEFINING and second != "POLICY":
+    if first in _DDL_VERBS and second != "POLICY":
         return _ddl_head(lexemes, words)
-    if first in ("GRANT", "REVOKE") or first in _DEFINING:
+    if first in ("GRANT", "REVOKE") or first in _DDL_VERBS:
         at = words.index("ON") + 1 if "ON" in words else len(words)
         sort = ReferenceKind.SEQUENCE if words[at : at + 1] == ["SEQUENCE"] else ReferenceKind.RELATION
         at += words[at : at + 1] in (["TABLE"], ["SEQUENCE"])
-        return Head(len(words), _listed(lexemes, at, sort)[0])
-    if first in _OF_SHARDS and second in ("SHARD", "SHARDS"):
+        return Head(len(words), _name_list(lexemes, at, sort)[0])
+    if first in _SHARD_VERBS and second in ("SHARD", "SHARDS"):
         at = next((at for at, word in enumerate(words) if word in ("OF", "FROM")), len(words))
         at += words[at + 1 : at + 2] == ["TABLE"]
-        return Head(len(words), _listed(lexemes, at + 1, ReferenceKind.RELATION)[0])
+        return Head(len(words), _name_list(lexemes, at + 1, ReferenceKind.RELATION)[0])
     if words[:2] == ["CHECK", "TABLE"]:
-        return Head(len(words), _listed(lexemes, 2, ReferenceKind.RELATION)[0])
+        return Head(len(words), _name_list(lexemes, 2, ReferenceKind.RELATION)[0])
     if words[:2] == ["RESTORE", "TABLE"] or words[:3] == ["SHOW", "COMMITS", "OF"]:
         # The table may have been dropped, so resolve it in the schema where it would be created.
-        named = _listed(lexemes, 2 + (first == "SHOW"), ReferenceKind.RELATION)[0]
+        named = _name_list(lexemes, 2 + (first == "SHOW"), ReferenceKind.RELATION)[0]
         return Head(len(words), made=next(iter(named), None), kind="TABLE")
     if first in ("PRAGMA", "CALL") and second in _PRAGMAS and len(lexemes) > 3:
         if lexemes[3].kind is Kind.STRING:
-            return Head(len(words), in_string(lexemes[3], ReferenceKind.RELATION))
-        bare = _listed(lexemes, 3, ReferenceKind.RELATION)[0]
+            return Head(len(words), references_in_string(lexemes[3], ReferenceKind.RELATION))
+        bare = _name_list(lexemes, 3, ReferenceKind.RELATION)[0]
         return Head(len(words), [replace(one, in_string=True) for one in bare])
     return Head()
 
@@ -85,7 +85,7 @@ def head_of(lexemes: list[Lexeme]) -> Head:
 def _ddl_head(lexemes: list[Lexeme], words: list[str]) -> Head:
     """Return the objects that a CREATE, ALTER, DROP, COMMENT or REFRESH creates or acts on."""
     at = start_of_target(lexemes)
-    kind = next((word for word in words[1:] if word in _SORTS or word in _ON_TABLES), "")
+    kind = next((word for word in words[1:] if word in _REFERENCE_KINDS or word in _ON_TABLES), "")
     if not kind or kind not in words[1 : at + 1]:
         return Head(len(words))  # The DDL is about a role, an alert or a secret.
     if "MATERIALIZED" in words[1:at] and words[1] != "INCREMENTAL":
@@ -93,13 +93,13 @@ def _ddl_head(lexemes: list[Lexeme], words: list[str]) -> Head:
     at += words[at - 1] == "RECURSIVE"
     if kind == "TRIGGER" or (kind == "INDEX" and words[0] == "CREATE"):
         at = words.index("ON", at) + 1 if "ON" in words[at:] else len(words)
-        used, rest = _listed(lexemes, at + (words[at : at + 1] == ["ONLY"]), ReferenceKind.RELATION)
+        used, rest = _name_list(lexemes, at + (words[at : at + 1] == ["ONLY"]), ReferenceKind.RELATION)
         return Head(rest, used, kind=kind)
     at += words[0] == "ALTER" and words[at : at + 1] == ["ONLY"]
-    used, rest = _listed(lexemes, at, _SORTS[kind])
+    used, rest = _name_list(lexemes, at, _REFERENCE_KINDS[kind])
     if kind == "SEQUENCE" and "OWNED" in words[rest:]:
         used += map(
-            _table_of_column, _listed(lexemes, words.index("OWNED", rest) + 2, ReferenceKind.RELATION)[0]
+            _table_of_column, _name_list(lexemes, words.index("OWNED", rest) + 2, ReferenceKind.RELATION)[0]
         )
     if words[0] != "CREATE" or not used:
         return Head(rest, list(map(_table_of_column, used)) if kind == "COLUMN" else used, kind=kind)
@@ -114,7 +114,7 @@ def _table_of_column(column: Reference) -> Reference:
     )
 
 
-def _listed(lexemes: list[Lexeme], index: int, sort: ReferenceKind) -> tuple[list[Reference], int]:
+def _name_list(lexemes: list[Lexeme], index: int, sort: ReferenceKind) -> tuple[list[Reference], int]:
     """Return the comma-separated names that begin at `index`, and the index after them."""
     names: list[Reference] = []
     while (found := reference_at(lexemes, index, sort)) is not None:

@@ -14,7 +14,7 @@ from ...parser.dml import DmlParts, Match, relation_name
 from ...parser.reader import Piece
 from ...storage import duck
 from ...types import quote_identifier
-from .volatility import is_value_word
+from .volatility import is_niladic_function
 
 SOURCE_ROW = "duckraft source row"
 """This struct holds the columns of a source that is a join, and so has no name to qualify them with."""
@@ -41,7 +41,7 @@ def qualifiers(
         ]
         for offset, names in _column_names(connection, pieces):
             qualified = len(names) > 1 and names[0].lower() == relation.lower()
-            if names[0].lower() in known and not qualified and not is_value_word(names[0]):
+            if names[0].lower() in known and not qualified and not is_niladic_function(names[0]):
                 found[offset] = f"{quote_identifier(relation)}."
     return found
 

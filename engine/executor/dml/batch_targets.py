@@ -20,7 +20,7 @@ from .keys.conflicts import arbiter_keys
 from .write_target import WriteTarget
 
 _NAMES_TABLE = regex(r"(?i)\b(?:from|table|pivot\w*|unpivot|summarize|describe|show)\b")
-_HANDED_IN = regex(rf'(?is)^SELECT \* FROM \((?=SELECT (?:(?!select).)* FROM "{INPUT_ROWS}"\)$)')
+_COORDINATOR_ROWS_QUERY = regex(rf'(?is)^SELECT \* FROM \((?=SELECT (?:(?!select).)* FROM "{INPUT_ROWS}"\)$)')
 """This matches the start of the query through which a coordinator sends rows to a group."""
 _SUBQUERY = regex(r"(?i)\(\s*(?:select|from|with|table)\b")
 
@@ -32,7 +32,7 @@ def as_batch(
 
     Raises errors.Error.
     """
-    if len(targets) != 1 or targets[0].keys is not None or not _has_only_parents(context, targets[0]):
+    if len(targets) != 1 or targets[0].keys is not None or not _needs_only_parent_checks(context, targets[0]):
         return targets
     table, transaction = targets[0].table, context.connections.transactions.open()
     isolation = context.default_isolation if transaction.implicit else transaction.isolation
@@ -47,11 +47,11 @@ def as_batch(
     if read is None or table.key in read:
         return targets
     parts = statement.insert
-    if parts is not None and parts.resolves and not _resolves_on_shards(context, table, parts):
+    if parts is not None and parts.handles_conflicts and not _resolves_on_shards(context, table, parts):
         return targets
     if table.is_reference and (table.is_distributed or (parts is not None and parts.is_values)):
         return targets
-    return (replace(targets[0], shards=table.homes, is_batch=True, reads_tables=bool(read)),)
+    return (replace(targets[0], shards=table.shard_numbers, is_batch=True, reads_tables=bool(read)),)
 
 
 def source_tables(context: Context, statement: Statement) -> set[tuple[str, str]] | None:
@@ -62,17 +62,17 @@ def source_tables(context: Context, statement: Statement) -> set[tuple[str, str]
     if parts is None or context.has_own_macros:
         return None
     catalog = context.gateway.placed
-    text = f"{_HANDED_IN.sub('', parts.query, 1)}\n{parts.tail if _SUBQUERY.search(parts.tail) else ''}"
+    text = f"{_COORDINATOR_ROWS_QUERY.sub('', parts.query, 1)}\n{parts.tail if _SUBQUERY.search(parts.tail) else ''}"
     # Columns and strings before the first FROM or similar keyword may look like table names.
     if not context.gateway.calls_macro(text):
         text = "" if (first := _NAMES_TABLE.search(text)) is None else text[first.start() :]
-    says = name_matcher(text, catalog)
-    if any(map(says, context.temporaries)):  # A temporary object may be a view.
+    mentions = name_matcher(text, catalog)
+    if any(map(mentions, context.temporaries)):  # A temporary object may be a view.
         return None
-    return {key for key in catalog.tables if says(key[1])}
+    return {key for key in catalog.tables if mentions(key[1])}
 
 
-def _has_only_parents(context: Context, target: WriteTarget) -> bool:
+def _needs_only_parent_checks(context: Context, target: WriteTarget) -> bool:
     """Return whether a bulk insert needs no constraint checks afterwards, or only of foreign keys to other tables.
 
     The latter need no newer snapshot of its table than its writers have. They qualify only in autocommit on a table

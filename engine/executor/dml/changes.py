@@ -19,10 +19,10 @@ from ...storage.returning import WantsExact
 from ...types import Parameters
 from .. import derived_tables, last_value
 from ..context import Context
-from ..queries.own_rows import own_writes_overlay
+from ..queries.own_writes import own_writes_overlay
 from ..queries.row_numbers import with_rowids
 from ..used_tables import lock_used
-from .temporary import is_about_temporary, record_native_write
+from .temporary import record_native_write, targets_temporary
 
 if TYPE_CHECKING:
     from .write_target import WriteTarget
@@ -33,13 +33,13 @@ _RUN_NOTHING = frozenset(
 """These kinds of statement only store the statement that they contain."""
 
 
-def change(context: Context, statement: Statement, parameters: Parameters) -> Result:
+def run_write(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run an INSERT, UPDATE, DELETE, MERGE, TRUNCATE or COPY … FROM, and the triggers that it fires."""
-    from .events import has_steps
+    from .events import needs_several_statements
     from .generated_keys import (
         with_generated_keys,
     )  # Imported lazily, like the following: they need the planner.
-    from .point.execution import accept
+    from .point.execution import accept_shape
     from .shapes import WriteShapes
 
     sql = statement.text
@@ -49,18 +49,20 @@ def change(context: Context, statement: Statement, parameters: Parameters) -> Re
     with transactions.changing(sql) as transaction:
         transaction.check_may_write(statement.kind.value.upper())
         lock_used(context, statement)
-        if not has_steps(context, statement):
+        if not needs_several_statements(context, statement):
             with with_generated_keys(context, statement) as keyed:
                 result = _run(context, keyed, parameters, may_batch=is_outermost)
-            accept(context, sql, draws_keys=keyed is not statement and not context.gateway.catalog.grouped)
+            accept_shape(
+                context, sql, draws_keys=keyed is not statement and not context.gateway.catalog.grouped
+            )
             if not context.has_own_macros:
                 context.gateway.shared(WriteShapes).learn(sql, parameters)
             return result
         if transaction.implicit:
             transaction.is_counted = False  # Another transaction replaces this one.
-    from .triggers import fire
+    from .triggers import run_with_triggers
 
-    return fire(context, statement, parameters, step)
+    return run_with_triggers(context, statement, parameters, run_step)
 
 
 def has_dml_ctes(context: Context, statement: Statement) -> bool:
@@ -68,7 +70,7 @@ def has_dml_ctes(context: Context, statement: Statement) -> bool:
     if not statement.nested_writes or statement.kind in _RUN_NOTHING:
         return False
     names = [
-        one.target for one in (*statement.nested_writes, statement) if not is_about_temporary(context, one)
+        one.target for one in (*statement.nested_writes, statement) if not targets_temporary(context, one)
     ]
     return any(name and context.gateway.find_placed(name) is not None for name in names)
 
@@ -80,9 +82,9 @@ def run_dml_ctes(
     run: Callable[[Statement, Parameters], Result],
 ) -> Result:
     """Run a statement that has DML in a WITH clause. `run` executes what remains without that DML."""
-    from .triggers import run_within
+    from .triggers import run_with_dml_ctes
 
-    return run_within(context, statement, parameters, step, run)
+    return run_with_dml_ctes(context, statement, parameters, run_step, run)
 
 
 def with_native_changes(context: Context, statement: Statement, run: Callable[[], Result]) -> Result:
@@ -101,7 +103,7 @@ def with_native_changes(context: Context, statement: Statement, run: Callable[[]
     return result
 
 
-def step(
+def run_step(
     context: Context,
     statement: Statement,
     parameters: Parameters,
@@ -137,7 +139,7 @@ def _run(
     from . import dml
     from .batch_targets import as_batch
     from .keys.enforcement import enforce_constraints
-    from .keys.lock_scope import narrowed
+    from .keys.lock_scope import narrow_targets
     from .returning import exact_result, wants_exact
     from .targets import WriteTargets
 
@@ -151,7 +153,7 @@ def _run(
             context.security.prepare_for(
                 " ".join(one.default or "" for one in insertable_columns(gateway, target.table))
             )
-        targets = narrowed(context, statement, parameters, targets)
+        targets = narrow_targets(context, statement, parameters, targets)
         if Hint.ROWS_LOCKED in context.request.hints:
             targets = tuple(one if one.breaks else replace(one, keys=()) for one in targets)
         if may_batch and not connections.row_guards:
@@ -160,8 +162,8 @@ def _run(
             shard for target in targets if not target.table.is_distributed for shard in target.shards
         }
         table = targets[0].table if targets else None
-        if (context.has_own_state or gateway.sequences.may_draw(sql)) and "returning" in sql.lower():
-            _refuse_draws_in_returning(context, statement, is_listed=table is not None)
+        if (context.has_own_state or gateway.sequences.may_advance(sql)) and "returning" in sql.lower():
+            _reject_sequence_calls_in_returning(context, statement, is_listed=table is not None)
         if context.gateway.accepts_writes and (
             transaction.isolation is Isolation.SERIALIZABLE
             or (transaction.implicit and context.default_isolation is Isolation.SERIALIZABLE)
@@ -176,19 +178,19 @@ def _run(
             statement, parameters = stack.enter_context(
                 connections.remote.fetching(statement, parameters, table)
             )
-        exact = connections.wants_exact = wants or wants_exact(context.wants_returned, sql, table)
+        exact = connections.wants_exact = wants or wants_exact(context.returning_as_arrow, sql, table)
 
         def run() -> Result:
             reads_here = table is None or (targets[0].reads_tables and not table.is_distributed)
             with own_writes_overlay(context) if reads_here else nullcontext():
-                worded = statement.with_text(with_rowids(context, statement.text))
-                return dml.run(gateway, connections, worded, parameters, targets, old_rows)
+                rewritten = statement.with_text(with_rowids(context, statement.text))
+                return dml.run(gateway, connections, rewritten, parameters, targets, old_rows)
 
-        result = enforce_constraints(context, targets, run, change)
+        result = enforce_constraints(context, targets, run, run_write)
         return result if exact is None or wants is not None else exact_result(result)
 
 
-def _refuse_draws_in_returning(context: Context, statement: Statement, *, is_listed: bool) -> None:
+def _reject_sequence_calls_in_returning(context: Context, statement: Statement, *, is_listed: bool) -> None:
     """Raise NotSupportedError if the RETURNING list that DuckDB is about to evaluate calls nextval or setval.
 
     Unless the target is a catalog table (`is_listed`), only the database's own sequences count.
@@ -224,5 +226,5 @@ def _lock_read(context: Context, sql: str, targets: Sequence[WriteTarget]) -> No
     context.connections.transactions.lock_read(
         (table, shard)
         for table in reachable_tables(sql, catalog, catalog.ready_tables())
-        for shard in table.homes
+        for shard in table.shard_numbers
     )

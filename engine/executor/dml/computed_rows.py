@@ -23,19 +23,19 @@ from ...gateway.participants.interface import ROW, SHARD, Participant
 from ...gateway.participants.lookup import participant_of
 from ...gateway.results.result import Result
 from ...lazy import dataclass
-from ...parser.dml import Action, DmlParts, takes_all_columns, unqualified
+from ...parser.dml import Action, DmlParts, may_use_all_columns, unqualified
 from ...parser.lexer import significant
 from ...parser.reader import Piece
 from ...sharding import SpreadStrategy
 from ...storage import duck
 from ...types import Parameters, quote_identifier
 from .bare_names import with_qualifiers
-from .identity import SEEN, Identity, identity_of, old_name
-from .job import no_shard
+from .identity import SEEN_ROWID, Identity, identity_of, old_name
+from .job import no_shard_error
 from .name_capture import with_whole_rows
 from .policy_checks import PolicyChecks, policy_checks
 from .staged_change import (
-    PLACE,
+    DESTINATION,
     STEP,
     StagedChange,
     Step,
@@ -46,26 +46,26 @@ from .staged_change import (
 )
 
 _STAND_IN = "__duckraft_target"
-_TWICE = (
+_DUPLICATE_MATCH_MESSAGE = (
     "MERGE INTO command cannot affect the same target row more than once. A target row matched more than one source "
     "row; ensure the source rows are deduplicated or the ON condition is unique."
 )
 
 
 @dataclass(frozen=True, slots=True)
-class Assigned:
-    """An `Assigned` pairs a column with the SQL pieces of its new value."""
+class Assignment:
+    """An `Assignment` pairs a column with the SQL pieces of its new value."""
 
     column: str
     value: tuple[Piece, ...]
 
 
 @dataclass(frozen=True, slots=True)
-class Computed:
-    """A `Computed` is a step together with its column values, in order, if it is an UPDATE or INSERT."""
+class ComputedStep:
+    """A `ComputedStep` is a step together with its column values, in order, if it is an UPDATE or INSERT."""
 
     step: Step
-    values: tuple[Assigned, ...] = ()
+    values: tuple[Assignment, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,12 +112,12 @@ class Target:
             return pieces
         return [part for one in pieces for part in unqualified(one, self.table.schema, self.table.name)]
 
-    def assigned(self, column: str, value: Piece | None) -> Assigned:
+    def assigned(self, column: str, value: Piece | None) -> Assignment:
         """Pair a column with the SQL of its new value, or of its default for None. DuckDB has validated the column."""
         known = next(one for one in self.columns if one.column.name.lower() == column.lower())
         if value is not None:
-            return Assigned(known.column.name, tuple(self.own(value)))
-        return Assigned(known.column.name, (Piece(known.default or "NULL", None),))
+            return Assignment(known.column.name, tuple(self.own(value)))
+        return Assignment(known.column.name, (Piece(known.default or "NULL", None),))
 
 
 def target_of(
@@ -186,7 +186,7 @@ def change_rows(
     errors.Error, in which case no shard has changed.
     """
     (clause,) = target.parts.clauses
-    values: tuple[Assigned, ...] = ()
+    values: tuple[Assignment, ...] = ()
     if clause.action is Action.UPDATE:
         columns = clause.columns or ()
         values = tuple(target.assigned(*one) for one in zip(columns, clause.values, strict=True))
@@ -217,7 +217,7 @@ def change_rows(
 def apply_staged(
     connections: SessionConnections,
     target: Target,
-    computed: Sequence[Computed],
+    computed: Sequence[ComputedStep],
     stage: str,
     parameters: Parameters,
 ) -> Result:
@@ -225,12 +225,12 @@ def apply_staged(
 
     It first checks for rows that matched twice, violate row-level security or belong to no shard.
     """
-    more = _keep_one_of_each(connections.gateway, target, computed, stage)
-    if more:
+    duplicates = _deduplicate_matches(connections.gateway, target, computed, stage)
+    if duplicates:
         connections.notices.append(
             Notice(
                 f'some rows of "{target.table.name}" matched more than once and were updated from one match: '
-                f"{more:,} {('match' if more == 1 else 'matches')} had no effect",
+                f"{duplicates:,} {('match' if duplicates == 1 else 'matches')} had no effect",
                 sqlstate="01000",
                 hint="Ensure that FROM returns at most one row for each target row.",
                 severity="WARNING",
@@ -238,9 +238,9 @@ def apply_staged(
         )
     if target.policies is not None:
         target.policies.check_staged([one.step for one in computed], stage, target.parts.verb)
-    ways = row_routes(connections.gateway, stage)
-    if any(place is None for _, _, place in ways):
-        raise _not_placed(connections.gateway, target, computed, stage)
+    routes = row_routes(connections.gateway, stage)
+    if any(place is None for _, _, place in routes):
+        raise _no_shard_error(connections.gateway, target, computed, stage)
     if (on_staged := connections.transactions.keys.on_staged) is not None:
         on_staged([one.step for one in computed], stage)
     returning = target.parts.returning
@@ -257,13 +257,13 @@ def apply_staged(
         tuple(target.own(returning)) if returning is not None else (),
         parameters,
     )
-    return apply(connections, change, ways, more if returning is None else 0)
+    return apply(connections, change, routes, duplicates if returning is None else 0)
 
 
 def stage_rows(
     connections: SessionConnections,
     target: Target,
-    computed: Sequence[Computed],
+    computed: Sequence[ComputedStep],
     rows: Iterable[Piece],
     stage: str,
     parameters: Parameters,
@@ -273,7 +273,7 @@ def stage_rows(
     The query `rows` returns SHARD, ROW, STEP and the columns of `value_column` and `old_values`. Rows to which no
     action applies are dropped.
     """
-    place = f"CAST({_place(target, computed)} AS INTEGER) AS {PLACE}"
+    place = f"CAST({_destination_shard_sql(target, computed)} AS INTEGER) AS {DESTINATION}"
     pieces = [Piece("SELECT * FROM (", None), *rows, Piece(f"\n) WHERE {STEP} IS NOT NULL", None)]
     query = ComposedSql(tuple((piece.text, piece.offset) for piece in pieces))
     with target.participant.reading(query, parameters, target.text_without_target) as source:
@@ -281,7 +281,7 @@ def stage_rows(
         execute(connections.gateway, ComposedSql(((create, None), *source.pieces, (")", None))), parameters)
 
 
-def step_of(target: Target, number: int, action: Action, values: Sequence[Assigned] = ()) -> Computed:
+def step_of(target: Target, number: int, action: Action, values: Sequence[Assignment] = ()) -> ComputedStep:
     """Describe one INSERT, UPDATE or DELETE action of a write: its values, and whether it sets the shard key.
 
     An INSERT gets the defaults of omitted columns, evaluated once for all shards.
@@ -299,7 +299,7 @@ def step_of(target: Target, number: int, action: Action, values: Sequence[Assign
     key = {name.lower() for name in target.table.shard_key}
     moves = action is Action.UPDATE and any(value.column.lower() in key for value in values)
     columns = tuple(value.column for value in values)
-    return Computed(Step(number, action, columns, moves), tuple(values))
+    return ComputedStep(Step(number, action, columns, moves), tuple(values))
 
 
 def row_columns(target: Target, step: str) -> str:
@@ -308,7 +308,7 @@ def row_columns(target: Target, step: str) -> str:
     return f"{alias}.{SHARD}, {alias}.{ROW}, {step} AS {STEP}"
 
 
-def value_column(target: Target, number: int, value: Assigned, step: Sequence[Piece] = ()) -> list[Piece]:
+def value_column(target: Target, number: int, value: Assignment, step: Sequence[Piece] = ()) -> list[Piece]:
     """Return the select item that computes a column's new value, cast to its type, for the staging table.
 
     With `step`, the SQL that picks a row's MERGE clause, it is computed only for the rows of clause `number`.
@@ -325,7 +325,7 @@ def value_column(target: Target, number: int, value: Assigned, step: Sequence[Pi
     ]
 
 
-def old_values(target: Target, computed: Sequence[Computed], *, is_whole: bool = False) -> list[Piece]:
+def old_values(target: Target, computed: Sequence[ComputedStep], *, is_whole: bool = False) -> list[Piece]:
     """Return select items for a row's old values: the identifying columns, or all if it may change shards.
 
     `is_whole` always selects all columns, including generated ones.
@@ -335,7 +335,7 @@ def old_values(target: Target, computed: Sequence[Computed], *, is_whole: bool =
     if is_whole or target.keeps_old:
         names = tuple(column.name for column in target.table.columns)
     alias = quote_identifier(target.alias)
-    seen = [Piece(f", {alias}.{ROW} AS {SEEN}", None)] if target.identity.by_number else []
+    seen = [Piece(f", {alias}.{ROW} AS {SEEN_ROWID}", None)] if target.identity.by_number else []
     return [
         *seen,
         *(Piece(f", {alias}.{quote_identifier(name)} AS {old_name(name)}", None) for name in names),
@@ -349,7 +349,7 @@ def _key_columns(table: Table, step: Step) -> list[str]:
     ]
 
 
-def _place(target: Target, computed: Sequence[Computed]) -> str:
+def _destination_shard_sql(target: Target, computed: Sequence[ComputedStep]) -> str:
     """Return the SQL expression for a staged row's destination shard, which is its old one unless it moves."""
     table, cases = target.table, []
     for one in computed:
@@ -367,20 +367,20 @@ def _place(target: Target, computed: Sequence[Computed]) -> str:
     return f"CASE {STEP} {' '.join(cases)} ELSE {SHARD} END" if cases else SHARD
 
 
-def _not_placed(
-    connection: duck.Connection, target: Target, computed: Sequence[Computed], stage: str
+def _no_shard_error(
+    connection: duck.Connection, target: Target, computed: Sequence[ComputedStep], stage: str
 ) -> NoShardError:
     """Return the error that names the shard key of an inserted or updated row which no shard accepts."""
     steps = {one.step.number: one.step for one in computed}
-    lost = f"FROM {stage} WHERE {PLACE} IS NULL"
+    lost = f"FROM {stage} WHERE {DESTINATION} IS NULL"
     step = steps[duck.rows(connection, f"SELECT {STEP} {lost} LIMIT 1")[0][0]]
     keys = ", ".join(_key_columns(target.table, step))
     key = duck.rows(connection, f"SELECT {keys} {lost} AND {STEP} = {step.number} LIMIT 1")[0]
-    return no_shard(target.table, key)
+    return no_shard_error(target.table, key)
 
 
-def _keep_one_of_each(
-    connection: duck.Connection, target: Target, computed: Sequence[Computed], stage: str
+def _deduplicate_matches(
+    connection: duck.Connection, target: Target, computed: Sequence[ComputedStep], stage: str
 ) -> int:
     """Keep only the last match of a row that an UPDATE matches several times, and reject such a MERGE.
 
@@ -389,16 +389,16 @@ def _keep_one_of_each(
     """
     if target.parts.source is None or not any(one.step.action is not Action.INSERT for one in computed):
         return 0
-    again = f"SELECT 1 FROM {stage} WHERE {SHARD} IS NOT NULL AND {_changes(computed)}"
+    again = f"SELECT 1 FROM {stage} WHERE {SHARD} IS NOT NULL AND {_not_insert_condition(computed)}"
     if not duck.rows(connection, f"{again} GROUP BY {SHARD}, {ROW} HAVING count(*) > 1 LIMIT 1"):
         return 0
     if target.parts.verb == "MERGE":
-        raise ProgrammingError(_TWICE, sqlstate="21000")
+        raise ProgrammingError(_DUPLICATE_MATCH_MESSAGE, sqlstate="21000")
     last = f"SELECT system.main.max(rowid) FROM {stage} GROUP BY {SHARD}, {ROW}"
     return int(duck.rows(connection, f"DELETE FROM {stage} WHERE rowid NOT IN ({last})")[0][0])
 
 
-def _changes(computed: Sequence[Computed]) -> str:
+def _not_insert_condition(computed: Sequence[ComputedStep]) -> str:
     """Return the SQL condition that selects the staged rows whose action is not an INSERT."""
     numbers = [str(one.step.number) for one in computed if one.step.action is not Action.INSERT]
     return f"{STEP} IN ({', '.join(numbers)})"
@@ -425,7 +425,7 @@ def _check_no_row_numbers(target: Target) -> None:
             hint="Return a key column instead.",
         )
     for piece in _expressions(target.parts):
-        if piece.offset is not None and takes_all_columns(piece.text, target.alias, names):
+        if piece.offset is not None and may_use_all_columns(piece.text, target.alias, names):
             raise NotSupportedError(
                 f'cannot reference all columns of "{target.alias}" at once in a cross-shard write',
                 hint="List the columns explicitly.",

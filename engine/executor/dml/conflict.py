@@ -28,15 +28,15 @@ from ...parser.mentions import keywords
 from ...parser.parameters import parameters_in
 from ...storage import duck
 from ...types import Parameters, quote_identifier
-from .duplicate_keys import repeated_rows, report_duplicates
-from .keys.conflicts import keep_first
+from .duplicate_keys import count_duplicates, report_duplicates
+from .keys.conflicts import delete_duplicates
 from .merge import run_merge
 from .policy_checks import policy_checks
 from .replayability import user_defined_names, volatile_defaults
 from .returning_order import in_order, without_mark
 
 
-def moving_conflict(table: Table, parts: InsertParts) -> ConflictUpdate | None:
+def shard_key_conflict_update(table: Table, parts: InsertParts) -> ConflictUpdate | None:
     """Return an INSERT's ON CONFLICT DO UPDATE if it sets the shard key, and otherwise None."""
     conflict = parse_conflict(parts.tail)
     key = {name.lower() for name in table.shard_key}
@@ -56,7 +56,7 @@ def computed_conflict(
     if "DEFAULT" in keywords(clause):
         is_needed = is_needed or bool(volatile_defaults(gateway, insertable_columns(gateway, table)))
     if not is_needed and is_replayable_expression(clause, user_defined_names(gateway)):
-        return moving_conflict(table, parts)
+        return shard_key_conflict_update(table, parts)
     conflict = parse_conflict(parts.tail)
     if conflict is None:
         raise NotSupportedError(
@@ -66,15 +66,17 @@ def computed_conflict(
     return conflict
 
 
-def named_replacement(gateway: Gateway, table: Table, parts: InsertParts, unsteady: Set[str]) -> InsertParts:
-    """Rewrite INSERT OR REPLACE as ON CONFLICT if it omits a column in `unsteady`, whose default is volatile.
+def rewrite_partial_replace(
+    gateway: Gateway, table: Table, parts: InsertParts, volatile: Set[str]
+) -> InsertParts:
+    """Rewrite INSERT OR REPLACE as ON CONFLICT if it omits a column in `volatile`, whose default is volatile.
 
     Such defaults are sent with the rows, and must not overwrite existing values.
     """
     if parts.verb != "INSERT OR REPLACE INTO" or parts.columns is None:
         return parts
     named = {name.lower() for name in parts.columns}
-    if all(name.lower() in named for name in unsteady):
+    if all(name.lower() in named for name in volatile):
         return parts
     return as_update(parts, (), unique_columns(gateway, table))
 
@@ -93,14 +95,14 @@ def returning_match_columns(
 
     An inserted row keeps all `given` input columns. Of an updated row, only the conflict columns are known.
     """
-    if not (parts.returning and parts.resolves):
+    if not (parts.returning and parts.handles_conflicts):
         return ()
     if parts.ignores:
         return tuple(given)
     return conflict_columns(gateway, table, parts) or tuple(given)
 
 
-def run_conflict(
+def run_upsert_as_merge(
     gateway: Gateway,
     connections: SessionConnections,
     table: Table,
@@ -109,19 +111,19 @@ def run_conflict(
     conflict: ConflictUpdate,
     rows: str,
     parameters: Parameters,
-    kept: Key | None = None,
+    enforced_key: Key | None = None,
 ) -> Result:
     """Run an INSERT … ON CONFLICT DO UPDATE as a cross-shard MERGE, and return its result. Raises errors.Error.
 
-    `rows` names a temporary table with the complete rows to insert. `kept` is the conflict key, if duckraft enforces
-    it.
+    `rows` names a temporary table with the complete rows to insert. `enforced_key` is the conflict key, if duckraft
+    enforces it.
     """
-    target = kept or key_of(gateway, table, conflict.target or unique_columns(gateway, table))
+    target = enforced_key or key_of(gateway, table, conflict.target or unique_columns(gateway, table))
     mark = f"system.main.hash({', '.join(target.parts)})"
     if conflict.returning:
         conflict = replace(conflict, returning=f"{conflict.returning}, {mark}")
     with at_position(None):
-        keep_first(connections.gateway, [target], rows)
+        delete_duplicates(connections.gateway, [target], rows)
         if (policies := policy_checks(gateway, connections, table)) is not None:
             policies.check_conflicts(rows, target.texts, has_condition=conflict.condition is not None)
         on = same_key(
@@ -139,7 +141,7 @@ def run_conflict(
     return Result(result.columns[:-1], tag, rows=returned, rowcount=result.rowcount)
 
 
-def check_repeated(
+def check_duplicate_input(
     connections: SessionConnections, gateway: Gateway, table: Table, parts: InsertParts, rows: str
 ) -> None:
     """Report an upsert's input rows that would update the same row. `rows` is a relation with all input rows.
@@ -148,7 +150,7 @@ def check_repeated(
     """
     columns = conflict_columns(gateway, table, parts)
     if columns:
-        report_duplicates(connections, table, columns, repeated_rows(connections.gateway, rows, columns))
+        report_duplicates(connections, table, columns, count_duplicates(connections.gateway, rows, columns))
 
 
 def conflict_columns(gateway: Gateway, table: Table, parts: InsertParts) -> tuple[str, ...]:

@@ -10,7 +10,7 @@ from ...gateway.columns import Insertable, TableColumns, column_of, described_co
 from ...gateway.composed import ComposedSql, at_position, check, numbered_from, shown_as
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
-from ...gateway.participants.statements import counted
+from ...gateway.participants.statements import row_count_result
 from ...gateway.results.result import Result, columns_of
 from ...lazy import dataclass
 from ...parser.insert import CopyParts, parse_copy
@@ -26,7 +26,7 @@ from .rejected_lines import report_rejects, with_rejects
 from .write_target import WriteTarget
 
 _STAND_IN = "__duckraft_copied"
-_FORMATS_BY_ENDING = {".parquet": "parquet", ".json": "json", ".jsonl": "json", ".ndjson": "json"}
+_FORMATS_BY_EXTENSION = {".parquet": "parquet", ".json": "json", ".jsonl": "json", ".ndjson": "json"}
 _CSV_NAMES = {"delimiter": "delim", "null": "nullstr"}
 _CSV_LISTS = frozenset({"force_not_null"})
 """These options take a list of columns, written as one name or in parentheses."""
@@ -84,7 +84,7 @@ def run_copy(
     table = gateway.find_placed(parts.name) if parts is not None else None
     if parts is None or table is None:
         duck.execute(connections.gateway, sql, parameters)
-        return counted(connections.gateway, "COPY")
+        return row_count_result(connections.gateway, "COPY")
     check_parameters(numbered, parameters)
     with numbered_from(sql):
         described = described_columns(gateway, table)
@@ -203,7 +203,7 @@ def format_of(file: str, options: Mapping[str, str]) -> str:
     kind = options.get("format", "").strip("'").lower()
     if not kind:
         bare = file.strip("'").lower().removesuffix(".gz").removesuffix(".zst")
-        kind = next((kind for ending, kind in _FORMATS_BY_ENDING.items() if bare.endswith(ending)), "csv")
+        kind = next((kind for ending, kind in _FORMATS_BY_EXTENSION.items() if bare.endswith(ending)), "csv")
     if kind not in ("csv", "json", "parquet"):
         raise NotSupportedError(
             f'COPY FROM does not support format "{kind}"', hint="Use csv, parquet or json."

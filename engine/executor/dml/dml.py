@@ -25,7 +25,7 @@ from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.participants.interface import combined
 from ...gateway.participants.lookup import participant_of
-from ...gateway.participants.statements import run_whole
+from ...gateway.participants.statements import run_on_connection
 from ...gateway.results.result import Result
 from ...gateway.shards.names import user_table
 from ...lazy import dataclass
@@ -42,7 +42,7 @@ from ...planner.conditions import Conditions, collect
 from ...planner.plan import TableRoute
 from ...planner.route import routers
 from ...planner.target_keys import target_ref
-from ...planner.unique_keys import ColumnComparison, named_key
+from ...planner.unique_keys import ColumnComparison, matched_unique_key
 from ...storage import duck
 from ...types import Parameters
 from .computed_rows import Target, change_rows, target_of
@@ -79,9 +79,9 @@ def run(
                 return _truncate(gateway, connections, statement)
         case StatementKind.DELETE:
             with gateway.transactions.memory.reserve_for_delete():
-                return _change(gateway, connections, statement, parameters, "DELETE", old_rows)
+                return _run_modify(gateway, connections, statement, parameters, "DELETE", old_rows)
         case _:
-            return _change(
+            return _run_modify(
                 gateway, connections, statement, parameters, statement.kind.value.upper(), old_rows
             )
 
@@ -100,7 +100,7 @@ def routes_of_change(
         case StatementKind.INSERT | StatementKind.COPY_FROM:
             routes = _routes_of_insert(gateway, statement.numbered, parameters)
         case StatementKind.UPDATE | StatementKind.DELETE | StatementKind.MERGE:
-            routes = _routes_of_rows(gateway, connections, statement, parameters)
+            routes = _routes_of_modify(gateway, connections, statement, parameters)
         case StatementKind.TRUNCATE:
             return [
                 TableRoute(table, table.name, _all_shards(table), "all rows are deleted")
@@ -172,7 +172,7 @@ class PlannedChange:
         )
 
 
-def _change(
+def _run_modify(
     gateway: Gateway,
     connections: SessionConnections,
     statement: Statement,
@@ -228,7 +228,7 @@ def _run_in_duckdb(
     try:
         with connections.snapshots.consistent_snapshot():
             whole = ComposedSql(((sql, 0),))
-            return run_whole(
+            return run_on_connection(
                 connections,
                 connections.gateway,
                 whole,
@@ -247,7 +247,7 @@ def _run_in_duckdb(
         ) from None
 
 
-def _routes_of_rows(
+def _routes_of_modify(
     gateway: Gateway, connections: SessionConnections, statement: Statement, parameters: Parameters
 ) -> list[TableRoute]:
     """Validate an UPDATE, DELETE or MERGE, and return the shards of each table that it uses, target first."""
@@ -283,30 +283,40 @@ def planned_change(gateway: Gateway, statement: Statement, parameters: Parameter
         return None  # A common table expression has the table's name, and cannot be changed.
     if analysis is None or target is None or target.table is not table:
         reason = "it is computed at the gateway"
-        return PlannedChange(table, parts, text, (_whole(table, parts.alias or table.name, reason),), reason)
+        return PlannedChange(
+            table, parts, text, (_route_to_all_shards(table, parts.alias or table.name, reason),), reason
+        )
     conditions = collect(analysis, Collations(gateway.internal_connection).has)
-    across = _why_not_alone(gateway, analysis, target, conditions, parts)
+    cross_shard_reason = _cross_shard_reason(gateway, analysis, target, conditions, parts)
     route = routers(analysis, conditions)[target].route(parameters)
-    if across == _NONDETERMINISTIC and len(route.shards) < 2 and may_run_on_one_shard(gateway, table, text):
-        across = None
+    if (
+        cross_shard_reason == _NONDETERMINISTIC
+        and len(route.shards) < 2
+        and may_run_on_one_shard(gateway, table, text)
+    ):
+        cross_shard_reason = None
     pinned = by_unique = moved = None
-    if across in (None, _NONDETERMINISTIC) and len(analysis.refs) == 1:
+    if cross_shard_reason in (None, _NONDETERMINISTIC) and len(analysis.refs) == 1:
         # Key locks suffice only if no other rows are read, since those could change before the locks are held.
         pinned = PinnedRows.of_conditions(table, conditions.comparisons[target])
-        by_unique = named_key(table, conditions.comparisons[target])
-    if across == _MOVES and len(analysis.refs) == 1:
+        by_unique = matched_unique_key(table, conditions.comparisons[target])
+    if cross_shard_reason == _MOVES and len(analysis.refs) == 1:
         found = PinnedRows.of_conditions(table, conditions.comparisons[target])
         moved = None if found is None else found.with_moved(_assigned(analysis, parts))
-    if across is None:
+    if cross_shard_reason is None:
         others = [
             router.route(parameters)
             for ref, router in routers(analysis, conditions).items()
             if ref is not target
         ]
         return PlannedChange(table, parts, text, (route, *others), None, pinned, by_unique)
-    read = [_whole(ref.table, ref.name, "read at the gateway") for ref in analysis.refs if ref is not target]
-    route = replace(route, reason=f"{route.reason}; computed at the gateway: {across}")
-    return PlannedChange(table, parts, text, (route, *read), across, pinned, by_unique, moved)
+    read = [
+        _route_to_all_shards(ref.table, ref.name, "read at the gateway")
+        for ref in analysis.refs
+        if ref is not target
+    ]
+    route = replace(route, reason=f"{route.reason}; computed at the gateway: {cross_shard_reason}")
+    return PlannedChange(table, parts, text, (route, *read), cross_shard_reason, pinned, by_unique, moved)
 
 
 def _assigned(analysis: Analysis, parts: DmlParts) -> dict[str, Constant | None]:
@@ -320,12 +330,12 @@ def _assigned(analysis: Analysis, parts: DmlParts) -> dict[str, Constant | None]
     return {name: constants.get(name) for name in names}
 
 
-def _whole(table: Table, name: str, reason: str) -> TableRoute:
+def _route_to_all_shards(table: Table, name: str, reason: str) -> TableRoute:
     """Return a route to all shards of a table, with the reason to show in EXPLAIN."""
     return TableRoute(table, name, _all_shards(table), reason)
 
 
-def _why_not_alone(
+def _cross_shard_reason(
     gateway: Gateway,
     analysis: Analysis,
     target: TableRef,
@@ -335,7 +345,7 @@ def _why_not_alone(
     """Return why the shards cannot each run the user's SQL independently, or None if they can."""
     if parts.verb == "MERGE":
         return "MERGE runs as one join across all shards"
-    if analysis.uses_row_numbers():
+    if analysis.uses_rowid():
         return "it references rowid"
     if gateway.catalog.sequences and (
         may_advance_sequence(analysis.text)

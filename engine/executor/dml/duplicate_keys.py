@@ -11,7 +11,7 @@ from ...storage import duck
 from ...types import quote_identifier
 
 
-def repeated_rows(connection: duck.Connection, rows: str, columns: Sequence[str]) -> int:
+def count_duplicates(connection: duck.Connection, rows: str, columns: Sequence[str]) -> int:
     """Count the rows of a relation that repeat an earlier row's key `columns`. Keys with a NULL are ignored."""
     keys = [quote_identifier(name) for name in columns]
     known = " AND ".join(f"{key} IS NOT NULL" for key in keys)
@@ -23,13 +23,13 @@ def repeated_rows(connection: duck.Connection, rows: str, columns: Sequence[str]
 
 
 def report_duplicates(
-    connections: SessionConnections, table: Table, columns: Sequence[str], lost: int
+    connections: SessionConnections, table: Table, columns: Sequence[str], skipped: int
 ) -> None:
-    """Warn that `lost` rows were skipped as duplicates of the key `columns`.
+    """Warn that `skipped` rows were skipped as duplicates of the key `columns`.
 
     Raises DataError (21000) instead if the session wants PostgreSQL's behavior.
     """
-    if not lost:
+    if not skipped:
         return
     if connections.refuses_repeated_keys:
         raise DataError(
@@ -39,7 +39,7 @@ def report_duplicates(
             " values.",
         )
     key = ", ".join(columns)
-    rows = "1 row was" if lost == 1 else f"{lost:,} rows were"
+    rows = "1 row was" if skipped == 1 else f"{skipped:,} rows were"
     connections.notices.append(
         Notice(
             f'{rows} not written to "{table.name}": only the first row is used when a statement has '

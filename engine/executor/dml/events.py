@@ -114,37 +114,38 @@ class Event:
                 raise NotSupportedError(
                     f"FOR EACH ROW {chain[-1]} writes to a table that has its own FOR EACH ROW trigger"
                     " (cascading row triggers are not yet supported)",
-                    hint=_BY_STATEMENT,
+                    hint=_STATEMENT_TRIGGER_HINT,
                 )
-            if self.returning is not None or (parts is not None and parts.resolves):
+            if self.returning is not None or (parts is not None and parts.handles_conflicts):
                 clause = "ON CONFLICT" if self.returning is None else "RETURNING"
                 raise NotSupportedError(
-                    f"{clause} is not yet supported on tables with FOR EACH ROW triggers", hint=_BY_STATEMENT
+                    f"{clause} is not yet supported on tables with FOR EACH ROW triggers",
+                    hint=_STATEMENT_TRIGGER_HINT,
                 )
-        elif self.passes_rows and parts is not None and parts.resolves and not parts.ignores:
+        elif self.passes_rows and parts is not None and parts.handles_conflicts and not parts.ignores:
             raise NotSupportedError(
                 "ON CONFLICT DO UPDATE is not yet supported with REFERENCING NEW TABLE AS triggers",
                 hint="Use separate UPDATE and INSERT statements in one transaction.",
             )
 
 
-_BY_STATEMENT = "Use a FOR EACH STATEMENT trigger with a REFERENCING clause."
+_STATEMENT_TRIGGER_HINT = "Use a FOR EACH STATEMENT trigger with a REFERENCING clause."
 
 
-def has_steps(context: Context, statement: Statement) -> bool:
+def needs_several_statements(context: Context, statement: Statement) -> bool:
     """Return whether a write needs several statements: it fires triggers, or shards cannot evaluate its RETURNING."""
     if has_triggers(context.gateway, statement):
         return True
     remote, sql = context.connections.remote, statement.text
-    may_draw = context.has_own_state or context.gateway.sequences.may_draw(sql)
-    if (remote is None and not may_draw) or "returning" not in sql.lower():
+    may_advance = context.has_own_state or context.gateway.sequences.may_advance(sql)
+    if (remote is None and not may_advance) or "returning" not in sql.lower():
         return False
     if not sequence_texts(context, sql) and (remote is None or remote.can_evaluate(sql)):
         return False
-    return any(is_returned_here(context, event) for event in events_of(context.gateway, statement))
+    return any(defers_returning(context, event) for event in events_of(context.gateway, statement))
 
 
-def is_returned_here(context: Context, event: Event) -> bool:
+def defers_returning(context: Context, event: Event) -> bool:
     """Return whether RETURNING must be evaluated after the write: it advances a sequence, or shards cannot run it.
 
     DuckDB invalidates its whole instance if RETURNING advances a sequence of another database than the table's.
@@ -200,5 +201,5 @@ def _tables(gateway: Gateway, statement: Statement) -> list[Table]:
 def _fires(trigger: Trigger, event: str, columns: Collection[str]) -> bool:
     """Return whether an event fires a trigger. `columns` are those that an UPDATE sets."""
     listed = trigger.parts.columns
-    is_meant = not listed or any(column.lower() in columns for column in listed)
-    return event == "MERGE" or (event == trigger.parts.event and is_meant)
+    columns_match = not listed or any(column.lower() in columns for column in listed)
+    return event == "MERGE" or (event == trigger.parts.event and columns_match)

@@ -18,7 +18,7 @@ def register_frame(context: Context, name: str, frame: object) -> None:
     duck.register(context.connections.gateway, name, frame)
     context.borrowed |= {folded(name)}
     context.temporaries |= {folded(name)}
-    _note_transaction(context)
+    _record_transaction(context)
 
 
 def unregister_frame(context: Context, name: str) -> None:
@@ -27,9 +27,9 @@ def unregister_frame(context: Context, name: str) -> None:
     duck.guarded(lambda: context.connections.gateway.unregister(name))
     context.borrowed -= {folded(name)}
     context.temporaries -= {folded(name)}
-    _note_transaction(context)
+    _record_transaction(context)
 
 
-def _note_transaction(context: Context) -> None:
+def _record_transaction(context: Context) -> None:
     """Remember the open transaction, so that temporary names are reread when it ends: it may be rolled back."""
     context.temporaries_recorded_in = context.connections.transactions.explicit

@@ -26,15 +26,15 @@ from ...types import quote_identifier, quote_string
 from .. import last_value
 from ..context import Context
 
-Drawn = tuple[str, str]
+GeneratedValue = tuple[str, str]
 """This type pairs a value-generating expression with the type of its target column."""
-Ask = Callable[[str], Sequence[str | None]]
+RunQuery = Callable[[str], Sequence[str | None]]
 """This callback runs a query and returns its single column."""
 
 RANDOM_UUIDS = frozenset({"gen_random_uuid", "uuid", "uuidv4"})
 """These functions return a UUID of version 4."""
-_MOST_ROWS = 256
-LONGEST_TEXT = 1 << 16
+_MAX_ROWS = 256
+MAX_SQL_CHARS = 1 << 16
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,19 +45,23 @@ class ValuesList:
     """
 
     names: Sequence[str] | None
-    rows: Sequence[Sequence[str | Drawn]]
+    rows: Sequence[Sequence[str | GeneratedValue]]
 
     @property
-    def counts(self) -> Counter[Drawn]:
+    def counts(self) -> Counter[GeneratedValue]:
         """Count the occurrences in the VALUES rows of each expression to evaluate in advance, such as `nextval`."""
         return Counter(item for row in self.rows for item in row if not isinstance(item, str))
 
-    def written(self, parts: InsertParts, text: str, ask: Ask) -> str:
+    def written(self, parts: InsertParts, text: str, run_query: RunQuery) -> str:
         """Evaluate the rows' sequence calls, and return the INSERT's SQL with their values. Raises errors.Error."""
-        literals = {drawn: _literals(drawn, count, ask) for drawn, count in self.counts.items()}
+        literals = {
+            generated: _literals(generated, count, run_query) for generated, count in self.counts.items()
+        }
         return self.with_literals(parts, text, literals) if literals else text
 
-    def with_literals(self, parts: InsertParts, text: str, literals: Mapping[Drawn, Iterator[str]]) -> str:
+    def with_literals(
+        self, parts: InsertParts, text: str, literals: Mapping[GeneratedValue, Iterator[str]]
+    ) -> str:
         """Return the INSERT's SQL with the given literals in place of its sequence calls and random defaults."""
         values = (
             ", ".join(item if isinstance(item, str) else next(literals[item]) for item in row)
@@ -69,7 +73,7 @@ class ValuesList:
         return f"{text[: parts.body_start]} {body}{text[parts.body_start + len(parts.body) :]}"
 
 
-def listed(
+def parse_values_list(
     described: TableColumns, parts: InsertParts, random: Sequence[Insertable] = ()
 ) -> ValuesList | None:
     """Parse an INSERT's VALUES rows and add the omitted serial columns. Return None if they cannot be parsed.
@@ -80,11 +84,11 @@ def listed(
     at = reader.find(0, "VALUES") or 0
     is_default = reader.word(at - 1) == "DEFAULT"
     named = () if is_default else parts.columns
-    omitted = left_to_sequences(described, named)
+    omitted = omitted_serial_columns(described, named)
     known = {one.column.name.lower(): one for one in described.insertable}
     columns = described.insertable if named is None else [known.get(name.lower()) for name in named]
     omitted += [one for one in random if one not in columns]
-    spans = [[]] if is_default else _listed_rows(reader, at + 1)
+    spans = [[]] if is_default else _row_spans(reader, at + 1)
     if spans is None or parts.by_name or any(len(row) != len(columns) for row in spans):
         return None
     rows = [
@@ -109,10 +113,14 @@ def with_generated_keys(
     `reserves` makes serial values durable immediately, which the commit of a write set does not. Raises errors.Error.
     """
     text, written = statement.text, None
-    parts = statement.insert if statement.kind is StatementKind.INSERT and len(text) <= LONGEST_TEXT else None
+    parts = (
+        statement.insert if statement.kind is StatementKind.INSERT and len(text) <= MAX_SQL_CHARS else None
+    )
     if parts is not None:
         if context.gateway.catalog.sequences and (found := serial_key_rows(context, parts)):
-            written = found.written(parts, text, partial(_draw_reserved if reserves else _draw, context))
+            written = found.written(
+                parts, text, partial(_next_reserved_values if reserves else _next_values, context)
+            )
         else:
             written = _with_random_keys(context, parts, text)
     if parts is None or written is None:
@@ -127,19 +135,19 @@ def with_generated_keys(
         raise
 
 
-def _draw(context: Context, query: str) -> list[str | None]:
+def _next_values(context: Context, query: str) -> list[str | None]:
     """Run a query that advances a sequence and return its values, recording the last for `lastval()`."""
     if context.connections.transactions.is_remote:
         # As a statement, the query reaches the primary, and the values are reserved before a group commits them.
-        return [one for (one,) in context.run_for(None, query).fetchall()]
+        return [one for (one,) in context.run_with_format(None, query).fetchall()]
     values = [one for (one,) in duck.rows(context.connections.gateway, query)]
     last_value.record(context, values)
     return values
 
 
-def _draw_reserved(context: Context, query: str) -> list[str | None]:
+def _next_reserved_values(context: Context, query: str) -> list[str | None]:
     """Run a query that advances a sequence, and return its values once they are durably reserved."""
-    values, sequences = _draw(context, query), context.gateway.sequences
+    values, sequences = _next_values(context, query), context.gateway.sequences
     numbers = [int(one) for one in values if one and one.isdecimal()]
     # `settle` asks DuckDB for the state of all sequences, which takes longer than the rest of the INSERT.
     if len(numbers) < len(values) or not all(
@@ -162,8 +170,8 @@ def _with_random_keys(context: Context, parts: InsertParts, text: str) -> str | 
         for one in described.insertable
         if one.column.name in keys and (one.default or "").removesuffix("()") in RANDOM_UUIDS
     ]
-    found = listed(described, parts, random) if random else None
-    if found is None or len(found.rows) > _MOST_ROWS or found.counts.keys() != {*map(_default, random)}:
+    found = parse_values_list(described, parts, random) if random else None
+    if found is None or len(found.rows) > _MAX_ROWS or found.counts.keys() != {*map(_default, random)}:
         return None
     literals = (f"'{uuid4()}'" for _ in range(found.counts.total()))
     return found.with_literals(parts, text, dict.fromkeys(found.counts, literals))
@@ -178,8 +186,8 @@ def serial_key_rows(context: Context, parts: InsertParts) -> ValuesList | None:
     if table is None or "currval" in f"{parts.body} {parts.tail}".lower():
         return None
     described = described_columns(context.gateway, table)
-    found = listed(described, parts)
-    if found is None or len(found.rows) > _MOST_ROWS or list(found.counts.values()) != [len(found.rows)]:
+    found = parse_values_list(described, parts)
+    if found is None or len(found.rows) > _MAX_ROWS or list(found.counts.values()) != [len(found.rows)]:
         return None
     ((expression, _),) = found.counts
     is_one_call = len(Reader(expression).lexemes) == len(("nextval", "(", "name", ")")) and sequence_names(
@@ -188,20 +196,22 @@ def serial_key_rows(context: Context, parts: InsertParts) -> ValuesList | None:
     return found if is_one_call else None
 
 
-def left_to_sequences(described: TableColumns, named: Sequence[str] | None) -> list[Insertable]:
+def omitted_serial_columns(described: TableColumns, named: Sequence[str] | None) -> list[Insertable]:
     """Return the columns that an INSERT omits and whose defaults use a sequence. With `named` None, it omits none."""
     if named is None:
         return []
     folded = {name.lower() for name in named}
-    return [one for one in described.insertable if _draws(one) and one.column.name.lower() not in folded]
+    return [
+        one for one in described.insertable if _uses_sequence(one) and one.column.name.lower() not in folded
+    ]
 
 
-def _draws(column: Insertable) -> bool:
+def _uses_sequence(column: Insertable) -> bool:
     """Return whether a column's default may advance a sequence."""
     return column.default is not None and may_advance_sequence(column.default)
 
 
-def _listed_rows(reader: Reader, start: int) -> list[list[tuple[int, int]]] | None:
+def _row_spans(reader: Reader, start: int) -> list[list[tuple[int, int]]] | None:
     """Return the token ranges of the values in each row of a VALUES list, or None if an item is not a row."""
     spans = reader.listed(start, reader.end)
     if any(reader.symbol(first) != "(" or reader.closing(first) != last - 1 for first, last in spans):
@@ -209,14 +219,16 @@ def _listed_rows(reader: Reader, start: int) -> list[list[tuple[int, int]]] | No
     return [reader.listed(first + 1, last - 1) for first, last in spans]
 
 
-def _item(reader: Reader, span: tuple[int, int], column: Insertable | None, is_random: bool) -> str | Drawn:
+def _item(
+    reader: Reader, span: tuple[int, int], column: Insertable | None, is_random: bool
+) -> str | GeneratedValue:
     """Return a VALUES item's SQL, or (expression, type) if it is a sequence or UUID value to generate in advance."""
     piece = reader.piece(*span)
     written = "" if piece is None else piece.text
     if column is None:
         return written
     if written.upper() == "DEFAULT":
-        return _default(column) if is_random or _draws(column) else written
+        return _default(column) if is_random or _uses_sequence(column) else written
     has_parameters = any(lexeme.kind is Kind.PARAMETER for lexeme in reader.lexemes[slice(*span)])
     is_call = any(
         lexeme.kind is Kind.WORD and may_advance_sequence(lexeme.text)
@@ -225,15 +237,15 @@ def _item(reader: Reader, span: tuple[int, int], column: Insertable | None, is_r
     return (written, column.column.type) if is_call and not has_parameters else written
 
 
-def _default(column: Insertable) -> Drawn:
+def _default(column: Insertable) -> GeneratedValue:
     """Return a column's default expression, or NULL if it has none, paired with the column's type."""
     return column.default or "NULL", column.column.type
 
 
-def _literals(drawn: Drawn, count: int, ask: Ask) -> Iterator[str]:
+def _literals(generated: GeneratedValue, count: int, run_query: RunQuery) -> Iterator[str]:
     """Evaluate an expression `count` times and return the values as literals. Raises errors.Error."""
-    expression, kind = drawn
-    texts = ask(f"SELECT CAST(CAST(({expression}) AS {kind}) AS VARCHAR) FROM range({count})")
+    expression, kind = generated
+    texts = run_query(f"SELECT CAST(CAST(({expression}) AS {kind}) AS VARCHAR) FROM range({count})")
     # A row can be routed directly by a bare number.
     is_number = kind.endswith(("INT", "INTEGER"))
     return iter(

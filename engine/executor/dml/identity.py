@@ -20,7 +20,7 @@ from ...gateway.participants.unique_checks import keys_on_shards
 from ...lazy import dataclass
 from ...types import Column, quote_identifier
 
-SEEN = '"duckraft seen"'
+SEEN_ROWID = '"duckraft seen"'
 """This staged column holds the rowid that the gateway saw for a row."""
 
 _OCCURRENCE = '"duckraft occurrence"'
@@ -49,7 +49,7 @@ class Identity:
     def staged(self) -> list[tuple[str, str]]:
         """Return (name, type) for each staging column that locates a row: its old values, and its rowid if used."""
         old = [(old_name(column.name), column.type) for column in self.columns]
-        return [*old, (SEEN, "BIGINT")] if self.by_number else old
+        return [*old, (SEEN_ROWID, "BIGINT")] if self.by_number else old
 
 
 def identity_of(gateway: Gateway, table: Table, insertable: Sequence[Column]) -> Identity:
@@ -71,30 +71,33 @@ def old_name(column: str) -> str:
     return quote_identifier(f"duckraft old {column}")
 
 
-def matched(
+def match_join(
     identity: Identity, source: str, target: str, changing: str, names: tuple[str, str]
 ) -> tuple[str, str]:
     """Return a FROM item for staged row changes, and the condition that joins each to the table row it changes.
 
-    `names` has the aliases of the two sides. See `_located` for the other arguments.
+    `names` has the aliases of the two sides. See `_locate_rows_sql` for the other arguments.
     """
     given, here = names
     if identity.unique:
         same = (f"{given}.{old_name(name)} = {here}.{quote_identifier(name)}" for name in identity.names)
         return f"{source} AS {given}", " AND ".join(same)
-    return f"({_located(identity, source, target, changing)}) AS {given}", f"{given}.{ROW} = {here}.rowid"
+    return (
+        f"({_locate_rows_sql(identity, source, target, changing)}) AS {given}",
+        f"{given}.{ROW} = {here}.rowid",
+    )
 
 
-def _located(identity: Identity, source: str, target: str, changing: str) -> str:
+def _locate_rows_sql(identity: Identity, source: str, target: str, changing: str) -> str:
     """Return a query that adds each `source` row's target rowid as ROW, or NULL for a new row.
 
     This is for a non-unique identity, whose `old_name` columns `source` has. `target` is the table, with its `rowid`.
     `changing` is a condition on the source, aliased `given`, that selects the rows which refer to existing ones.
     """
     values = _Values.of(identity)
-    is_other = f"here.{ROW} NOT IN (SELECT {SEEN} FROM given WHERE {SEEN} IS NOT NULL)"
+    is_other = f"here.{ROW} NOT IN (SELECT {SEEN_ROWID} FROM given WHERE {SEEN_ROWID} IS NOT NULL)"
     # The choice among identical rows is deterministic, because change capture looks them up in advance.
-    orders = (f"given.{SEEN}", f"{is_other}, here.{ROW}") if identity.by_number else ("", f"here.{ROW}")
+    orders = (f"given.{SEEN_ROWID}", f"{is_other}, here.{ROW}") if identity.by_number else ("", f"here.{ROW}")
     given = _numbered(
         "given", f"{source} given", [changing, *values.given_equal, *values.given_exact], orders[0]
     )

@@ -58,11 +58,11 @@ def with_names(connection: duck.Connection, parts: InsertParts, parameters: Para
 
 
 def given_columns(
-    table: Table, columns: Sequence[Insertable], parts: InsertParts, unsteady: Set[str]
+    table: Table, columns: Sequence[Insertable], parts: InsertParts, volatile: Set[str]
 ) -> list[Column]:
     """Return the columns that are sent to the shards, starting with those that the statement names, in its order.
 
-    A shard must not evaluate shard key defaults, or the volatile ones in `unsteady`, such as `now()`. On a conflict,
+    A shard must not evaluate shard key defaults, or the volatile ones in `volatile`, such as `now()`. On a conflict,
     INSERT OR REPLACE overwrites only the named columns.
     """
     if parts.columns is None:
@@ -77,7 +77,7 @@ def given_columns(
         if one.column.name.lower() not in folded
         and (
             one.column.name.lower() in key
-            or one.column.name in unsteady
+            or one.column.name in volatile
             or (one.default is not None and not resolves)
         )
     ]

@@ -25,7 +25,7 @@ from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.participants.interface import combined
 from ...gateway.participants.lookup import participant_of
-from ...gateway.participants.statements import run_whole
+from ...gateway.participants.statements import run_on_connection
 from ...gateway.participants.upserts import listed_values
 from ...gateway.results.result import Result
 from ...lazy import regex
@@ -42,30 +42,30 @@ from ...types import Column, Parameters, quote_identifier
 from ..queries.memory import single_stream_scans_for
 from .conflict import (
     as_update,
-    check_repeated,
+    check_duplicate_input,
     computed_conflict,
     conflict_columns,
-    moving_conflict,
-    named_replacement,
     returning_match_columns,
-    run_conflict,
+    rewrite_partial_replace,
+    run_upsert_as_merge,
+    shard_key_conflict_update,
     unique_columns,
 )
 from .duplicate_keys import report_duplicates
 from .input_rows import STAGING, cast_query, given_columns, staging, with_names
 from .job import Load
-from .keys.conflicts import arbiter_keys, keep_first, without_conflicts
+from .keys.conflicts import arbiter_keys, delete_duplicates, without_conflicts
 from .load import load
 from .pinned_keys import PinnedRows
 from .policy_checks import policy_checks
 from .replayability import may_run_on_one_shard, volatile_defaults
-from .round_robin import MOST_ROWS, RoundRobin, RoundRobinRows
+from .round_robin import MAX_ROWS, RoundRobin, RoundRobinRows
 from .write_target import WriteTarget
 
 if TYPE_CHECKING:
     from ...gateway.participants.batches import LocalBatch
 
-_ONLY_HANDED = regex(rf'(?s)SELECT (.*) FROM "{INPUT_ROWS}"')
+_SELECT_FROM_UPLOAD = regex(rf'(?s)SELECT (.*) FROM "{INPUT_ROWS}"')
 _LISTED_COLUMNS = regex(
     rf"""(?is)(?:SELECT \* FROM \()?SELECT (?:'[^']*'|(?!columns\b|unnest\b)[^*'])* FROM "{INPUT_ROWS}"\)?"""
 )
@@ -102,22 +102,22 @@ def _insert(
         connections.transactions.overlay_own_writes(sql)
         with connections.snapshots.consistent_snapshot():
             whole, returning = ComposedSql(((sql, 0),)), parts is not None and parts.returning
-            return run_whole(
+            return run_on_connection(
                 connections, connections.gateway, whole, parameters, "INSERT 0", returning=returning
             )
-    must_differ = connections.refuses_repeated_keys and parts.updates_several
+    rejects_duplicates = connections.refuses_repeated_keys and parts.updates_several
     shard, is_batch = (None, False) if locked is None else (locked.turn, locked.is_batch)
     if shard is None and not is_batch:
         shard = values_shard(gateway, table, parts, sql, parameters)
     is_staged = connections.transactions.keys.on_staged is not None or table.key in connections.row_guards
     participant = participant_of(gateway, connections, table)
-    if shard is not None and not must_differ and not is_staged and participant.can_evaluate(sql):
+    if shard is not None and not rejects_duplicates and not is_staged and participant.can_evaluate(sql):
         shards = [table.placements.index(shard)]
         result = combined(
             "INSERT 0", participant.execute(table, shards, sql, parameters, returning=parts.returning)
         )
         if parts.updates_several and result.rowcount < parts.listed_rows:
-            check_listed(gateway, connections, sql, parameters)
+            check_values_duplicates(gateway, connections, sql, parameters)
         return result
     check_parameters(sql, parameters)
     return _load(gateway, connections, table, sql, parts, parameters, locked)
@@ -134,7 +134,7 @@ def _load(
 ) -> Result:
     """Evaluate an INSERT's rows centrally, handle row-level security and conflicts, and load them into shards."""
     participant = participant_of(gateway, connections, table)
-    must_differ = connections.refuses_repeated_keys and parts.updates_several
+    rejects_duplicates = connections.refuses_repeated_keys and parts.updates_several
     is_staged = connections.transactions.keys.on_staged is not None
     is_batch = locked is not None and locked.is_batch
     connections.transactions.overlay_own_writes(f"{parts.prefix} {parts.body}")
@@ -155,12 +155,14 @@ def _load(
             parts = as_update(
                 parts, columns, enforced[0].columns if enforced else unique_columns(gateway, table)
             )
-        is_needed = bool(enforced or policies) and parts.resolves and not parts.ignores
+        is_needed = bool(enforced or policies) and parts.handles_conflicts and not parts.ignores
         is_needed = is_needed or is_staged or not participant.can_evaluate(parts.on_conflict)
         conflict = computed_conflict(gateway, table, parts, is_needed=is_needed)
         invariant(not (is_batch and (enforced or conflict)), "the shards resolve the conflicts of a batch")
         rows = f"temp.{STAGING}"
-        is_staged = parts.is_values or must_differ or conflict is not None or bool(enforced or policies)
+        is_staged = (
+            parts.is_values or rejects_duplicates or conflict is not None or bool(enforced or policies)
+        )
         if is_staged:
             execute(connection, target, parameters)
         if policies is not None:
@@ -169,16 +171,16 @@ def _load(
             parts = without_conflicts(connections, participant, enforced, parts, rows)
         elif enforced:
             key = enforced[0].columns if all(enforced[0].columns) else enforced[0].parts
-            report_duplicates(connections, table, key, keep_first(connection, enforced, rows))
-        elif must_differ or (conflict is not None and parts.updates_several):
-            check_repeated(connections, gateway, table, parts, rows)
+            report_duplicates(connections, table, key, delete_duplicates(connection, enforced, rows))
+        elif rejects_duplicates or (conflict is not None and parts.updates_several):
+            check_duplicate_input(connections, gateway, table, parts, rows)
         if conflict is not None:
-            return run_conflict(
+            return run_upsert_as_merge(
                 gateway, connections, table, columns, parts, conflict, rows, parameters, *enforced
             )
-        unsteady = volatile_defaults(gateway, columns)
-        parts = named_replacement(gateway, table, parts, unsteady)
-        given = given_columns(table, columns, parts, unsteady)
+        volatile = volatile_defaults(gateway, columns)
+        parts = rewrite_partial_replace(gateway, table, parts, volatile)
+        given = given_columns(table, columns, parts, volatile)
         if is_staged:
             names = ", ".join(quote_identifier(column.name) for column in given)
             query = f"SELECT {names} FROM {rows}"
@@ -189,7 +191,7 @@ def _load(
         job = _job(gateway, table, parts, given, cast_query(given, columns, parts), None)
         if (
             is_batch
-            and (found := _ONLY_HANDED.fullmatch(parts.query))
+            and (found := _SELECT_FROM_UPLOAD.fullmatch(parts.query))
             and len(given) == len(parts.columns or given)
         ):
             job = replace(job, handed=found[1])
@@ -200,7 +202,9 @@ def _load(
 
 def _has_fixed_columns(parts: InsertParts) -> bool:
     """Return whether a plain INSERT reads the caller's Arrow rows through a select list without stars."""
-    return not (parts.resolves or parts.by_name) and _LISTED_COLUMNS.fullmatch(parts.query) is not None
+    return (
+        not (parts.handles_conflicts or parts.by_name) and _LISTED_COLUMNS.fullmatch(parts.query) is not None
+    )
 
 
 class _CheckedLoads:
@@ -219,7 +223,9 @@ class _CheckedLoads:
         self._jobs[job.table.key] = sql, job
 
 
-def check_listed(gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters) -> None:
+def check_values_duplicates(
+    gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters
+) -> None:
     """Report duplicate keys in the VALUES list of an INSERT that a shard has run unchanged."""
     text = number_parameters(sql)
     parts = parse_insert(text)
@@ -228,7 +234,7 @@ def check_listed(gateway: Gateway, connections: SessionConnections, sql: str, pa
         return
     with staging(connections.gateway, table, insertable_columns(gateway, table), parts) as target:
         execute(connections.gateway, target, parameters)
-        check_repeated(connections, gateway, table, parts, f"temp.{STAGING}")
+        check_duplicate_input(connections, gateway, table, parts, f"temp.{STAGING}")
 
 
 def values_shard(
@@ -242,7 +248,10 @@ def values_shard(
     if not (parts.is_values and may_run_on_one_shard(gateway, table, sql)):
         return None
     if table.is_reference:
-        if reorders_returning(parts, parts.listed_rows) or _runs_alone(gateway, table, parts, sql) is None:
+        if (
+            reorders_returning(parts, parts.listed_rows)
+            or _single_shard_analysis(gateway, table, parts, sql) is None
+        ):
             return None
         return table.placements[0]
     pinned = pinned_values(gateway, table, parts, sql)
@@ -255,7 +264,7 @@ def values_shard(
 
 def reorders_returning(parts: InsertParts, count: int) -> bool:
     """Return whether DuckDB's RETURNING may reorder a VALUES list of `count` rows."""
-    return parts.returning and parts.resolves and count > 1
+    return parts.returning and parts.handles_conflicts and count > 1
 
 
 def pinned_values(
@@ -267,14 +276,14 @@ def pinned_values(
     """
     if table.is_reference:
         return None
-    analysis = _runs_alone(gateway, table, parts, sql)
+    analysis = _single_shard_analysis(gateway, table, parts, sql)
     values = None if analysis is None else analysis.root.args.get("expression")
     if not isinstance(values, exp.Values):
         return None
     if isinstance(table.strategy, SpreadStrategy):
         count = len(values.expressions)
-        runs_again = count <= MOST_ROWS and may_run_on_one_shard(gateway, table, sql)
-        return RoundRobinRows(table, gateway.shared(RoundRobin), count) if runs_again else None
+        fits_one_shard = count <= MAX_ROWS and may_run_on_one_shard(gateway, table, sql)
+        return RoundRobinRows(table, gateway.shared(RoundRobin), count) if fits_one_shard else None
     names = parts.columns or tuple(one.column.name for one in insertable_columns(gateway, table))
     return keys_of_values(table, names, values)
 
@@ -296,11 +305,11 @@ def keys_of_values(table: Table, names: Sequence[str], values: exp.Values) -> Pi
     return PinnedRows.of_values(table, rows) if rows else None
 
 
-def _runs_alone(gateway: Gateway, table: Table, parts: InsertParts, sql: str) -> Analysis | None:
+def _single_shard_analysis(gateway: Gateway, table: Table, parts: InsertParts, sql: str) -> Analysis | None:
     """Return the analysis of an INSERT … VALUES if a shard that owns all its rows can run it alone, else None."""
-    if not parts.is_values or gateway.calls_macro(sql) or moving_conflict(table, parts) is not None:
+    if not parts.is_values or gateway.calls_macro(sql) or shard_key_conflict_update(table, parts) is not None:
         return None
-    if arbiter_keys(gateway, table, parts) or (parts.resolves and listed_values(parts) is None):
+    if arbiter_keys(gateway, table, parts) or (parts.handles_conflicts and listed_values(parts) is None):
         return None
     analysis = analyse(sql, gateway.placed)
     if analysis is None or len(analysis.refs) != 1 or analysis.others:
@@ -355,7 +364,7 @@ def load_all(
     if isinstance(job.table.strategy, SpreadStrategy):
         job = replace(job, dealt=participant.turn(job.table))
     if gateway.catalog.sequences:
-        job = _with_drawn_defaults(gateway, job)
+        job = _with_sequence_defaults(gateway, job)
     with single_stream_scans_for(gateway, connections, job.query, job.parameters):
         loaded = load(connections, participant, job, _local_batch(gateway, connections, job))
     if loaded.lost:
@@ -376,16 +385,17 @@ def _local_batch(gateway: Gateway, connections: SessionConnections, job: Load) -
     return LocalBatch(gateway, connections, plain, job.write.sql(0, "") if job.keeps_first else None)
 
 
-def _with_drawn_defaults(gateway: Gateway, job: Load) -> Load:
+def _with_sequence_defaults(gateway: Gateway, job: Load) -> Load:
     """Return a bulk insert whose query also computes the omitted serial columns, which the shards cannot."""
-    drawn = sequence_defaults(gateway, job.table, job.columns)
-    if not drawn:
+    serial_columns = sequence_defaults(gateway, job.table, job.columns)
+    if not serial_columns:
         return job
     values = ", ".join(
-        f"CAST({one.default} AS {one.column.type}) AS {quote_identifier(one.column.name)}" for one in drawn
+        f"CAST({one.default} AS {one.column.type}) AS {quote_identifier(one.column.name)}"
+        for one in serial_columns
     )
     return replace(
         job,
-        columns=(*job.columns, *(one.column.name for one in drawn)),
+        columns=(*job.columns, *(one.column.name for one in serial_columns)),
         query=f"SELECT *, {values} FROM ({job.query}\n)",
     )

@@ -73,7 +73,7 @@ def from_arrow(head: str, values: str = "*") -> str:
     return f"{head} SELECT {values} FROM {quote_identifier(INPUT_ROWS)}"
 
 
-def as_lists(head: str, rows: Sequence[Sequence[Any]], size: int) -> Iterator[tuple[str, list[Any]]]:
+def multirow_inserts(head: str, rows: Sequence[Sequence[Any]], size: int) -> Iterator[tuple[str, list[Any]]]:
     """Yield INSERTs of up to `size` rows with their parameters. All but the last have the same text."""
     for start in range(0, len(rows), size):
         some = rows[start : start + size]
@@ -81,7 +81,7 @@ def as_lists(head: str, rows: Sequence[Sequence[Any]], size: int) -> Iterator[tu
         yield f"{head} VALUES {', '.join([marks] * len(some))}", list(chain.from_iterable(some))
 
 
-def counts_statements(context: Context, parts: InsertParts) -> bool:
+def has_statement_trigger(context: Context, parts: InsertParts) -> bool:
     """Return whether a table of the INSERT's name has a statement-level trigger, which would notice batching."""
     triggers = triggers_of(context.gateway.catalog)
     return any(one.table[2] == parts.name[-1].lower() and not one.parts.for_each_row for one in triggers)

@@ -96,8 +96,8 @@ class Load:
 
 
 @dataclass(frozen=True, slots=True)
-class Loaded:
-    """`Loaded` is the outcome of a load: its row count, and the rows and columns of RETURNING.
+class LoadResult:
+    """`LoadResult` is the outcome of a load: its row count, and the rows and columns of RETURNING.
 
     `lost` counts the rows that were skipped because an earlier row had the same key.
     """
@@ -108,7 +108,7 @@ class Loaded:
     lost: int = 0
 
 
-def no_shard(table: Table, key: Sequence[Any]) -> NoShardError:
+def no_shard_error(table: Table, key: Sequence[Any]) -> NoShardError:
     """Return the error for a row that belongs to no shard. `key` has its values in shard key order."""
     named = ", ".join(
         f"{name} = {sql_literal(value)}" for name, value in zip(table.shard_key, key, strict=True)

@@ -35,8 +35,8 @@ from ...storage.rows import CHUNK_BYTES, INPUT_ROWS, ROWS_NAME, coalesced
 from ...threads import start_thread
 from ...types import quote_identifier
 from ..queries.memory import limit_bytes
-from .duplicate_keys import repeated_rows
-from .job import SHARD, Load, Loaded, no_shard
+from .duplicate_keys import count_duplicates
+from .job import SHARD, Load, LoadResult, no_shard_error
 from .scatter import Piece, scatter, scatter_round_robin
 from .staged_load import load_staged, must_be_staged
 
@@ -65,15 +65,15 @@ only 2 GB of strings per column.
 QUEUED_BATCHES = 4
 _SMALL_ROWS, _SMALL_BYTES = 32_768, 4 << 20
 """A load of up to this size is written without threads, or joins the memtable."""
-_Placed: TypeAlias = tuple[int, "pa.RecordBatch"]
+_ShardBatch: TypeAlias = tuple[int, "pa.RecordBatch"]
 _POLL_S = 0.05
-_LEAST_BYTES = 1 << 18
+_MIN_BYTES = 1 << 18
 """The size limit of a batch or chunk never falls below this, however low memory is."""
 
 
 def load(
     connections: SessionConnections, participant: Participant, job: Load, batch: LocalBatch | None = None
-) -> Loaded:
+) -> LoadResult:
     """Insert a query's rows into their shards, and return the row count and any RETURNING rows.
 
     `batch`, if given, locks their keys in a table that is not distributed. Raises errors.Error.
@@ -84,29 +84,31 @@ def load(
     # The first row of a key wins only within a batch, so the group has to join such rows into batches itself.
     placement = None if job.keeps_first else participant.placement(job.table)
     participant.prepare_load(job.table)
-    with closing(_numbered(connections, job, placement, batch_bytes)) as numbered:
-        pieces = _pieces(job, numbered if batch is None else map(batch.note, numbered), placement)
+    with closing(_batches_with_shards(connections, job, placement, batch_bytes)) as numbered:
+        pieces = _split_by_shard(job, numbered if batch is None else map(batch.note, numbered), placement)
         # An upsert is one statement for each shard, and has all its rows in memory in any case.
-        first, is_all = (list(pieces), True) if batch is not None and job.keeps_first else _beginning(pieces)
-        is_late = batch is not None and batch.lock_first(has_all_rows=is_all)
+        first, is_all = (
+            (list(pieces), True) if batch is not None and job.keeps_first else _read_first_batches(pieces)
+        )
+        is_check_deferred = batch is not None and batch.lock_first(has_all_rows=is_all)
         if batch is not None and is_all and batch.buffer(first):
             for shard, rows in first:
                 with work(CHANGE, job.table.placements[shard]) as done:
                     done.rows = rows.num_rows
-            return Loaded(sum(rows.num_rows for _, rows in first), [], ())
+            return LoadResult(sum(rows.num_rows for _, rows in first), [], ())
         is_serial = is_all and sum(rows.num_rows for _, rows in first) <= _SMALL_ROWS
-        write = replace(job.write, is_checked_later=is_late, is_serial=is_serial)
+        write = replace(job.write, is_checked_later=is_check_deferred, is_serial=is_serial)
         with participant.loader(write, chunk_bytes) as loader:
             lanes = _write(connections, job, loader, chain(first, pieces), is_serial=is_serial)
-    if batch is not None and is_late:
+    if batch is not None and is_check_deferred:
         batch.check({shard: lane.count for shard, lane in lanes.items()})
     if batch is not None and first:
         batch.accept()
-    lost = sum(lane.lost(connections.gateway) for lane in lanes.values())
-    return Loaded(sum(lane.count for lane in lanes.values()), [], (), lost)
+    duplicates = sum(lane.lost(connections.gateway) for lane in lanes.values())
+    return LoadResult(sum(lane.count for lane in lanes.values()), [], (), duplicates)
 
 
-def _beginning(pieces: Iterator[_Placed]) -> tuple[list[_Placed], bool]:
+def _read_first_batches(pieces: Iterator[_ShardBatch]) -> tuple[list[_ShardBatch], bool]:
     """Read (shard, rows) batches up to the size limit of a small load. Return them, and whether that was all."""
     first, count, size_bytes = [], 0, 0
     for shard, rows in pieces:
@@ -118,7 +120,12 @@ def _beginning(pieces: Iterator[_Placed]) -> tuple[list[_Placed], bool]:
 
 
 def _write(
-    connections: SessionConnections, job: Load, loader: Loader, pieces: Iterator[_Placed], *, is_serial: bool
+    connections: SessionConnections,
+    job: Load,
+    loader: Loader,
+    pieces: Iterator[_ShardBatch],
+    *,
+    is_serial: bool,
 ) -> dict[int, _Lane]:
     """Insert Arrow batches into their shards, serially or in a thread per shard. Return the writers by shard."""
     failed, shards = threading.Event(), job.in_lock_order(range(len(job.table.placements)))
@@ -136,7 +143,7 @@ def _write(
         _feed(
             pieces, lanes, failed, ends_in_turn=job.is_batch and job.table.is_distributed and not is_unordered
         )
-    _check(lanes.values())
+    _raise_writer_error(lanes.values())
     return lanes
 
 
@@ -149,13 +156,13 @@ def _sizes(limit: int | None, lanes: int) -> tuple[int, int]:
         return BATCH_BYTES, CHUNK_BYTES
     quarter = limit // 4
     return (
-        min(BATCH_BYTES, max(_LEAST_BYTES, quarter // (2 * QUEUED_BATCHES))),
-        min(CHUNK_BYTES, max(_LEAST_BYTES, quarter // lanes)),
+        min(BATCH_BYTES, max(_MIN_BYTES, quarter // (2 * QUEUED_BATCHES))),
+        min(CHUNK_BYTES, max(_MIN_BYTES, quarter // lanes)),
     )
 
 
 def _feed(
-    batches: Iterator[_Placed],
+    batches: Iterator[_ShardBatch],
     lanes: dict[int, _Lane],
     failed: threading.Event,
     *,
@@ -183,7 +190,9 @@ def _feed(
             lane.join()
 
 
-def _pieces(job: Load, numbered: Iterable[pa.RecordBatch], placement: str | None) -> Iterator[_Placed]:
+def _split_by_shard(
+    job: Load, numbered: Iterable[pa.RecordBatch], placement: str | None
+) -> Iterator[_ShardBatch]:
     """Split Arrow batches by their shard number column, or round robin, and yield (shard, rows) in order.
 
     With `placement`, the rows are also split by their shard inside a replication group, which then need not copy them
@@ -224,29 +233,33 @@ def _gathered(pieces: list[tuple[int, Piece]]) -> list[tuple[int, pa.RecordBatch
     return [(shard, piece.gathered()) for shard, piece in pieces]
 
 
-def _numbered(
+def _batches_with_shards(
     connections: SessionConnections, job: Load, placement: str | None, batch_bytes: int
 ) -> Generator[pa.RecordBatch, None, None]:
     """Yield a load's rows as Arrow batches of up to about `BATCH_ROWS`, with the shard number as the last column.
 
     They come from running its query or, if that would change nothing, straight from the caller. None is empty.
     """
-    handed = connections.handed_rows
+    uploaded = connections.uploaded_rows
     if (
-        handed is not None
-        and handed.is_from_coordinator
+        uploaded is not None
+        and uploaded.is_from_coordinator
         and INPUT_ROWS in job.query
-        and are_placed(handed.schema, job.table, job.columns)
+        and are_placed(uploaded.schema, job.table, job.columns)
     ):
-        for batch in handed.take():
+        for batch in uploaded.take():
             interruption.check()
             if batch.num_rows:
-                yield _placed(job, batch.drop_columns(UNPLACED)) if UNPLACED in batch.schema.names else batch
+                yield (
+                    _with_shard_numbers(job, batch.drop_columns(UNPLACED))
+                    if UNPLACED in batch.schema.names
+                    else batch
+                )
         return
-    most_bytes = _ORDERED_BATCH_BYTES if job.keeps_first else batch_bytes
-    if handed is not None and _are_ready(job, handed.schema):
-        for batch in coalesced(_validated(handed.take()), BATCH_ROWS, most_bytes):
-            placed = _placed(job, named := batch.rename_columns(job.columns))
+    max_bytes = _ORDERED_BATCH_BYTES if job.keeps_first else batch_bytes
+    if uploaded is not None and _can_skip_query(job, uploaded.schema):
+        for batch in coalesced(_validated(uploaded.take()), BATCH_ROWS, max_bytes):
+            placed = _with_shard_numbers(job, named := batch.rename_columns(job.columns))
             yield (
                 placed
                 if placement is None
@@ -264,11 +277,11 @@ def _numbered(
         connections.gateway, sql, parameters, min(READ_ROWS, BATCH_ROWS), plain_texts=True, is_plain=is_plain
     )
     with connections.snapshots.consistent_snapshot() if job.reads_tables else nullcontext(), closing(batches):
-        for batch in coalesced(batches, BATCH_ROWS, most_bytes):
-            yield _placed(job, batch)
+        for batch in coalesced(batches, BATCH_ROWS, max_bytes):
+            yield _with_shard_numbers(job, batch)
 
 
-def _are_ready(job: Load, schema: pa.Schema) -> bool:
+def _can_skip_query(job: Load, schema: pa.Schema) -> bool:
     """Return whether uploaded Arrow rows have the target's types, and can be hashed to shards without DuckDB."""
     from ...storage.arrow_types import has_types  # Imported lazily: it needs Arrow.
 
@@ -292,7 +305,7 @@ def _validated(rows: pa.RecordBatchReader) -> Iterator[pa.RecordBatch]:
         yield from (batch.slice(start, BATCH_ROWS) for start in range(0, batch.num_rows, BATCH_ROWS))
 
 
-def _placed(job: Load, batch: pa.RecordBatch) -> pa.RecordBatch:
+def _with_shard_numbers(job: Load, batch: pa.RecordBatch) -> pa.RecordBatch:
     """Return an Arrow batch with a column of shard numbers hashed from its keys, unless its query added one."""
     if (strategy := _hashed_in_arrow(job)) is None:
         return batch
@@ -313,10 +326,10 @@ def _no_shard(job: Load, rows: pa.RecordBatch, numbers: pa.Array) -> NoShardErro
 
     at = compute.index(numbers.is_null(), True).as_py()
     key = [rows.column(rows.schema.get_field_index(name))[at].as_py() for name in job.table.shard_key]
-    return no_shard(job.table, key)
+    return no_shard_error(job.table, key)
 
 
-def _check(lanes: Iterable[_Lane]) -> None:
+def _raise_writer_error(lanes: Iterable[_Lane]) -> None:
     """Raise the first writer's error, if any has failed."""
     errors: list[BaseException] = []
     for lane in lanes:
@@ -340,7 +353,7 @@ class _Lane:
 
     def __init__(self, shard: int, loader: Loader, job: Load, failed: threading.Event) -> None:
         self.count = 0
-        self._given = 0
+        self._input_count = 0
         self.error: BaseException | None = None
         self._shard = shard
         self._loader = loader
@@ -379,11 +392,11 @@ class _Lane:
 
     def lost(self, connection: duck.Connection) -> int:
         """Return how many rows were skipped because an earlier row had the same key."""
-        lost = self._given - self.count if self._job.unique else 0
-        if not (lost and self._job.has_condition):
-            return lost
+        duplicates = self._input_count - self.count if self._job.unique else 0
+        if not (duplicates and self._job.has_condition):
+            return duplicates
         with registered_stream(connection, ROWS_NAME, self._keys[0].schema, self._keys):
-            return repeated_rows(connection, ROWS_NAME, self._job.unique)
+            return count_duplicates(connection, ROWS_NAME, self._job.unique)
 
     def write_all(self, pieces: Sequence[pa.RecordBatch]) -> None:
         """Insert all of this shard's Arrow batches in the calling thread, bypassing the queue. Raises errors.Error."""
@@ -394,9 +407,9 @@ class _Lane:
     def _load(self, schema: pa.Schema, batches: Iterator[pa.RecordBatch], done: Work) -> None:
         """Insert batches into the lane's shard, and record how many rows were given and how many written."""
         if self._job.has_condition:
-            batches = _with_keys_kept(batches, self._job.unique, self._keys)
+            batches = _collecting_keys(batches, self._job.unique, self._keys)
         self.count = self._loader(self._shard, schema, batches)
-        self._given, done.rows = done.rows, self.count
+        self._input_count, done.rows = done.rows, self.count
 
     def _write(self, schema: pa.Schema) -> None:
         """Insert the queued batches in the writer thread. On an error, store it and stop the whole load."""
@@ -412,12 +425,12 @@ class _Lane:
             self._failed.set()
 
 
-def _with_keys_kept(
-    batches: Iterator[pa.RecordBatch], columns: Sequence[str], kept: list[pa.RecordBatch]
+def _collecting_keys(
+    batches: Iterator[pa.RecordBatch], columns: Sequence[str], collected: list[pa.RecordBatch]
 ) -> Iterator[pa.RecordBatch]:
-    """Yield the batches, and append their `columns` to `kept`."""
+    """Yield the batches, and append their `columns` to `collected`."""
     for batch in batches:
-        kept.append(batch.select(list(columns)))
+        collected.append(batch.select(list(columns)))
         yield batch
 
 

@@ -26,8 +26,8 @@ from ...storage import duck
 from ...types import Parameters, quote_identifier
 from .bare_names import SOURCE_ROW, qualifiers
 from .computed_rows import (
-    Assigned,
-    Computed,
+    Assignment,
+    ComputedStep,
     Target,
     apply_staged,
     old_values,
@@ -75,11 +75,11 @@ def merge(connections: SessionConnections, target: Target, parameters: Parameter
         target, parts=parts, qualifiers=qualifiers(connections.gateway, parts, target.alias, names)
     )
     computed = [
-        _computed(connections, target, number, clause, parameters)
+        _step_of_clause(connections, target, number, clause, parameters)
         for number, clause in enumerate(target.parts.clauses)
     ]
     changing = [one for one in computed if one is not None]
-    step = _step(target)
+    step = _clause_number_sql(target)
     before, after = row_columns(target, "\0").split("\0")
     rows: list[Piece] = [
         target.parts.prefix,
@@ -97,7 +97,7 @@ def merge(connections: SessionConnections, target: Target, parameters: Parameter
             )
         ),
         *old_values(target, changing),
-        *_joined(connections, target, parameters),
+        *_from_clause(connections, target, parameters),
     ]
     with staging_table(connections.gateway) as stage:
         stage_rows(connections, target, changing, rows, stage, parameters)
@@ -111,7 +111,7 @@ def _is_deterministic(target: Target) -> bool:
     return not any(calls_volatile_function(condition.text) for condition in conditions)
 
 
-def _joined(connections: SessionConnections, target: Target, parameters: Parameters) -> list[Piece]:
+def _from_clause(connections: SessionConnections, target: Target, parameters: Parameters) -> list[Piece]:
     """Return the FROM clause that joins target and source. It keeps unmatched rows if a clause handles them."""
     parts = target.parts
     matches = {clause.match for clause in parts.clauses}
@@ -134,7 +134,7 @@ def _joined(connections: SessionConnections, target: Target, parameters: Paramet
     return [*pieces, Piece(" ON (", None), *target.own(_required(parts.condition)), Piece("\n)", None)]
 
 
-def _step(target: Target) -> list[Piece]:
+def _clause_number_sql(target: Target) -> list[Piece]:
     """Return the SQL CASE for the number of the MERGE clause that applies to a row, or NULL to do nothing.
 
     Dependent expressions repeat it, because DuckDB cannot reuse the alias of an expression with a subquery.
@@ -161,9 +161,9 @@ def _step(target: Target) -> list[Piece]:
     return [*pieces, Piece(" END", None)]
 
 
-def _computed(
+def _step_of_clause(
     connections: SessionConnections, target: Target, number: int, clause: Clause, parameters: Parameters
-) -> Computed | None:
+) -> ComputedStep | None:
     """Return the action and column assignments of a MERGE's WHEN clause, or None if it writes nothing."""
     if clause.action is Action.DELETE:
         return step_of(target, number, clause.action)
@@ -173,13 +173,13 @@ def _computed(
     values: tuple[Piece | None, ...] = clause.values
     columns = insertable if clause.columns is None else clause.columns
     if clause.star is not None:
-        names, values = _of_source(connections, target, parameters)
+        names, values = _source_references(connections, target, parameters)
         columns = names if clause.star is Star.NAME else insertable
-    assigned: list[Assigned] = [target.assigned(*one) for one in zip(columns, values, strict=True)]
+    assigned: list[Assignment] = [target.assigned(*one) for one in zip(columns, values, strict=True)]
     return step_of(target, number, clause.action, assigned)
 
 
-def _of_source(
+def _source_references(
     connections: SessionConnections, target: Target, parameters: Parameters
 ) -> tuple[tuple[str, ...], tuple[Piece, ...]]:
     """Return the column names of a MERGE's source, and a qualified SQL reference to each."""

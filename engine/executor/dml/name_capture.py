@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import partial
 from itertools import pairwise
 
-from ...parser.dml import Clause, DmlParts, Match, relation_name, takes_all_columns
+from ...parser.dml import Clause, DmlParts, Match, may_use_all_columns, relation_name
 from ...parser.lexer import significant
 from ...parser.reader import Piece
 from ...types import quote_identifier
@@ -26,24 +26,24 @@ def with_whole_rows(parts: DmlParts, alias: str, columns: Sequence[str]) -> DmlP
 
     def shadowed(piece: Piece, *, is_condition: bool = False) -> Piece:
         is_wider = parts.source is not None and any(one.upper == "COLUMNS" for one in significant(piece.text))
-        if is_wider or not takes_all_columns(piece.text, alias, columns):
+        if is_wider or not may_use_all_columns(piece.text, alias, columns):
             return piece
-        return _over(piece, alias, columns, is_condition=is_condition)
+        return _bind_to_columns(piece, alias, columns, is_condition=is_condition)
 
     condition = parts.condition
     if condition is not None and parts.source is None:
         condition = shadowed(condition, is_condition=True)
     return replace(
-        parts, condition=condition, clauses=tuple(_changed(one, shadowed) for one in parts.clauses)
+        parts, condition=condition, clauses=tuple(_map_expressions(one, shadowed) for one in parts.clauses)
     )
 
 
 def with_one_side(
-    parts: DmlParts, alias: str, columns: Sequence[str], of_source: Callable[[], Sequence[str]]
+    parts: DmlParts, alias: str, columns: Sequence[str], source_columns: Callable[[], Sequence[str]]
 ) -> DmlParts:
     """Rewrite a MERGE so that subqueries in NOT MATCHED clauses bind to the side that exists.
 
-    `of_source` returns the source's column names.
+    `source_columns` returns the source's column names.
     """
     source = None if parts.source is None else relation_name(parts.source.text)
 
@@ -55,18 +55,18 @@ def with_one_side(
         bare = {
             one.identifier.lower() for before, one in pairwise(lexemes[:1] + lexemes) if before.text != "."
         }
-        of_both = bare.intersection(map(str.lower, of_source()))
-        doubtful = [column for column in columns if column.lower() in of_both]
-        return _over(piece, side, doubtful) if doubtful else piece
+        of_both = bare.intersection(map(str.lower, source_columns()))
+        ambiguous = [column for column in columns if column.lower() in of_both]
+        return _bind_to_columns(piece, side, ambiguous) if ambiguous else piece
 
     clauses = (
-        one if one.match is Match.MATCHED else _changed(one, partial(shadowed, one.match))
+        one if one.match is Match.MATCHED else _map_expressions(one, partial(shadowed, one.match))
         for one in parts.clauses
     )
     return replace(parts, clauses=tuple(clauses))
 
 
-def _changed(clause: Clause, change: Callable[[Piece], Piece]) -> Clause:
+def _map_expressions(clause: Clause, change: Callable[[Piece], Piece]) -> Clause:
     """Return a DML clause with a rewrite applied to its condition, its values and its error message."""
 
     def changed(piece: Piece | None) -> Piece | None:
@@ -78,7 +78,9 @@ def _changed(clause: Clause, change: Callable[[Piece], Piece]) -> Clause:
     )
 
 
-def _over(piece: Piece, relation: str, columns: Sequence[str], *, is_condition: bool = False) -> Piece:
+def _bind_to_columns(
+    piece: Piece, relation: str, columns: Sequence[str], *, is_condition: bool = False
+) -> Piece:
     """Wrap an SQL expression in a one-row subquery, so that its names bind to these columns of `relation` first.
 
     A volatile expression is left alone, because DuckDB runs a subquery only once for identical rows.

@@ -25,7 +25,7 @@ from ...sharding.key_types import KeyType
 from ...sharding.keys import types_of
 from ...types import Parameters
 
-MOST_KEYS = 64
+MAX_KEYS = 64
 """A write with more keys than this is described only by its shards."""
 
 
@@ -127,7 +127,7 @@ class PinnedRows:
             if values is None or shard is None:
                 return None
             found[shard, self._canonical(values)] = None
-            if len(found) > MOST_KEYS:
+            if len(found) > MAX_KEYS:
                 return None
         return tuple(found) if len(found) < 2 else tuple(sorted(found, key=lock_order))
 

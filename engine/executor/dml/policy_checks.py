@@ -26,7 +26,7 @@ _GENERATING = "__duckraft_generating"
 
 
 @contextmanager
-def unguarded(connections: SessionConnections) -> Iterator[None]:
+def without_row_security(connections: SessionConnections) -> Iterator[None]:
     """Suspend row-level security checks for the writes of a trigger or foreign key, which are not the user's."""
     guards, connections.row_guards = connections.row_guards, {}
     try:

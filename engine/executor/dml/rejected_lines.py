@@ -27,9 +27,13 @@ def is_on(option: str, value: str) -> bool:
 
 def with_rejects(kind: str, options: Mapping[str, str]) -> dict[str, str]:
     """Add the options that make DuckDB store skipped CSV lines, unless the user already stores them."""
-    leaves_out = options.get("ignore_errors", "").strip("'").lower() in _TRUE
-    is_kept = any(name == "store_rejects" or name.startswith("rejects_") for name in options)
-    return {**options, **_REJECT_OPTIONS} if kind == "csv" and leaves_out and not is_kept else dict(options)
+    ignores_errors = options.get("ignore_errors", "").strip("'").lower() in _TRUE
+    is_stored = any(name == "store_rejects" or name.startswith("rejects_") for name in options)
+    return (
+        {**options, **_REJECT_OPTIONS}
+        if kind == "csv" and ignores_errors and not is_stored
+        else dict(options)
+    )
 
 
 @contextmanager

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from ...catalog.model import Table
 from ...gateway.columns import Insertable, insertable_columns
 from ...gateway.gateway import Gateway
-from ...parser.determinism import is_replayable, is_replayable_expression, without_instants
+from ...parser.determinism import is_replayable, is_replayable_expression, without_clock_calls
 from ...parser.insert import parse_insert
 from ...parser.mentions import keywords
 
@@ -24,18 +24,18 @@ def user_defined_names(gateway: Gateway) -> frozenset[str]:
 
 def is_replayable_write(gateway: Gateway, table: Table, text: str) -> bool:
     """Return whether a write always has the same effect on the same rows, once `now()` is replaced by its value."""
-    steady, own = without_instants(text), user_defined_names(gateway)
-    if not is_replayable(steady, own=own):
+    time_free_sql, own = without_clock_calls(text), user_defined_names(gateway)
+    if not is_replayable(time_free_sql, own=own):
         return False
     words = keywords(text)
     uses_defaults = "INSERT" in words or "DEFAULT" in words
-    unsteady = (
+    volatile = (
         volatile_defaults(gateway, insertable_columns(gateway, table)) if uses_defaults else frozenset()
     )
-    parts = parse_insert(text) if unsteady and "DEFAULT" not in words else None
-    if parts is None or not parts.is_values or parts.by_name or parts.resolves:
-        return not unsteady
-    return parts.columns is None or {*map(str.lower, unsteady)} <= {*map(str.lower, parts.columns)}
+    parts = parse_insert(text) if volatile and "DEFAULT" not in words else None
+    if parts is None or not parts.is_values or parts.by_name or parts.handles_conflicts:
+        return not volatile
+    return parts.columns is None or {*map(str.lower, volatile)} <= {*map(str.lower, parts.columns)}
 
 
 def may_run_on_one_shard(gateway: Gateway, table: Table, text: str) -> bool:

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 def needs_exact(wants: WantsArrow | None, columns: Sequence[Column]) -> bool:
     """Return whether RETURNING rows must stay in Arrow: the client demands it, or Python would alter a type."""
-    return wants == query_start.exactly or any(INEXACT.search(column.type) for column in columns)
+    return wants == query_start.exact_arrow or any(INEXACT.search(column.type) for column in columns)
 
 
 def wants_exact(wants: WantsArrow | None, sql: str, table: Table | None) -> WantsArrow | None:
@@ -39,7 +39,7 @@ def wants_exact(wants: WantsArrow | None, sql: str, table: Table | None) -> Want
     starts = [at for at, lexeme in enumerate(lexemes) if lexeme.upper == "RETURNING"]
     if not starts:
         return None
-    if wants == query_start.exactly:
+    if wants == query_start.exact_arrow:
         return as_arrow  # The rows go back into DuckDB on another node.
     types = {column.name.lower(): column.type for column in table.columns} if table is not None else {}
     for lexeme in lexemes[starts[-1] + 1 :]:
@@ -76,17 +76,17 @@ def assemble_table(rows: Sequence[Row], names: Sequence[str]) -> pa.Table | None
 
     starts: dict[ReturnedArrow, int] = {}
     count = 0
-    for kept in dict.fromkeys(row[0] for row in rows):
-        starts[kept] = count
-        count += kept.table.num_rows
+    for returned in dict.fromkeys(row[0] for row in rows):
+        starts[returned] = count
+        count += returned.table.num_rows
     # Drop the trailing ordering mark, which is no longer needed.
-    tables = [kept.table.select(range(len(names))).rename_columns(names) for kept in starts]
+    tables = [returned.table.select(range(len(names))).rename_columns(names) for returned in starts]
     # Arrow's `take` does not support string views, and only some of the tables may have them.
     whole = pa.Table.from_batches(without_views(batch) for table in tables for batch in table.to_batches())
-    places = [starts[row[0]] + row[1] for row in rows]
-    if places == list(range(count)):
+    positions = [starts[row[0]] + row[1] for row in rows]
+    if positions == list(range(count)):
         return whole
     try:
-        return whole.take(pa.array(places))
+        return whole.take(pa.array(positions))
     except pa.ArrowNotImplementedError:  # String views are nested inside other types.
-        return pa.concat_tables(whole.slice(place, 1) for place in places).combine_chunks()
+        return pa.concat_tables(whole.slice(place, 1) for place in positions).combine_chunks()

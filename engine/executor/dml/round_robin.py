@@ -21,7 +21,7 @@ from ...types import Parameters
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
-MOST_ROWS = 16
+MAX_ROWS = 16
 """A longer list is worth distributing across the shards."""
 
 

@@ -21,7 +21,7 @@ from ...gateway.constraints.enforced_keys import EnforcedKeys, TableKeys
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
 from ...parser.classify import StatementKind, begins_as_write
-from ...parser.determinism import is_replayable, without_instants
+from ...parser.determinism import is_replayable, without_clock_calls
 from ...parser.fingerprint import fingerprint, with_literals
 from ...parser.lexer import Kind, significant
 from ...parser.statement import Statement
@@ -39,7 +39,7 @@ from .round_robin import RoundRobinRows
 from .targets import WriteTargets
 
 CAPACITY = 1024
-LONGEST_TEXT = 4096
+MAX_SQL_CHARS = 4096
 """Statements with more characters than this are seldom repeated."""
 
 
@@ -65,7 +65,7 @@ class WriteShape:
     pinned: PinnedRows | RoundRobinRows
     keys: InsertedKeys | None = None
 
-    def known(self, parameters: Parameters, literals: Sequence[str]) -> KnownWrite | None:
+    def known(self, parameters: Parameters, literals: Sequence[str]) -> BoundWrite | None:
         """Bind a cached write plan to a statement's values, giving its shard and the keys to lock.
 
         Return None unless its keys are certain and on exactly one shard.
@@ -77,12 +77,12 @@ class WriteShape:
         shards = {shard for shard, _ in keys or ()}
         if keys is None or len(shards) != 1:
             return None
-        return KnownWrite(self, shards.pop(), keys, literals)
+        return BoundWrite(self, shards.pop(), keys, literals)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class KnownWrite:
-    """A `KnownWrite` is one statement of a cached shape, with its `literals`.
+class BoundWrite:
+    """A `BoundWrite` is one statement of a cached shape, with its `literals`.
 
     It runs on the database shard `shard`, and locks `keys`, which cover all rows that it reads or writes.
     """
@@ -92,7 +92,7 @@ class KnownWrite:
     keys: tuple[PinnedKey, ...]
     literals: Sequence[str]
 
-    def may_have_lost(self, count: int) -> bool:
+    def may_have_duplicates(self, count: int) -> bool:
         """Return whether a multi-row upsert that wrote only `count` rows may have skipped duplicate input keys."""
         given = self.shape.pinned.count
         return self.shape.updates_several and count < given and len(self.keys) < given
@@ -109,14 +109,14 @@ class WriteShapes:
     def __len__(self) -> int:
         return len(self._shapes)
 
-    def find(self, text: str, parameters: Parameters) -> KnownWrite | None:
+    def find(self, text: str, parameters: Parameters) -> BoundWrite | None:
         """Return a write's shard and lock keys from its cached plan, or None without a plan or a single shard."""
         found = self.shape_of(text)
         return None if found is None else found[0].known(parameters, found[1])
 
     def shape_of(self, text: str) -> tuple[WriteShape, Sequence[str]] | None:
         """Return the write plan cached for this SQL apart from its literals, and those literals, or else None."""
-        if not self._shapes or len(text) > LONGEST_TEXT or not begins_as_write(text):
+        if not self._shapes or len(text) > MAX_SQL_CHARS or not begins_as_write(text):
             return None
         if text[-1:] == ";":
             text = text[:-1]
@@ -133,7 +133,7 @@ class WriteShapes:
 
         Raises errors.Error if the columns cannot be read from DuckDB.
         """
-        found = fingerprint(text) if len(text) <= LONGEST_TEXT and begins_as_write(text) else None
+        found = fingerprint(text) if len(text) <= MAX_SQL_CHARS and begins_as_write(text) else None
         if found is None:
             return
         version = self._gateway.catalog.version
@@ -160,7 +160,9 @@ class WriteShapes:
             return None
         if found is None or self._targets.related(found.table) or has_triggers(self._gateway, statement):
             return None
-        breaks = self._gateway.shared(EnforcedKeys).of(found.table).broken_by(change := change_of(statement))
+        breaks = (
+            self._gateway.shared(EnforcedKeys).of(found.table).violable_by(change := change_of(statement))
+        )
         if breaks:
             if any(one.is_distributed for one in self._gateway.catalog.linked_with(found.table)):
                 return (
@@ -180,7 +182,7 @@ class WriteShapes:
     ) -> InsertedKeys | None:
         """Return the reusable unique and foreign key checks for a plain one-row INSERT, or None for other inserts."""
         parts = statement.insert
-        if parts is None or parts.resolves or shape.pinned.count != 1:
+        if parts is None or parts.handles_conflicts or shape.pinned.count != 1:
             return None
         rows = ListedRows(self._gateway, shape.table, parts, statement.text)
         return InsertedKeys.of(breaks, rows, partial(_with_slot, slots=_slots(markers)))
@@ -236,7 +238,7 @@ class WriteShapes:
         defaults = [
             one.default for one in insertable_columns(self._gateway, table) if one.default is not None
         ]
-        return is_replayable(without_instants(text), defaults, user_defined_names(self._gateway))
+        return is_replayable(without_clock_calls(text), defaults, user_defined_names(self._gateway))
 
 
 _MARK = "7305119"

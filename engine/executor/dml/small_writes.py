@@ -18,24 +18,24 @@ from ...types import Parameters
 from .. import derived_tables
 from ..context import Context
 from ..used_tables import reach_of
-from .insert import check_listed
+from .insert import check_values_duplicates
 from .returning import exact_result, wants_exact
-from .shapes import KnownWrite, WriteShapes
+from .shapes import BoundWrite, WriteShapes
 from .write_target import WriteTarget
 
 
 def run_small(context: Context, sql: str, parameters: Parameters) -> Result | None:
     """Run a single-shard write by its cached routing plan, or return None if none applies. Raises errors.Error."""
-    known = _known(context, sql, parameters)
+    known = _cached_write(context, sql, parameters)
     if known is None:
         return None
     result = _run(context, known, sql, parameters)
-    if result is not None and known.may_have_lost(result.rowcount):
-        check_listed(context.gateway, context.connections, sql, parameters)
+    if result is not None and known.may_have_duplicates(result.rowcount):
+        check_values_duplicates(context.gateway, context.connections, sql, parameters)
     return result
 
 
-def _known(context: Context, sql: str, parameters: Parameters) -> KnownWrite | None:
+def _cached_write(context: Context, sql: str, parameters: Parameters) -> BoundWrite | None:
     """Return a write's shard and keys from its cached plan, or None if there is none that the session may use."""
     transactions = context.connections.transactions
     if not begins_as_write(sql) or context.has_own_macros or transactions.default_read_only:
@@ -50,11 +50,11 @@ def _known(context: Context, sql: str, parameters: Parameters) -> KnownWrite | N
     return known if known is not None and known.shape.is_replayable else None
 
 
-def _run(context: Context, known: KnownWrite, sql: str, parameters: Parameters) -> Result | None:
+def _run(context: Context, known: BoundWrite, sql: str, parameters: Parameters) -> Result | None:
     """Lock a cached write's keys and run its SQL on its shard. Return None if it needs the general path."""
     shape, table, connections = known.shape, known.shape.table, context.connections
     transactions = connections.transactions
-    exact = wants_exact(context.wants_returned, sql, table) if shape.returning else None
+    exact = wants_exact(context.returning_as_arrow, sql, table) if shape.returning else None
     connections.wants_exact = exact
     with transactions.changing(sql) as transaction:
         transaction.check_may_write(shape.verb)

@@ -31,10 +31,10 @@ from ...parser.lexer import significant
 from ...parser.reader import Piece
 from ...storage import duck
 from ...types import Column, Parameters, quote_identifier, quote_string
-from .identity import Identity, matched, old_name
+from .identity import Identity, match_join, old_name
 
 STEP = '"duckraft step"'
-PLACE = '"duckraft place"'
+DESTINATION = '"duckraft place"'
 _CHANGE = '"duckraft change"'
 
 
@@ -98,37 +98,43 @@ RowRoute: TypeAlias = tuple[int, int | None, int | None]
 
 def row_routes(connection: duck.Connection, stage: str) -> list[RowRoute]:
     """Return the distinct (DML clause number, old shard, new shard) triples of the rows in a staging table."""
-    found = duck.rows(connection, f"SELECT DISTINCT {STEP}, {SHARD}, {PLACE} FROM {stage}")
-    return [(step, shard, place) for step, shard, place in found]
+    found = duck.rows(connection, f"SELECT DISTINCT {STEP}, {SHARD}, {DESTINATION} FROM {stage}")
+    return [(step, shard, destination) for step, shard, destination in found]
 
 
 def apply(
-    connections: SessionConnections, change: StagedChange, routes: Sequence[RowRoute], counted: int = 0
+    connections: SessionConnections, change: StagedChange, routes: Sequence[RowRoute], extra_count: int = 0
 ) -> Result:
     """Apply the row changes in a staging table to the shards, and return the combined result.
 
-    A row that changes shards is deleted and then inserted. `routes` covers all staged rows, and `counted` is added to
-    the reported row count. Raises errors.Error.
+    A row that changes shards is deleted and then inserted. `routes` covers all staged rows, and `extra_count` is added
+    to the reported row count. Raises errors.Error.
     """
     moving = {
-        (step, shard, place)
-        for step, shard, place in routes
-        if shard is not None and place is not None and shard != place
+        (step, shard, destination)
+        for step, shard, destination in routes
+        if shard is not None and destination is not None and shard != destination
     }
-    staying = {place for step, shard, place in routes if place is not None and shard in (None, place)}
+    staying = {
+        destination
+        for step, shard, destination in routes
+        if destination is not None and shard in (None, destination)
+    }
     leaving = sorted({shard for _, shard, _ in moving})
-    arriving = sorted({(place, step) for step, _, place in moving})
+    arriving = sorted({(destination, step) for step, _, destination in moving})
     # Even if no row changes, one shard runs the statement to supply the columns of RETURNING.
-    involved = sorted(staying.union(leaving, (place for place, _ in arriving)) or {change.first_shard})
+    involved = sorted(
+        staying.union(leaving, (destination for destination, _ in arriving)) or {change.first_shard}
+    )
     applier = _Applier(connections.gateway, change)
     with at_position(None):
         for shard in leaving:
             applier.leave(shard)
         for shard in sorted(staying) or involved[:1]:
-            applier.stay(shard)
+            applier.apply_in_place(shard)
         for shard, step in arriving:
             applier.arrive(shard, change.steps_by_number[step])
-    return combined(change.verb, [*applier.results, Result((), "", rowcount=counted)])
+    return combined(change.verb, [*applier.results, Result((), "", rowcount=extra_count)])
 
 
 class _Applier:
@@ -142,14 +148,16 @@ class _Applier:
     def leave(self, shard: int) -> None:
         """Delete from a shard the rows that an UPDATE of the shard key moves to another shard."""
         change = self._change
-        own = f"{SHARD} = {shard} AND {PLACE} <> {shard}"
+        row_filter = f"{SHARD} = {shard} AND {DESTINATION} <> {shard}"
         old = change.identity.staged
-        self._run(shard, own, [(STEP, "INTEGER"), *old], lambda source: _leave_sql(change, shard, source))
+        self._run(
+            shard, row_filter, [(STEP, "INTEGER"), *old], lambda source: _delete_sql(change, shard, source)
+        )
 
-    def stay(self, shard: int) -> None:
+    def apply_in_place(self, shard: int) -> None:
         """Apply the staged updates, deletes and inserts of one shard, except for rows that move between shards."""
         change = self._change
-        own = f"{PLACE} = {shard} AND ({SHARD} IS NULL OR {SHARD} = {shard})"
+        row_filter = f"{DESTINATION} = {shard} AND ({SHARD} IS NULL OR {SHARD} = {shard})"
         columns = [(STEP, "INTEGER")]
         columns += change.identity.staged
         columns += [
@@ -157,12 +165,14 @@ class _Applier:
             for step in change.steps
             for name in step.columns
         ]
-        self._run(shard, own, columns, lambda source: _stay_sql(change, shard, source), change.returning)
+        self._run(
+            shard, row_filter, columns, lambda source: _in_place_sql(change, shard, source), change.returning
+        )
 
     def arrive(self, shard: int, step: Step) -> None:
         """Insert the rows that move in from other shards, and report them as updated."""
         change = self._change
-        own = f"{STEP} = {step.number} AND {PLACE} = {shard} AND {SHARD} <> {shard}"
+        row_filter = f"{STEP} = {step.number} AND {DESTINATION} = {shard} AND {SHARD} <> {shard}"
         columns = [
             (
                 value_name(step.number, name) if name in step.columns else old_name(name),
@@ -171,23 +181,29 @@ class _Applier:
             for name in change.insertable
         ]
         returning = tuple(_as_update(piece) for piece in change.returning)
-        self._run(shard, own, columns, lambda source: _arrive_sql(change, shard, step, source), returning)
+        self._run(
+            shard,
+            row_filter,
+            columns,
+            lambda source: _insert_moved_sql(change, shard, step, source),
+            returning,
+        )
 
     def _run(
         self,
         shard: int,
-        own: str,
+        row_filter: str,
         columns: Sequence[tuple[str, str]],
         statement: Callable[[str], str],
         returning: Sequence[Piece] | None = None,
     ) -> None:
         """Run a statement on one shard of the table.
 
-        It reads the staged rows that satisfy `own`, with the (name, type) pairs in `columns`. `statement` builds its
-        SQL from the name of that input. If `returning` is None, its rows are not counted.
+        It reads the staged rows that satisfy `row_filter`, with the (name, type) pairs in `columns`. `statement` builds
+        its SQL from the name of that input. If `returning` is None, its rows are not counted.
         """
         change = self._change
-        query = f"SELECT {', '.join(name for name, _ in columns)} FROM {change.stage} WHERE {own}"
+        query = f"SELECT {', '.join(name for name, _ in columns)} FROM {change.stage} WHERE {row_filter}"
         write = Write(
             change.table,
             lambda _, source: statement(source),
@@ -210,17 +226,17 @@ def _joined(change: StagedChange, shard: int, source: str) -> tuple[str, str, st
     steps = [str(step.number) for step in change.steps if step.action is not Action.INSERT]
     changing = f"given.{STEP} IN ({', '.join(steps)})" if steps else "false"
     alias, numbered = quote_identifier(change.alias), change.participant.with_rowid(change.table, shard)
-    rows, found = matched(change.identity, source, numbered, changing, (_CHANGE, alias))
+    rows, found = match_join(change.identity, source, numbered, changing, (_CHANGE, alias))
     return f"{shard_table(change.table, shard)} AS {alias}", rows, found
 
 
-def _leave_sql(change: StagedChange, shard: int, source: str) -> str:
+def _delete_sql(change: StagedChange, shard: int, source: str) -> str:
     """Return the DELETE that removes the rows of a shard that match the staged rows in `source`."""
     target, rows, found = _joined(change, shard, source)
     return f"DELETE FROM {target} USING {rows} WHERE {found}"
 
 
-def _stay_sql(change: StagedChange, shard: int, source: str) -> str:
+def _in_place_sql(change: StagedChange, shard: int, source: str) -> str:
     """Return the UPDATE, DELETE or MERGE that applies the staged changes of rows that do not change shards.
 
     It avoids MERGE where possible: for 100,000 of a million rows, UPDATE takes a third of the time.
@@ -228,15 +244,15 @@ def _stay_sql(change: StagedChange, shard: int, source: str) -> str:
     target, rows, found = _joined(change, shard, source)
     match change.verb:
         case "UPDATE":
-            return f"UPDATE {target} SET {_sets(change.steps[0])} FROM {rows} WHERE {found}"
+            return f"UPDATE {target} SET {_set_list(change.steps[0])} FROM {rows} WHERE {found}"
         case "DELETE":
-            return _leave_sql(change, shard, source)
+            return _delete_sql(change, shard, source)
         case _:
             clauses = [_clause(step) for step in change.steps] or ["WHEN MATCHED THEN DO NOTHING"]
             return f"MERGE INTO {target} USING {rows} ON {found} {' '.join(clauses)}"
 
 
-def _sets(step: Step) -> str:
+def _set_list(step: Step) -> str:
     """Return the SET list that assigns the new values from the staging table to an UPDATE's columns."""
     return ", ".join(
         f"{quote_identifier(column)} = {_CHANGE}.{value_name(step.number, column)}" for column in step.columns
@@ -249,7 +265,7 @@ def _clause(step: Step) -> str:
     if step.action is Action.DELETE:
         return f"WHEN MATCHED {condition} DELETE"
     if step.action is Action.UPDATE:
-        return f"WHEN MATCHED {condition} UPDATE SET {_sets(step)}"
+        return f"WHEN MATCHED {condition} UPDATE SET {_set_list(step)}"
     staged = [f"{_CHANGE}.{value_name(step.number, column)}" for column in step.columns]
     names = [quote_identifier(column) for column in step.columns]
     if not names:
@@ -257,7 +273,7 @@ def _clause(step: Step) -> str:
     return f"WHEN NOT MATCHED {condition} INSERT ({', '.join(names)}) VALUES ({', '.join(staged)})"
 
 
-def _arrive_sql(change: StagedChange, shard: int, step: Step, source: str) -> str:
+def _insert_moved_sql(change: StagedChange, shard: int, step: Step, source: str) -> str:
     """Return the MERGE that inserts rows moving into a shard, with their updated and unchanged values."""
     names = ", ".join(map(quote_identifier, change.insertable))
     values = ", ".join(

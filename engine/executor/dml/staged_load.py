@@ -22,8 +22,8 @@ from ...parser.parameters import parameters_in
 from ...sharding import SpreadStrategy
 from ...storage import duck
 from ...types import Column, Row, quote_identifier
-from .duplicate_keys import repeated_rows
-from .job import SHARD, Load, Loaded, no_shard
+from .duplicate_keys import count_duplicates
+from .job import SHARD, Load, LoadResult, no_shard_error
 from .returning_order import hash_of, in_order, without_mark
 
 if TYPE_CHECKING:
@@ -48,7 +48,7 @@ def are_arrow_safe(columns: Iterable[Column]) -> bool:
 
 def load_staged(
     connections: SessionConnections, participant: Participant, job: Load, batch: LocalBatch | None
-) -> Loaded:
+) -> LoadResult:
     """Bulk insert through a staging table, from which each shard takes its rows. Raises errors.Error.
 
     Return the row count, and any RETURNING rows in input order.
@@ -84,8 +84,8 @@ def load_staged(
         ordered = in_order(_marks(reader, stage, job), returned) if returned else []
         lost = count_given - count if job.unique else 0
         if lost and job.has_condition:
-            lost = repeated_rows(reader, stage, job.unique)
-        return Loaded(count, ordered, columns[:-1] if job.identified_by else columns, lost)
+            lost = count_duplicates(reader, stage, job.unique)
+        return LoadResult(count, ordered, columns[:-1] if job.identified_by else columns, lost)
     finally:
         duck.drop_table(reader, stage)
 
@@ -118,4 +118,4 @@ def _check_placed(reader: duck.Connection, stage: str, job: Load) -> None:
     keys = ", ".join(quote_identifier(name) for name in job.table.shard_key)
     lost = duck.rows(reader, f"SELECT {keys} FROM {stage} WHERE {SHARD} IS NULL LIMIT 1")
     if lost:
-        raise no_shard(job.table, lost[0])
+        raise no_shard_error(job.table, lost[0])

@@ -14,7 +14,7 @@ from typing import Protocol
 from ... import interruption
 from ...catalog.model import Table
 from ...errors import Error, NotSupportedError
-from ...gateway.connections.row_transfer import make_like
+from ...gateway.connections.row_transfer import create_table_like
 from ...gateway.connections.table_locks import FindUses, Uses
 from ...gateway.connections.transport import decoding_list, encoding_list, is_transferable
 from ...gateway.results.result import Result
@@ -28,7 +28,7 @@ from ...types import Parameters, quote_identifier
 from ..context import Context
 from .returning import assemble_table
 
-_ARRIVING = "__duckraft_returned"
+_RETURNED_ROWS = "__duckraft_returned"
 _numbers = itertools.count(1)
 
 
@@ -76,7 +76,7 @@ def one_transaction(context: Context, uses: FindUses = Uses) -> Iterator[None]:
     transactions.commit()
 
 
-def passed_table(context: Context, stack: ExitStack, query: str, parameters: Parameters = None) -> str:
+def create_temp_table(context: Context, stack: ExitStack, query: str, parameters: Parameters = None) -> str:
     """Create a temporary table from a query and return its name. `stack` drops it."""
     name = _new_name(context, stack)
     duck.execute(context.connections.gateway, f"CREATE TEMP TABLE {name} AS {query}", parameters)
@@ -87,7 +87,7 @@ def empty_like(context: Context, stack: ExitStack, table: Table) -> str:
     """Create an empty temporary table with the columns of `table` and return its name. `stack` drops it."""
     name = _new_name(context, stack)
     columns = ", ".join(quote_identifier(column.name) for column in table.columns)
-    make_like(context.connections.gateway, name, f"SELECT {columns} FROM {defining_table(table)}")
+    create_table_like(context.connections.gateway, name, f"SELECT {columns} FROM {defining_table(table)}")
     return name
 
 
@@ -105,15 +105,15 @@ def capture_into(
             hint="Run the writes as separate statements.",
         )
     result = run(f"{head}\nRETURNING {encoding_list(table.columns)}", as_arrow)
-    kept = assemble_table(result.fetchall(), [column.name for column in table.columns])
-    if kept is None:
+    returned = assemble_table(result.fetchall(), [column.name for column in table.columns])
+    if returned is None:
         return 0
     connection = context.connections.gateway
-    with registered_stream(connection, _ARRIVING, kept.schema, kept.to_batches()):
+    with registered_stream(connection, _RETURNED_ROWS, returned.schema, returned.to_batches()):
         duck.execute(
-            connection, f"INSERT INTO {rows} SELECT {decoding_list(table.columns, {})} FROM {_ARRIVING}"
+            connection, f"INSERT INTO {rows} SELECT {decoding_list(table.columns, {})} FROM {_RETURNED_ROWS}"
         )
-    return int(kept.num_rows)
+    return int(returned.num_rows)
 
 
 def _new_name(context: Context, stack: ExitStack) -> str:

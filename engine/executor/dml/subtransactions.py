@@ -14,7 +14,7 @@ from ...transactions.transaction import State
 from ..context import Context
 
 _SAVEPOINT = "duckraft_trying"
-_MISTAKES = ("42", "3F", "26")
+_COMPILE_ERROR_CLASSES = ("42", "3F", "26")
 """These are the SQLSTATE classes of DuckDB's parser, binder and catalog errors."""
 
 
@@ -45,7 +45,7 @@ def under_savepoint(context: Context) -> Iterator[None]:
     try:
         yield
     except Error as error:
-        if error.sqlstate.startswith(_MISTAKES):
+        if error.sqlstate.startswith(_COMPILE_ERROR_CLASSES):
             with interruption.uninterruptible():
                 context.run(f"ROLLBACK TO {_SAVEPOINT}")
                 context.run(f"RELEASE {_SAVEPOINT}")

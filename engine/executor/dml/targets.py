@@ -21,7 +21,7 @@ from ...storage import duck
 from ...types import Parameters
 from .dml import planned_change, truncated_tables
 from .insert import pinned_values
-from .keys.differences import rows_with
+from .keys.differences import shard_key_condition
 from .keys.row_changes import change_of
 from .round_robin import RoundRobinRows
 from .write_target import WriteTarget
@@ -58,12 +58,12 @@ class WriteTargets:
         if not enforced:
             return target
         change = change_of(statement)
-        breaks = enforced.broken_by(change)
+        breaks = enforced.violable_by(change)
         if (
             breaks
             and not change.only_inserts
             and target.keys
-            and rows_with(target.table, target.keys) is None
+            and shard_key_condition(target.table, target.keys) is None
         ):
             target = replace(target, keys=None)  # The rows that are compared must be locked.
         return replace(target, breaks=breaks, change=change)
@@ -143,7 +143,7 @@ def _modify_target(gateway: Gateway, statement: Statement, parameters: Parameter
 
 def _whole(table: Table) -> WriteTarget:
     """Return a write target that covers all rows of a table, on all its shards."""
-    return WriteTarget(table, table.homes)
+    return WriteTarget(table, table.shard_numbers)
 
 
 def _colocated_target(table: Table, shards: tuple[int, ...]) -> WriteTarget:

@@ -14,7 +14,7 @@ from ...errors import NotSupportedError
 from ...gateway.composed import ComposedSql
 from ...gateway.fixed_names import KnownNames, parse_definitions
 from ...gateway.results.result import Result
-from ...gateway.shards.definitions import all_texts
+from ...gateway.shards.definitions import all_table_ddl
 from ...parser.classify import ROW_WRITES, StatementKind
 from ...parser.lexer import Kind, significant
 from ...parser.mentions import identifiers
@@ -76,9 +76,9 @@ def shadows_table(context: Context, sql: str) -> bool:
     """Return whether a name in the statement may refer to a temporary object that shadows a permanent table."""
     catalog = context.gateway.catalog
     tables = {name for schema, name in (*catalog.tables, *catalog.grouped) if schema == "main"}
-    hidden = context.temporaries & tables
-    return bool(hidden) and any(
-        folded(lexeme.identifier) in hidden
+    shadowed = context.temporaries & tables
+    return bool(shadowed) and any(
+        folded(lexeme.identifier) in shadowed
         for lexeme in significant(sql)
         if lexeme.kind in (Kind.WORD, Kind.QUOTED)
     )
@@ -90,7 +90,7 @@ def qualify_temporaries(context: Context, statement: Statement) -> Statement | N
     No shard then mistakes them for its own tables. Return None for any other statement.
     """
     sql = statement.text
-    if statement.kind not in ROW_WRITES & _ANALYSED or is_about_temporary(context, statement):
+    if statement.kind not in ROW_WRITES & _ANALYSED or targets_temporary(context, statement):
         return None
     for one in sorted(statement.references.names, key=lambda one: -one.start):
         is_open = [part.lower() for part in one.name[:-1]] in ([], ["main"]) and not one.in_string
@@ -109,13 +109,13 @@ def check_names_no_temporary(context: Context, statement: Statement) -> None:
         (known,) = parse_definitions(connection, [definition])
     relations = KnownNames.of(context.gateway.catalog).relations
     named = known.relations() & context.temporaries
-    hidden = {name: place for place, name in relations if name in named and place in ("main", known.schema)}
-    if hidden:
-        name = min(hidden)
+    shadowed = {name: place for place, name in relations if name in named and place in ("main", known.schema)}
+    if shadowed:
+        name = min(shadowed)
         raise NotSupportedError(
             f'"{name}" is a temporary table or view in this session, but other sessions would see the '
             "permanent one",
-            hint=f"Use memory.{hidden[name]}.{quote_identifier(name)} to refer to the permanent one, or use "
+            hint=f"Use memory.{shadowed[name]}.{quote_identifier(name)} to refer to the permanent one, or use "
             "CREATE TEMP VIEW.",
         )
 
@@ -128,7 +128,7 @@ def check_shadows_no_table_macro(context: Context, statement: Statement) -> None
     if not context.gateway.has_macro(name.lower()):
         return
     with context.gateway.internal_connection(about_rows=False) as connection:
-        texts = all_texts(connection)
+        texts = all_table_ddl(connection)
     for table, text in texts:
         if name.lower() in identifiers(text):
             raise NotSupportedError(
@@ -137,7 +137,7 @@ def check_shadows_no_table_macro(context: Context, statement: Statement) -> None
             )
 
 
-def is_about_temporary(context: Context, statement: Statement) -> bool:
+def targets_temporary(context: Context, statement: Statement) -> bool:
     """Return whether a statement's target is one of the session's temporary tables or views."""
     target = statement.target
     return target is not None and (
@@ -151,13 +151,13 @@ def record_native_write(context: Context, statement: Statement) -> None:
     has_any = context.temporaries or context.gateway.has_foreign_functions
     if not has_any or connections.transactions.explicit is None or (name := statement.target) is None:
         return
-    if is_about_temporary(context, statement):
-        connections.transactions.beside.keep_rows(connections.gateway, name[-1])
+    if targets_temporary(context, statement):
+        connections.transactions.undo_log.save_rows(connections.gateway, name[-1])
     elif context.gateway.is_elsewhere(name):
-        connections.transactions.beside.has_attached_writes = True
+        connections.transactions.undo_log.has_attached_writes = True
 
 
-def run_hidden(context: Context, statement: Statement, parameters: Parameters) -> Result | None:
+def run_shadowed(context: Context, statement: Statement, parameters: Parameters) -> Result | None:
     """Run a statement in which a temporary table may shadow a permanent one, directly in DuckDB.
 
     Return None if the usual path is correct. Raises errors.Error.
@@ -169,7 +169,7 @@ def run_hidden(context: Context, statement: Statement, parameters: Parameters) -
         return stream(context, connection, sql, parameters)
     if len(split_by_table(sql)) > 1:
         raise shadowed_table_error()
-    if (statement.kind in _NATIVE or statement.object_kind == "TRIGGER") and is_about_temporary(
+    if (statement.kind in _NATIVE or statement.object_kind == "TRIGGER") and targets_temporary(
         context, statement
     ):
         verb = statement.kind.value.upper()
@@ -178,15 +178,15 @@ def run_hidden(context: Context, statement: Statement, parameters: Parameters) -
         if statement.kind not in ROW_WRITES:
             duck.execute(connection, sql, parameters)
             return Result((), verb)
-        from ...gateway.participants.statements import run_whole
+        from ...gateway.participants.statements import run_on_connection
         from .returning import exact_result, wants_exact
 
         returning = statement.returning is not None
-        context.connections.wants_exact = wants_exact(context.wants_returned, sql, None)
+        context.connections.wants_exact = wants_exact(context.returning_as_arrow, sql, None)
         tag = "INSERT 0" if verb == "INSERT" else verb
         whole = ComposedSql(((sql, 0),))
         return exact_result(
-            run_whole(context.connections, connection, whole, parameters, tag, returning=returning)
+            run_on_connection(context.connections, connection, whole, parameters, tag, returning=returning)
         )
     if statement.kind in _ANALYSED:
         raise shadowed_table_error()

@@ -22,33 +22,33 @@ from ...lazy import dataclass
 from ...parser.classify import StatementKind
 from ...parser.parameters import check_parameters, parameters_in
 from ...parser.statement import Statement
-from ...parser.writable_ctes import find_writable_ctes, prepend_ctes, shared_before
+from ...parser.writable_ctes import find_writable_ctes, materialized_ctes_before, prepend_ctes
 from ...storage import duck
 from ...storage.returning import WantsExact, run_returning
 from ...types import Parameters
 from ..context import Context
 from ..privileges.triggers import check_may_fire
-from ..queries.own_rows import own_writes_overlay
+from ..queries.own_writes import own_writes_overlay
 from ..queries.row_numbers import with_rowids
 from ..used_tables import uses_of
 from .copy_from import as_insert
-from .events import Event, events_of, is_returned_here
+from .events import Event, defers_returning, events_of
 from .keys.enforcement import constraint_scope
-from .policy_checks import unguarded
+from .policy_checks import without_row_security
 from .returning import exact_result, wants_exact
 from .row_triggers import for_all_rows
-from .steps import Step, capture_into, empty_like, one_transaction, passed_table
-from .temporary import is_about_temporary, shadowed_table_error, shadows_table
+from .steps import Step, capture_into, create_temp_table, empty_like, one_transaction
+from .temporary import shadowed_table_error, shadows_table, targets_temporary
 
 
-def fire(context: Context, statement: Statement, parameters: Parameters, step: Step) -> Result:
+def run_with_triggers(context: Context, statement: Statement, parameters: Parameters, step: Step) -> Result:
     """Run a write with its triggers. Raises errors.Error, which aborts its transaction."""
     with one_transaction(context, partial(uses_of, context, statement)), ExitStack() as stack:
         check_parameters(statement.numbered.text, parameters)
         return _Steps(context, step, stack).change(statement, parameters)
 
 
-def run_within(
+def run_with_dml_ctes(
     context: Context,
     statement: Statement,
     parameters: Parameters,
@@ -75,7 +75,7 @@ def run_within(
         # All constraints must be checked before DDL runs.
         if statement.kind is not StatementKind.CREATE_TABLE:
             stack.enter_context(constraint_scope(context.connections.transactions))
-        rest = _Steps(context, step, stack).without_changes(text, parameters)
+        rest = _Steps(context, step, stack).materialize_dml_ctes(text, parameters)
         result = run(Statement(rest), parameters_in(rest, parameters))
         # An error in the last row must roll back the writes too.
         result.complete(context.gateway.scratch.path)
@@ -93,8 +93,8 @@ class _Steps:
 
     def change(self, statement: Statement, parameters: Parameters) -> Result:
         """Run a write's BEFORE triggers, the write and its AFTER triggers, and return its result with any RETURNING."""
-        events = self._begin(statement)
-        if not any(event.passes_rows or is_returned_here(self.context, event) for event in events):
+        events = self._fire_before_triggers(statement)
+        if not any(event.passes_rows or defers_returning(self.context, event) for event in events):
             result = self.step(self.context, statement, parameters)
             for event in events:
                 self._fire(event, "AFTER")
@@ -107,13 +107,13 @@ class _Steps:
         if event.returning is None:
             return Result((), tag, rowcount=count)
         query = event.returned(rows)
-        wants = wants_exact(self.context.wants_returned, statement.text, event.table)
+        wants = wants_exact(self.context.returning_as_arrow, statement.text, event.table)
         connection = self.context.connections.gateway
         with at_position(None):
             columns, found = run_returning(connection, query, parameters_in(query, parameters), wants)
         return exact_result(Result(columns, tag, rows=found, rowcount=count))
 
-    def without_changes(self, text: str, parameters: Parameters) -> str:
+    def materialize_dml_ctes(self, text: str, parameters: Parameters) -> str:
         """Run the DML in a WITH clause, and return the SQL with each such CTE reading a table of its result.
 
         The SQL has numbered parameters.
@@ -126,12 +126,16 @@ class _Steps:
         computed: set[str] = set()
         while found := find_writable_ctes(text):
             shared = [
-                one for one in shared_before(text, found[0]) if text[one.start : one.end] not in computed
+                one
+                for one in materialized_ctes_before(text, found[0])
+                if text[one.start : one.end] not in computed
             ]
             first = (shared or found)[0]
             body = text[first.start : first.end]
             if shared:
-                given = self._computed(prepend_ctes(first.before, f"SELECT * FROM ({body}\n)"), parameters)
+                given = self._materialize_query(
+                    prepend_ctes(first.before, f"SELECT * FROM ({body}\n)"), parameters
+                )
             else:
                 sql = prepend_ctes(first.before, body)
                 given = self._materialize_write(Statement(sql), parameters_in(sql, parameters))
@@ -140,17 +144,17 @@ class _Steps:
             text = text[: first.start] + query + text[first.end :]
         return text
 
-    def _computed(self, query: str, parameters: Parameters) -> str:
+    def _materialize_query(self, query: str, parameters: Parameters) -> str:
         """Materialize a query as the transaction now sees it, and return the table's name."""
         context, used = self.context, parameters_in(query, parameters)
-        rows = passed_table(context, self.stack, f"FROM ({with_rowids(context, query)}) LIMIT 0", used)
+        rows = create_temp_table(context, self.stack, f"FROM ({with_rowids(context, query)}) LIMIT 0", used)
         self.step(context, Statement(f"INSERT INTO {rows} {query}"), used).close()
         return rows
 
     def _materialize_write(self, statement: Statement, parameters: Parameters) -> str:
         """Run a write, and return the name of a table with its RETURNING rows, or else its row count."""
         context = self.context
-        events = [] if is_about_temporary(context, statement) else events_of(context.gateway, statement)
+        events = [] if targets_temporary(context, statement) else events_of(context.gateway, statement)
         if not events:
             # DuckDB writes a non-catalog table itself, or reports that it does not exist.
             if (remote := context.connections.remote) is not None:
@@ -158,29 +162,31 @@ class _Steps:
             query = f"WITH duckraft_changed AS ({statement.text}\n) FROM duckraft_changed"
             with own_writes_overlay(context):
                 context.connections.transactions.overlay_own_writes(query)
-                return passed_table(context, self.stack, query, parameters)
+                return create_temp_table(context, self.stack, query, parameters)
         if events[0].returning is None:
             count = self.change(statement, parameters).rowcount
-            return passed_table(context, self.stack, f'SELECT CAST({count} AS BIGINT) AS "Count"')
-        (event,) = self._begin(statement)
+            return create_temp_table(context, self.stack, f'SELECT CAST({count} AS BIGINT) AS "Count"')
+        (event,) = self._fire_before_triggers(statement)
         query = event.returned(self._write_and_fire(event, parameters)[0])
-        return passed_table(context, self.stack, query, parameters_in(query, parameters))
+        return create_temp_table(context, self.stack, query, parameters_in(query, parameters))
 
-    def _begin(self, statement: Statement) -> list[Event]:
+    def _fire_before_triggers(self, statement: Statement) -> list[Event]:
         """Check and fire a write's BEFORE triggers, and return an `Event` with the triggers of each target table."""
-        events = [self._in_chain(event) for event in events_of(self.context.gateway, statement)]
+        events = [
+            self._skip_reentrant_triggers(event) for event in events_of(self.context.gateway, statement)
+        ]
         for event in events:
             event.check(self.chain)
             self._fire(event, "BEFORE")
         return events
 
-    def _in_chain(self, event: Event) -> Event:
+    def _skip_reentrant_triggers(self, event: Event) -> Event:
         """Return a write's event, without its triggers and with a warning if another trigger of its table caused it.
 
         DuckDB skips such triggers too.
         """
-        is_back = any(one.table[1:] == event.table.key for one in self.chain)
-        if not is_back or not event.triggers or any(one in self.chain for one in event.triggers):
+        is_reentrant = any(one.table[1:] == event.table.key for one in self.chain)
+        if not is_reentrant or not event.triggers or any(one in self.chain for one in event.triggers):
             return event
         message = (
             f"{event.triggers[0]} was not fired because this write was caused by a trigger on the same table"
@@ -235,9 +241,9 @@ class _Steps:
                 continue
             inner = replace(self, chain=(*self.chain, trigger))
             try:
-                with at_position(None), unguarded(self.context.connections):
+                with at_position(None), without_row_security(self.context.connections):
                     check_may_fire(self.context, trigger)
-                    body = inner.without_changes(self._body(trigger, old, new), None)
+                    body = inner.materialize_dml_ctes(self._body(trigger, old, new), None)
                     inner.change(Statement(body), None).close()
             except Error as error:
                 error.detail = "\n".join(filter(None, [error.detail, f"In {trigger}."]))
@@ -248,4 +254,4 @@ class _Steps:
         parts = trigger.parts
         if parts.for_each_row:
             return for_all_rows(self.context.gateway, trigger, new)
-        return parts.body_over(f"SELECT * FROM {old}", f"SELECT * FROM {new}")
+        return parts.body_with_transition_tables(f"SELECT * FROM {old}", f"SELECT * FROM {new}")

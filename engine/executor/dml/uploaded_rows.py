@@ -26,7 +26,7 @@ def with_uploaded_rows(context: Context, rows: pa.RecordBatchReader, run: Callab
     refresh_temporaries(context)  # Do this first, because DuckDB lists the uploaded rows as a temporary view.
     connections = context.connections
     with ExitStack() as cleanup:
-        connections.handed_rows = handed = UploadedRows(
+        connections.uploaded_rows = handed = UploadedRows(
             rows, cleanup, is_from_coordinator=is_coordinator(context.gateway, context.client)
         )
         try:
@@ -34,7 +34,7 @@ def with_uploaded_rows(context: Context, rows: pa.RecordBatchReader, run: Callab
         except Error as error:
             raise handed.refusal or error from None
         finally:
-            connections.handed_rows = None
+            connections.uploaded_rows = None
         if not result.keep(BATCH_ROWS):  # A streaming query would keep reading the uploaded rows.
             result.move(context.gateway.scratch.path)
         result.check()

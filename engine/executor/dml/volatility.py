@@ -66,7 +66,7 @@ def calls_volatile_function(sql: str) -> bool:
 _WORDS = frozenset({"CURRENT_DATE", "CURRENT_TIME", "CURRENT_TIMESTAMP", "LOCALTIME", "LOCALTIMESTAMP"})
 
 
-def is_value_word(word: str) -> bool:
+def is_niladic_function(word: str) -> bool:
     """Return whether a keyword calls a stable function without parentheses."""
     return word.upper() in _WORDS
 

@@ -87,6 +87,6 @@ def temporary_view_texts(context: Context, name: str) -> list[str]:
     return [str(sql) for known, sql in rows if str(known).lower() == name.lower()]
 
 
-def in_database(name: Name) -> Name:
+def schema_qualified(name: Name) -> Name:
     """Qualify a bare name with `main`, for contexts in which it never means a temporary table."""
     return name if len(name) > 1 else ("main", *name)

@@ -31,14 +31,16 @@ class ColumnSearch:
         self._macro_trees = macro_trees
         self._macros: set[tuple[str, frozenset[str], bool]] = set()
 
-    def finds(self, part: Any, aliases: frozenset[str] = frozenset(), *, is_direct: bool = False) -> bool:
+    def reads_hidden_column(
+        self, part: Any, aliases: frozenset[str] = frozenset(), *, is_direct: bool = False
+    ) -> bool:
         """Return whether a syntax subtree may read a column on which the role has no SELECT privilege.
 
         `aliases` are the table's names in scope. `is_direct` means that the table is in the innermost FROM, so that `*`
         includes it.
         """
         if isinstance(part, list):
-            return any(self.finds(item, aliases, is_direct=is_direct) for item in part)
+            return any(self.reads_hidden_column(item, aliases, is_direct=is_direct) for item in part)
         if not isinstance(part, dict):
             return False
         if str(part.get("type")).endswith("_NODE"):
@@ -47,7 +49,7 @@ class ColumnSearch:
             return False
         if aliases and self._reads(part, aliases, is_direct=is_direct):
             return True
-        return self.finds(list(part.values()), aliases, is_direct=is_direct)
+        return self.reads_hidden_column(list(part.values()), aliases, is_direct=is_direct)
 
     def _in_query(self, node: _Node, outer: frozenset[str], *, is_direct: bool) -> bool:
         """Return whether a query node may read a hidden column, with its own aliases of the table in scope."""
@@ -55,9 +57,9 @@ class ColumnSearch:
         own = {(one.get("alias") or self._table).lower() for one in sources if self._is_table(one)}
         is_direct = bool(own) or (is_direct and (node.get("from_table") or {}).get("type") == "EMPTY")
         return any(
-            self.finds(part, outer)
+            self.reads_hidden_column(part, outer)
             if key in ("select_statement", "cte_map")
-            else self.finds(part, outer | own, is_direct=is_direct)
+            else self.reads_hidden_column(part, outer | own, is_direct=is_direct)
             for key, part in node.items()
         )
 
@@ -86,7 +88,9 @@ class ColumnSearch:
             call = function.lower(), aliases, is_direct
             is_new, self._macros = call not in self._macros, self._macros | {call}
             bodies = list(self._macro_trees(call[0])) if is_new else []
-            return self._is_hidden(receiver, aliases) or self.finds(bodies, aliases, is_direct=is_direct)
+            return self._is_hidden(receiver, aliases) or self.reads_hidden_column(
+                bodies, aliases, is_direct=is_direct
+            )
         listed = (*(node.get("using_columns") or ()), *(node.get("indexed_columns") or ()))
         return is_direct and (
             node.get("ref_type") == "NATURAL" or not self._hidden.isdisjoint(map(str.lower, listed))

@@ -10,13 +10,12 @@ from ...parser.bodies import enum_query
 from ...parser.classify import StatementKind
 from ...parser.mentions import calls_and_operators, referenced_tables
 from ...parser.names import folded
-from ...parser.on_commit import cut_on_commit
+from ...parser.on_commit import extract_on_commit
 from ...parser.statement import Statement
 from ...storage import duck
-from .checker import Checker, in_database
-from .object_checks import query_of_view
+from .checker import Checker, schema_qualified
 from .refusals import denied
-from .uses import Name, unanalyzable_error, uses_of_query
+from .uses import Name, query_of_view, unanalyzable_error, uses_of_query
 
 OBJECT_KINDS = {
     "TABLE": (RELATION,),
@@ -35,7 +34,7 @@ OBJECT_KINDS = {
 def create_table(checker: Checker, statement: Statement) -> None:
     """Check the privileges for CREATE TABLE, including those for its query, expressions and foreign keys."""
     parts = statement.create_table
-    sql = parts.without_storage(cut_on_commit(statement.text)[0])
+    sql = parts.without_storage(extract_on_commit(statement.text)[0])
     if not parts.temporary:
         checker.object_checker.require(Privilege.DEFINE)
         if parts.or_replace:
@@ -53,14 +52,14 @@ def create_table(checker: Checker, statement: Statement) -> None:
 
 def _folded(name: Name) -> Name:
     """Return a name schema-qualified and case-folded, so that names can be compared."""
-    return tuple(map(folded, in_database(name)))
+    return tuple(map(folded, schema_qualified(name)))
 
 
 def _check_references(checker: Checker, sql: str, own: Name) -> None:
     """Require REFERENCES on each table that a foreign key references, except on `own`, the referencing table."""
     for name, _ in referenced_tables(sql):
         if _folded(name) != _folded(own):
-            checker.object_checker.check_relation(in_database(name), TablePrivilege.REFERENCES)
+            checker.object_checker.check_relation(schema_qualified(name), TablePrivilege.REFERENCES)
 
 
 def _check_calls_no_macro(checker: Checker, sql: str) -> None:
@@ -149,7 +148,7 @@ def check_ownership(checker: Checker, statement: Statement) -> None:
             hint="Use a separate DROP statement for each object.",
         )
     if statement.kind is StatementKind.CREATE_INDEX or kind == "INDEX":
-        _index(checker, statement)
+        _check_index_owner(checker, statement)
         return
     if kind not in OBJECT_KINDS:
         raise _superuser_only_error(checker, statement, kind)
@@ -176,7 +175,7 @@ def _superuser_only_error(checker: Checker, statement: Statement, kind: str) -> 
     return denied(f"permission denied: only superusers can run {what}")
 
 
-def _index(checker: Checker, statement: Statement) -> None:
+def _check_index_owner(checker: Checker, statement: Statement) -> None:
     """Require ownership of the table for CREATE, DROP or COMMENT ON INDEX. ALTER INDEX is refused."""
     name = statement.target
     if not name or statement.kind is StatementKind.ALTER:

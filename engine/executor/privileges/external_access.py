@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from ...access.builtin import READING_FILES, REFUSED_SCALARS, privilege_to_call
+from ...access.builtin import FILE_READERS, SUPERUSER_SCALARS, privilege_to_call
 from ...access.privileges import Privilege
 from ...access.roles import RELATION
 from ...errors import Error
@@ -22,16 +22,24 @@ from ...parser.lexer import Kind, significant
 from ...parser.locks import without_row_locks
 from ...parser.mentions import first_parentheses
 from ...parser.names import folded
-from ...parser.show import parse_shown_list
+from ...parser.show import parse_system_table_show
 from ...parser.statement import Statement
 from ...storage import duck
-from .object_checks import query_of_view
-from .uses import Call, Name, Uses, uses_of_dml, uses_of_expressions, uses_of_merge, uses_of_query
+from .uses import (
+    Call,
+    Name,
+    Uses,
+    query_of_view,
+    uses_of_dml,
+    uses_of_expressions,
+    uses_of_merge,
+    uses_of_query,
+)
 
 if TYPE_CHECKING:
     from ..context import Context
 
-_Ask = Callable[[duck.Connection, str], Uses]
+_Analyzer = Callable[[duck.Connection, str], Uses]
 
 _CHANGES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE})
 _INTERNAL_SCHEMAS = frozenset({"duckraft", "duckraft_pg", "duckraft_information"})
@@ -53,21 +61,21 @@ def has_external_access(context: Context, statement: Statement) -> bool:
     """Return whether a single statement that has a query or expressions uses anything outside the database."""
     try:
         with context.gateway.internal_connection(about_rows=False) as connection:
-            reach = _ExternalAccessSearch(context, connection)
-            return any(reach.has(ask(connection, text)) for ask, text in _parts(statement))
+            search = _ExternalAccessSearch(context, connection)
+            return any(search.has(analyze(connection, text)) for analyze, text in _parts(statement))
     except Error as error:
         # An invalid statement accesses nothing.
         return error.sqlstate == "42501" and _names_files(statement.text)
 
 
-def _parts(statement: Statement) -> Iterator[tuple[_Ask, str]]:
+def _parts(statement: Statement) -> Iterator[tuple[_Analyzer, str]]:
     """Yield the queries and expressions of a statement, each with the function that finds what it uses."""
     sql = statement.text
     match statement.kind:
         case StatementKind.QUERY | StatementKind.ROW_LOCKS | StatementKind.ADVISORY:
             yield uses_of_query, statement.call.query if statement.call else without_row_locks(sql)
         case StatementKind.SHOW_CATALOG:
-            shown = parse_shown_list(statement)
+            shown = parse_system_table_show(statement)
             yield uses_of_query, f"FROM {shown.relation} {sql[shown.rest_start :]}"
         case kind if kind in _CHANGES:
             yield uses_of_dml, sql
@@ -99,7 +107,7 @@ def _names_files(sql: str) -> bool:
     lexemes = significant(sql)
     for before, lexeme in pairwise(lexemes):
         is_name = lexeme.kind in (Kind.STRING, Kind.QUOTED)
-        if lexeme.identifier.lower() in READING_FILES:
+        if lexeme.identifier.lower() in FILE_READERS:
             return True
         if (
             is_name
@@ -128,16 +136,20 @@ class _ExternalAccessSearch:
         gateway = self._context.gateway
         if folded(name[-1]) in self._context.temporaries and name[:-1] in ((), ("temp",)):
             rows = duck.rows(self._context.connections.gateway, _TEMPORARY_VIEWS, [name[-1]])
-            return self._is_first(f"temp {name[-1]}") and any(self._view(str(text)) for (text,) in rows)
+            return self._is_first_visit(f"temp {name[-1]}") and any(
+                self._is_external_view(str(text)) for (text,) in rows
+            )
         if gateway.is_elsewhere(name):
             return _FILE.search(name[-1]) is not None
         schema, last = (part.lower() for part in gateway.schema_and_name(name))
         if (RELATION, schema, last) not in gateway.catalog.objects():
             return any(map(_FILE.search, name[:1] if len(name) == 1 else name[-1:]))
         views = (one for one in gateway.catalog.definitions if one.key == ("VIEW", schema, last))
-        return any(self._is_first(f"{schema}.{last}") and self._view(view.sql) for view in views)
+        return any(
+            self._is_first_visit(f"{schema}.{last}") and self._is_external_view(view.sql) for view in views
+        )
 
-    def _view(self, text: str) -> bool:
+    def _is_external_view(self, text: str) -> bool:
         """Return whether the query of a CREATE VIEW statement accesses anything outside the database."""
         return self.has(uses_of_query(self._connection, query_of_view(text)))
 
@@ -149,19 +161,21 @@ class _ExternalAccessSearch:
         if self._context.has_own_macros or self._context.gateway.has_macro(last):
             macros = duck.rows(self._context.connections.gateway, _MACROS, [last])
             if macros:
-                return self._is_first(f"{last}()") and any(self._macro(*macro) for macro in macros)
+                return self._is_first_visit(f"{last}()") and any(
+                    self._is_external_macro(*macro) for macro in macros
+                )
         if call.is_table:
             return privilege_to_call(last) in (Privilege.READ_FILES, True)
         if last == "current_setting":
             return any(_SECRET_SETTING.search(name or "") for name in call.constants[:1])
-        return last in REFUSED_SCALARS
+        return last in SUPERUSER_SCALARS
 
-    def _macro(self, kind: str, text: str) -> bool:
+    def _is_external_macro(self, kind: str, text: str) -> bool:
         """Return whether a macro's body accesses anything outside the database."""
-        ask = uses_of_query if kind == "table_macro" else uses_of_expressions
-        return self.has(ask(self._connection, text))
+        analyze = uses_of_query if kind == "table_macro" else uses_of_expressions
+        return self.has(analyze(self._connection, text))
 
-    def _is_first(self, key: str) -> bool:
+    def _is_first_visit(self, key: str) -> bool:
         """Mark a view or macro as visited, and return whether this is the first visit."""
         is_first = key not in self._seen
         self._seen.add(key)

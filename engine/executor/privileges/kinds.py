@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 _Check = Callable[[Checker, Statement], None]
 
-_FREE = frozenset(
+_EXEMPT = frozenset(
     {
         *(StatementKind.EMPTY, StatementKind.TRANSACTION, StatementKind.ACCESS),
         *(StatementKind.PARTITIONS, StatementKind.SUBSCRIBE, StatementKind.MATERIALIZED),
@@ -55,7 +55,7 @@ _CHECKS: dict[StatementKind, _Check] = {
     StatementKind.LOCK: queries_and_dml.lock,
     StatementKind.ADMIN: settings.admin,
 }
-"""Kinds that are neither here nor in `_FREE` need a superuser: ATTACH, EXPORT, IMPORT, COPY FROM DATABASE."""
+"""Kinds that are neither here nor in `_EXEMPT` need a superuser: ATTACH, EXPORT, IMPORT, COPY FROM DATABASE."""
 
 _CACHEABLE = frozenset(
     {
@@ -78,7 +78,7 @@ def check_statement(
     """
     is_trigger = statement.object_kind == "TRIGGER"
     check = triggers.define_trigger if is_trigger else _CHECKS.get(statement.kind)
-    if statement.kind in _FREE:
+    if statement.kind in _EXEMPT:
         return True
     if check is None:
         raise denied(

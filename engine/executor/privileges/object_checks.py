@@ -13,16 +13,16 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ...access.builtin import (
-    HARMLESS_TABLES,
+    FILE_READERS,
     LOGS,
     MONITORING,
-    READING_FILES,
-    REFUSED_SCALARS,
+    SAFE_TABLE_FUNCTIONS,
     SEQUENCE_FUNCTIONS,
+    SUPERUSER_SCALARS,
     is_hidden_setting,
     privilege_to_call,
 )
-from ...access.native import Native
+from ...access.native import NativeNames
 from ...access.principal import Principal, RolePrincipal
 from ...access.privileges import Privilege, TablePrivilege
 from ...access.roles import RELATION, Object
@@ -30,7 +30,6 @@ from ...errors import ProgrammingError
 from ...gateway.participants.markers import NUMBERED
 from ...gateway.setting_macros import READER
 from ...gateway.shards.binding import ROWS_PREFIX
-from ...parser.bodies import view_body
 from ...parser.lexer import significant
 from ...parser.names import folded as folded_name
 from ...parser.names import name_at
@@ -39,19 +38,19 @@ from ...storage import duck
 from ...storage.rows import INPUT_ROWS
 from ...types import quote_identifier
 from .columns import ColumnSearch
-from .refusals import denied, denied_on, missing
-from .uses import Call, Name, Trace, Uses, unanalyzable_error, uses_of_expressions, uses_of_query
+from .refusals import denied, denied_on, missing_table_error
+from .uses import Call, Name, Trace, Uses, query_of_view, uses_of_expressions, uses_of_query
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
-_HOMES = frozenset({"memory", "main", "system", "pg_catalog", "information_schema"})
+_BUILTIN_QUALIFIERS = frozenset({"memory", "main", "system", "pg_catalog", "information_schema"})
 _STANDARD = frozenset({"pg_catalog", "information_schema", "duckraft_pg", "duckraft_information"})
 _TABLE_SUFFIXES = ("_tables", "_indexes", "_sequences")
 """PostgreSQL's statistics relations with these suffixes only describe tables, as pg_class does."""
 _SESSION_PREFIXES = ("pg_stat_", "pg_locks", "source_sessions", "source_locks")
 """Relations with these prefixes expose other sessions: PostgreSQL's relations, and their sources in duckraft."""
-_STANDARD_PLACES = [[schema] for schema in _STANDARD]
+_STANDARD_QUALIFIERS = [[schema] for schema in _STANDARD]
 _INTERNAL_SCHEMAS = frozenset({"duckraft", "duckraft_pg", "duckraft_information"})
 _POLICY_PRIVILEGES = frozenset(
     {TablePrivilege.SELECT, TablePrivilege.INSERT, TablePrivilege.UPDATE, TablePrivilege.DELETE}
@@ -82,7 +81,7 @@ class ObjectChecker:
         self,
         gateway: Gateway,
         connection: duck.Connection,
-        native: Native,
+        native: NativeNames,
         principal: Principal,
         monitored: Callable[[str], Privilege | None],
         temporaries: frozenset[str] = frozenset(),
@@ -99,7 +98,7 @@ class ObjectChecker:
         self._monitored = monitored
         self._temporaries = temporaries
         self._view_texts = view_texts
-        self._lends = lends
+        self._runs_as_owner = lends
         self._seen: set[tuple[str, str, object]] = set()
 
     @property
@@ -109,31 +108,31 @@ class ObjectChecker:
 
     def check(self, uses: Uses) -> None:
         """Raise ProgrammingError if the principal may not use an object (42501), or if it does not exist (42P01)."""
-        for names, right in (
+        for names, privilege in (
             (uses.reads, TablePrivilege.SELECT),
             (uses.inserts, TablePrivilege.INSERT),
             (uses.updates, TablePrivilege.UPDATE),
             (uses.deletes, TablePrivilege.DELETE),
         ):
             for name in sorted(names):
-                self.check_relation(name, right, uses)
+                self.check_relation(name, privilege, uses)
         self.trace.inspected.update(filter(None, (self.target(RELATION, name) for name in uses.inspected)))
-        self._note_names(uses)
+        self._record_names(uses)
         for shown in uses.shown:
             self._check_shown(shown)
         for call in uses.calls:
             self._check_call(call)
-        if self._lends:
-            self._note_files(uses)
+        if self._runs_as_owner:
+            self._record_files(uses)
 
     def check_as(self, role: str, uses: Uses) -> None:
         """Raise ProgrammingError unless `role` has the privileges for a view's body. "" stands for a superuser."""
-        if self._has_all(role):
+        if self._has_all_privileges(role):
             self._check_superuser_view(uses)
         else:
             self._checker_for(role).check(uses)
 
-    def _note_names(self, uses: Uses) -> None:
+    def _record_names(self, uses: Uses) -> None:
         """Record the names of the called functions and of the CTEs in the trace."""
         self.trace.functions.update(call.name[-1].lower() for call in uses.calls)
         self.trace.ctes.update(map(str.lower, uses.ctes))
@@ -147,10 +146,10 @@ class ObjectChecker:
             self.require(Privilege.READ_FILES)
         self.check(uses)
 
-    def require(self, right: Privilege) -> None:
+    def require(self, privilege: Privilege) -> None:
         """Raise ProgrammingError (42501) unless the principal has a system privilege."""
-        if not self._principal.may(right):
-            raise denied(f"permission denied: privilege {right} is required", right)
+        if not self._principal.may(privilege):
+            raise denied(f"permission denied: privilege {privilege} is required", privilege)
 
     def owner(self, kind: str, name: Name, *, must_exist: bool = False, is_made: bool = False) -> None:
         """Raise ProgrammingError (42501) if an object exists and the principal does not own it.
@@ -167,7 +166,7 @@ class ObjectChecker:
             if not self._principal.owns(target):
                 raise denied(f'must be owner of "{name[-1]}"')
         elif must_exist and not is_hidden:
-            raise missing(name)
+            raise missing_table_error(name)
 
     def is_temporary(self, name: Name) -> bool:
         """Return whether both DuckDB and the planner resolve a name to a temporary table or view of the session."""
@@ -199,10 +198,10 @@ class ObjectChecker:
             self.require(Privilege.READ_FILES)
             self.require(Privilege.WRITE_FILES)
 
-    def check_relation(self, name: Name, right: TablePrivilege, uses: Uses | None = None) -> None:
+    def check_relation(self, name: Name, privilege: TablePrivilege, uses: Uses | None = None) -> None:
         """Raise ProgrammingError unless the principal has a privilege on a relation, or on the columns used."""
         if _may_become_file(name) and not self._has_relation(name):
-            self._check_outside(name, right)
+            self._check_external(name, privilege)
             return
         folded: Name = tuple(part.lower() for part in name)
         if len(folded) > 1 and folded[0] == "memory":
@@ -216,46 +215,48 @@ class ObjectChecker:
             )  # In DuckDB, temporary objects are also in schema "main".
         if len(folded) == 1 and folded[0] == INPUT_ROWS:
             return
-        if self._is_own_or_system(folded, right):
+        if self._is_temp_or_system(folded, privilege):
             return
         if len(folded) <= 2:
             target = (RELATION, folded[0] if len(folded) == 2 else "main", name[-1].lower())
             if target in self._gateway.catalog.objects():
-                if not self._principal.may_on(target, right):
-                    self._check_columns(name, target, right, uses)
-                self.trace.relations.add((self._principal.name, target, right))
-                if right in _POLICY_PRIVILEGES and self._gateway.catalog.access.is_subject(
+                if not self._principal.has_table_privilege(target, privilege):
+                    self._check_columns(name, target, privilege, uses)
+                self.trace.relations.add((self._principal.name, target, privilege))
+                if privilege in _POLICY_PRIVILEGES and self._gateway.catalog.access.policies_apply(
                     self._principal.name, target
                 ):
                     self.trace.protected.add(target)
                 self._check_view(target)
                 return
         if len(name) == 1 and _PLAIN.fullmatch(name[0]):
-            raise missing(name)
-        self._check_outside(name, right)
+            raise missing_table_error(name)
+        self._check_external(name, privilege)
 
-    def _check_columns(self, name: Name, target: Object, right: TablePrivilege, uses: Uses | None) -> None:
+    def _check_columns(
+        self, name: Name, target: Object, privilege: TablePrivilege, uses: Uses | None
+    ) -> None:
         """Raise ProgrammingError unless column privileges cover every column that the statement may use."""
-        catalog, error = self._gateway.catalog, denied_on(name, right)
+        catalog, error = self._gateway.catalog, denied_on(name, privilege)
         granted, table = (
-            catalog.access.granted_columns(self._principal.name, target, right),
+            catalog.access.granted_columns(self._principal.name, target, privilege),
             catalog.listed_table(*target[1:]),
         )
         if not granted or table is None or uses is None or not uses.trees:
             raise error
         others = {column.name.lower() for column in table.columns} - granted
-        if right is TablePrivilege.SELECT:
+        if privilege is TablePrivilege.SELECT:
             search = ColumnSearch(
                 target[2],
                 others | {"rowid"},
                 granted,
                 lambda macro: (one.trees for one, _ in self._macros(macro)),
             )
-            is_denied = search.finds(uses.trees)
+            is_denied = search.reads_hidden_column(uses.trees)
         else:
-            is_denied = any((name, right, column) in uses.assigned for column in (*others, None))
+            is_denied = any((name, privilege, column) in uses.assigned for column in (*others, None))
         if others and is_denied:
-            error.detail = f"The role has {right} only on these columns: {', '.join(sorted(granted))}."
+            error.detail = f"The role has {privilege} only on these columns: {', '.join(sorted(granted))}."
             raise error
 
     def check_shows_no_values(self, name: str) -> None:
@@ -290,7 +291,7 @@ class ObjectChecker:
             return False
         return True
 
-    def _is_own_or_system(self, folded: Name, right: TablePrivilege) -> bool:
+    def _is_temp_or_system(self, folded: Name, privilege: TablePrivilege) -> bool:
         """Return whether a relation is in the `temp` database or is a system relation, and if so, check the access to
         it.
         """
@@ -300,15 +301,15 @@ class ObjectChecker:
             return True
         is_native = last in self._native.relations
         if qualifiers == ["duckraft"]:
-            self._only_read(right)
+            self._check_read_only(privilege)
             self.check_shows_no_values(last)
             needed = self._monitored(last)
             if needed is not None:
                 self.require(needed)
             return True
-        is_standard = qualifiers[-1:] in _STANDARD_PLACES and qualifiers[:-1] in ([], ["system"])
+        is_standard = qualifiers[-1:] in _STANDARD_QUALIFIERS and qualifiers[:-1] in ([], ["system"])
         if is_standard or qualifiers[:1] == ["system"]:
-            self._only_read(right)
+            self._check_read_only(privilege)
         elif qualifiers or not is_native or (RELATION, "main", last) in self._gateway.catalog.objects():
             return False
         exposes_sessions = last.startswith(_SESSION_PREFIXES) and not last.endswith(_TABLE_SUFFIXES)
@@ -321,14 +322,14 @@ class ObjectChecker:
             return False
         return True
 
-    def _only_read(self, right: TablePrivilege) -> None:
+    def _check_read_only(self, privilege: TablePrivilege) -> None:
         """Raise ProgrammingError for any access to a system table other than SELECT."""
-        if right is not TablePrivilege.SELECT:
+        if privilege is not TablePrivilege.SELECT:
             raise denied("system tables are read-only")
 
     def _check_temporary(self, name: str) -> None:
         """Check the privileges that a temporary view's query needs. A temporary table needs none."""
-        if self._first("temporary view", name):
+        if self._is_first_visit("temporary view", name):
             for text in self._view_texts(name):
                 self.check(uses_of_query(self._connection, query_of_view(text)))
 
@@ -336,11 +337,11 @@ class ObjectChecker:
         """If the target is a view, check its body with the privileges of the role that it runs as."""
         catalog = self._gateway.catalog
         view = next((one for one in catalog.definitions if one.key == ("VIEW", *target[1:])), None)
-        if view is None or not self._first("view", target):
+        if view is None or not self._is_first_visit("view", target):
             return
         owner = catalog.access.reader_of(target, self.trace.role)
         uses = self.uses_of_view(view.schema, view.sql)
-        if self._has_all(owner):
+        if self._has_all_privileges(owner):
             self._check_superuser_view(uses)
             return
         try:
@@ -366,8 +367,8 @@ class ObjectChecker:
 
         Its privileges do not extend to the views and macros of other roles, who could change them.
         """
-        self._note_files(uses)
-        self._note_names(uses)
+        self._record_files(uses)
+        self._record_names(uses)
         for name in uses.reads:
             target = self.target(RELATION, name)
             if target is not None:
@@ -375,17 +376,17 @@ class ObjectChecker:
                 self._check_view(target)
         for call in uses.calls:
             for inner, owner in self._macros(call.name[-1].lower()):
-                if not self._has_all(owner):
+                if not self._has_all_privileges(owner):
                     self._checker_for(owner).check(replace(inner, trees=[]))
-                elif self._first("lent macro", call.name[-1].lower()):
+                elif self._is_first_visit("lent macro", call.name[-1].lower()):
                     self._check_superuser_view(inner)
 
-    def _note_files(self, uses: Uses) -> None:
+    def _record_files(self, uses: Uses) -> None:
         """Record the files that the body of a view reads."""
         names = (name for name in uses.reads if _may_become_file(name) and not self._has_relation(name))
-        calls = (call.name for call in uses.calls if call.name[-1].lower() in READING_FILES)
+        calls = (call.name for call in uses.calls if call.name[-1].lower() in FILE_READERS)
         for name in (*names, *calls):
-            self._first("file", name)
+            self._is_first_visit("file", name)
 
     def _checker_for(self, owner: str) -> ObjectChecker:
         """Return a checker for the body of a view, with the privileges of its owner."""
@@ -402,19 +403,19 @@ class ObjectChecker:
         checker._seen = self._seen
         return checker
 
-    def _has_all(self, owner: str) -> bool:
+    def _has_all_privileges(self, owner: str) -> bool:
         """Return whether an owner has all privileges, which is true of a superuser and of the empty name."""
         return not owner or self._gateway.catalog.access.is_superuser(owner)
 
-    def _check_outside(self, name: Name, right: TablePrivilege) -> None:
+    def _check_external(self, name: Name, privilege: TablePrivilege) -> None:
         """Require READ_FILES, or WRITE_FILES for a write, for a name that may be a file or an attached table."""
         first = name[0].lower()
         if first.startswith("duckraft") or name[-1].lower().startswith(ROWS_PREFIX):
             raise denied(f'"{name[0]}" is internal to duckraft', hint="Refer to the table by its own name.")
-        needed = Privilege.READ_FILES if right is TablePrivilege.SELECT else Privilege.WRITE_FILES
+        needed = Privilege.READ_FILES if privilege is TablePrivilege.SELECT else Privilege.WRITE_FILES
         if not self._principal.may(needed):
             if len(name) == 2 and _PLAIN.fullmatch(name[1]) and self._gateway.has_schema(name[0]):
-                raise missing(name[1:] if name[0].lower() == "main" else name)
+                raise missing_table_error(name[1:] if name[0].lower() == "main" else name)
             raise denied(
                 f'''"{".".join(name)}" is not a table in this database, and reading files requires '''
                 f"privilege {needed}",
@@ -426,7 +427,7 @@ class ObjectChecker:
         kind, *path = shown
         name = tuple(path)
         if kind == "SHOW" and not all(map(_PLAIN.fullmatch, name)):
-            self._check_outside(name, TablePrivilege.SELECT)
+            self._check_external(name, TablePrivilege.SELECT)
         if (
             kind == "SHOW"
             and is_hidden_setting(name[-1])
@@ -437,14 +438,14 @@ class ObjectChecker:
     def _check_call(self, call: Call) -> None:
         """Raise ProgrammingError unless the principal may call this function or macro with these arguments."""
         *qualifiers, last = (part.lower() for part in call.name)
-        known = self._native.tables if call.is_table else self._native.scalars | REFUSED_SCALARS
+        known = self._native.tables if call.is_table else self._native.scalars | SUPERUSER_SCALARS
         is_ours = (
             qualifiers[-1:] != []
             and qualifiers[-1] in _INTERNAL_SCHEMAS
             and qualifiers[:-1] in ([], ["memory"])
         )
         schemas = {key[2] for key in self._gateway.catalog.objects() if key[0] == "SCHEMA"}
-        if not is_ours and not _HOMES.union(schemas).issuperset(qualifiers):
+        if not is_ours and not _BUILTIN_QUALIFIERS.union(schemas).issuperset(qualifiers):
             self.require(Privilege.READ_FILES)
             self.require(Privilege.LOAD_EXTENSIONS)
         # If a macro has the name of a DuckDB function, the call may resolve to either.
@@ -452,14 +453,14 @@ class ObjectChecker:
             return
         if call.is_table:
             self._check_table_function(last)
-        elif last in REFUSED_SCALARS or last.startswith("__internal_"):
+        elif last in SUPERUSER_SCALARS or last.startswith("__internal_"):
             raise denied(f"permission denied for function {last}", hint="Only superusers can call it.")
         elif last in SEQUENCE_FUNCTIONS:
             self._check_sequence(call)
         elif last in ("current_setting", "set_config", READER):
             if not call.constants or call.constants[0] is None or is_hidden_setting(call.constants[0]):
                 self.require(Privilege.MONITOR)
-        elif last not in known and last not in HARMLESS_TABLES:
+        elif last not in known and last not in SAFE_TABLE_FUNCTIONS:
             self._check_extension(last)
 
     def check_word(self, name: str, constant: str | None) -> None:
@@ -469,7 +470,7 @@ class ObjectChecker:
         """
         if name in self._native.tables and privilege_to_call(name) is not None:
             raise denied(f"permission denied for function {name}")
-        if name in REFUSED_SCALARS:
+        if name in SUPERUSER_SCALARS:
             raise denied(f"permission denied for function {name}", hint="Only superusers can call it.")
         if name in SEQUENCE_FUNCTIONS:
             self._check_sequence(Call((name,), (constant,), is_table=False))
@@ -488,7 +489,7 @@ class ObjectChecker:
             and not self._gateway.has_macro(name)
         ):
             return  # It is expanded for a coordinator, and unknown to DuckDB otherwise.
-        if name not in self._native.tables and name not in READING_FILES:
+        if name not in self._native.tables and name not in FILE_READERS:
             self._check_extension(name)
             return
         self.check_shows_no_values(name)
@@ -523,7 +524,7 @@ class ObjectChecker:
         """Return whether a name denotes a user's macro, and if so, require the privileges that its bodies need."""
         if not self._gateway.has_macro(name):
             return False
-        if not self._first("macro", name):
+        if not self._is_first_visit("macro", name):
             return True
         # The macro may predate the session's temporary tables, and mean other tables by the same names.
         temporaries, self._temporaries = self._temporaries, frozenset()
@@ -531,7 +532,11 @@ class ObjectChecker:
             for uses, owner in self._macros(name):
                 uses.trees = []  # Its arguments may name any column, so column privileges do not count.
                 self.check(uses)
-                if self._lends and owner != self._principal.name and not self._has_all(owner):
+                if (
+                    self._runs_as_owner
+                    and owner != self._principal.name
+                    and not self._has_all_privileges(owner)
+                ):
                     self._checker_for(owner).check(uses)
         finally:
             self._temporaries = temporaries
@@ -553,10 +558,10 @@ class ObjectChecker:
             if str(known).lower() != name:
                 continue
             is_table = function_type == "table_macro"
-            ask = uses_of_query if is_table else uses_of_expressions
+            analyze = uses_of_query if is_table else uses_of_expressions
             target = ("MACRO TABLE" if is_table else "MACRO", str(schema).lower(), name)
             owner = self._gateway.catalog.access.owners.get(target, "")
-            found.append((ask(self._connection, str(text)), owner))
+            found.append((analyze(self._connection, str(text)), owner))
         return found
 
     def _check_sequence(self, call: Call) -> None:
@@ -569,16 +574,16 @@ class ObjectChecker:
             )
         target = self.target(RELATION, found[0])
         if target is not None and target in self._gateway.catalog.objects():
-            if not self._principal.may_on(target, TablePrivilege.UPDATE):
+            if not self._principal.has_table_privilege(target, TablePrivilege.UPDATE):
                 raise denied_on(found[0], TablePrivilege.UPDATE)
         elif target is None:
             self.elsewhere(found[0])
 
-    def _first(self, kind: str, key: object) -> bool:
+    def _is_first_visit(self, kind: str, key: object) -> bool:
         """Mark an object as visited for this principal, and return whether it is new. This breaks cycles."""
-        looked_into = (self._principal.name, kind, key)
-        is_first = looked_into not in self._seen
-        self._seen.add(looked_into)
+        visit = (self._principal.name, kind, key)
+        is_first = visit not in self._seen
+        self._seen.add(visit)
         return is_first
 
 
@@ -586,11 +591,3 @@ def _may_become_file(name: Name) -> bool:
     """Return whether a name denotes a file when no relation has that name, as in `FROM notes.csv`."""
     ending = name[-1].lower().partition("?")[0]  # DuckDB treats the rest as a URL's query string.
     return any("." in part for part in name) or (len(name) > 1 and ending in _FILE_TYPES)
-
-
-def query_of_view(text: str) -> str:
-    """Return the query of a CREATE VIEW statement."""
-    body = view_body(text)
-    if body is None:
-        raise unanalyzable_error()
-    return text[body.start : body.end]

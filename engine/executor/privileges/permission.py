@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from ...access import file_guard
-from ...access.builtin import HARMLESS_TABLES, LOCAL_SETTINGS
+from ...access.builtin import LOCAL_SETTINGS, SAFE_TABLE_FUNCTIONS
 from ...access.principal import AnonymousPrincipal, Principal, RolePrincipal
 from ...access.privileges import Privilege
 from ...access.roles import NO_USER
@@ -71,7 +71,7 @@ _INSIDE = "\0inside"
 """The permission cache records under this pseudo-user that a shape uses nothing outside the database."""
 
 
-def _are_in_texts(sql: str) -> bool:
+def _is_unambiguous(sql: str) -> bool:
     """Return whether SQL certainly has no Unicode space or dollar quote outside its single-quoted strings."""
     if _HARD_TO_QUOTE.search(sql):
         return False
@@ -79,7 +79,7 @@ def _are_in_texts(sql: str) -> bool:
     return _UNICODE_SPACES.search(rest) is None and _DOLLAR_QUOTE.search(rest) is None
 
 
-def admit(context: Context, statement: Statement) -> None:
+def authorize(context: Context, statement: Statement) -> None:
     """Raise ProgrammingError unless the client may run a statement, which is about to run on its connections.
 
     If the statement may not read files, file access is also blocked in DuckDB while it runs.
@@ -115,7 +115,7 @@ def check(context: Context, statement: Statement) -> None:
     is_shared = not context.temporaries and not context.has_own_macros
     if is_shared and permissions.knows(principal.identity, sql, catalog.version):
         return
-    if "$" in sql and _UNICODE_SPACES.search(sql) and not _are_in_texts(sql):
+    if "$" in sql and _UNICODE_SPACES.search(sql) and not _is_unambiguous(sql):
         raise unanalyzable_error()  # In a possible dollar quote, DuckDB treats these spaces as letters.
     shape = shape_of(sql)
     if is_shared and permissions.knows(principal.identity, shape, catalog.version):
@@ -223,26 +223,29 @@ def _is_audited(context: Context, statement: Statement) -> bool:
         return statement.kind is StatementKind.EXPLAIN and _is_audited(context, statement.explained)
     if statement.kind not in _AUDITED_IF_EXTERNAL:
         return False
-    if statement.kind is StatementKind.SETTING and _reaches_other_sessions(statement.configuration):
+    if statement.kind is StatementKind.SETTING and _affects_other_sessions(statement.configuration):
         return True
     if statement.kind is StatementKind.QUERY and statement.verb == "CREATE":
         return True  # CREATE SECRET
     if statement.verb == "PREPARE":
         return False  # Its EXECUTE is audited instead.
-    return not _stays_inside(context, statement)
+    return not _has_no_external_access(context, statement)
 
 
-def _reaches_other_sessions(parsed: Configuration) -> bool:
+def _affects_other_sessions(parsed: Configuration) -> bool:
     """Return whether a SET, PRAGMA or similar statement affects more than its session."""
     verb, scope, name = parsed.verb, parsed.scope, parsed.name
     is_global = scope == "GLOBAL" or (name in SESSION_SETTINGS and SESSION_SETTINGS[name].is_global)
     is_own = (
-        scope == "VARIABLE" or name in SESSION_SETTINGS or name in LOCAL_SETTINGS or name in HARMLESS_TABLES
+        scope == "VARIABLE"
+        or name in SESSION_SETTINGS
+        or name in LOCAL_SETTINGS
+        or name in SAFE_TABLE_FUNCTIONS
     )
     return verb in ("INSTALL", "LOAD") or (verb != "USE" and (is_global or not is_own))
 
 
-def _stays_inside(context: Context, statement: Statement) -> bool:
+def _has_no_external_access(context: Context, statement: Statement) -> bool:
     """Return whether a statement accesses no files, secrets or other external resources. True is cached."""
     sql = statement.text
     permissions, version = context.gateway.permissions, context.gateway.catalog.version

@@ -7,11 +7,11 @@ from ...access.roles import RELATION
 from ...parser.insert import with_one_row, without_conflict_target
 from ...parser.lexer import matching_parenthesis
 from ...parser.locks import LockTable, without_row_locks
-from ...parser.show import parse_shown_list
+from ...parser.show import parse_system_table_show
 from ...parser.statement import Statement
 from ...parser.table_lists import truncations
 from ...storage import duck
-from .checker import Checker, in_database
+from .checker import Checker, schema_qualified
 from .uses import unanalyzable_error, uses_of_dml, uses_of_merge, uses_of_query
 
 
@@ -46,7 +46,7 @@ def explain(checker: Checker, statement: Statement) -> None:
 
 def show_catalog(checker: Checker, statement: Statement) -> None:
     """Check the privileges for a SHOW that lists catalog objects, as a query of the underlying system table."""
-    shown = parse_shown_list(statement)
+    shown = parse_system_table_show(statement)
     head = f"FROM {shown.relation}\n"
     query = f"{head}{statement.text[shown.rest_start :]}\n"
     checker.object_checker.check(uses_of_query(checker.connection, query, len(head) - shown.rest_start))
@@ -120,4 +120,4 @@ def lock(checker: Checker, statement: Statement) -> None:
     asked = statement.lock
     if isinstance(asked, LockTable):
         for name in asked.tables:
-            checker.object_checker.check_relation(in_database(name), TablePrivilege.UPDATE)
+            checker.object_checker.check_relation(schema_qualified(name), TablePrivilege.UPDATE)

@@ -8,27 +8,27 @@ from ...errors import ProgrammingError
 from .uses import Name
 
 
-def denied(message: str, right: Privilege | None = None, hint: str = "") -> ProgrammingError:
-    """Return a permission error (42501). `right` is the system privilege that would have to be granted."""
+def denied(message: str, privilege: Privilege | None = None, hint: str = "") -> ProgrammingError:
+    """Return a permission error (42501). `privilege` is the system privilege that would have to be granted."""
     grant = "Ask a superuser to do this."
-    if right is not None:
-        grant = f"Use GRANT {right} ON SYSTEM TO … to grant the privilege."
-    if right in FILE_PRIVILEGES:
+    if privilege is not None:
+        grant = f"Use GRANT {privilege} ON SYSTEM TO … to grant the privilege."
+    if privilege in FILE_PRIVILEGES:
         grant += " Starting the server with --allow-files grants it to everyone."
     return ProgrammingError(message, sqlstate="42501", hint=hint or grant)
 
 
-def denied_on(name: Name, right: TablePrivilege) -> ProgrammingError:
+def denied_on(name: Name, privilege: TablePrivilege) -> ProgrammingError:
     """Return the error (42501) for a missing privilege on a table."""
     shown = ".".join(name)
     return ProgrammingError(
         f"permission denied for table {shown}",
         sqlstate="42501",
-        hint=f"Use GRANT {right} ON {shown} TO … to grant the privilege.",
+        hint=f"Use GRANT {privilege} ON {shown} TO … to grant the privilege.",
     )
 
 
-def missing(name: Name) -> ProgrammingError:
+def missing_table_error(name: Name) -> ProgrammingError:
     """Return the error (42P01) for a table that does not exist."""
     shown = ".".join(name)
     return ProgrammingError(

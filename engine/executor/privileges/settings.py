@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ...access.builtin import LOCAL_SETTINGS, OPERATORS_SETTINGS, privilege_to_call
+from ...access.builtin import LOCAL_SETTINGS, OPERATOR_SETTINGS, privilege_to_call
 from ...access.privileges import Privilege
 from ...access.roles import RELATION
 from ...parser.configuration import Configuration
@@ -42,7 +42,7 @@ def _check_setting(checker: Checker, parsed: Configuration) -> None:
         return
     if name in SESSION_SETTINGS and not is_global and not SESSION_SETTINGS[name].is_global:
         return
-    if name in SESSION_SETTINGS or name in OPERATORS_SETTINGS or (name in LOCAL_SETTINGS and is_global):
+    if name in SESSION_SETTINGS or name in OPERATOR_SETTINGS or (name in LOCAL_SETTINGS and is_global):
         checker.object_checker.require(Privilege.OPERATE)
     elif name not in LOCAL_SETTINGS:
         raise denied(f'permission denied to set "{name}"', hint="Only superusers can set it.")
@@ -104,13 +104,13 @@ def admin(checker: Checker, statement: Statement) -> None:
         checker.object_checker.require(command.right)
     if command is not None and command.words == ("RESTORE", "TABLE"):
         names = command.grammar.parse(statement.text).names
-        if "name" in names and not _is_usual_name(names["name"], names["table"]):
+        if "name" in names and not _is_default_restore_name(names["name"], names["table"]):
             checker.object_checker.require(
                 Privilege.DEFINE
             )  # A new name can hide a file, or a name in another schema.
 
 
-def _is_usual_name(name: tuple[str, ...], table: tuple[str, ...]) -> bool:
+def _is_default_restore_name(name: tuple[str, ...], table: tuple[str, ...]) -> bool:
     """Return whether a restored table is named `<table>_before`, optionally numbered, in the same schema."""
     is_same_schema = len(name) == 1 or name[:-1] == table[:-1]
     return is_same_schema and name[-1].lower().rstrip("0123456789") == f"{table[-1].lower()}_before"

@@ -39,21 +39,21 @@ def define_trigger(checker: Checker, statement: Statement) -> None:
     if found is None:
         raise unanalyzable_error()
     name, table = found
-    judge = checker.object_checker
-    judge.owner(RELATION, table, must_exist=True)
+    object_checker = checker.object_checker
+    object_checker.owner(RELATION, table, must_exist=True)
     if statement.kind is StatementKind.DROP:
         return
     parts = statement.trigger
     if parts is None:
         raise unanalyzable_error()
-    target = None if judge.is_temporary(table) else judge.target(RELATION, table)
+    target = None if object_checker.is_temporary(table) else object_checker.target(RELATION, table)
     if target is None:
         # DuckDB would fire this trigger itself, so its owner's privileges could not be checked at that time.
         raise denied("must be superuser to manage triggers on temporary tables or in other databases")
-    judge.require(Privilege.DEFINE)
+    object_checker.require(Privilege.DEFINE)
     if statement.or_replace:  # The trigger keeps its owner, whose privileges the new body would get.
-        judge.owner(TRIGGER, (target[1], trigger_catalog_name(name, target[2])), is_made=True)
-    judge.check_stored(_uses(checker.connection, parts))
+        object_checker.owner(TRIGGER, (target[1], trigger_catalog_name(name, target[2])), is_made=True)
+    object_checker.check_stored(_uses(checker.connection, parts))
 
 
 def check_may_fire(context: Context, trigger: Trigger) -> None:
@@ -61,7 +61,7 @@ def check_may_fire(context: Context, trigger: Trigger) -> None:
 
     It also raises if row-level security applies to the body, or a temporary object shadows a name in it.
     """
-    _check_hides_nothing(context, trigger)
+    _check_not_shadowed(context, trigger)
     gateway = context.gateway
     catalog = gateway.catalog
     owner = catalog.access.owners.get(trigger.definition.key, "")
@@ -72,19 +72,20 @@ def check_may_fire(context: Context, trigger: Trigger) -> None:
     if gateway.permissions.knows(principal.identity, text, catalog.version):
         return
     with gateway.internal_connection(about_rows=False) as connection:
-        judge = ObjectChecker(
+        object_checker = ObjectChecker(
             gateway, connection, native_names(), principal, lambda _: Privilege.MONITOR, lends=True
         )
         try:
-            judge.check_relation(trigger.table[1:], TablePrivilege.SELECT)
-            judge.trace.protected.clear()  # The rows of the firing write have already passed the policies.
-            judge.check(_uses(connection, trigger.parts))
+            object_checker.check_relation(trigger.table[1:], TablePrivilege.SELECT)
+            object_checker.trace.protected.clear()  # The rows of the firing write have already passed the policies.
+            object_checker.check(_uses(connection, trigger.parts))
         except ProgrammingError as error:
             error.detail = f'A trigger runs with the privileges of its owner, "{owner}".'
             raise
-    if judge.trace.protected:
+    if object_checker.trace.protected:
         raise NotSupportedError(
-            f'a trigger cannot use "{min(judge.trace.protected)[2]}", whose policies apply to its owner, "{owner}"',
+            f'a trigger cannot use "{min(object_checker.trace.protected)[2]}",'
+            f' whose policies apply to its owner, "{owner}"',
             hint="Give the owner BYPASSRLS, or create the trigger as a superuser.",
         )
     gateway.permissions.learn(principal.identity, text, catalog.version)
@@ -92,12 +93,12 @@ def check_may_fire(context: Context, trigger: Trigger) -> None:
 
 def _uses(connection: duck.Connection, parts: TriggerParts) -> Uses:
     """Return the relations and functions that a trigger's body uses, apart from the rows that fire it."""
-    body = parts.body_over("SELECT 1", "SELECT 1")
+    body = parts.body_with_transition_tables("SELECT 1", "SELECT 1")
     merged = parse_dml(body) if Statement(body).kind is StatementKind.MERGE else None
     return uses_of_dml(connection, body) if merged is None else uses_of_merge(connection, merged)
 
 
-def _check_hides_nothing(context: Context, trigger: Trigger) -> None:
+def _check_not_shadowed(context: Context, trigger: Trigger) -> None:
     """Raise NotSupportedError if a temporary object of the session shadows one that the trigger uses."""
     if not context.has_own_state and not context.temporaries:
         return

@@ -15,8 +15,9 @@ from ...access.privileges import TablePrivilege
 from ...access.roles import Object
 from ...errors import ProgrammingError
 from ...lazy import dataclass
+from ...parser.bodies import view_body
 from ...parser.dml import Action, DmlParts
-from ...parser.duckdb_tree import name_in, parts_of
+from ...parser.duckdb_tree import name_in, scoped_children
 from ...parser.names import folded
 from ...parser.reader import Piece
 from ...storage import duck
@@ -35,7 +36,7 @@ _NODES = frozenset(
         "DELETE_QUERY_NODE",
     }
 )
-_BEFORE_CHANGE = "WITH duckraft AS (\n"
+_DML_PREFIX = "WITH duckraft AS (\n"
 _SERIALIZE = "SELECT system.main.json_serialize_sql($1)"
 
 
@@ -99,7 +100,7 @@ def uses_of_query(connection: duck.Connection, sql: str, before: int = 0) -> Use
 def uses_of_dml(connection: duck.Connection, sql: str) -> Uses:
     """Return the relations and functions that an INSERT, UPDATE, DELETE or TRUNCATE reads, writes and calls."""
     # DuckDB serializes DML only inside a query.
-    return uses_of_query(connection, f"{_BEFORE_CHANGE}{sql}\n) SELECT 1", len(_BEFORE_CHANGE))
+    return uses_of_query(connection, f"{_DML_PREFIX}{sql}\n) SELECT 1", len(_DML_PREFIX))
 
 
 def uses_of_expressions(connection: duck.Connection, sql: str) -> Uses:
@@ -110,13 +111,11 @@ def uses_of_expressions(connection: duck.Connection, sql: str) -> Uses:
 def uses_of_merge(connection: duck.Connection, parts: DmlParts) -> Uses:
     """Return the relations and functions that a MERGE reads, writes and calls, from queries built of its clauses."""
     source = "" if parts.source is None else parts.source.text
-    looked_at: list[Piece | None] = [parts.condition, parts.returning]
+    pieces: list[Piece | None] = [parts.condition, parts.returning]
     for clause in parts.clauses:
-        looked_at += [clause.condition, clause.message, *clause.values]
+        pieces += [clause.condition, clause.message, *clause.values]
     # Parenthesize each piece, so that it cannot parse as more than an expression.
-    expressions = ", ".join(
-        f"(\n{piece.text}\n)" for piece in looked_at[:1] + looked_at[2:] if piece is not None
-    )
+    expressions = ", ".join(f"(\n{piece.text}\n)" for piece in pieces[:1] + pieces[2:] if piece is not None)
     target = f"{'.'.join(map(quote_identifier, parts.target))} AS {quote_identifier(parts.alias or parts.target[-1])}"
     listed = ", ".join(f"\n{piece.text}\n" for piece in (parts.using, parts.returning) if piece is not None)
     uses = uses_of_query(
@@ -140,10 +139,10 @@ def uses_of_merge(connection: duck.Connection, parts: DmlParts) -> Uses:
     return uses
 
 
-def _assign(uses: Uses, table: Name, right: TablePrivilege, columns: Sequence[str] | None) -> None:
+def _assign(uses: Uses, table: Name, privilege: TablePrivilege, columns: Sequence[str] | None) -> None:
     """Record in `uses` that a write gives values to these columns of a table, or to all if none are listed."""
     names: list[str | None] = [name.lower() for name in columns or ()]
-    uses.assigned.update((table, right, name) for name in names or [None])
+    uses.assigned.update((table, privilege, name) for name in names or [None])
 
 
 def _parsed(connection: duck.Connection, sql: str, before: int) -> list[Any]:
@@ -194,25 +193,25 @@ def _walk(value: Any, tables: frozenset[str], uses: Uses) -> None:
                 uses.shown.add((str(value.get("show_type")), *name_in(value)))
         case "TABLE_FUNCTION":
             value = value["function"]
-            _call(value, uses, is_table=True)
+            _add_call(value, uses, is_table=True)
         case "INSERT_QUERY_NODE":
             target = "table_ref"
-            _insert(value, uses)
+            _add_insert(value, uses)
         case "UPDATE_QUERY_NODE" | "DELETE_QUERY_NODE":
             target = "table"
-            _change(value, kind, uses)
+            _add_update_or_delete(value, kind, uses)
         case _:
             if value.get("function_name"):
-                _call(value, uses, is_table=False)
+                _add_call(value, uses, is_table=False)
             elif value.get("class") is None and name_in(value):
                 raise unanalyzable_error()
-    for key, part, seen in parts_of(value, tables):
+    for key, part, seen in scoped_children(value, tables):
         uses.ctes |= seen
         if key != target:
             _walk(part, seen, uses)
 
 
-def _insert(value: dict[str, Any], uses: Uses) -> None:
+def _add_insert(value: dict[str, Any], uses: Uses) -> None:
     """Add an INSERT's target to `uses`, also as updated or read if ON CONFLICT or RETURNING does so."""
     name = _name(value)
     uses.inserts.add(name)
@@ -232,12 +231,12 @@ def _insert(value: dict[str, Any], uses: Uses) -> None:
         uses.reads.add(name)
 
 
-def _change(value: dict[str, Any], kind: str, uses: Uses) -> None:
+def _add_update_or_delete(value: dict[str, Any], kind: str, uses: Uses) -> None:
     """Add the target of an UPDATE or DELETE to `uses`, also as read if the statement examines its rows."""
     name = _name(value["table"])
     (uses.updates if kind.startswith("UPDATE") else uses.deletes).add(name)
     changes = value.get("set_info") or {}
-    looks = (
+    read_clauses = (
         value.get("condition"),
         changes.get("condition"),
         value.get("from_table"),
@@ -246,9 +245,9 @@ def _change(value: dict[str, Any], kind: str, uses: Uses) -> None:
     )
     if changes:
         _assign(uses, name, TablePrivilege.UPDATE, changes.get("columns"))
-    if _reads_existing_rows([*looks, changes]):
+    if _reads_existing_rows([*read_clauses, changes]):
         uses.inspected.add(name)
-    if any(looks) or _reads_existing_rows(changes):
+    if any(read_clauses) or _reads_existing_rows(changes):
         uses.reads.add(name)
 
 
@@ -270,7 +269,7 @@ def _reads_existing_rows(part: Any, new: str = "") -> bool:
     return is_all or any(_reads_existing_rows(item, new) for item in part.values())
 
 
-def _call(value: dict[str, Any], uses: Uses, *, is_table: bool) -> None:
+def _add_call(value: dict[str, Any], uses: Uses, *, is_table: bool) -> None:
     """Add a function call to `uses`, with its string literal arguments."""
     if not value.get("function_name"):
         raise unanalyzable_error()
@@ -293,3 +292,11 @@ def _name(value: dict[str, Any]) -> Name:
     if not path or not all(path):
         raise unanalyzable_error()
     return path
+
+
+def query_of_view(text: str) -> str:
+    """Return the query of a CREATE VIEW statement."""
+    body = view_body(text)
+    if body is None:
+        raise unanalyzable_error()
+    return text[body.start : body.end]

@@ -10,6 +10,6 @@
   *single-stream scan*: a temporary view that merges all shards, at the cost of a copy and of join filters.
 - `result_cache.py` serves the result cache. An entry records the versions that its shards had before the query began,
   so writers need not invalidate it. `cacheable.py` admits only an allowlist of query constructs. Rows are copied as
-  they pass to the reader (`gateway/results/answers.py`), so large results still stream.
+  they pass to the reader (`gateway/results/cached_result.py`), so large results still stream.
 - `row_locks.py` implements `SELECT … FOR UPDATE`.
 """

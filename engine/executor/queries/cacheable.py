@@ -12,11 +12,11 @@ from typing import Any
 
 from ...catalog.model import Catalog, Definition, Table
 from ...gateway.home import HOME
-from ...gateway.shards.definitions import generated_of
+from ...gateway.shards.definitions import generation_expressions
 from ...lazy import dataclass
 from ...parser.bodies import bodies
 from ...parser.determinism import GENERATORS, STABLE_FUNCTIONS
-from ...parser.duckdb_tree import name_in, parts_of
+from ...parser.duckdb_tree import name_in, scoped_children
 from ...parser.names import folded
 from ...storage import duck
 
@@ -41,7 +41,7 @@ _OTHER_PARTS = frozenset(
         ),
     }
 )
-_NO_COLUMN = re.compile(
+_PSEUDO_COLUMN = re.compile(
     r"current_(?:catalog|database|date|role|schema|time|timestamp|user)|(?:session_)?user|localtime(?:stamp)?|rowid"
 )
 """The parser treats these words as columns, although they may not be. A checkpoint can change rowids."""
@@ -160,7 +160,7 @@ class _Walk:
         elif kind == "TABLE_FUNCTION":
             part = part["function"]
             self._call(part, schema, is_source=True)
-        for _, inner, seen in parts_of(part, ctes):
+        for _, inner, seen in scoped_children(part, ctes):
             self._part(inner, seen, text, schema)
 
     def _expression(self, part: dict[str, Any], schema: str) -> None:
@@ -172,22 +172,22 @@ class _Walk:
             self._call(part, schema, is_source=False)
         elif kind == "PARAMETER":
             self.parameters.add(folded(part["identifier"]))
-        elif kind == "COLUMN_REF" and _NO_COLUMN.fullmatch(word := folded(part["column_names"][-1])):
+        elif kind == "COLUMN_REF" and _PSEUDO_COLUMN.fullmatch(word := folded(part["column_names"][-1])):
             raise _NotCacheableError(f"it references {word}")
         elif kind == "TYPE" and _ZONED_TIME.search(part["type_name"]):
             raise _NotCacheableError("it uses TIME WITH TIME ZONE")
 
     def _call(self, part: dict[str, Any], schema: str, *, is_source: bool) -> None:
         """Walk the macros that a call may mean, and reject any other function not known to be deterministic."""
-        *before, name = tuple(map(folded, name_in(part))) or ("",)
+        *qualifiers, name = tuple(map(folded, name_in(part))) or ("",)
         kind = "MACRO TABLE" if is_source else "MACRO"
         # Include the macros of all schemas, because the qualifier may actually be the first argument.
         macros = [known for known in self._catalog.definitions if (known.kind, known.key[2]) == (kind, name)]
         for macro in macros:
             self.definition(macro)
-        if any(macro.key[1] in _schemas(before, schema) for macro in macros):
+        if any(macro.key[1] in _schemas(qualifiers, schema) for macro in macros):
             return
-        may_be_foreign = self._has_foreign and before not in ([], ["main"], ["system", "main"])
+        may_be_foreign = self._has_foreign and qualifiers not in ([], ["main"], ["system", "main"])
         if may_be_foreign or not (name in GENERATORS if is_source else _is_deterministic(name)):
             raise _NotCacheableError(f"it calls {name}")
 
@@ -208,12 +208,13 @@ class _Walk:
             self.tables[table.key] = table
             if any(_ZONED_TIME.search(column.type) for column in table.columns):
                 raise _NotCacheableError(f"{table.name} has a TIME WITH TIME ZONE column")
-            for expression in generated_of(self._connection, table):
+            for expression in generation_expressions(self._connection, table):
                 self.text(f"SELECT {expression}", table.key[0])
 
 
-def _schemas(before: list[str], schema: str) -> set[str]:
-    """Return the schemas that a name with the qualifiers `before` may refer to, in a text that belongs to `schema`."""
-    if before[:1] == [HOME]:
-        return {".".join(before[1:])} if before[1:] else {"main", HOME}
-    return {".".join(before)} if before else {schema, "main"}
+def _schemas(qualifiers: list[str], schema: str) -> set[str]:
+    """Return the schemas that a name with the qualifiers `qualifiers` may refer to, in a text that belongs to
+    `schema`."""
+    if qualifiers[:1] == [HOME]:
+        return {".".join(qualifiers[1:])} if qualifiers[1:] else {"main", HOME}
+    return {".".join(qualifiers)} if qualifiers else {schema, "main"}

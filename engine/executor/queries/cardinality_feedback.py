@@ -10,7 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ...gateway.results.result import Result
-from ...planner.estimates import Counted, Estimate
+from ...planner.estimates import CardinalitySource, Estimate
 from ..context import Context
 
 if TYPE_CHECKING:
@@ -24,7 +24,7 @@ def learn_from_run(context: Context, plan: Plan, result: Result) -> Result:
     estimate, measure = plan.estimate, execution.measure
     if estimate is None:
         return result
-    if estimate.counted is Counted.RESULT:
+    if estimate.counted is CardinalitySource.RESULT:
         result.on_counted = partial(_learn, context, estimate)
     elif measure is not None:
 
@@ -40,7 +40,9 @@ def learn_from_run(context: Context, plan: Plan, result: Result) -> Result:
 def learn_from_costs(context: Context, plan: Plan, costs: Costs) -> None:
     """Correct a plan's cardinality estimate with the row count that EXPLAIN ANALYZE has measured."""
     if (estimate := plan.estimate) is not None:
-        _learn(context, estimate, costs.rows if estimate.counted is Counted.RESULT else costs.groups)
+        _learn(
+            context, estimate, costs.rows if estimate.counted is CardinalitySource.RESULT else costs.groups
+        )
 
 
 def _learn(context: Context, estimate: Estimate, rows: int | None) -> None:

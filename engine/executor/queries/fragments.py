@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from ...gateway.participants.markers import (
     NUMBERED,
 )
-from ...gateway.results.query_start import QueryStart, exactly, plainly
+from ...gateway.results.query_start import QueryStart, exact_arrow, unchecked_arrow
 from ...gateway.results.result import Result
 from ...gateway.shards.binding import projection_sql
 from ...lazy import regex
@@ -24,7 +24,7 @@ from ...storage.rows import INPUT_ROWS
 from ...types import Column
 from ..context import Context
 from ..used_tables import lock_queried
-from .index_scans import run_narrowed
+from .index_scans import run_index_scan
 from .memory import limit_bytes, needs_single_stream
 from .row_numbers import with_rowids
 
@@ -65,7 +65,7 @@ def run_fragment(context: Context, sql: str) -> Result | None:
         return _last_scans(context)
     if not (hints := context.hints_for(sql)) & _BOUND_PLAN_HINTS or not _enter_snapshot(context, sql):
         return None
-    context.connections.keep_profile(is_wanted=Hint.PROFILED in hints)
+    context.connections.set_profiling(is_wanted=Hint.PROFILED in hints)
     connection = context.connections.gateway
     if (overlay := context.connections.snapshots.overlay) is not None:
         overlay.show(sql)
@@ -75,19 +75,21 @@ def run_fragment(context: Context, sql: str) -> Result | None:
     if Hint.MOVED_ROWS in hints:
         # The table ends with the snapshot. Tracking it as a temporary table would take four catalog listings.
         ((count,),) = duck.rows(connection, text)
-        return _created(count)
+        return _create_table_result(count)
     if needs_single_stream(context, sql):
-        context.connections.keep_profile(is_wanted=False)
+        context.connections.set_profiling(is_wanted=False)
         return None
-    is_plain = context.wants_arrow == exactly and Hint.PLAIN_TYPES in hints
+    is_plain = context.wants_arrow == exact_arrow and Hint.PLAIN_TYPES in hints
     context.connections.watch(connection)
 
     def start(query: str) -> Result:
-        opening = QueryStart(connection, query, wants_arrow=plainly if is_plain else context.wants_arrow)
-        opening.run()
-        return opening.result()
+        query_start = QueryStart(
+            connection, query, wants_arrow=unchecked_arrow if is_plain else context.wants_arrow
+        )
+        query_start.run()
+        return query_start.result()
 
-    narrowed = None if NUMBERED in sql else run_narrowed(context, sql, None, None, start)
+    narrowed = None if NUMBERED in sql else run_index_scan(context, sql, None, None, start)
     return start(text) if narrowed is None else narrowed
 
 
@@ -103,18 +105,18 @@ def receive_rows(context: Context, sql: str, rows: pa.RecordBatchReader) -> Resu
         or not _enter_snapshot(context, sql)
     ):
         return rows
-    from ...storage.buffered import BufferedRows, RowBuffer  # Imported lazily: it needs Arrow.
+    from ...storage.row_buffer import BufferedRows, RowBuffer  # Imported lazily: it needs Arrow.
 
     transaction = context.connections.transactions.explicit
     if context.moved_rows is None or context.moved_rows[0] is not transaction:
         context.moved_rows = transaction, RowBuffer(limit_bytes(context.connections))
-    kept = context.moved_rows[1].read(rows)
-    if not isinstance(kept, BufferedRows):
-        return kept
+    buffered = context.moved_rows[1].read(rows)
+    if not isinstance(buffered, BufferedRows):
+        return buffered
     if Hint.BROADCAST in hints:
-        kept.reported_share = _BROADCAST_SHARE
-    duck.register(context.connections.gateway, found[1], kept)
-    return _created(kept.obj.num_rows)
+        buffered.reported_share = _BROADCAST_SHARE
+    duck.register(context.connections.gateway, found[1], buffered)
+    return _create_table_result(buffered.obj.num_rows)
 
 
 def over_shards(sql: str, catalog: Catalog) -> str:
@@ -149,13 +151,13 @@ def _enter_snapshot(context: Context, sql: str) -> bool:
 
 def _last_scans(context: Context) -> Result:
     """Return the scan counts of the last profiled fragment for EXPLAIN ANALYZE, and turn profiling off."""
-    from .scan_counts import scans_answer  # Imported lazily: only EXPLAIN ANALYZE needs it.
+    from .scan_counts import last_scans_json  # Imported lazily: only EXPLAIN ANALYZE needs it.
 
-    rows = [(text,) for text in scans_answer(context.connections.gateway)]
-    context.connections.keep_profile(is_wanted=False)
+    rows = [(text,) for text in last_scans_json(context.connections.gateway)]
+    context.connections.set_profiling(is_wanted=False)
     return Result([Column("scans", "VARCHAR")], "SELECT", rows=rows, rowcount=len(rows))
 
 
-def _created(count: int) -> Result:
+def _create_table_result(count: int) -> Result:
     """Return the result of a CREATE TABLE AS that stored `count` rows."""
     return Result((), f"SELECT {count}", rowcount=count)

@@ -19,7 +19,7 @@ _SCANNED = regex(r'(?i)\bfrom\s+(?:(?:"[^"]*"|\w+)\.)??(?:(?:"([^"]*)"|(\w+))\.)
 """This finds the schemas and tables that are worth lexing a query for."""
 
 
-def run_narrowed(
+def run_index_scan(
     context: Context, sql: str, parameters: Parameters, shard: int | None, run: Callable[[str], Result]
 ) -> Result | None:
     """Run a query as an index scan, reading only the rows that the in-memory key indexes find for its filters.
@@ -27,7 +27,7 @@ def run_narrowed(
     Return its result, or None if no index helps or one changed meanwhile. `shard` is the only shard that the query
     reads, or None. `run` starts an SQL text on a new or already held snapshot. Raises errors.Error.
     """
-    if context.connections.snapshots.overlay is not None or not _may_help(context, sql, shard):
+    if context.connections.snapshots.overlay is not None or not _may_use_index(context, sql, shard):
         return None
     stores = list(context.gateway.transactions.stores.values())
     epochs, text = [store.key_maps.epoch for store in stores], number_parameters(sql)
@@ -48,7 +48,7 @@ def run_narrowed(
     return None
 
 
-def _may_help(context: Context, sql: str, shard: int | None) -> bool:
+def _may_use_index(context: Context, sql: str, shard: int | None) -> bool:
     """Return whether a query appears to filter a table with a large in-memory key index, and can safely run twice."""
     gateway = context.gateway
     for found in _SCANNED.finditer(sql) if _WHERE.search(sql) else ():
@@ -57,13 +57,17 @@ def _may_help(context: Context, sql: str, shard: int | None) -> bool:
             maps = (gateway.transactions.stores[one].key_maps.of(table.key) for one in _shards(table, shard))
             if any(one is not None and one.is_large() for one in maps):
                 # The query may have to run again, so it must not consume anything.
-                return not context.borrowed and not gateway.sequences.may_draw(sql)
+                return not context.borrowed and not gateway.sequences.may_advance(sql)
     return False
 
 
 def _shards(table: Table, shard: int | None) -> tuple[int, ...]:
     """Return the table's shards that a query reads: only `shard`, unless it is None or this is a reference table."""
-    return table.homes if shard is None or table.is_reference else tuple({shard} & {*table.homes})
+    return (
+        table.shard_numbers
+        if shard is None or table.is_reference
+        else tuple({shard} & {*table.shard_numbers})
+    )
 
 
 def _candidates(context: Context, read: FilteredTable, parameters: Parameters, shard: int | None) -> str:
@@ -74,6 +78,6 @@ def _candidates(context: Context, read: FilteredTable, parameters: Parameters, s
     numbers = _shards(table, shard)
     maps = [transactions.shared.stores[number].key_maps for number in numbers]
     found = find_candidates(
-        maps, table.key, read.equal, parameters, transactions.deviating, transactions.snapshot_tick
+        maps, table.key, read.equal, parameters, transactions.nondefault_settings, transactions.snapshot_tick
     )
     return " UNION ALL ".join(one.query for one in found)

@@ -71,7 +71,7 @@ class LockTarget:
                 ]
             except NoShardError:
                 pass
-        return [(shard, None) for shard in self.table.homes]
+        return [(shard, None) for shard in self.table.shard_numbers]
 
     def _key(self, row: Sequence[Any]) -> tuple[Any, ...] | None:
         """Return the row's shard key, coerced to the key's types, or None if it cannot be determined exactly."""
@@ -113,13 +113,13 @@ def locking_query(gateway: Gateway, locking: LockingSelect, parameters: Paramete
     analysis = analyse(text, gateway.placed)
     first = locking.locks[0]
     if analysis is None:
-        raise _refused("a statement that cannot be analyzed", first)
+        raise _unsupported_error("a statement that cannot be analyzed", first)
     _check_shape(analysis.root, first)
     reader = Reader(text)
     at = _select_list_end(reader, first)
     columns: list[str] = []
     targets: list[LockTarget] = []
-    for ref, lock in _locked(gateway, analysis, locking.locks):
+    for ref, lock in _locked_tables(gateway, analysis, locking.locks):
         targets.append(LockTarget(ref.table, lock, len(columns)))
         columns += [
             f"{quote_identifier(ref.name)}.{quote_identifier(key.name)}" for key in ref.table.strategy.key
@@ -127,7 +127,7 @@ def locking_query(gateway: Gateway, locking: LockingSelect, parameters: Paramete
     limits = _Limits(None, 0, ())
     if any(lock.wait is Wait.SKIP for lock in locking.locks):
         limits = _limits(reader, parameters, first)
-    composed = _composed(text, reader, at, columns, limits.spans)
+    composed = _with_key_columns(text, reader, at, columns, limits.spans)
     return LockingQuery(composed, tuple(targets), len(columns), limits.wanted, limits.dropped)
 
 
@@ -136,7 +136,7 @@ def _check_shape(root: exp.Expr, lock: RowLock) -> None:
     from sqlglot import exp
 
     if not isinstance(root, exp.Select):
-        raise _refused("UNION, INTERSECT, EXCEPT or VALUES", lock)
+        raise _unsupported_error("UNION, INTERSECT, EXCEPT or VALUES", lock)
     for name, what in (
         ("group", "GROUP BY"),
         ("distinct", "DISTINCT"),
@@ -144,18 +144,20 @@ def _check_shape(root: exp.Expr, lock: RowLock) -> None:
         ("qualify", "QUALIFY"),
     ):
         if root.args.get(name) is not None:
-            raise _refused(what, lock)
+            raise _unsupported_error(what, lock)
     if root.args.get("sample") is not None:
-        raise _refused("USING SAMPLE", lock)
+        raise _unsupported_error("USING SAMPLE", lock)
     for item in root.expressions:
         for node in item.walk(prune=lambda one: isinstance(one, exp.Subquery)):
             if isinstance(node, exp.Window):
-                raise _refused("window functions", lock)
+                raise _unsupported_error("window functions", lock)
             if isinstance(node, exp.AggFunc):
-                raise _refused("aggregate functions", lock)
+                raise _unsupported_error("aggregate functions", lock)
 
 
-def _locked(gateway: Gateway, analysis: Analysis, locks: Sequence[RowLock]) -> list[tuple[TableRef, RowLock]]:
+def _locked_tables(
+    gateway: Gateway, analysis: Analysis, locks: Sequence[RowLock]
+) -> list[tuple[TableRef, RowLock]]:
     """Return the tables in FROM that are locked, each with the strongest clause that applies to it."""
     refs = analysis.refs_of(analysis.root)
     relations = _relations(analysis.root)
@@ -170,12 +172,12 @@ def _locked(gateway: Gateway, analysis: Analysis, locks: Sequence[RowLock]) -> l
                 )
         wanted = {name.lower() for name in lock.tables} or set(relations)
         for name in wanted - {ref.name.lower() for ref in refs}:
-            _check_without_rows(gateway, analysis.root, relations[name], lock)
+            _check_needs_no_locks(gateway, analysis.root, relations[name], lock)
         for ref in refs:
             if ref.name.lower() not in wanted:
                 continue
-            if _may_be_missing(analysis.root, ref):
-                raise _refused("the nullable side of an outer join", lock)
+            if _is_on_nullable_side(analysis.root, ref):
+                raise _unsupported_error("the nullable side of an outer join", lock)
             before = found.get(id(ref))
             if before is None or (before[1].shared and not lock.shared):
                 found[id(ref)] = (ref, lock)
@@ -190,7 +192,7 @@ def _relations(root: exp.Expr) -> dict[str, exp.Expr]:
     return {node.alias_or_name.lower(): node for node in nodes}
 
 
-def _check_without_rows(gateway: Gateway, root: exp.Expr, node: exp.Expr, lock: RowLock) -> None:
+def _check_needs_no_locks(gateway: Gateway, root: exp.Expr, node: exp.Expr, lock: RowLock) -> None:
     """Raise NotSupportedError if a relation in FROM that cannot be locked may contain rows of duckraft tables.
 
     As in PostgreSQL, the rows that common table expressions read are not locked.
@@ -200,7 +202,7 @@ def _check_without_rows(gateway: Gateway, root: exp.Expr, node: exp.Expr, lock: 
     if isinstance(node, (exp.Unnest, exp.Values)):
         return
     if not isinstance(node, exp.Table):
-        raise _refused("a subquery in FROM", lock)
+        raise _unsupported_error("a subquery in FROM", lock)
     if not isinstance(node.this, exp.Identifier):
         return  # The relation is a table function.
     name = tuple(part.name for part in node.parts)
@@ -209,13 +211,13 @@ def _check_without_rows(gateway: Gateway, root: exp.Expr, node: exp.Expr, lock: 
     if (len(name) == 1 and name[0].lower() in common) or gateway.is_elsewhere(name):
         return
     if gateway.find_placed(name) is not None:
-        raise _refused("a database-qualified table name", lock)
+        raise _unsupported_error("a database-qualified table name", lock)
     key = ("VIEW", *(part.lower() for part in gateway.schema_and_name(name)))
     if any(definition.key == key for definition in gateway.catalog.definitions):
-        raise _refused("a view", lock)
+        raise _unsupported_error("a view", lock)
 
 
-def _may_be_missing(root: exp.Expr, ref: TableRef) -> bool:
+def _is_on_nullable_side(root: exp.Expr, ref: TableRef) -> bool:
     """Return whether a table is on the nullable side of an outer join, or the right side of a semi or anti join."""
     joined = False
     from_clause = root.args.get("from_")
@@ -237,7 +239,7 @@ def _select_list_end(reader: Reader, lock: RowLock) -> int:
     start = reader.find(0, "SELECT", "FROM")
     at = None if start is None or reader.word(start) == "FROM" else reader.find(start, "FROM")
     if at is None:
-        raise _refused("a query that does not begin with SELECT … FROM", lock)
+        raise _unsupported_error("a query that does not begin with SELECT … FROM", lock)
     return at
 
 
@@ -264,7 +266,7 @@ def _limits(reader: Reader, parameters: Parameters, lock: RowLock) -> _Limits:
             continue
         last = at + 3 if reader.symbol(at + 2) == "::" and reader.word(at + 3) in _INTEGER_TYPES else at + 1
         if last >= reader.end or not _ends_clause(reader, last + 1):
-            raise _refused(f"SKIP LOCKED with a {word} that is not a plain number", lock)
+            raise _unsupported_error(f"SKIP LOCKED with a {word} that is not a plain number", lock)
         numbers[word] = _number(reader.lexemes[at + 1], parameters, word, lock)
         spans.append((reader.lexemes[at].start, reader.lexemes[last].end))
     dropped = numbers.get("OFFSET", 0)
@@ -286,11 +288,11 @@ def _number(lexeme: Lexeme, parameters: Parameters, word: str, lock: RowLock) ->
         named = parameters_in(lexeme.text, parameters)
         value = next(iter(named.values()), None) if isinstance(named, Mapping) else None
     if not isinstance(value, int) or value < 0:
-        raise _refused(f"SKIP LOCKED with a {word} that is not a plain number", lock)
+        raise _unsupported_error(f"SKIP LOCKED with a {word} that is not a plain number", lock)
     return value
 
 
-def _composed(
+def _with_key_columns(
     text: str, reader: Reader, at: int, columns: Sequence[str], spans: Sequence[tuple[int, int]]
 ) -> ComposedSql:
     """Return the text with `columns` inserted before the lexeme at index `at`, and with `spans` removed."""
@@ -315,7 +317,7 @@ def _canonical(table: Table, key: tuple[Any, ...]) -> tuple[Any, ...]:
     )
 
 
-def _refused(what: str, lock: RowLock) -> NotSupportedError:
+def _unsupported_error(what: str, lock: RowLock) -> NotSupportedError:
     """Return the error which says that FOR UPDATE or FOR SHARE is not supported with a construct."""
     return NotSupportedError(
         f"FOR {'SHARE' if lock.shared else 'UPDATE'} is not supported with {what}",

@@ -21,7 +21,7 @@ from ...cache import BoundedCache
 from ...errors import Error, OperationalError, ProgrammingError, QueryCanceledError
 from ...gateway.connections.referenced_names import reachable_tables
 from ...gateway.results.query_start import QueryStart
-from ...gateway.shards.binding import rows_name
+from ...gateway.shards.binding import row_view_name
 from ...node_requests import Hint
 from ...parser.fingerprint import fingerprint, number_parameters
 from ...parser.parameters import parameters_in
@@ -43,7 +43,7 @@ _OVERHEAD_FACTOR = 8
 """If the memory limit exceeds a query's input by this factor, the input fits with all of DuckDB's per-row overhead."""
 _UNDERESTIMATE_FACTOR = 5
 """DuckDB assumes that a filter passes a fifth of the rows, but it may pass all of them."""
-_SHAPES = 1024
+_CACHE_CAPACITY = 1024
 _TEMPORARY_VIEWS = "SELECT view_name FROM system.main.duckdb_views() WHERE database_name = 'temp'"
 
 _SINGLE_STREAM = (
@@ -72,18 +72,20 @@ def run_within_memory(
     gateway, connections = context.gateway, context.connections
     if _reads_moved_rows(context, sql):
         # An estimate is impossible, because it would use another connection, which lacks these rows.
-        read = 0
+        input_bytes = 0
     elif plan.fragments() and not plan.reads_more:
-        read = bytes_read(plan, partial(_bytes_of, gateway))
+        input_bytes = bytes_read(plan, partial(_shard_bytes, gateway))
     else:
-        read = _bytes_in(gateway, _sharded_tables(gateway, sql))
+        input_bytes = _total_bytes(gateway, _sharded_tables(gateway, sql))
     # These cases rule out a retry: an error ends a held snapshot, and borrowed streams and sequences are consumed.
     is_final = (
         connections.snapshots.is_held
         or bool(context.borrowed)
         or (bool(gateway.catalog.sequences) and may_advance_sequence(sql))
     )
-    if not gateway.shared(_ShortagePredictor).is_short(connections, sql, parameters, read, is_final=is_final):
+    if not gateway.shared(_ShortagePredictor).predicts_shortage(
+        connections, sql, parameters, input_bytes, is_final=is_final
+    ):
         try:
             return run_plan()
         except QueryCanceledError:
@@ -105,8 +107,12 @@ def needs_single_stream(context: Context, sql: str) -> bool:
     The estimate is cautious, since the fragment cannot be retried. Raises errors.Error.
     """
     gateway = context.gateway
-    read = 0 if _reads_moved_rows(context, sql) else _bytes_in(gateway, _sharded_tables(gateway, sql))
-    return gateway.shared(_ShortagePredictor).is_short(context.connections, sql, None, read, is_final=True)
+    input_bytes = (
+        0 if _reads_moved_rows(context, sql) else _total_bytes(gateway, _sharded_tables(gateway, sql))
+    )
+    return gateway.shared(_ShortagePredictor).predicts_shortage(
+        context.connections, sql, None, input_bytes, is_final=True
+    )
 
 
 @contextmanager
@@ -121,9 +127,9 @@ def single_stream_scans_for(
         yield
         return
     with closing(_SingleStreamViews(connections.gateway, tables)) as views:
-        text, read = number_parameters(query), _bytes_in(gateway, tables)
-        if gateway.shared(_ShortagePredictor).is_short(
-            connections, text, parameters_in(text, parameters), read, is_final=True
+        text, input_bytes = number_parameters(query), _total_bytes(gateway, tables)
+        if gateway.shared(_ShortagePredictor).predicts_shortage(
+            connections, text, parameters_in(text, parameters), input_bytes, is_final=True
         ):
             views.open()
         yield
@@ -137,16 +143,16 @@ def _run_single_stream(context: Context, sql: str, parameters: Parameters) -> Re
     # Include single-shard tables: these views also act as the barrier that a plan puts on scans below a FULL JOIN.
     catalog = context.gateway.catalog
     views = _SingleStreamViews(connection, reachable_tables(sql, catalog, catalog.ready_tables()))
-    opening = QueryStart(connection, sql, parameters, wants_arrow=context.wants_arrow)
+    query_start = QueryStart(connection, sql, parameters, wants_arrow=context.wants_arrow)
 
     def give_up() -> None:
-        opening.give_up()
+        query_start.give_up()
         views.close()
 
     def run() -> None:
         try:
             views.open()
-            opening.run()
+            query_start.run()
         except BaseException:
             give_up()
             raise
@@ -155,8 +161,8 @@ def _run_single_stream(context: Context, sql: str, parameters: Parameters) -> Re
         views.close()
         snapshots.end_reading(connection)
 
-    snapshots.read_together(list(context.gateway.transactions.stores), run, give_up=give_up)
-    return opening.result(text=sql, on_close=close)
+    snapshots.read_on_snapshot(list(context.gateway.transactions.stores), run, give_up=give_up)
+    return query_start.result(text=sql, on_close=close)
 
 
 def _sharded_tables(gateway: Gateway, sql: str) -> list[Table]:
@@ -166,14 +172,14 @@ def _sharded_tables(gateway: Gateway, sql: str) -> list[Table]:
     return reachable_tables(sql, catalog, tables)
 
 
-def _bytes_in(gateway: Gateway, tables: Sequence[Table]) -> int:
+def _total_bytes(gateway: Gateway, tables: Sequence[Table]) -> int:
     """Return the estimated total size of these tables over all their shards, in bytes."""
     return sum(
-        _bytes_of(gateway, table, shard) for table in tables for shard in range(table.strategy.shard_count)
+        _shard_bytes(gateway, table, shard) for table in tables for shard in range(table.strategy.shard_count)
     )
 
 
-def _bytes_of(gateway: Gateway, table: Table, shard: int) -> int:
+def _shard_bytes(gateway: Gateway, table: Table, shard: int) -> int:
     """Return a shard's estimated size, or 0 if it is unavailable, as during DDL. An estimate fails no statement."""
     try:
         return gateway.statistics.recent_bytes(table, shard)
@@ -186,24 +192,30 @@ class _ShortagePredictor:
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
-        self._fitting: BoundedCache[tuple[str | int, int, int], None] = BoundedCache(_SHAPES)
+        self._fitting: BoundedCache[tuple[str | int, int, int], None] = BoundedCache(_CACHE_CAPACITY)
         """These queries need little memory. Each key includes the limit and the magnitude of the input."""
 
-    def is_short(
-        self, connections: SessionConnections, sql: str, parameters: Parameters, read: int, *, is_final: bool
+    def predicts_shortage(
+        self,
+        connections: SessionConnections,
+        sql: str,
+        parameters: Parameters,
+        input_bytes: int,
+        *,
+        is_final: bool,
     ) -> bool:
         """Predict whether a query's sorts and joins need too much of `memory_limit` to scan its shards separately.
 
-        `read` is the approximate input size in bytes. `is_final` means that the query cannot be retried if the estimate
-        is wrong. Filters are then assumed to pass all rows, and DuckDB's estimate of the group count is included,
-        although it is usually far too high. Raises errors.Error.
+        `input_bytes` is the approximate input size in bytes. `is_final` means that the query cannot be retried if the
+        estimate is wrong. Filters are then assumed to pass all rows, and DuckDB's estimate of the group count is
+        included, although it is usually far too high. Raises errors.Error.
         """
         limit = limit_bytes(connections)
-        if limit is None or read * _OVERHEAD_FACTOR < limit:
+        if limit is None or input_bytes * _OVERHEAD_FACTOR < limit:
             return False
         # Other values may need more memory, so only retryable queries share an entry by shape.
         query = hash((sql, repr(parameters))) if is_final else (fingerprint(sql) or (sql,))[0]
-        key = (query, limit, read.bit_length())
+        key = (query, limit, input_bytes.bit_length())
         if key in self._fitting:
             return False
         from .memory_estimate import (
@@ -213,13 +225,15 @@ class _ShortagePredictor:
         try:
             # Use a separate connection, where invalid SQL aborts no transaction.
             with connections.reader(None) as connection:
-                kept = estimate_memory_bytes(self._gateway, connection, sql, parameters, with_groups=is_final)
+                needed_bytes = estimate_memory_bytes(
+                    self._gateway, connection, sql, parameters, with_groups=is_final
+                )
         except QueryCanceledError:
             # Regardless of its SQLSTATE, since an ignored cancellation is not repeated.
             raise
         except Error:
             return False  # The query is invalid, or uses objects that only the session has.
-        if kept > limit // (2 * _UNDERESTIMATE_FACTOR if is_final else 2):
+        if needed_bytes > limit // (2 * _UNDERESTIMATE_FACTOR if is_final else 2):
             return True
         self._fitting[key] = None
         return False
@@ -234,7 +248,7 @@ class _SingleStreamViews:
     def __init__(self, connection: duck.Connection, tables: Sequence[Table]) -> None:
         self._connection = connection
         self._tables = tables
-        self._made: list[str] = []
+        self._created: list[str] = []
 
     def open(self) -> None:
         """Shadow each table with a temporary view that merges its shards into one stream. Raises errors.Error.
@@ -243,14 +257,14 @@ class _SingleStreamViews:
         """
         taken = {name for (name,) in duck.rows(self._connection, _TEMPORARY_VIEWS)}
         for table in self._tables:
-            if rows_name(table) not in taken:
-                name = quote_identifier(rows_name(table))
+            if row_view_name(table) not in taken:
+                name = quote_identifier(row_view_name(table))
                 scan = _SINGLE_STREAM.format(rows=f"memory.{quote_identifier(table.schema)}.{name}")
-                self._made.append(name)
+                self._created.append(name)
                 duck.execute(self._connection, f"CREATE TEMP VIEW {name} AS {scan}")
 
     def close(self) -> None:
         """Drop the views, unless they have ended with their transaction or connection. This is idempotent."""
-        while self._made:
+        while self._created:
             with suppress(Error):
-                duck.clean_up(self._connection, f"DROP VIEW IF EXISTS temp.{self._made.pop()}")
+                duck.clean_up(self._connection, f"DROP VIEW IF EXISTS temp.{self._created.pop()}")

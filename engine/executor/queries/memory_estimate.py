@@ -46,10 +46,10 @@ def estimate_memory_bytes(
 
     return round(
         sum(
-            _rows(kept) * (_ROW_BYTES + _width(kept, scanned_bytes))
+            _rows(operator) * (_ROW_BYTES + _width(operator, scanned_bytes))
             for root in json.loads(plans.get("physical_plan", "[]"))
-            for kept in _materialized(root)
-            if with_groups or not _has_groups(kept)
+            for operator in _materialized(root)
+            if with_groups or not _has_groups(operator)
         )
     )
 

@@ -20,10 +20,10 @@ from ...gateway.shards.binding import view_name
 from ...gateway.shards.names import shard_of_database
 from ...parser.collations import collations_in
 from ...parser.isolation import Isolation
-from ...parser.pivots import most_columns
+from ...parser.pivots import max_pivot_columns
 from ...planner.binder import Function
-from ...planner.distributed.environment import BoundTable, Exchanges
-from ...planner.distributed.expression_reader import CLOCKS
+from ...planner.distributed.environment import BoundTable, ExchangeContext
+from ...planner.distributed.expression_reader import CLOCK_FUNCTIONS
 from ...planner.distributed.operators import UnsupportedError
 from ...planner.plan import Plan
 from ...storage import duck
@@ -31,10 +31,10 @@ from ...types import Parameters, quote_string
 from ..context import Context
 from .sampling import Samples
 
-_MOST_TYPES = 4096
-_MOST_PIVOT_COLUMNS = 64
+_TYPE_CACHE_CAPACITY = 4096
+_MAX_PIVOT_COLUMNS = 64
 """DuckDB exports a plan with 100 pivot columns in 1.6 s, and needs minutes for 1,000."""
-_CLOCK_CALL = re.compile(rf'main\."?({"|".join(CLOCKS)})"?\(\)')
+_CLOCK_CALL = re.compile(rf'main\."?({"|".join(CLOCK_FUNCTIONS)})"?\(\)')
 _SESSION_DEPENDENT = (
     *("current_time", "current_timestamp", "localtime", "localtimestamp", "ago", "tomorrow", "yesterday"),
     *("current_user", "current_role", "current_catalog", "session_user", "user", "pg_postmaster_start_time"),
@@ -42,9 +42,9 @@ _SESSION_DEPENDENT = (
 """DuckDB may replace these keywords, macros and date literals by their values when it binds a query."""
 
 
-def _known_types(_gateway: Gateway) -> BoundedCache[str, Sequence[str]]:
+def _type_cache(_gateway: Gateway) -> BoundedCache[str, Sequence[str]]:
     """Create a database's cache for the column types of queries that read no relation."""
-    return BoundedCache(_MOST_TYPES)
+    return BoundedCache(_TYPE_CACHE_CAPACITY)
 
 
 class SessionEnvironment:
@@ -62,9 +62,9 @@ class SessionEnvironment:
 
     def export(self, sql: str, parameters: Parameters) -> str:
         """Return the bound plan of a query as SQL. Raises UnsupportedError, also for an invalid query."""
-        if max(map(most_columns, self._texts)) > _MOST_PIVOT_COLUMNS:
-            raise UnsupportedError(f"a PIVOT has more than {_MOST_PIVOT_COLUMNS} columns")
-        with self._asking() as connection:
+        if max(map(max_pivot_columns, self._texts)) > _MAX_PIVOT_COLUMNS:
+            raise UnsupportedError(f"a PIVOT has more than {_MAX_PIVOT_COLUMNS} columns")
+        with self._binding_connection() as connection:
             ((was_enabled,),) = duck.rows(
                 connection, "SELECT system.main.current_setting('enable_optimizer')"
             )
@@ -116,9 +116,9 @@ class SessionEnvironment:
 
     def types(self, query: str, *, is_constant: bool = True) -> Sequence[str]:
         """Ask DuckDB for a query's column types, and cache them for all sessions if `is_constant`."""
-        known = self._context.gateway.shared(_known_types)
+        known = self._context.gateway.shared(_type_cache)
         if (types := known.get(query)) is None:
-            with self._asking() as connection:
+            with self._binding_connection() as connection:
                 types = [str(row[1]) for row in duck.rows(connection, f"DESCRIBE {query}")]
             if is_constant:
                 known[query] = types
@@ -128,20 +128,20 @@ class SessionEnvironment:
         """Evaluate a call such as `now()` once per statement, and return its value as an SQL literal and its type."""
         key = call.removesuffix("()").rpartition(".")[2].strip('"') if call.endswith("()") else call
         if key not in self._literals:
-            with self._asking() as connection:
+            with self._binding_connection() as connection:
                 self._literals[key] = _literal(connection, call)
         return self._literals[key]
 
     def values(self, constants: Sequence[str]) -> Sequence[Any] | None:
         """Evaluate constant expressions in DuckDB and return their values, or None if that fails."""
         try:
-            with self._asking() as connection:
+            with self._binding_connection() as connection:
                 return duck.rows(connection, f"SELECT {', '.join(constants)}")[0]
         except UnsupportedError:
             return None
 
     @contextmanager
-    def _asking(self) -> Iterator[duck.Connection]:
+    def _binding_connection(self) -> Iterator[duck.Connection]:
         """Yield a connection for binding, and turn errors other than cancellation into UnsupportedError."""
         try:
             with self._context.connections.probe_connection() as connection:
@@ -152,7 +152,7 @@ class SessionEnvironment:
             raise UnsupportedError(f"DuckDB does not export its plan: {error.message}") from None
 
 
-def local_exchanges(context: Context, sql: str, *, on_replicas: bool) -> Exchanges | None:
+def local_exchanges(context: Context, sql: str, *, on_replicas: bool) -> ExchangeContext | None:
     """Return what the planner needs to shuffle a query's rows between this node's shards, or None if it may not."""
     gateway, transaction = context.gateway, context.connections.transactions.explicit
     is_repeatable = transaction is not None and transaction.isolation is Isolation.REPEATABLE_READ
@@ -172,16 +172,16 @@ def local_exchanges(context: Context, sql: str, *, on_replicas: bool) -> Exchang
 
     catalog = gateway.catalog
     environment = SessionEnvironment(context, catalog, max(shards) + 1, [sql])
-    return Exchanges(
+    return ExchangeContext(
         environment, Samples(context, reachable_tables(sql, catalog, catalog.ready_tables())), accepts=accepts
     )
 
 
 def has_stable_binding(context: Context, sql: str) -> bool:
     """Return whether a query's bound plan depends only on the catalog, the settings and its parameters."""
-    says = name_matcher(sql, context.gateway.catalog)
+    mentions = name_matcher(sql, context.gateway.catalog)
     varying = (name for name, function in context.binder.functions().items() if not function.consistent)
-    return not any(map(says, (*varying, *_SESSION_DEPENDENT)))
+    return not any(map(mentions, (*varying, *_SESSION_DEPENDENT)))
 
 
 def _literal(connection: duck.Connection, call: str) -> tuple[str, str]:

@@ -73,7 +73,7 @@ def costs_of(plan: Plan, operators: list[dict[str, Any]], planning_ms: float, ex
         found.fragments,
         found.together,
         merge,
-        _groups(root),
+        _group_count(root),
         total_scans(_scans(root)),
     )
 
@@ -83,7 +83,7 @@ class _Operator:
     """An `_Operator` is a node of DuckDB's profile.
 
     `own` has its output and time, and `total` the time and scanned rows of its subtree. `tables` has the names that the
-    subtree reads, in the form of `_bare`. `source` is the table that the node itself scans, as DuckDB spells it.
+    subtree reads, in the form of `_unquoted`. `source` is the table that the node itself scans, as DuckDB spells it.
     """
 
     kind: str
@@ -112,7 +112,9 @@ class _Operator:
         for child in children:
             total = total.plus(child.total)
         table = (node.get("extra_info") or {}).get("Table")
-        tables = frozenset((_bare(str(table)),) if table else ()).union(*(child.tables for child in children))
+        tables = frozenset((_unquoted(str(table)),) if table else ()).union(
+            *(child.tables for child in children)
+        )
         return cls(node["type"], own, total, tables, children, str(table or ""))
 
     def cost(self) -> Cost:
@@ -140,16 +142,16 @@ class _Attribution:
         """Charge the profiled time and rows under an operator to the plan fragments and shards that they belong to."""
         if operator.kind == "UNION":
             for position, branch in enumerate(operator.children):
-                if not self._give(branch, position, len(operator.children)):
+                if not self._charge(branch, position, len(operator.children)):
                     self.walk(branch)
             return
         alone = [child for child in operator.children if child.tables == operator.tables]
-        if operator.tables and not alone and self._give(operator, 0, 1):
+        if operator.tables and not alone and self._charge(operator, 0, 1):
             return
         for child in operator.children:
             self.walk(child)
 
-    def _give(self, operator: _Operator, position: int, branches: int) -> bool:
+    def _charge(self, operator: _Operator, position: int, branches: int) -> bool:
         """Charge a subtree to the fragments that it may belong to. Return False if there are none."""
         owners = list(self._owners(operator, position, branches))
         if not owners:
@@ -189,7 +191,7 @@ def _scans(operator: _Operator) -> Iterator[tuple[tuple[str, str], TableScan]]:
             yield from _scans(child)
 
 
-def _groups(operator: _Operator) -> int | None:
+def _group_count(operator: _Operator) -> int | None:
     """Return the group count of the topmost GROUP BY, or None if there is none or a LIMIT may have cut it short."""
     is_cut = False
     while len(operator.children) == 1 and not operator.kind.endswith("GROUP_BY"):
@@ -201,9 +203,9 @@ def _groups(operator: _Operator) -> int | None:
 def _tables_of(fragment: Fragment, shard: int) -> frozenset[str]:
     """Return the names of the tables that a fragment reads on one of its shards."""
     tables = [piece.table for piece in fragment.pieces if isinstance(piece, TableSlot)]
-    return frozenset(_bare(shard_table(table, shard)) for table in tables)
+    return frozenset(_unquoted(shard_table(table, shard)) for table in tables)
 
 
-def _bare(name: str) -> str:
+def _unquoted(name: str) -> str:
     """Strip the quotes from a qualified name, since DuckDB's profile quotes only where necessary."""
     return name.replace('"', "")

@@ -13,7 +13,7 @@ from ...gateway import table_inspection
 from ...gateway.composed import at_position
 from ...gateway.connections.referenced_names import reachable_tables
 from ...gateway.described_keys import with_key_marks
-from ...gateway.results.query_start import Always, QueryStart
+from ...gateway.results.query_start import AlwaysArrow, QueryStart
 from ...gateway.results.result import Result
 from ...gateway.shards.binding import attached_sql
 from ...node_requests import Hint
@@ -30,9 +30,9 @@ from ...types import Parameters
 from ..context import Context
 from ..used_tables import lock_queried
 from .cardinality_feedback import learn_from_run
-from .index_scans import run_narrowed
+from .index_scans import run_index_scan
 from .memory import run_within_memory
-from .own_rows import run_with_own_writes
+from .own_writes import run_with_own_writes
 from .readers import choose_readers
 from .row_numbers import with_rowids
 
@@ -62,31 +62,31 @@ def run_query(context: Context, statement: Statement, parameters: Parameters) ->
     text = with_rowids(context, sql)
     if text is not sql:
         with at_position(None):
-            return _run_numbered(context, sql, text, parameters)
+            return _run_with_rowids(context, sql, text, parameters)
     if transaction is not None:
         return _run_in_transaction(context, transaction, sql, parameters)
-    made = plan(context, sql, parameters)
-    _record_plan(context, made, sql)
-    result = _run(context, made, sql, parameters)
-    if not context.gateway.versions.unchanged(made.left_out):
+    query_plan = plan(context, sql, parameters)
+    _record_plan(context, query_plan, sql)
+    result = _run(context, query_plan, sql, parameters)
+    if not context.gateway.versions.unchanged(query_plan.left_out):
         # A shard was pruned by statistics from before a write that the other shards may already show.
         result.close()
         result = _run(context, plan_uncached(context, sql, parameters, prune=False), sql, parameters)
     return result
 
 
-def _run_numbered(context: Context, sql: str, text: str, parameters: Parameters) -> Result:
+def _run_with_rowids(context: Context, sql: str, text: str, parameters: Parameters) -> Result:
     """Run a query that references rowid. `text` is its rewritten form over the committed rows."""
     from ...planner.gather import over_views
 
     transactions = context.connections.transactions
     lock_queried(context, sql)
-    made = over_views(text, context.gateway.catalog.version, "it references rowid")
-    _record_plan(context, made, text)
+    query_plan = over_views(text, context.gateway.catalog.version, "it references rowid")
+    _record_plan(context, query_plan, text)
     if transactions.explicit is not None and transactions.explicit.isolation is Isolation.SERIALIZABLE:
-        transactions.lock_read(_tables_read(context, made, text))
+        transactions.lock_read(_tables_read(context, query_plan, text))
     if not transactions.writers():
-        return _run_attached(context, made, text, parameters)
+        return _run_attached(context, query_plan, text, parameters)
 
     def run() -> Result:
         own = with_rowids(context, sql)
@@ -101,30 +101,31 @@ def _run_in_transaction(
     """Run a query in an explicit transaction, without pruning shards by statistics of committed rows."""
     transactions = context.connections.transactions
     lock_queried(context, sql)
-    made = _checked(context, transaction, _plan_within(context, sql, parameters), sql, parameters)
-    _record_plan(context, made, sql)
+    candidate = _plan_in_transaction(context, sql, parameters)
+    query_plan = _bindable_plan(context, transaction, candidate, sql, parameters)
+    _record_plan(context, query_plan, sql)
     if transaction.isolation is Isolation.SERIALIZABLE:
-        transactions.lock_read(_tables_read(context, made, sql))
-    if not transactions.writers() or not _tables_read(context, made, sql):
-        return _run(context, made, sql, parameters)
-    if made.tier is Tier.ROUTE:
-        if _sees_own_writes(context, made, sql):
-            return _run(context, made, sql, parameters)
-        split = _planned(context, sql, parameters, prune=False, without=Tier.ROUTE).plan
-        made = _checked(context, transaction, split, sql, parameters)
-    return _run_over_writes(context, made, sql, parameters)
+        transactions.lock_read(_tables_read(context, query_plan, sql))
+    if not transactions.writers() or not _tables_read(context, query_plan, sql):
+        return _run(context, query_plan, sql, parameters)
+    if query_plan.tier is Tier.ROUTE:
+        if _sees_own_writes(context, query_plan, sql):
+            return _run(context, query_plan, sql, parameters)
+        split = _run_planner(context, sql, parameters, prune=False, without=Tier.ROUTE).plan
+        query_plan = _bindable_plan(context, transaction, split, sql, parameters)
+    return _run_over_writes(context, query_plan, sql, parameters)
 
 
-def _plan_within(context: Context, sql: str, parameters: Parameters) -> Plan:
+def _plan_in_transaction(context: Context, sql: str, parameters: Parameters) -> Plan:
     """Plan a query in a transaction. A cached plan is used only if statistics have pruned none of its shards."""
     if not context.connections.transactions.writers():
-        made = plan(context, sql, parameters)
-        if not made.left_out:
-            return made
+        query_plan = plan(context, sql, parameters)
+        if not query_plan.left_out:
+            return query_plan
     return plan_uncached(context, sql, parameters, prune=False)
 
 
-def _checked(
+def _bindable_plan(
     context: Context, transaction: Transaction, plan: Plan, sql: str, parameters: Parameters
 ) -> Plan:
     """Return the plan, or one for the original SQL if it does not bind and that error would end a held snapshot."""
@@ -202,12 +203,14 @@ def _run_over_writes(context: Context, plan: Plan, sql: str, parameters: Paramet
     shards = shards_read(context, plan, sql)
     try:
         with at_position(None):
-            return _start_over(context, shards, lambda overlay: overlay.bind(plan, sql, parameters), plan)
+            return _start_on_overlay(
+                context, shards, lambda overlay: overlay.bind(plan, sql, parameters), plan
+            )
     except (ProgrammingError, DataError, IntegrityError) as error:
         if snapshots.is_held:
             raise _original_error(context, sql, parameters, error) from None
         try:
-            return _start_over(
+            return _start_on_overlay(
                 context, shards, lambda overlay: overlay.over_views(sql, parameters), None, sql
             )
         except Error as again:
@@ -215,7 +218,7 @@ def _run_over_writes(context: Context, plan: Plan, sql: str, parameters: Paramet
             raise (error if again.sqlstate == "25P02" else again) from None
 
 
-def _start_over(
+def _start_on_overlay(
     context: Context,
     shards: set[int],
     bind: Callable[[Overlay], tuple[str, Parameters]],
@@ -236,40 +239,40 @@ def _start_over(
         overlay.close()
         context.connections.snapshots.end_reading(connection)
 
-    openings: list[QueryStart] = []
+    starters: list[QueryStart] = []
 
     def run() -> None:
-        openings.append(_opening(context, connection, *bind(overlay), plan=plan))
-        openings[-1].run()
+        starters.append(_query_start(context, connection, *bind(overlay), plan=plan))
+        starters[-1].run()
 
     def give_up() -> None:
-        for opening in openings:
-            opening.give_up()
+        for starter in starters:
+            starter.give_up()
 
     try:
-        context.connections.snapshots.read_together(shards, run, give_up=give_up)
+        context.connections.snapshots.read_on_snapshot(shards, run, give_up=give_up)
     except BaseException:
         give_up()
         close()
         raise
-    return openings[-1].result(text=text, on_close=close)
+    return starters[-1].result(text=text, on_close=close)
 
 
 def run_routed(context: Context, sql: str, parameters: Parameters) -> Result | None:
     """Run a query on the single shard that the plan cache routes it to, without planning, or else return None."""
     if Hint.PLANNED in context.request.hints:
         return None
-    route = _known_route(context, sql, parameters)
+    route = _cached_route(context, sql, parameters)
     transaction = context.connections.transactions.explicit
     if route is not None and transaction is not None:
         if not _may_route(transaction):
             return None
         lock_queried(context, sql)  # The table may change until it is locked.
-        route = _known_route(context, sql, parameters)
+        route = _cached_route(context, sql, parameters)
     try:
         if route is None:
             return _run_by_unique_key(context, sql, parameters)
-        return _run_on(context, *route, sql, parameters)
+        return _run_cached_route(context, *route, sql, parameters)
     except MemtablePinnedError:
         return None
 
@@ -298,32 +301,36 @@ def _run_by_unique_key(context: Context, sql: str, parameters: Parameters) -> Re
     if located is None or len(located.shards) > 1:
         return None
     shard = named[0].placements[min(located.shards, default=0)]
-    result = _run_on(context, shard, [RowFilter(named[0].key, {})], sql, parameters)
+    result = _run_cached_route(context, shard, [RowFilter(named[0].key, {})], sql, parameters)
     if located.still_holds():
         return result
     result.close()
     return None
 
 
-def _run_on(context: Context, shard: int, filters: Filters, sql: str, parameters: Parameters) -> Result:
+def _run_cached_route(
+    context: Context, shard: int, filters: Filters, sql: str, parameters: Parameters
+) -> Result:
     """Start a query on the shard of its cached route, by an index scan if possible, and record it for monitoring."""
     execution = context.execution
     execution.tier, execution.shards, execution.was_known = Tier.ROUTE, (shard,), True
-    start = partial(_start_on, context, shard, filters, parameters)
-    narrowed = run_narrowed(context, sql, parameters, shard, start)
+    start = partial(_start_on_shard, context, shard, filters, parameters)
+    narrowed = run_index_scan(context, sql, parameters, shard, start)
     return start(sql) if narrowed is None else narrowed
 
 
-def _start_on(context: Context, shard: int, filters: Filters, parameters: Parameters, sql: str) -> Result:
+def _start_on_shard(
+    context: Context, shard: int, filters: Filters, parameters: Parameters, sql: str
+) -> Result:
     """Start SQL on the session's connection to one shard, and return its streaming result."""
     snapshots = context.connections.snapshots
     connection = snapshots.on_shard(shard, filters if snapshots.may_overlay else None)
     parsed = None if parameters is None else context.parsed.statement(connection, sql)
-    asks = isinstance(context.wants_arrow, Always | Texts) or hash(sql) in context.rerun_for_arrow
+    asks = isinstance(context.wants_arrow, AlwaysArrow | Texts) or hash(sql) in context.rerun_for_arrow
     wants = context.wants_arrow if asks else None
-    opening = QueryStart(connection, sql, parameters, parsed, wants)
-    opening.run(is_quick=True)
-    return opening.result(text=sql)
+    starter = QueryStart(connection, sql, parameters, parsed, wants)
+    starter.run(is_quick=True)
+    return starter.result(text=sql)
 
 
 def _may_route(transaction: Transaction) -> bool:
@@ -339,9 +346,9 @@ def _may_route(transaction: Transaction) -> bool:
     return reference is None or not reference.changed
 
 
-def known_shard(context: Context, sql: str, parameters: Parameters) -> int | None:
+def cached_shard(context: Context, sql: str, parameters: Parameters) -> int | None:
     """Return the single shard to which the plan cache routes a query, or None if it has no such route."""
-    route = _known_route(context, sql, parameters)
+    route = _cached_route(context, sql, parameters)
     return None if route is None else route[0]
 
 
@@ -349,12 +356,12 @@ def route_or_plan(context: Context, sql: str, parameters: Parameters) -> Plan:
     """Return a single-shard plan if the plan cache has a route for the query, and otherwise its full plan."""
     from ...planner.plan import Plan
 
-    if (shard := known_shard(context, sql, parameters)) is None:
+    if (shard := cached_shard(context, sql, parameters)) is None:
         return plan(context, sql, parameters)
     return Plan(Tier.ROUTE, "cached statement shape", (), context.gateway.catalog.version, shard)
 
 
-def _known_route(context: Context, sql: str, parameters: Parameters) -> tuple[int, Filters] | None:
+def _cached_route(context: Context, sql: str, parameters: Parameters) -> tuple[int, Filters] | None:
     """Return the shard and row filters that the plan cache has for a query's shape, or None."""
     catalog = context.gateway.catalog
     if not catalog.tables or not context.plans_are_shared:
@@ -369,7 +376,7 @@ def cache_key(context: Context, sql: str, parameters: Parameters) -> str | None:
     key = plan_key(sql, parameters) if context.plans_are_shared else None
     if key is not None and context.gateway.settings_version:
         # A plan contains types, which depend on settings such as `integer_division`.
-        deviating = context.connections.deviating(context.gateway.settings_version)
+        deviating = context.connections.nondefault_settings(context.gateway.settings_version)
         key += "".join(f"\0{name}={value}" for name, value in without_time(deviating))
     return key
 
@@ -377,11 +384,11 @@ def cache_key(context: Context, sql: str, parameters: Parameters) -> str | None:
 def plan(context: Context, sql: str, parameters: Parameters) -> Plan:
     """Return the plan of a query, from the cache if possible."""
     key = cache_key(context, sql, parameters)
-    known = None if key is None else context.plans.plan(key, parameters, context.gateway.catalog.version)
-    if known is not None and context.gateway.versions.unchanged(known.left_out):
+    cached = None if key is None else context.plans.plan(key, parameters, context.gateway.catalog.version)
+    if cached is not None and context.gateway.versions.unchanged(cached.left_out):
         context.execution.was_known = True
-        return known
-    planned = _planned(context, sql, parameters)
+        return cached
+    planned = _run_planner(context, sql, parameters)
     if key is not None and not planned.plan.provisional:
         context.plans.store_plan(key, parameters, planned)
     return planned.plan
@@ -392,10 +399,10 @@ def plan_uncached(context: Context, sql: str, parameters: Parameters, *, prune: 
 
     With `prune`, statistics may exclude shards. Such a plan is valid only while those shards are unchanged.
     """
-    return _planned(context, sql, parameters, prune=prune).plan
+    return _run_planner(context, sql, parameters, prune=prune).plan
 
 
-def _planned(
+def _run_planner(
     context: Context,
     sql: str,
     parameters: Parameters,
@@ -428,19 +435,19 @@ def _planned(
         copies_rows, exchanges = True, local_exchanges(context, sql, on_replicas=on_replicas)
     with context.binder.given(parameters) as binder:
         shards = Shards(gateway.catalog, binder, allow, statistics, copies_rows, exchanges)
-        planned = binder.noted(plan_query(sql, parameters, shards))
+        planned = binder.with_estimate(plan_query(sql, parameters, shards))
     if planned.shape is not None and context.plans_are_shared:
         context.plans.keep(sql, planned.shape)
     return planned
 
 
-def shared_plan(
+def plan_replica_scan(
     context: Context, plan: Plan, sql: str, parameters: Parameters
 ) -> tuple[Plan, ReplicaScan | None, str | None]:
     """Decide whether replicas share a query's scans, and return the plan, their assignment or None, and the reason."""
 
     def split() -> Plan:
-        return _planned(context, sql, parameters, prune=False, on_replicas=True).plan
+        return _run_planner(context, sql, parameters, prune=False, on_replicas=True).plan
 
     return choose_readers(context, plan, lambda found: shards_read(context, found, sql), split)
 
@@ -448,9 +455,9 @@ def shared_plan(
 def stream(context: Context, connection: duck.Connection, sql: str, parameters: Parameters) -> Result:
     """Start a query on a connection, and return a result that fetches its rows on demand."""
     context.connections.watch(connection)
-    opening = _opening(context, connection, sql, parameters)
-    opening.run()
-    return opening.result(text=sql)
+    starter = _query_start(context, connection, sql, parameters)
+    starter.run()
+    return starter.result(text=sql)
 
 
 def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Result:
@@ -465,14 +472,14 @@ def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Resu
     try:
         if plan.tier is Tier.ROUTE and plan.shard is not None:
             start = partial(_run_on_shard, context, plan, plan.shard, parameters=parameters, filters=filters)
-            narrowed = run_narrowed(context, sql, parameters, plan.shard, start)
+            narrowed = run_index_scan(context, sql, parameters, plan.shard, start)
             return start(sql) if narrowed is None else narrowed
         start = partial(_run_over_views, context, parameters=parameters, filters=filters)
-        if (narrowed := run_narrowed(context, sql, parameters, None, start)) is not None:
+        if (narrowed := run_index_scan(context, sql, parameters, None, start)) is not None:
             return narrowed
         with at_position(None):
-            plan, spread, _ = shared_plan(context, plan, sql, parameters)
-            if spread is None and (context.binding != "streamed" or not plan.fragments()):
+            plan, replica_scan, _ = plan_replica_scan(context, plan, sql, parameters)
+            if replica_scan is None and (context.binding != "streamed" or not plan.fragments()):
                 return run_within_memory(
                     context,
                     plan,
@@ -491,7 +498,7 @@ def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Resu
                 context.collations.has,
                 shards_read(context, plan, sql),
                 context.wants_arrow,
-                spread,
+                replica_scan,
             )
             return learn_from_run(context, plan, result)
     except MemtablePinnedError:
@@ -508,9 +515,9 @@ def _run_overlaid(
     """Start the user's query over views that add the committed writes which cannot be flushed during a checkpoint."""
     connection, snapshots = context.connections.gateway, context.connections.snapshots
     context.execution.measure = None  # The SQL that runs is not the plan's.
-    opening = _opening(context, connection, sql, parameters)
-    snapshots.read_overlaid(shards, filters, opening.run)
-    return opening.result(text=sql, on_close=partial(snapshots.end_reading, connection))
+    starter = _query_start(context, connection, sql, parameters)
+    snapshots.read_overlaid(shards, filters, starter.run)
+    return starter.result(text=sql, on_close=partial(snapshots.end_reading, connection))
 
 
 def _run_attached(
@@ -520,18 +527,18 @@ def _run_attached(
     connection, snapshots = context.connections.gateway, context.connections.snapshots
     context.connections.watch(connection)
     is_measured = context.gateway.monitor.slow_queries.was_slow(context.execution.statement)
-    context.connections.keep_profile(is_wanted=is_measured)
+    context.connections.set_profiling(is_wanted=is_measured)
     if is_measured:
         from .profile import last_costs  # Imported lazily: few queries are profiled.
 
         context.execution.measure = partial(last_costs, connection, plan)
     merged = attached_sql(plan) if plan.merge else sql
     parsed = context.parsed.statement(connection, merged)
-    opening = _opening(context, connection, merged, parameters, parsed, plan)
-    snapshots.read_together(
-        shards_read(context, plan, sql), opening.run, give_up=opening.give_up, filters=filters
+    starter = _query_start(context, connection, merged, parameters, parsed, plan)
+    snapshots.read_on_snapshot(
+        shards_read(context, plan, sql), starter.run, give_up=starter.give_up, filters=filters
     )
-    return opening.result(on_close=partial(snapshots.end_reading, connection))
+    return starter.result(on_close=partial(snapshots.end_reading, connection))
 
 
 def _run_on_shard(
@@ -543,14 +550,14 @@ def _run_on_shard(
         return stream(context, connection, sql, parameters)
     # Reference tables are in a file of their own.
     snapshots = context.connections.snapshots
-    opening = _opening(context, connection, sql, parameters)
-    snapshots.read_together(
-        {shard}, opening.run, connection=connection, give_up=opening.give_up, filters=filters
+    starter = _query_start(context, connection, sql, parameters)
+    snapshots.read_on_snapshot(
+        {shard}, starter.run, connection=connection, give_up=starter.give_up, filters=filters
     )
-    return opening.result(text=sql, on_close=partial(snapshots.end_reading, connection))
+    return starter.result(text=sql, on_close=partial(snapshots.end_reading, connection))
 
 
-def _opening(
+def _query_start(
     context: Context,
     connection: duck.Connection,
     sql: str,
@@ -577,9 +584,9 @@ def _run_over_views(context: Context, sql: str, parameters: Parameters, filters:
     """Start SQL without a plan, over the gateway's views and on a consistent snapshot of all shards."""
     connection, snapshots = context.connections.gateway, context.connections.snapshots
     numbers = list(context.gateway.transactions.stores)
-    opening = _opening(context, connection, sql, parameters)
-    snapshots.read_together(numbers, opening.run, give_up=opening.give_up, filters=filters)
-    return opening.result(text=sql, on_close=partial(snapshots.end_reading, connection))
+    starter = _query_start(context, connection, sql, parameters)
+    snapshots.read_on_snapshot(numbers, starter.run, give_up=starter.give_up, filters=filters)
+    return starter.result(text=sql, on_close=partial(snapshots.end_reading, connection))
 
 
 def _original_error(context: Context, sql: str, parameters: Parameters, error: Error) -> Error:

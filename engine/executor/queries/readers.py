@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 NODES = "nodes"
 AUTO = "auto"
 
-_turns = itertools.count()
+_round_robin = itertools.count()
 
 
 def choose_readers(
@@ -43,18 +43,18 @@ def choose_readers(
     ):
         return plan, None, "the transaction uses its own snapshot"
     from ...planner.load_balancer import assign_readers
-    from ...planner.replica_scan_cost import bytes_read, transfers_most_rows, why_small
+    from ...planner.replica_scan_cost import bytes_read, small_scan_reason, transfers_most_rows
     from .replica_scan import ReplicaScan
 
     read = bytes_read(plan, context.gateway.statistics.recent_bytes) if is_auto else 0
-    if is_auto and (why := why_small(read)) is not None:
+    if is_auto and (why := small_scan_reason(read)) is not None:
         return plan, None, why
     (here, *others), balancer = cluster.reads.readers()
     if is_auto:
         others = [other for other in others if other.host != here.host]  # They would share this node's CPUs.
     if not others:
         return plan, None, "no other node is available"
-    if is_auto and (why := why_small(read, here.threads)) is not None:
+    if is_auto and (why := small_scan_reason(read, here.threads)) is not None:
         return plan, None, why
     shared = split()
     if is_auto and transfers_most_rows(shared):
@@ -63,5 +63,5 @@ def choose_readers(
     if not shards:
         return plan, None, "every node has the reference tables"
     readers = [here, *others]
-    assignment = assign_readers(balancer, shards, readers, next(_turns))
+    assignment = assign_readers(balancer, shards, readers, next(_round_robin))
     return shared, ReplicaScan(cluster.reads, readers, assignment), f"assigned by {balancer}"

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("duckraft.reading")
 
-MARK_S = 2.0
+MARKER_TIMEOUT_S = 2.0
 """The nodes have this long to reach the snapshot marker in the Raft log."""
 
 _UNAVAILABLE = frozenset({"08001", "08006", "53400", "57P01", "57P03"})
@@ -54,9 +54,9 @@ class ReplicaScan:
     readers: Sequence[Reader]
     assignment: dict[int, Reader]
     _mark: str = ""
-    _let_go: dict[int, Callable[[], None]] = field(default_factory=dict)
+    _release_callbacks: dict[int, Callable[[], None]] = field(default_factory=dict)
 
-    def look(
+    def take_snapshots(
         self, connections: SessionConnections, numbers: Collection[int], *, moves: bool
     ) -> dict[int, duck.Connection]:
         """Take snapshots of these shards on all participating nodes, and return the local connections by shard.
@@ -72,7 +72,7 @@ class ReplicaScan:
         request = Request(wanted, numbers if moves else ())
 
         def in_turn(look: Callable[[], None]) -> None:
-            self._mark = self.reads.mark(request.encode(), look, MARK_S)
+            self._mark = self.reads.mark(request.encode(), look, MARKER_TIMEOUT_S)
 
         try:
             snapshots = connections.snapshots.take(numbers, in_turn, other_shards=request.other_shards)
@@ -84,7 +84,7 @@ class ReplicaScan:
             return connections.snapshots.take(numbers, other_shards=request.other_shards)
         for number, shards in wanted.items():
             try:
-                self._let_go[number] = self.reads.hold(number, self._mark, MARK_S)
+                self._release_callbacks[number] = self.reads.hold(number, self._mark, MARKER_TIMEOUT_S)
             except OperationalError as error:
                 log.info("node %d does not take part in a query: %s", number, error.message)
                 self.assignment.update(dict.fromkeys(shards, here))
@@ -136,14 +136,14 @@ class ReplicaScan:
         `settings` are statements that reproduce the session's settings. `here` reads the same rows locally if the other
         node is lost. `run` receives the query's scan counts. Raises errors.Error.
         """
-        reader, has_given = self.reader(shard), False
+        reader, has_yielded = self.reader(shard), False
         if run is not None:
             settings = [*settings, (PROFILING_ON, None)]
         query = encode([*(Operation(*each) for each in settings), Operation(sql, parameters)])
         try:
             with closing(self.reads.read(reader.number, self._mark, shard, query)) as rows:
                 for batch in rows:
-                    has_given = has_given or batch is not None
+                    has_yielded = has_yielded or batch is not None
                     yield batch
             if run is not None:
                 run.receive(self._last_scans(reader, shard))
@@ -151,7 +151,7 @@ class ReplicaScan:
         except OperationalError as error:
             if error.sqlstate not in _UNAVAILABLE:
                 raise
-            if has_given:
+            if has_yielded:
                 raise OperationalError(
                     f"node {reader.name} became unreachable while running part of the query: {error.message}",
                     sqlstate="57P03",
@@ -171,5 +171,5 @@ class ReplicaScan:
 
     def close(self) -> None:
         """Release the snapshots on the other nodes. This is idempotent."""
-        while self._let_go:
-            self._let_go.popitem()[1]()
+        while self._release_callbacks:
+            self._release_callbacks.popitem()[1]()

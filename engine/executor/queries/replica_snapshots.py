@@ -30,7 +30,7 @@ from ...storage import duck
 from ...storage.operations import Operation, decode
 from ...threads import start_thread
 from .channel import Channel
-from .scan_counts import scans_answer
+from .scan_counts import last_scans_json
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -93,7 +93,7 @@ class MarkedSnapshots:
     def __init__(self, gateway: Gateway, number: int) -> None:
         self._gateway = gateway
         self._number = number
-        self._turns: dict[str, _MarkerCallback] = {}
+        self._callbacks: dict[str, _MarkerCallback] = {}
         self._lock = threading.Lock()
         """This lock guards the following attributes, and the connections in them."""
         self._marks: dict[str, _Snapshots] = {}
@@ -109,21 +109,23 @@ class MarkedSnapshots:
         with self._lock:
             self._is_closed = True
         for mark in list(self._marks):
-            self._forget(mark)
+            self._release(mark)
 
     # On the coordinating node
 
-    def in_turn(self, mark: str, work: Callable[[], None], put: Callable[[], None], timeout_s: float) -> None:
+    def run_at_marker(
+        self, mark: str, work: Callable[[], None], put: Callable[[], None], timeout_s: float
+    ) -> None:
         """Append a marker to the Raft log with `put`, and wait until this node applies it and has run `work` there.
 
         Raises errors.Error. After an error, `work` is not running and will not start.
         """
-        turn = self._turns[mark] = _MarkerCallback(work)
+        callback = self._callbacks[mark] = _MarkerCallback(work)
         try:
             put()
-            turn.wait(timeout_s)
+            callback.wait(timeout_s)
         finally:
-            del self._turns[mark]
+            del self._callbacks[mark]
 
     # On every node, by the thread that applies the log
 
@@ -133,9 +135,9 @@ class MarkedSnapshots:
         On the coordinator, run its waiting callback instead. All earlier log entries have been applied on this node,
         and no later ones.
         """
-        turn = self._turns.get(mark)
-        if turn is not None:
-            turn.come()
+        callback = self._callbacks.get(mark)
+        if callback is not None:
+            callback.come()
             return
         try:
             wanted = Request.decode(request)
@@ -190,7 +192,7 @@ class MarkedSnapshots:
                 raise found.error
             yield found.given_up
         finally:
-            self._forget(mark)
+            self._release(mark)
 
     def give_up(self, mark: str) -> None:
         """Signal that the snapshots of a marker are no longer needed. This never blocks."""
@@ -203,7 +205,7 @@ class MarkedSnapshots:
 
         `query` encodes operations that apply settings, followed by the query itself. Closing the generator stops it.
         """
-        *before, asked = decode(query)
+        *settings, query_operation = decode(query)
         with self._lock:
             found = self._marks.get(mark)
             if found is None or number not in found.connections or number in found.in_use:
@@ -211,7 +213,7 @@ class MarkedSnapshots:
                     "the snapshot does not exist on this node", sqlstate="57P03", retryable=True
                 )
             found.in_use.add(number)
-        part = _Part(found.connections[number], number, before, asked)
+        part = _Part(found.connections[number], number, settings, query_operation)
         try:
             yield from part.batches()
         finally:
@@ -226,11 +228,11 @@ class MarkedSnapshots:
         with self._lock:
             found = self._marks.get(mark)
             if found is None:
-                found = self._marks[mark] = _Snapshots(partial(self._forget, mark))
+                found = self._marks[mark] = _Snapshots(partial(self._release, mark))
                 interruption.watchdog.watch(found, time.monotonic() + UNCLAIMED_S)
             return found
 
-    def _forget(self, mark: str) -> None:
+    def _release(self, mark: str) -> None:
         """Release the snapshots of a marker. Those in use are interrupted, and their reader closes them."""
         with self._lock:
             found = self._marks.pop(mark, None)
@@ -289,12 +291,12 @@ class _Part:
     """A `_Part` runs one part of another node's query in a dedicated thread."""
 
     def __init__(
-        self, connection: duck.Connection, number: int, before: list[Operation], asked: Operation
+        self, connection: duck.Connection, number: int, settings: list[Operation], query_operation: Operation
     ) -> None:
         self._connection = connection
         self._number = number
-        self._before = before
-        self._asked = asked
+        self._settings = settings
+        self._query = query_operation
         self._channel: Channel[pa.RecordBatch] = Channel(QUEUED_BATCHES, 1)
         self._error: Exception | None = None
         self._thread = start_thread(self._run, name=f"duckraft-part-{number}")
@@ -316,13 +318,17 @@ class _Part:
     def _run(self) -> None:
         """Apply the settings, run the query on its shard, and queue its batches. An error is kept for `batches`."""
         try:
-            asked = self._asked
-            if asked.sql == LastScans.sql:
-                asked = Operation("SELECT unnest(CAST(? AS VARCHAR[]))", [scans_answer(self._connection)])
-            for operation in self._before:
+            query_operation = self._query
+            if query_operation.sql == LastScans.sql:
+                query_operation = Operation(
+                    "SELECT unnest(CAST(? AS VARCHAR[]))", [last_scans_json(self._connection)]
+                )
+            for operation in self._settings:
                 duck.execute(self._connection, operation.sql, operation.parameters)
             use_shard(self._connection, self._number)
-            rows = duck.arrow_stream(self._connection, asked.sql, asked.parameters, BATCH_ROWS)
+            rows = duck.arrow_stream(
+                self._connection, query_operation.sql, query_operation.parameters, BATCH_ROWS
+            )
             with closing(rows):
                 for batch in rows:
                     if not self._channel.put(batch):

@@ -22,9 +22,9 @@ from ...cache import BoundedCache
 from ...catalog.model import REFERENCE_SHARD
 from ...errors import Error, QueryCanceledError
 from ...gateway.gateway import Gateway
-from ...gateway.results.answers import Answer, ResultCopy
 from ...gateway.results.cache import Entry, Key, ResultCache
-from ...gateway.results.query_start import Always, WantsArrow
+from ...gateway.results.cached_result import CachedResult, ResultCopy
+from ...gateway.results.query_start import AlwaysArrow, WantsArrow
 from ...gateway.results.result import Result
 from ...gateway.results.row_source import BATCH_ROWS
 from ...lazy import dataclass
@@ -32,20 +32,20 @@ from ...parser.consistency import Consistency
 from ...parser.fingerprint import fingerprint
 from ...parser.names import folded
 from ...parser.statement import Statement
-from ...parser.text_cache import LONGEST_TEXT
+from ...parser.text_cache import MAX_CACHED_LENGTH
 from ...storage import duck, settings
 from ...transactions.transaction import State
 from ...types import Parameters
 from ..context import Context
 from ..used_tables import lock_queried
 from .cacheable import Reads, reads_of
-from .queries import known_shard
+from .queries import cached_shard
 
 _QUERY_VERBS = frozenset({"SELECT", "WITH", "FROM", "TABLE", "VALUES", "PIVOT", "UNPIVOT", ""})
 """A query in parentheses has no verb."""
 _PLAIN = (type(None), bool, int, str, bytes, Decimal, UUID, date, datetime, time, timedelta)
 """The `repr` of these parameter types identifies a value completely. That of a subclass may not."""
-_SHAPES = 1024
+_ANALYSIS_CACHE_CAPACITY = 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +65,7 @@ class _AnalysisCache:
     """This caches analyses for all sessions of a database. `reads` is keyed by catalog version and statement shape."""
 
     def __init__(self, _gateway: Gateway) -> None:
-        self.reads: BoundedCache[tuple[int, bool, str], Reads] = BoundedCache(_SHAPES)
+        self.reads: BoundedCache[tuple[int, bool, str], Reads] = BoundedCache(_ANALYSIS_CACHE_CAPACITY)
         self.settings: weakref.WeakKeyDictionary[Context, tuple[int, str]] = weakref.WeakKeyDictionary()
 
 
@@ -83,43 +83,43 @@ def run_cached(
     """
     if statement.verb not in _QUERY_VERBS:
         return run()
-    asked = _cacheable_query(context, statement.written, parameters)
-    if isinstance(asked, str) or (groups := group_versions() if asked.reads.is_distributed else ()) is None:
+    query = _cacheable_query(context, statement.written, parameters)
+    if isinstance(query, str) or (groups := group_versions() if query.reads.is_distributed else ()) is None:
         cache.count("bypass")
         return run()
     gateway, wants = context.gateway, context.wants_arrow
-    key = Key(asked.query, _form(wants))
-    known = cache.get(key, asked.definitions)
+    key = Key(query.query, _format_key(wants))
+    cached = cache.get(key, query.definitions)
     if (
-        known is not None
-        and known.answer is not None
-        and known.groups == groups
-        and _is_valid(gateway, known)
-        and known.answer.suits(wants)
+        cached is not None
+        and cached.answer is not None
+        and cached.groups == groups
+        and _is_valid(gateway, cached)
+        and cached.answer.matches_format(wants)
     ):
         lock_queried(context, statement.written)
         cache.count("hit")
         context.execution.was_known = True
-        return known.answer.result()
+        return cached.answer.result()
     cache.count("miss")
-    homes = {home for table in asked.reads.tables if not groups for home in table.homes}
-    before = {home: gateway.versions.changes(home) for home in homes}
+    table_shards = {shard for table in query.reads.tables if not groups for shard in table.shard_numbers}
+    before = {shard: gateway.versions.changes(shard) for shard in table_shards}
     context.execution.plan = None  # An earlier query of the same statement may have left its plan here.
     result = run()
-    needed = _needed(context, statement.written, parameters, homes) if homes else homes
-    shards = tuple((home, changes) for home in needed if (changes := before[home]) is not None)
-    if len(shards) < len(needed) or gateway.settings_changes.count != asked.settings:
+    needed = _needed(context, statement.written, parameters, table_shards) if table_shards else table_shards
+    shards = tuple((shard, changes) for shard in needed if (changes := before[shard]) is not None)
+    if len(shards) < len(needed) or gateway.settings_changes.count != query.settings:
         return result
-    if _schema_version(gateway) != asked.definitions or not result.streaming:
+    if _schema_version(gateway) != query.definitions or not result.streaming:
         return result
-    put = partial(cache.put, key, asked.definitions)
-    was_taken = known is not None and known.is_taken
+    put = partial(cache.put, key, query.definitions)
+    was_taken = cached is not None and cached.is_taken
     copy = ResultCopy(
         result,
         wants,
         cache.max_entry_bytes,
         keep=lambda answer: put(Entry(answer, shards, is_taken=was_taken, groups=groups)),
-        taken=lambda: put(Entry(None, is_taken=True)) if known is None or not known.is_large else None,
+        taken=lambda: put(Entry(None, is_taken=True)) if cached is None or not cached.is_large else None,
     )
     if not copy.is_whole:
         return result
@@ -135,15 +135,17 @@ def run_cached(
 
 def explain_cache_use(context: Context, cache: ResultCache, sql: str, parameters: Parameters) -> str:
     """Describe for EXPLAIN what the cache would do with a query now. Raises errors.Error."""
-    asked = _cacheable_query(context, sql, parameters)
-    if isinstance(asked, str):
-        return f"bypass ({asked})"
-    if asked.reads.is_distributed:
+    query = _cacheable_query(context, sql, parameters)
+    if isinstance(query, str):
+        return f"bypass ({query})"
+    if query.reads.is_distributed:
         return "depends on the groups"
-    kept = [one for one in cache.in_any_form(asked.query, asked.definitions) if one.answer is not None]
-    if any(_is_valid(context.gateway, one) for one in kept):
+    entries = [
+        one for one in cache.peek_all_formats(query.query, query.definitions) if one.answer is not None
+    ]
+    if any(_is_valid(context.gateway, one) for one in entries):
         return "hit"
-    return "miss (a shard has changed)" if kept else "miss"
+    return "miss (a shard has changed)" if entries else "miss"
 
 
 def _cacheable_query(context: Context, sql: str, parameters: Parameters) -> _CacheableQuery | str:
@@ -160,7 +162,7 @@ def _cacheable_query(context: Context, sql: str, parameters: Parameters) -> _Cac
     if values is None:
         return "a parameter has a type that cannot be compared"
     sql = sql.strip(" \t\r\n").removesuffix(";")
-    if len(sql) + len(values) > LONGEST_TEXT:
+    if len(sql) + len(values) > MAX_CACHED_LENGTH:
         return "it is too long"
     reads = _reads(context, sql, definitions)
     if reads.why_not:
@@ -184,7 +186,7 @@ def _bypass_reason(context: Context) -> str:
         return "result_cache is off"
     if context.has_own_macros:
         return "the session has temporary views, macros or functions"
-    if not context.plans_are_shared or "enable_profiling" in context.kept:
+    if not context.plans_are_shared or "enable_profiling" in context.emulated_settings:
         return "the session overrides query execution settings or has profiling enabled"
     if transaction is not None:
         if transaction.implicit or transaction.has_written or transaction.defines:
@@ -207,28 +209,28 @@ def _schema_version(gateway: Gateway) -> Hashable | None:
 def _reads(context: Context, sql: str, definitions: Hashable) -> Reads:
     """Return the tables and parameters that a query's result depends on, or why it is uncacheable. This is cached."""
     gateway = context.gateway
-    known, catalog, has_foreign = (
+    cached, catalog, has_foreign = (
         gateway.shared(_AnalysisCache).reads,
         gateway.catalog,
         gateway.has_foreign_functions,
     )
     shape = fingerprint(sql)
     key = catalog.version, has_foreign, sql if shape is None else shape[0]
-    reads = known.get(key)
+    reads = cached.get(key)
     if reads is None:
         with gateway.internal_connection(about_rows=False) as connection:
             reads = reads_of(connection, catalog, sql, has_foreign=has_foreign)
         if _schema_version(gateway) == definitions:
-            known[key] = reads
+            cached[key] = reads
     return reads
 
 
 def _settings(context: Context, changes: int) -> str:
     """Return a digest of the session's settings. `changes` counts the setting changes of all sessions."""
-    known = context.gateway.shared(_AnalysisCache).settings
-    found = known.get(context)
+    cached = context.gateway.shared(_AnalysisCache).settings
+    found = cached.get(context)
     if found is None or found[0] != changes:
-        found = known[context] = changes, settings.digest(context.connections.gateway)
+        found = cached[context] = changes, settings.digest(context.connections.gateway)
     return found[1]
 
 
@@ -254,24 +256,24 @@ def _text_of(value: object) -> str | None:
     return f"{type(value).__name__}({','.join(texts)})" if len(texts) == len(parts) else None
 
 
-def _form(wants: WantsArrow | None) -> Hashable:
+def _format_key(wants: WantsArrow | None) -> Hashable:
     """Return the part of a result cache key that says how the client chooses between Arrow and Python rows."""
-    if isinstance(wants, Always):
+    if isinstance(wants, AlwaysArrow):
         return type(wants).__name__, tuple(wants.types), wants.is_exact
     return getattr(wants, "__code__", type(wants).__name__)
 
 
-def _needed(context: Context, sql: str, parameters: Parameters, homes: set[int]) -> set[int]:
-    """Return the shards among `homes` on which a write would invalidate the result of the query just started."""
+def _needed(context: Context, sql: str, parameters: Parameters, table_shards: set[int]) -> set[int]:
+    """Return the shards among `table_shards` on which a write would invalidate the result of the query just started."""
     execution = context.execution
     if execution.plan is not None:
         # A shard that statistics have pruned may later receive matching rows.
         read = {*execution.shards, *(number for number, _ in execution.plan.left_out)}
-    elif (shard := known_shard(context, sql, parameters)) is not None:
+    elif (shard := cached_shard(context, sql, parameters)) is not None:
         read = {shard}
     else:
-        return homes
-    return homes & {*read, REFERENCE_SHARD}
+        return table_shards
+    return table_shards & {*read, REFERENCE_SHARD}
 
 
 def _is_valid(gateway: Gateway, entry: Entry) -> bool:
@@ -285,7 +287,7 @@ def _is_valid(gateway: Gateway, entry: Entry) -> bool:
     )
 
 
-def _read_ahead(result: Result, copy: ResultCopy) -> Answer | None:
+def _read_ahead(result: Result, copy: ResultCopy) -> CachedResult | None:
     """Drain and close a result so that its rows are cached, and return the cached copy, or None if incomplete.
 
     Raises QueryCanceledError.

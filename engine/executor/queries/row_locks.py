@@ -34,7 +34,7 @@ from .lockable_rows import LockingQuery, LockTarget, locking_query
 _EXTRA_ROWS = 16
 """This many extra rows are read in case some are locked. The number quadruples whenever it is too small."""
 
-_Place = tuple[LockTarget, int, tuple[Any, ...] | None]
+_LockKey = tuple[LockTarget, int, tuple[Any, ...] | None]
 
 
 def select_locking(context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -50,7 +50,7 @@ def select_locking(context: Context, statement: Statement, parameters: Parameter
         if not transactions.is_remote:
             transactions.shared.check_accepts_writes(transaction)
         lock_used(context, statement)
-        transactions.snapshots.let_go()
+        transactions.snapshots.release_held()
         work = _RowLocker(context, query, transaction, locking.sql, parameters)
         columns, rows = work.run()
     return Result(columns, "SELECT", rows=rows[query.dropped :], rowcount=len(rows[query.dropped :]))
@@ -65,14 +65,14 @@ class _RowLocker:
     transaction: Transaction
     sql: str
     parameters: Parameters
-    locked: set[_Place] = field(default_factory=set)
+    locked: set[_LockKey] = field(default_factory=set)
 
     def run(self) -> tuple[Sequence[Column], list[Row]]:
         """Lock the query's rows, and return the columns and rows that the user sees."""
         more = _EXTRA_ROWS
         while True:
             count = None if self.query.wanted is None else self.query.wanted + more
-            before = self._changes()
+            before = self._write_counts()
             columns, found = self._read(count)
             known = len(self.locked)
             rows = self._lock(found)
@@ -81,7 +81,7 @@ class _RowLocker:
                 more *= 4
             elif len(self.locked) == known or self._is_unchanged(before):
                 break
-        self._give_back(rows)
+        self._release_unneeded(rows)
         visible = len(columns) - self.query.hidden
         return columns[:visible], [row[:visible] for row in rows]
 
@@ -101,49 +101,49 @@ class _RowLocker:
     def _lock(self, found: list[Row]) -> list[Row]:
         """Lock rows in order until there are enough, and return them without the skipped ones."""
         if all(target.lock.wait is not Wait.SKIP for target in self.query.targets):
-            self._take(place for row in found for place in self._places(row))
+            self._take(lock_key for row in found for lock_key in self._places(row))
             return found
         rows: list[Row] = []
         for row in found:
             if self.query.wanted is not None and len(rows) >= self.query.wanted:
                 break
-            if all(self._take([place]) for place in self._places(row)):
+            if all(self._take([lock_key]) for lock_key in self._places(row)):
                 rows.append(row)
         return rows
 
-    def _places(self, row: Row) -> Iterator[_Place]:
+    def _places(self, row: Row) -> Iterator[_LockKey]:
         """Yield the (target, shard, key) locks that a result row needs. A key of None means the whole shard."""
         keys = row[len(row) - self.query.hidden :]
         for target in self.query.targets:
             for shard, key in target.places(keys):
                 yield target, shard, key
 
-    def _take(self, places: Iterable[_Place]) -> bool:
+    def _take(self, lock_keys: Iterable[_LockKey]) -> bool:
         """Acquire the locks that are not yet held. Return False if one was skipped."""
-        new = [place for place in dict.fromkeys(places) if place not in self.locked]
+        new = [lock_key for lock_key in dict.fromkeys(lock_keys) if lock_key not in self.locked]
         for participant, rows, lock in self._batches(new):
             if not participant.lock(rows, shared=lock.shared, wait=lock.wait.value):
                 return False
         self.locked.update(new)
         return True
 
-    def _batches(self, places: Collection[_Place]) -> Iterator[tuple[Participant, LockedRows, RowLock]]:
+    def _batches(self, lock_keys: Collection[_LockKey]) -> Iterator[tuple[Participant, LockedRows, RowLock]]:
         """Group locks into requests for each table's participant: one for whole shards, and one for keys."""
         for target in self.query.targets:
             participant = participant_of(self.context.gateway, self.context.connections, target.table)
-            own = [(shard, key) for one, shard, key in places if one is target]
+            own = [(shard, key) for one, shard, key in lock_keys if one is target]
             if whole := tuple(shard for shard, key in own if key is None):
                 yield participant, LockedRows(target.table, whole), target.lock
             if keys := tuple((shard, key) for shard, key in own if key is not None):
                 yield participant, LockedRows(target.table, (), keys), target.lock
 
-    def _give_back(self, rows: list[Row]) -> None:
+    def _release_unneeded(self, rows: list[Row]) -> None:
         """Release the locks that the returned `rows` do not need."""
-        needed = {place for row in rows for place in self._places(row)}
+        needed = {lock_key for row in rows for lock_key in self._places(row)}
         for participant, unneeded, lock in self._batches(self.locked - needed):
             participant.unlock(unneeded, shared=lock.shared)
 
-    def _changes(self) -> list[tuple[int, int | None]]:
+    def _write_counts(self) -> list[tuple[int, int | None]]:
         """Return each shard of the locked tables with its write count, which is None if unknown."""
         if any(target.table.is_distributed for target in self.query.targets):
             return [(0, None)]
@@ -156,4 +156,4 @@ class _RowLocker:
         if self.transaction.isolation is Isolation.REPEATABLE_READ:
             # A repeat would see the same rows, and locking has already detected concurrent writes.
             return True
-        return all(count is not None for _, count in before) and before == self._changes()
+        return all(count is not None for _, count in before) and before == self._write_counts()

@@ -1,6 +1,6 @@
 """This module rewrites statements that reference `rowid` to read the shards as the session's transaction sees them.
 
-`planner/row_numbers.py` defines the numbers, and which tables get them.
+`planner/rowids.py` defines the numbers, and which tables get them.
 """
 
 from __future__ import annotations
@@ -20,16 +20,16 @@ def with_rowids(context: Context, sql: str) -> str:
     catalog = context.gateway.placed
     if "rowid" not in sql.lower() or not catalog.tables:
         return sql
-    from ...planner.row_numbers import with_row_numbers  # Imported lazily: it needs the planner.
+    from ...planner.rowids import with_table_rowids  # Imported lazily: it needs the planner.
 
     if NUMBERED in sql and is_coordinator(context.gateway, context.client):
         return _expanded(context, sql)
-    return with_row_numbers(sql, catalog, context.connections.transactions.numbered, context.temporaries)
+    return with_table_rowids(sql, catalog, context.connections.transactions.numbered, context.temporaries)
 
 
 def _expanded(context: Context, sql: str) -> str:
     """Replace each `NUMBERED("schema"."table")` in a coordinator's SQL with the numbered rows of that table."""
-    from ...planner.row_numbers import numbered_rows
+    from ...planner.rowids import rowid_subquery
 
     lexemes = significant(sql)
     for at in reversed(range(len(lexemes) - 5)):
@@ -37,7 +37,7 @@ def _expanded(context: Context, sql: str) -> str:
         if call.text == NUMBERED and (
             table := context.gateway.catalog.table(schema.identifier, name.identifier)
         ):
-            rows = numbered_rows(table, context.connections.transactions.numbered)
+            rows = rowid_subquery(table, context.connections.transactions.numbered)
             sql = sql[: call.start] + rows + sql[closing.end :]
     return sql
 

@@ -31,7 +31,7 @@ SampleQuery = Callable[[int, str], str]
 """This function returns the sampling query for a shard, given its number and the table's name there."""
 
 
-def _answers(_gateway: Gateway) -> BoundedCache[Hashable, list[Counts] | None]:
+def _sample_cache(_gateway: Gateway) -> BoundedCache[Hashable, list[Counts] | None]:
     """Create a database's cache of sample counts."""
     return BoundedCache(_CAPACITY)
 
@@ -46,7 +46,7 @@ class Samples:
     def __init__(self, context: Context, tables: Sequence[Table]) -> None:
         self._context = context
         self._tables = tables
-        self._may_ask = True
+        self._may_sample = True
         self.is_complete = True
 
     def shard_rows(self, table: Table, shard: int) -> int:
@@ -89,17 +89,17 @@ class Samples:
         """Return DuckDB's row estimate for a relation such as a table function, or None if it has none."""
         return self._context.binder.estimated_rows(f"FROM {relation}")
 
-    def _counts(self, table: Table, measure: str, most_rows: int) -> list[Counts] | None:
+    def _counts(self, table: Table, measure: str, max_rows: int) -> list[Counts] | None:
         """Compute an aggregate over a sample of each shard. Return None if sampling is skipped or fails."""
         if max(map(self.rows, (table, *self._tables))) < _WORTH_SAMPLING_ROWS:
             return None
 
         def question(shard: int, name: str) -> str:
-            percent = 100 * most_rows / max(1, self.shard_rows(table, shard))
+            percent = 100 * max_rows / max(1, self.shard_rows(table, shard))
             sample = f" TABLESAMPLE {percent:.6f}% (system, 1)" if percent < 50 else ""
             return f"SELECT system.main.count(*), system.main.{measure} FROM {name}{sample}"
 
-        answers = self._context.gateway.shared(_answers)
+        cache = self._context.gateway.shared(_sample_cache)
         key = (
             table.key,
             table.version,
@@ -108,21 +108,21 @@ class Samples:
             self.rows(table).bit_length(),
             measure,
         )
-        is_known, counts = key in answers, answers.get(key)
-        if not is_known and self._may_ask:
-            counts = self._ask(table, question)
-            if self._may_ask:
-                answers[key] = counts
-        self.is_complete &= is_known or self._may_ask
+        is_known, counts = key in cache, cache.get(key)
+        if not is_known and self._may_sample:
+            counts = self._sample_shards(table, question)
+            if self._may_sample:
+                cache[key] = counts
+        self.is_complete &= is_known or self._may_sample
         return counts
 
-    def _ask(self, table: Table, question: SampleQuery) -> list[Counts] | None:
+    def _sample_shards(self, table: Table, question: SampleQuery) -> list[Counts] | None:
         """Run a sampling query on each shard of a table, and return their counts, or None if one fails."""
-        return self._ask_gateway(
+        return self._sample_locally(
             question(shard, shard_table(table, shard)) for shard in range(table.strategy.shard_count)
         )
 
-    def _ask_gateway(self, queries: Iterable[str]) -> list[Counts] | None:
+    def _sample_locally(self, queries: Iterable[str]) -> list[Counts] | None:
         """Run sampling queries in the local DuckDB, and return the counts of each, or None if one fails."""
         rows = list(map(self._context.binder.counts, queries))
         return None if None in rows else [(row[0], row[1]) for row in rows if row]

@@ -80,7 +80,7 @@ def scans_of(runs: Sequence[FragmentRun]) -> Scans:
     )
 
 
-def scans_answer(connection: duck.Connection) -> list[str]:
+def last_scans_json(connection: duck.Connection) -> list[str]:
     """Return a list with the last statement's scan counts as JSON, or [] if it was not profiled."""
     scans = last_scans(connection)
     return [] if scans is None else [json.dumps([(*key, *astuple(scan)) for key, scan in scans.items()])]

@@ -32,11 +32,11 @@ from ...errors import Error, QueryCanceledError, invariant
 from ...gateway.connections import SessionConnections
 from ...gateway.results.query_start import QueryStart, WantsArrow
 from ...gateway.results.result import Result
-from ...gateway.shards.binding import attached_sql, attached_text, rows_name, union_of
-from ...gateway.shards.stub_tables import ROWID, empty_table, numbered_name
+from ...gateway.shards.binding import attached_sql, attached_text, row_view_name, union_of
+from ...gateway.shards.stub_tables import ROWID, rowid_view_name, stub_name
 from ...monitoring.recorder import expect, work
 from ...parser.parameters import check_parameters, parameters_in
-from ...planner.plan import Fragment, Move, MoveKind, Plan
+from ...planner.plan import ExchangeKind, Fragment, Plan, PlannedExchange
 from ...storage import duck
 from ...threads import start_thread
 from ...types import Parameters, Row, quote_identifier
@@ -48,11 +48,11 @@ from .scan_counts import FragmentRun, counted_run
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from ...storage.buffered import RowBuffer
+    from ...storage.row_buffer import RowBuffer
 
 BATCH_ROWS = 32_768
 QUEUED_BATCHES = 4
-SHARDS_AT_ONCE = 4
+MAX_CONCURRENT_SHARDS = 4
 """One scan reads at most this many shards per node concurrently."""
 
 _DESTINATION = "__duckraft_destination"
@@ -64,7 +64,7 @@ class RemoteReaders(Protocol):
     Shard numbers are those of the database, except in `text` and `lanes`, where they are the fragment's.
     """
 
-    def look(
+    def take_snapshots(
         self, connections: SessionConnections, numbers: Collection[int], *, moves: bool
     ) -> dict[int, duck.Connection]:
         """Take snapshots of these shards, and return the local connections to those whose files this process has."""
@@ -138,9 +138,9 @@ class Streams:
         moves: bool = False,
         forms: FragmentSchemas | None = None,
     ) -> None:
-        self._forms = {} if forms is None else forms
-        self._stays = stays_attached
-        self._spread = spread
+        self._schemas = {} if forms is None else forms
+        self._stays_attached = stays_attached
+        self._remote = spread
         self.failure: Exception | None = None
         self._connections = connections
         self._gateway = connections.gateway
@@ -159,7 +159,7 @@ class Streams:
         if spread is None:
             self._snapshots = connections.snapshots.take(numbers)
         else:
-            self._snapshots = spread.look(connections, numbers, moves=moves)
+            self._snapshots = spread.take_snapshots(connections, numbers, moves=moves)
         connections.on_interrupt.add(self.interrupt)
 
     def bind(self, plan: Plan) -> str:
@@ -169,15 +169,15 @@ class Streams:
         """
         fragments = plan.fragments()
         materializes = len(fragments) > 1 or plan.reads_more or _is_recursive(plan)
-        if plan.is_bound or (self._spread is not None and self._spread.are_groups):
+        if plan.is_bound or (self._remote is not None and self._remote.are_groups):
             materializes = materializes or _has_ctes(plan)  # A CTE may be scanned twice concurrently.
         buffer = None
         # A copy stands for a table, so it needs statistics: `bitstring_agg` fails without.
         if materializes and not plan.copies and not plan.needs_statistics:
-            from ...storage.buffered import RowBuffer  # Imported lazily: it needs Arrow.
+            from ...storage.row_buffer import RowBuffer  # Imported lazily: it needs Arrow.
 
             buffer = RowBuffer(limit_bytes(self._connections))
-        bound = {fragment.name: self._bound(fragment, materializes, buffer) for fragment in fragments}
+        bound = {fragment.name: self._bind_fragment(fragment, materializes, buffer) for fragment in fragments}
         for copy in plan.copies:
             self._substitute(copy, bound[copy.name])
         return plan.merge_sql(lambda fragment: bound[fragment.name])
@@ -185,20 +185,22 @@ class Streams:
     def _substitute(self, copy: Fragment, relation: str) -> None:
         """Shadow a distributed table with a temporary view of its fetched rows. Columns not fetched are NULL."""
         table = copy.routes[0].table
-        copied = {column.name for column in self._forms[copy.name].columns}
+        copied = {column.name for column in self._schemas[copy.name].columns}
         columns = ", ".join(
             ("" if column.name in copied else f"CAST(NULL AS {column.type}) AS ")
             + quote_identifier(column.name)
             for column in table.columns
         )
         query = f"SELECT {columns} FROM {relation}"
-        if self._stays(table):  # A union has the collations of any of its branches.
-            query = f"SELECT {columns} FROM {empty_table(table)} UNION ALL {query}"
-        view = quote_identifier(numbered_name(table) if table.columns[-1] is ROWID else rows_name(table))
+        if self._stays_attached(table):  # A union has the collations of any of its branches.
+            query = f"SELECT {columns} FROM {stub_name(table)} UNION ALL {query}"
+        view = quote_identifier(
+            rowid_view_name(table) if table.columns[-1] is ROWID else row_view_name(table)
+        )
         self._views.append(view)
         duck.execute(self._gateway, f"CREATE TEMP VIEW {view} AS {query}")
 
-    def _bound(self, fragment: Fragment, materializes: bool, buffer: RowBuffer | None) -> str:
+    def _bind_fragment(self, fragment: Fragment, materializes: bool, buffer: RowBuffer | None) -> str:
         """Expose a fragment's rows to the gateway's DuckDB, and return the subquery that reads them.
 
         They are streamed, or with `materializes` stored first in the buffer or a table.
@@ -213,7 +215,7 @@ class Streams:
             rows = buffer.read(stream.scan())
             materializes = isinstance(rows, pa.RecordBatchReader)
         if materializes:
-            return f"(FROM {self._keep(fragment.name, fragment, relation, rows)})"
+            return f"(FROM {self._materialize(fragment.name, fragment, relation, rows)})"
         duck.register(self._gateway, _stream_name(fragment), rows)
         self._registered.append(_stream_name(fragment))
         return relation
@@ -245,10 +247,10 @@ class Streams:
             channel.close()
         for thread in threads:
             thread.join()
-        if self._spread is not None:
-            self._spread.close()
+        if self._remote is not None:
+            self._remote.close()
         with suppress(Error):
-            duck.abandon(self._gateway)
+            duck.discard_result(self._gateway)
         for name in self._registered:
             with suppress(Error):
                 duck.guarded(partial(self._gateway.unregister, name))
@@ -279,41 +281,45 @@ class Streams:
     def _relation(self, fragment: Fragment) -> tuple[str, _Relation | None]:
         """Return a subquery for the fragment's rows, and the stream that it reads as `_stream_name`, if any."""
         place = fragment.place(fragment.shards[0])
-        are_groups = self._spread is not None and self._spread.are_groups
-        if self._spread is not None and are_groups and not self._spread.is_elsewhere(place):
-            return f"({self._spread.stand_in(fragment)})", None
-        is_here = place == REFERENCE_SHARD and (self._spread is None or not self._spread.is_elsewhere(place))
-        stays_attached = fragment.collates() or any(self._stays(route.table) for route in fragment.routes)
+        are_groups = self._remote is not None and self._remote.are_groups
+        if self._remote is not None and are_groups and not self._remote.is_elsewhere(place):
+            return f"({self._remote.stand_in(fragment)})", None
+        is_here = place == REFERENCE_SHARD and (self._remote is None or not self._remote.is_elsewhere(place))
+        stays_attached = fragment.collates() or any(
+            self._stays_attached(route.table) for route in fragment.routes
+        )
         if is_here or (stays_attached and not are_groups):
             return f"({union_of(fragment)})", None
-        if self._spread is None:
+        if self._remote is None:
             for move in fragment.moves():
                 self._move(move)
             first = self._sql(fragment, fragment.shards[0])
         else:
-            self._spread.bring(fragment)
-            first = self._spread.stand_in(fragment)
-        if fragment.name not in self._forms:
+            self._remote.bring(fragment)
+            first = self._remote.stand_in(fragment)
+        if fragment.name not in self._schemas:
             with self._reader(None if are_groups else place) as reader:
-                self._forms[fragment.name] = describe_fragment(
+                self._schemas[fragment.name] = describe_fragment(
                     fragment, reader, first, self._parameters, is_remote=are_groups or bool(fragment.row_type)
                 )
-        form = self._forms[fragment.name]
+        form = self._schemas[fragment.name]
         if form.schema is None:
             return f"({' UNION ALL '.join(self._sql(fragment, shard) for shard in fragment.shards)})", None
         name = quote_identifier(_stream_name(fragment))
         stream = _Relation(form.schema, partial(self._scan, fragment, form.leaving, form.schema))
         return f"(SELECT {form.arrived} FROM {name})", stream
 
-    def _move(self, move: Move) -> None:
+    def _move(self, move: PlannedExchange) -> None:
         """Materialize the rows of an exchange for its destination shards."""
         number = "" if move.number_sql is None else f", {move.number_sql} AS {_DESTINATION}"
         for shard in move.destinations:
-            name, source = _part(move, shard)
+            name, source = _exchange_table(move, shard)
             if name not in self._tables:
-                self._keep(name, source, *self._relation(source), number)
+                self._materialize(name, source, *self._relation(source), number)
 
-    def _keep(self, name: str, fragment: Fragment, relation: str, stream: object, more: str = "") -> str:
+    def _materialize(
+        self, name: str, fragment: Fragment, relation: str, stream: object, more: str = ""
+    ) -> str:
         """Store a fragment's rows in a table of a new in-memory database, and return the table's name.
 
         `more` follows `SELECT *`.
@@ -335,30 +341,30 @@ class Streams:
             raise self.failure
         return table
 
-    def _moved(self, move: Move, shard: int) -> str:
+    def _exchange_relation(self, move: PlannedExchange, shard: int) -> str:
         """Return the relation with the rows that an exchange has delivered to a shard."""
-        table = self._tables[_part(move, shard)[0]]
+        table = self._tables[_exchange_table(move, shard)[0]]
         if move.number_sql is None:
             return table
         return f"(SELECT * EXCLUDE ({_DESTINATION}) FROM {table} WHERE {_DESTINATION} = {shard})"
 
     def _sql(self, fragment: Fragment, shard: int) -> str:
         """Return the SQL that runs a fragment on one of its shards, locally or on a remote reader."""
-        if self._spread is not None:
-            return self._spread.text(fragment, shard)
-        return attached_text(fragment, shard, self._moved)
+        if self._remote is not None:
+            return self._remote.text(fragment, shard)
+        return attached_text(fragment, shard, self._exchange_relation)
 
     def _scan(self, fragment: Fragment, select: str, schema: pa.Schema) -> pa.RecordBatchReader:
         """Start threads that run a fragment on all its shards, and return one Arrow reader of their batches."""
         import pyarrow as pa
 
         lanes: list[Sequence[int]] = [fragment.shards]
-        if self._spread is not None:
-            lanes = [*self._spread.lanes(fragment.shards, fragment.place)]
+        if self._remote is not None:
+            lanes = [*self._remote.lanes(fragment.shards, fragment.place)]
         self._context.copy().run(
             expect, fragment.name, {shard: self._node(fragment, shard) for shard in fragment.shards}
         )
-        counts = [min(SHARDS_AT_ONCE, len(lane)) for lane in lanes]
+        counts = [min(MAX_CONCURRENT_SHARDS, len(lane)) for lane in lanes]
         channel: Channel[pa.RecordBatch] = Channel(QUEUED_BATCHES, sum(counts))
 
         def read(waiting: queue.SimpleQueue[int]) -> None:
@@ -389,11 +395,11 @@ class Streams:
                     self._threads.append(start_thread(run, read, waiting, name=f"duckraft-{fragment.name}"))
         except Error as error:  # The statement's thread re-raises it.
             self.fail(error)
-        return pa.RecordBatchReader.from_batches(schema, _arriving(channel, self))
+        return pa.RecordBatchReader.from_batches(schema, _receive_batches(channel, self))
 
     def _node(self, fragment: Fragment, shard: int) -> str:
         """Return the name of the node that reads a fragment's shard, or "" if there are no remote readers."""
-        return "" if self._spread is None else self._spread.node_of(fragment.place(shard))
+        return "" if self._remote is None else self._remote.node_of(fragment.place(shard))
 
     def _read(
         self,
@@ -430,10 +436,10 @@ class Streams:
             with self._reader(place) as connection, run.profiling(connection) if run else nullcontext():
                 yield from duck.arrow_stream(connection, sql, parameters, BATCH_ROWS)
 
-        if self._spread is None or not self._spread.is_elsewhere(place):
+        if self._remote is None or not self._remote.is_elsewhere(place):
             return here()
         settings = list(self._connections.settings.values())
-        return self._spread.rows(place, settings, sql, parameters, here, run)
+        return self._remote.rows(place, settings, sql, parameters, here, run)
 
 
 class _Relation:
@@ -498,17 +504,17 @@ def start(
     else:
         # Each text gets only the parameters that it uses, so DuckDB would not notice a surplus one.
         check_parameters(attached_sql(plan), parameters)
-    duck.abandon(connection)
+    duck.discard_result(connection)
     moves = any(fragment.moves() for fragment in plan.fragments())
     streams = Streams(connections, parameters, stays, numbers, spread, moves=moves, forms=forms)
     try:
         sql = streams.bind(plan)
         used = parameters_in(sql, parameters)
-        opening = QueryStart(
+        query_start = QueryStart(
             connection, sql, used, None, wants_arrow, plan.names, failure=lambda: streams.failure
         )
-        opening.run()
-        return opening.result(
+        query_start.run()
+        return query_start.result(
             source=StreamedRows(connection, streams), on_close=streams.close, interrupt=streams.interrupt
         )
     except Exception as error:
@@ -516,9 +522,9 @@ def start(
         raise streams.failure or error from None
 
 
-def _part(move: Move, shard: int) -> tuple[str, Fragment]:
+def _exchange_table(move: PlannedExchange, shard: int) -> tuple[str, Fragment]:
     """Return the name of the table that stores an exchange's rows for a shard, and the fragment that fills it."""
-    if move.kind is MoveKind.MATERIALIZE:
+    if move.kind is ExchangeKind.MATERIALIZE:
         return f"{move.name}_{shard}", replace(move.source, shards=(shard,))
     return move.name, move.source
 
@@ -546,7 +552,7 @@ def _next(waiting: queue.SimpleQueue[int]) -> int | None:
         return None
 
 
-def _arriving(channel: Channel[pa.RecordBatch], streams: Streams) -> Iterator[pa.RecordBatch]:
+def _receive_batches(channel: Channel[pa.RecordBatch], streams: Streams) -> Iterator[pa.RecordBatch]:
     """Yield the batches of one scan, then raise any failure so that it does not look like the end of the rows."""
     yield from channel
     if streams.failure is not None:

@@ -26,9 +26,9 @@ from ...types import Parameters, quote_identifier
 from .. import fencing
 from ..queries.fragment_schemas import FragmentSchemaCache
 from .failover_wait import ATTEMPT_WAIT_S, is_no_primary_error, retry_during_failover
-from .repeated_settings import Setting, settings, statement
+from .forwarded_settings import Setting, settings, statement
 from .session import RemoteSession, labelled, primary_changed, unknown_outcome
-from .stale_plans import ConfirmedVersions, PlannedTables, confirm
+from .stale_plans import ConfirmedVersions, PlannedTables, confirm_catalog_version
 
 if TYPE_CHECKING:
     from ...gateway.results.query_start import WantsArrow
@@ -64,7 +64,7 @@ class GroupSessions:
         self._fence = fencing.SETTING if node is None else fencing.SWITCHES
         """This setting makes a group reject statements that this node has planned against an outdated schema."""
         self._snapshot_hints = Hint.NONE
-        self._at: dict[str, GroupSessions] = {}
+        self._by_node: dict[str, GroupSessions] = {}
         self.read_by: dict[str, GroupSessions] = {}
         self.used_last: dict[str, str | None] = {} if lender is None else lender.used_last
         self.planned: PlannedTables = PlannedTables(context) if lender is None else lender.planned
@@ -84,7 +84,7 @@ class GroupSessions:
         self.changed: set[str] = set()
         self.snapshot_groups: set[str] = set()
         self._is_closed = False
-        self._using_gateway = threading.Lock()
+        self._gateway_lock = threading.Lock()
         """Several groups may be opened at once, and a variable is read from the session's one connection."""
         self._spare: list[GroupSessions] = []
         """This pool serves results that are still being read while the next statement runs."""
@@ -152,7 +152,7 @@ class GroupSessions:
         remote = self._sessions[group] = RemoteSession(connection)
         return remote
 
-    def _opened(self, group: str) -> Task[PrimarySession]:
+    def _open_task(self, group: str) -> Task[PrimarySession]:
         """Return a group's configured remote session, as a task that blocks only if something has to be sent."""
         remote = self._sessions.get(group)
         if (
@@ -165,20 +165,20 @@ class GroupSessions:
         ):
             yield BLOCKING
             return self.open(group)
-        self._note_use(group)
+        self._record_use(group)
         return remote.connection
 
     def _configure(self, group: str, remote: RemoteSession) -> None:
         """Send a group's remote session any settings that it lacks, and the schema version that this node expects."""
         remote.configure(self._settings(), self._setting_sql)
-        self._note_use(group)
+        self._record_use(group)
         if setting := self._new_fence(group, remote):
             self.planned.check()  # The node may have caught up since the statement was planned.
             remote.configure({self._fence: setting}, self._setting_sql)
             if group in self._begun:
                 self._fenced_in_transaction.add(group)
 
-    def _note_use(self, group: str) -> None:
+    def _record_use(self, group: str) -> None:
         """Record the use of a group's primary, check that no planned table has moved, and forward cancellations."""
         if self._node is None:
             self.used_last[group] = None
@@ -200,7 +200,7 @@ class GroupSessions:
 
     def _setting_sql(self, name: str, setting: Setting) -> str:
         """Return the SQL that reproduces a setting in a group. Several threads may call this at once."""
-        with self._using_gateway:
+        with self._gateway_lock:
             return statement(self._context, name, setting)
 
     def _fence_value(self, group: str) -> str:
@@ -230,16 +230,16 @@ class GroupSessions:
 
     def at(self, node: str) -> GroupSessions:
         """Return the sessions for reads on a given node. They do not wait for failovers, and close with these."""
-        if node not in self._at:
-            self._at[node] = GroupSessions(self._context, self._groups, self, node)
-        return self._at[node]
+        if node not in self._by_node:
+            self._by_node[node] = GroupSessions(self._context, self._groups, self, node)
+        return self._by_node[node]
 
     def begin(self, group: str, isolation: Isolation) -> None:
         """Begin a transaction in a group, unless one is open. Raises errors.Error."""
         if group not in self._begun:
-            complete(self._begin_by(group, Begin(isolation.value)))
+            complete(self._send_begin(group, Begin(isolation.value)))
 
-    def _begin_by(self, group: str, request: Request) -> Task[Sequence[Sequence[object]]]:
+    def _send_begin(self, group: str, request: Request) -> Task[Sequence[Sequence[object]]]:
         """Send a request that begins a transaction in a group, and return its rows. Raises errors.Error."""
         try:
             rows = (yield from self.submit(group, request, is_harmless=True)).fetchall()
@@ -328,7 +328,7 @@ class GroupSessions:
         """
         retry: Retry | None = None
         while True:
-            session = yield from self._opened(group)
+            session = yield from self._open_task(group)
             batch = [request] if begin is None or group in self._begun else [begin, request]
             try:
                 try:
@@ -384,7 +384,7 @@ class GroupSessions:
         """
         remote = self._sessions[group]
         if error.catalog_version is not None:
-            confirm(self._context, group, error.catalog_version)
+            confirm_catalog_version(self._context, group, error.catalog_version)
             remote.forget(self._fence)
             if not retry.is_over:
                 return
@@ -447,7 +447,7 @@ class GroupSessions:
         complete_all([self.abort(group) for group in (self.begun if groups is None else groups)])
         if groups is None:
             self.read_by.clear()
-            for there in self._at.values():
+            for there in self._by_node.values():
                 there.roll_back()
 
     def drop(self, group: str, table: str) -> None:
@@ -470,7 +470,7 @@ class GroupSessions:
         An open transaction is rolled back first. Commits there pause for at most `pause_ms`. Raises errors.Error.
         """
         yield from self.abort(group)
-        rows = yield from self._begin_by(group, Snapshot(pause_ms, self._snapshot_hints))
+        rows = yield from self._send_begin(group, Snapshot(pause_ms, self._snapshot_hints))
         return [str(row[0]) for row in rows]
 
     def value(self, group: str, request: Request, *, is_harmless: bool = False) -> Task[Any]:
@@ -491,7 +491,7 @@ class GroupSessions:
         """Close all remote sessions, which rolls back their open transactions."""
         self._is_closed = True
         self._context.connections.on_interrupt.discard(self.stop)
-        for other in (*self._spare, *self._at.values()):
+        for other in (*self._spare, *self._by_node.values()):
             other.close()
         self._spare.clear()
         for remote in self._sessions.values():

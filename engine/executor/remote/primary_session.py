@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from ... import interruption
 from ...errors import Error, InterfaceError, OperationalError
-from ...gateway.results.query_start import Always
+from ...gateway.results.query_start import AlwaysArrow
 from ...gateway.results.result import Result
 from ...node_requests import Handover
 from ...parser.consistency import Consistency
@@ -26,7 +26,7 @@ from ...tasks import complete
 from ...transactions.transaction import Transaction
 from ...types import Parameters, Row, quote_identifier
 from .failover_wait import ATTEMPT_WAIT_S, is_no_primary_error, no_primary_error
-from .repeated_settings import settings_with_role, statement
+from .forwarded_settings import settings_with_role, statement
 from .session import RemoteSession, labelled, primary_changed, unknown_outcome
 
 if TYPE_CHECKING:
@@ -65,9 +65,9 @@ class PrimaryConnection:
         self.has_lost_locks = False
         """This is true if locks from this node's time as primary are gone, and the client has not been notified."""
         self._remote: RemoteSession | None = None
-        self._knows_definitions = False
+        self._is_schema_synced = False
         self._is_labelled = False
-        self._asked_to_stop_at: float | None = None
+        self._cancel_requested_at: float | None = None
 
     @property
     def left(self) -> set[str]:
@@ -90,7 +90,7 @@ class PrimaryConnection:
             self.has_lost_locks = False
             raise _locks_lost()
         if self._remote is not None and self._remote.connection.closed:
-            self._lose()
+            self._handle_loss()
 
     def execute(
         self,
@@ -107,8 +107,8 @@ class PrimaryConnection:
         effect for lack of a primary, 40003 if its outcome is unknown, and 40001 if its transaction is lost.
         """
         session = self.open(context, cluster)
-        wants = context.wants_returned
-        if wants is not None and not (isinstance(wants, Always) and not wants.types):
+        wants = context.returning_as_arrow
+        if wants is not None and not (isinstance(wants, AlwaysArrow) and not wants.types):
             wants = texts
         run = (
             partial(session.execute, sql, parameters, arrow=wants)
@@ -124,18 +124,18 @@ class PrimaryConnection:
             return result
         return self._streamed(context, result, is_harmless=is_harmless)
 
-    def hand_in(self, context: Context, cluster: Cluster, rows: Iterable[pa.RecordBatch]) -> int:
+    def upload_rows(self, context: Context, cluster: Cluster, rows: Iterable[pa.RecordBatch]) -> int:
         """Upload rows for the next statement that reads the table `INPUT_ROWS`, and return their number.
 
         Raises errors.Error, like `execute` with `is_harmless`.
         """
         session, count = self.open(context, cluster), 0
         self._with_translated_errors(
-            partial(session.hand_in, None), is_harmless=True
+            partial(session.upload_rows, None), is_harmless=True
         )  # Discard any rows left over from a failed statement.
         for batch in rows:
             interruption.check()
-            self._with_translated_errors(partial(session.hand_in, batch), is_harmless=True)
+            self._with_translated_errors(partial(session.upload_rows, batch), is_harmless=True)
             count += batch.num_rows
         return count
 
@@ -154,7 +154,7 @@ class PrimaryConnection:
         level = transaction.isolation.value.upper()
         begin = f"BEGIN ISOLATION LEVEL {level} {'READ ONLY' if transaction.read_only else 'READ WRITE'}"
         self.execute(context, cluster, begin, is_harmless=True).close()
-        self.transaction, self._knows_definitions = transaction, False
+        self.transaction, self._is_schema_synced = transaction, False
         self.has_only_read, self.has_run_ddl = True, False
         # The primary keeps the schema stable for this transaction, so this node need not.
         transaction.has_looked = transaction.keeps_definitions = True
@@ -166,13 +166,13 @@ class PrimaryConnection:
 
         That schema stays unchanged until the transaction ends. Raises OperationalError (57P03).
         """
-        if self.transaction is None or not self._knows_definitions:
+        if self.transaction is None or not self._is_schema_synced:
             cluster.wait_readable(Consistency.STRONG, ATTEMPT_WAIT_S, only_definitions=True)
-            self._knows_definitions = True
+            self._is_schema_synced = True
 
-    def forget_definitions(self) -> None:
+    def mark_schema_stale(self) -> None:
         """Mark this node's schema as possibly stale, so that the next `sync_schema` catches up with the primary."""
-        self._knows_definitions = False
+        self._is_schema_synced = False
 
     def end(self, context: Context, cluster: Cluster, sql: str) -> str:
         """Run COMMIT or PREPARE TRANSACTION on the primary, and return the command tag.
@@ -194,7 +194,7 @@ class PrimaryConnection:
         transaction, self.transaction = self.transaction, None
         if transaction is None or (remote := self._remote) is None:
             return
-        self._asked_to_stop_at = None
+        self._cancel_requested_at = None
         context.connections.on_interrupt.add(self.stop)
         try:
             remote.clean_up("ROLLBACK")
@@ -206,9 +206,9 @@ class PrimaryConnection:
         remote, now = self._remote, time.monotonic()
         if remote is None:
             return
-        if self._asked_to_stop_at is None:
-            self._asked_to_stop_at = now
-        if now - self._asked_to_stop_at > _CANCEL_TIMEOUT_S:
+        if self._cancel_requested_at is None:
+            self._cancel_requested_at = now
+        if now - self._cancel_requested_at > _CANCEL_TIMEOUT_S:
             remote.connection.close()
         else:
             remote.cancel()
@@ -228,7 +228,7 @@ class PrimaryConnection:
     def open(self, context: Context, cluster: Cluster) -> PrimarySession:
         """Return the remote session, with this session's current settings applied. Raises errors.Error."""
         self.check()
-        self._asked_to_stop_at = None
+        self._cancel_requested_at = None
         remote = self._remote = self._remote or RemoteSession(self._connected(context, cluster))
         context.connections.on_interrupt.add(self.stop)
         self._with_translated_errors(
@@ -272,7 +272,7 @@ class PrimaryConnection:
         if is_lost and unknown == "08007":
             self.close()
             return unknown_outcome(error, unknown)
-        self._lose()
+        self._handle_loss()
         if is_lost and not is_harmless:
             return unknown_outcome(error, unknown)
         interruption.check()
@@ -280,7 +280,7 @@ class PrimaryConnection:
             "lost the connection to the primary before the statement ran", detail=error.message
         )
 
-    def _lose(self) -> None:
+    def _handle_loss(self) -> None:
         """Discard a lost or unusable remote session, and raise if it had a transaction or locks."""
         had_transaction, had_locks = self.transaction is not None, self.locks > 0
         self.close()

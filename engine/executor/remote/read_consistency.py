@@ -25,13 +25,13 @@ class ReadConsistency:
     def __init__(self) -> None:
         self.consistency = Consistency.STRONG
         self.max_staleness_s = 5.0
-        self._has_changed = False
+        self._has_written = False
         self._seen = 0
         """The session has seen the Raft log up to this position, and never reads an older state."""
 
     def record_write(self) -> None:
         """Record that the session has written on the primary, so that its later reads include the write."""
-        self._has_changed = True
+        self._has_written = True
 
     def wait(self, cluster: Cluster, timeout_s: float = ATTEMPT_WAIT_S) -> None:
         """Wait until this node has applied the commits that the session's consistency level requires for a read.
@@ -50,7 +50,7 @@ class ReadConsistency:
         if level is Consistency.WEAK:
             return
         # The write's log position is unknown here, so wait for everything that has been committed.
-        if self._has_changed:
+        if self._has_written:
             level = Consistency.STRONG
         cluster.wait_readable(
             level,
@@ -59,12 +59,12 @@ class ReadConsistency:
             position=self._seen,
             only_definitions=only_definitions,
         )
-        if not only_definitions and (level is not Consistency.STRONG or self._has_changed):
-            self._seen, self._has_changed = cluster.position, False
+        if not only_definitions and (level is not Consistency.STRONG or self._has_written):
+            self._seen, self._has_written = cluster.position, False
 
     def is_met(self, cluster: Cluster) -> bool:
         """Return whether this node is up to date enough for the session to read now. This never blocks."""
-        needs_primary = self.consistency is Consistency.STRONG or self._has_changed
+        needs_primary = self.consistency is Consistency.STRONG or self._has_written
         if needs_primary and self.consistency is not Consistency.WEAK and not cluster.is_primary:
             return False  # It would have to ask the primary.
         try:
@@ -81,8 +81,8 @@ def catch_up(context: Context) -> None:
     """
     cluster, at_primary = context.gateway.cluster, context.at_primary
     if cluster is not None:
-        has_none_there = at_primary.transaction is None
-        wait = context.reads.wait_for_schema if has_none_there else at_primary.sync_schema
+        is_local = at_primary.transaction is None
+        wait = context.reads.wait_for_schema if is_local else at_primary.sync_schema
         retry_during_failover(partial(wait, cluster), at_primary.failover_timeout_s, cluster)
 
 

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from ...errors import Error, OperationalError, SerializationError
 from ...lazy import dataclass
 from ...types import quote_identifier
-from .repeated_settings import Setting
+from .forwarded_settings import Setting
 
 if TYPE_CHECKING:
     from ...gateway.services.cluster import PrimarySession

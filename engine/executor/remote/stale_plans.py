@@ -45,7 +45,7 @@ class PlannedTables:
 
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._of: object = None
+        self._execution: object = None
         self._tables: list[DistributedTable] = []
         self._changed_by: object = None
         self._layout = 0
@@ -54,7 +54,7 @@ class PlannedTables:
     @property
     def tables(self) -> list[DistributedTable]:
         """Return the distributed tables of the running statement and its nested ones, as they were when planned."""
-        return self._tables if self._of is self._context.execution else []
+        return self._tables if self._execution is self._context.execution else []
 
     def add(self, tables: Iterable[DistributedTable], *, writes: bool = False) -> None:
         """Record distributed tables that the statement was planned for, to detect later that they have changed.
@@ -64,7 +64,7 @@ class PlannedTables:
         self._writes = writes or (self._writes and bool(self.tables))
         if not self.tables:
             self._layout = 0 if self._context.begun is None else self._context.begun[0]
-        self._of, self._tables = self._context.execution, [*self.tables, *tables]
+        self._execution, self._tables = self._context.execution, [*self.tables, *tables]
 
     @property
     def has_changed_rows(self) -> bool:
@@ -85,7 +85,7 @@ class PlannedTables:
 
     def forget(self) -> None:
         """Discard the recorded tables before the statement is replanned."""
-        self._of = None
+        self._execution = None
 
     def check(self) -> None:
         """Raise OutdatedPlanError if a table has moved, or if a write would use an outdated table definition."""
@@ -113,7 +113,7 @@ class PlannedTables:
                 )
 
 
-def confirm(context: Context, group: str, version: int) -> None:
+def confirm_catalog_version(context: Context, group: str, version: int) -> None:
     """Wait until this node has all DDL up to a group's catalog version, and record that. Raises errors.Error."""
     cluster = context.gateway.cluster
     if cluster is not None:

@@ -47,7 +47,7 @@ class Condition:
     """If the condition only compares a column to a parameter, these are their names."""
 
 
-def applicable(
+def applicable_conditions(
     security: RowSecurity, roles: frozenset[str], command: str, *, is_new: bool
 ) -> list[Condition]:
     """Return the USING or WITH CHECK conditions of the policies that apply to these roles and this command.

@@ -9,7 +9,7 @@ from ...parser.classify import StatementKind
 from ...parser.mentions import identifiers, references_in
 from ...parser.statement import Statement
 from ..context import Context
-from ..dml.temporary import is_about_temporary
+from ..dml.temporary import targets_temporary
 
 _COLUMN_ACTIONS = frozenset({Action.DROP_COLUMN, Action.RENAME_COLUMN, Action.SET_TYPE, Action.ADD_COLUMN})
 _Key = tuple[str, str]
@@ -26,7 +26,7 @@ def check_ddl(context: Context, statement: Statement) -> None:
         return  # A policy that no longer binds refuses all statements.
     if statement.is_temporary or statement.target_kind in ("INDEX", "TRIGGER"):
         return
-    if not replaces_table and is_about_temporary(context, statement):
+    if not replaces_table and targets_temporary(context, statement):
         return
     names = statement.listed_names or [statement.target or ("",)]
     if statement.target_kind == "SCHEMA":

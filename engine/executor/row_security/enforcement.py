@@ -20,7 +20,7 @@ from ...parser.parameters import check_parameters, named_parameters, parameter_n
 from ...parser.statement import Statement
 from ...types import Parameters
 from ..context import Context, Handler
-from ..derived_tables import ROLLING_UP, TTL_JOB
+from ..derived_tables import ROLLUP_ALIAS, TTL_JOB
 from ..layout_changes import MovedError
 from ..privileges.permission import may_have_policies
 from ..settings.security_settings import ROW_SECURITY
@@ -63,12 +63,12 @@ class _Rewrite:
     listed: Sequence[ListedValues] | None
 
 
-def secure(context: Context, statement: Statement, parameters: Parameters) -> Secured | None:
+def apply_policies(context: Context, statement: Statement, parameters: Parameters) -> Secured | None:
     """Return a statement rewritten for its role's row-level security policies, or None if none apply.
 
     Its privileges must have been checked. Raises errors.Error.
     """
-    is_expiry = context.client.address == TTL_JOB and ROLLING_UP not in statement.written
+    is_expiry = context.client.address == TTL_JOB and ROLLUP_ALIAS not in statement.written
     if not may_have_policies(context) or is_expiry or statement.reads_nothing:
         return None
     if (role := context.gateway.access.restricted_role(context.client)) is None:
@@ -102,7 +102,9 @@ def run_secured(proceed: Handler, context: Context, secured: Secured) -> Result:
         context.is_secured, connections.row_guards = False, {}
 
 
-def with_own_names(context: Context, result: Result, statement: Statement, parameters: Parameters) -> Result:
+def restore_column_names(
+    context: Context, result: Result, statement: Statement, parameters: Parameters
+) -> Result:
     """Restore the names of the columns that DuckDB has named after a rewritten subquery."""
     if statement.kind is StatementKind.QUERY and any(BARRIER in one.name for one in result.columns):
         result.complete(context.gateway.scratch.path)

@@ -34,15 +34,15 @@ from ..privileges.uses import Name, Trace, uses_of_query
 from . import clauses
 
 _T = TypeVar("_T")
-_CACHED_ANSWERS = 8192
-_LONGEST_KEY = 20_000
+_CACHE_CAPACITY = 8192
+_MAX_KEY_LENGTH = 20_000
 
 
-class _Answers(BoundedCache[Hashable, Any]):
+class _InspectorCache(BoundedCache[Hashable, Any]):
     """This cache holds the results of `Inspector.cached`, by function, key, role and catalog version."""
 
     def __init__(self, _gateway: Gateway) -> None:
-        super().__init__(_CACHED_ANSWERS)
+        super().__init__(_CACHE_CAPACITY)
 
 
 def table_sql(table: Object) -> str:
@@ -73,18 +73,18 @@ class Inspector:
         self.access = self._catalog.access
         self.role = role
         has_own_names = context.temporaries or context.has_own_macros
-        self._answers = _Answers(gateway) if has_own_names else gateway.shared(_Answers)
+        self._cache = _InspectorCache(gateway) if has_own_names else gateway.shared(_InspectorCache)
         self._ctes: set[str] = set()
 
     def cached(self, key: Hashable, compute: Callable[..., _T], *arguments: Any) -> _T:
         """Return `compute(*arguments)`, cached by the key, role and catalog version. It must depend on nothing else."""
-        if isinstance(key, str) and len(key) > _LONGEST_KEY:
+        if isinstance(key, str) and len(key) > _MAX_KEY_LENGTH:
             return compute(*arguments)
         full_key = compute.__name__, key, self.role, self._catalog.version
-        if (known := self._answers.get(full_key)) is None:
+        if (known := self._cache.get(full_key)) is None:
             known = (compute(*arguments),)
             if self.is_current:
-                self._answers[full_key] = known
+                self._cache[full_key] = known
         return cast("_T", known[0])
 
     @property
@@ -112,17 +112,17 @@ class Inspector:
         trace = self.cached((role, query), self._body_trace, role, query)
         self._ctes |= trace.ctes
         if trace.protected:
-            self._check_not_hidden(trace, set())
+            self._check_not_shadowed(trace, set())
         return trace
 
     def _body_trace(self, role: str, query: str) -> Trace:
         """Check the privileges of `role` for an inlined query, and return what it uses, bypassing the cache."""
         principal, trace = RolePrincipal(self.access, self.role), Trace(self.role)
         with self._gateway.internal_connection(about_rows=False) as connection:
-            judge = ObjectChecker(
+            checker = ObjectChecker(
                 self._gateway, connection, native_names(), principal, lambda _: Privilege.MONITOR, trace=trace
             )
-            judge.check_as(role, uses_of_query(connection, query))
+            checker.check_as(role, uses_of_query(connection, query))
         return trace
 
     def policy_trace(self, role: str, table: Object, condition: str) -> Trace:
@@ -131,7 +131,7 @@ class Inspector:
         Raises NotSupportedError if a temporary object or CTE shadows one of them.
         """
         trace, names = self.cached((role, table, condition), self._policy_trace, role, table, condition)
-        self._check_not_hidden(trace, names)
+        self._check_not_shadowed(trace, names)
         return trace
 
     def _policy_trace(self, role: str, table: Object, condition: str) -> tuple[Trace, set[str]]:
@@ -142,7 +142,7 @@ class Inspector:
         names = {table[2], *(one.name[-1].lower() for one in references_in(f"SELECT {sql}").names)}
         return self._body_trace(role, f"SELECT {sql}"), names
 
-    def _check_not_hidden(self, trace: Trace, names: set[str]) -> None:
+    def _check_not_shadowed(self, trace: Trace, names: set[str]) -> None:
         """Raise NotSupportedError if a temporary object or CTE shadows a name that row-level security needs."""
         context = self._context
         own = {*context.temporaries, *context.connections.transactions.definitions.temporary_texts}

@@ -34,7 +34,7 @@ from ...storage.rows import INPUT_ROWS
 from ...types import quote_identifier
 from ..privileges.uses import Trace
 from .clauses import MARKER, Clauses, clauses_of, may_be_simple
-from .conditions import Condition, SessionParameters, all_of, applicable
+from .conditions import Condition, SessionParameters, all_of, applicable_conditions
 from .inspector import Inspector, table_sql
 from .leakproof import leakproof
 
@@ -77,7 +77,7 @@ class Rewriter:
             raise unsupported("COPY FROM a file", table, "Use INSERT INTO … SELECT * FROM 'file'.")
         if statement.kind is StatementKind.COPY_TO and (copy := statement.copy_to) and copy.table:
             statement = Statement(f"COPY ({copy.query}) {copy.rest}")
-        if (text := self._in_place(statement, trace)) is not None:
+        if (text := self._rewrite_in_place(statement, trace)) is not None:
             return text
         if trace.locks_rows:
             raise unsupported(
@@ -91,11 +91,13 @@ class Rewriter:
         Policies are applied to the subqueries in those conditions too.
         """
         access, found = self._inspector.access, list[Condition]()
-        for stored in applicable(access.row_security[table], access.acting_as(role), command, is_new=is_new):
+        for stored in applicable_conditions(
+            access.row_security[table], access.effective_roles(role), command, is_new=is_new
+        ):
             trace = self._inspector.policy_trace(role, table, stored.sql)
             for one in self._inspector.cached(stored, self._parameters.parameterized, stored):
                 if trace.protected:
-                    with self._inside((role, table, stored), table[2]):
+                    with self._recursion_guard((role, table, stored), table[2]):
                         sql = self._query(f"SELECT {one.sql}", role).removeprefix("SELECT ")
                 found.append(replace(one, sql=sql) if trace.protected else one)
         return found
@@ -109,7 +111,7 @@ class Rewriter:
         read = self.conditions(role, table, "SELECT") if table in trace.inspected else []
         return self.conditions(role, table, command) + read
 
-    def _in_place(self, statement: Statement, trace: Trace) -> str | None:
+    def _rewrite_in_place(self, statement: Statement, trace: Trace) -> str | None:
         """Add the policies to the WHERE clause of a single-table statement, or return None if it needs subqueries."""
         inspector, reader, text = self._inspector, statement.reader, statement.text
         names = [one for one in statement.references.names if one.sort is ReferenceKind.RELATION]
@@ -176,7 +178,7 @@ class Rewriter:
         if (view := inspector.view(table)) is not None:
             body = inspector.qualified(view_query(view.sql), view.schema)
             source = self._expanded(body, inspector.access.reader_of(table, inspector.role), table[2])
-        if not inspector.access.is_subject(role, table):
+        if not inspector.access.policies_apply(role, table):
             return source
         filters = [all_of(self.conditions(role, table, "SELECT")), *self._leakproof(table, clauses)[0]]
         rows = table_sql(table) if source is None else f"({source}\n) AS {quote_identifier(table[2])}"
@@ -196,7 +198,7 @@ class Rewriter:
         if not self._inspector.body_trace(role, body).protected:
             return None
         self._inspector.check_binds(body)
-        with self._inside((role, body), name):
+        with self._recursion_guard((role, body), name):
             return self._query(body, role)
 
     def _leakproof(self, table: Object, clauses: Clauses) -> tuple[list[str], bool]:
@@ -225,7 +227,7 @@ class Rewriter:
             raise unsupported("this form of statement", min(trace.protected) if trace else table, hint)
 
     @contextmanager
-    def _inside(self, key: object, name: str) -> Iterator[None]:
+    def _recursion_guard(self, key: object, name: str) -> Iterator[None]:
         """Mark a policy or body as being expanded in the block. Raises ProgrammingError (42P17) on recursion."""
         if key in self._expanding:
             raise ProgrammingError(

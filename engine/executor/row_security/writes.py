@@ -16,7 +16,7 @@ from ...parser.classify import ROW_WRITES
 from ...parser.lexer import significant
 from ...parser.mentions import identifiers
 from ...parser.statement import Statement
-from ...parser.value_rows import rows_in
+from ...parser.value_rows import parse_value_rows
 from ..privileges.uses import Trace
 from .conditions import Condition, Value, all_of
 from .rewriter import Rewriter, unsupported
@@ -53,15 +53,17 @@ def guards_of(
     verbs = {one.kind.name for one in (statement, *statement.nested_writes) if one.kind in ROW_WRITES}
     guards = {}
     for key in trace.protected if verbs else ():
-        commands = {right for role, one, right in trace.relations if (role, one) == (trace.role, key)}
+        commands = {privilege for role, one, privilege in trace.relations if (role, one) == (trace.role, key)}
         table = gateway.placed.tables.get(key[1:])
         is_written = bool(commands - {TablePrivilege.SELECT}) or key in trace.inspected
-        if table is None or not is_written or not gateway.catalog.access.is_subject(trace.role, key):
+        if table is None or not is_written or not gateway.catalog.access.policies_apply(trace.role, key):
             continue
         guard = _guard(rewriter, key, trace, verbs, commands)
         if rewriter.filters_target:
             guard = replace(guard, filters={statement.verb: ""})
-            if statement.verb == "DELETE" or _keeps_conditions(gateway, table, statement, rewriter, trace):
+            if statement.verb == "DELETE" or _preserves_conditions(
+                gateway, table, statement, rewriter, trace
+            ):
                 continue
         if not table.is_distributed and any(
             name in identifiers(guard.text) for _, name in gateway.catalog.grouped
@@ -100,7 +102,7 @@ def _checks(conditions: Iterable[Condition]) -> tuple[Check, ...]:
     return tuple(Check(one.sql, one.policy) for one in conditions)
 
 
-def _keeps_conditions(
+def _preserves_conditions(
     gateway: Gateway, table: Table, update: Statement, rewriter: Rewriter, trace: Trace
 ) -> bool:
     """Return whether an UPDATE needs no WITH CHECK, because USING implies it and no policy column is assigned."""
@@ -121,7 +123,7 @@ def listed_values(
     None means that only a check of the rows can tell.
     """
     is_short = statement.verb == "INSERT" and len(statement.text) < _MAX_INSPECTED_CHARACTERS
-    rows = rows_in(statement.head_and_returning[0]) if is_short else None
+    rows = parse_value_rows(statement.head_and_returning[0]) if is_short else None
     table = None if rows is None else gateway.find_placed(rows.parts.name)
     if rows is None or table is None or {one[1:] for one in trace.protected} != {table.key}:
         return None

@@ -25,7 +25,7 @@ _SETTINGS = {
     "MACRO": "enable_macro_dependencies",
     "MACRO TABLE": "enable_macro_dependencies",
 }
-_SORTS = {
+_REFERENCE_KINDS = {
     "TABLE": "relation",
     "VIEW": "relation",
     "MACRO": "function",
@@ -43,11 +43,11 @@ def are_enforced(context: Context) -> bool:
     )
 
 
-def guarded(context: Context, statement: Statement, run: Callable[[], Result]) -> Result:
+def run_checking_dependents(context: Context, statement: Statement, run: Callable[[], Result]) -> Result:
     """Run a statement unless it would break dependent objects. With CASCADE, drop them first. Raises errors.Error."""
     is_drop = statement.kind is StatementKind.DROP or statement.or_replace
     is_alter = statement.kind is StatementKind.ALTER and not {"ADD", "DEFAULT"} & statement.keywords
-    sort = _SORTS.get(statement.target_kind.partition(" ")[0])
+    sort = _REFERENCE_KINDS.get(statement.target_kind.partition(" ")[0])
     if not (is_drop or is_alter) or sort is None or statement.is_temporary:
         return run()
     names = statement.listed_names or ([statement.target] if statement.target else [])
@@ -69,8 +69,8 @@ def guarded(context: Context, statement: Statement, run: Callable[[], Result]) -
         return run()
 
 
-def _dependents(context: Context, gone: set[_Key]) -> list[Definition]:
-    """Return the views and macros that reference any object in `gone`, directly or transitively."""
+def _dependents(context: Context, dropped: set[_Key]) -> list[Definition]:
+    """Return the views and macros that reference any object in `dropped`, directly or transitively."""
     definitions = [
         one
         for one in context.gateway.catalog.definitions
@@ -78,17 +78,19 @@ def _dependents(context: Context, gone: set[_Key]) -> list[Definition]:
     ]
     with context.gateway.internal_connection(about_rows=False) as connection:
         others = [
-            one for one in parse_definitions(connection, definitions) if _key_of(one.definition) not in gone
+            one
+            for one in parse_definitions(connection, definitions)
+            if _key_of(one.definition) not in dropped
         ]
     found: list[Definition] = []
-    while more := [one.definition for one in others if gone & _named(context, one)]:
+    while more := [one.definition for one in others if dropped & _referenced_keys(context, one)]:
         found += more
-        gone = set(map(_key_of, more))
+        dropped = set(map(_key_of, more))
         others = [one for one in others if one.definition not in more]
     return found
 
 
-def _named(context: Context, known: ParsedDefinition) -> set[_Key]:
+def _referenced_keys(context: Context, known: ParsedDefinition) -> set[_Key]:
     """Return the keys of all objects that a view or macro references."""
     return {_resolve(context, mention, known.schema) for body in known.mentions for mention in body}
 
@@ -97,10 +99,10 @@ def _resolve(context: Context, mention: Mention, schema: str) -> _Key:
     """Resolve a reference in `schema`, or else in `main`."""
     catalog = context.gateway.catalog
     in_schema = _key(context, mention.kind, mention.name, schema)
-    is_there = (mention.kind == "relation" and in_schema[1:] in {*catalog.tables, *catalog.grouped}) or any(
+    exists = (mention.kind == "relation" and in_schema[1:] in {*catalog.tables, *catalog.grouped}) or any(
         _key_of(one) == in_schema for one in catalog.definitions
     )
-    return in_schema if is_there else _key(context, mention.kind, mention.name, "main")
+    return in_schema if exists else _key(context, mention.kind, mention.name, "main")
 
 
 def _key(context: Context, sort: str, name: tuple[str, ...], schema: str) -> _Key:
@@ -114,4 +116,4 @@ def _key(context: Context, sort: str, name: tuple[str, ...], schema: str) -> _Ke
 def _key_of(definition: Definition) -> _Key:
     """Return the key by which references identify a view or macro."""
     kind, schema, name = definition.key
-    return _SORTS.get(kind.split()[0], kind), schema, name
+    return _REFERENCE_KINDS.get(kind.split()[0], kind), schema, name

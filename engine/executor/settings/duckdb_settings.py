@@ -24,7 +24,7 @@ from .setting_classes import NEUTRAL, REFUSED, SESSION_ONLY, canonical
 
 _ON_ALL_CONNECTIONS = SESSION_ONLY | frozenset(map(str.lower, BASELINE))
 """A write that runs on a shard has the session's value of these, too."""
-_BY_BYTES = frozenset({"", "binary", "c", "posix", "default"})
+_BYTEWISE_COLLATIONS = frozenset({"", "binary", "c", "posix", "default"})
 
 
 def apply_setting(gateway: Gateway, connections: SessionConnections, parsed: Configuration) -> Result:
@@ -51,11 +51,11 @@ def apply_setting(gateway: Gateway, connections: SessionConnections, parsed: Con
     is_local = _is_local(connections.gateway, name)
     is_shared = parsed.assigns and (scope == "GLOBAL" or not (was_local or is_local))
     if is_shared and scope != "VARIABLE" and name not in SESSION_ONLY:
-        _keep_global(gateway, name, given_value(connections.gateway, parsed))
+        _record_global(gateway, name, assigned_value(connections.gateway, parsed))
     if name == "threads":
         gateway.threads = duck.thread_count(connections.gateway)
     if scope == "VARIABLE" and verb == "SET":
-        _repeat_variable(connections, name)
+        _propagate_variable(connections, name)
     elif (
         name in _ON_ALL_CONNECTIONS
         or scope == "VARIABLE"
@@ -63,12 +63,12 @@ def apply_setting(gateway: Gateway, connections: SessionConnections, parsed: Con
         or is_local
         or (verb == "PRAGMA" and not parsed.assigns)
     ):
-        connections.repeat_on_shards(f"VARIABLE {name}" if scope == "VARIABLE" else f" {name}", sql)
+        connections.apply_to_shards(f"VARIABLE {name}" if scope == "VARIABLE" else f" {name}", sql)
     gateway.settings_version += 1
     return Result((), verb)
 
 
-def _keep_global(gateway: Gateway, name: str, value: str | None) -> None:
+def _record_global(gateway: Gateway, name: str, value: str | None) -> None:
     """Record a global setting so that it survives an instance restart. None means the default. Raises errors.Error."""
     if name == "max_memory":
         gateway.transactions.memory.set_limit(value)
@@ -77,7 +77,7 @@ def _keep_global(gateway: Gateway, name: str, value: str | None) -> None:
     gateway.global_settings = others if value is None else {**others, name: value}
 
 
-def given_value(connection: duck.Connection, parsed: Configuration) -> str | None:
+def assigned_value(connection: duck.Connection, parsed: Configuration) -> str | None:
     """Return the value that a SET or PRAGMA assigns, as text, or None for no value or DEFAULT. Raises errors.Error."""
     if parsed.resets or not (parsed.assigns and parsed.value):
         return None
@@ -125,7 +125,7 @@ def _checked_temp_directory(gateway: Gateway, connection: duck.Connection, parse
 
     The directory must be writable, because replayed rows pass through it.
     """
-    path = given_value(connection, parsed)
+    path = assigned_value(connection, parsed)
     if path is None:
         return f"SET GLOBAL temp_directory = {quote_string(str(gateway.scratch.path))}"
     if path:
@@ -140,7 +140,7 @@ def _checked_temp_directory(gateway: Gateway, connection: duck.Connection, parse
 def _check_is_harmless(name: str, parsed: Configuration) -> None:
     """Raise NotSupportedError for a default collation that is not bytewise, or for disabling local files."""
     value = parsed.value_sql.strip("'\"").lower()
-    if name == "default_collation" and value not in _BY_BYTES:
+    if name == "default_collation" and value not in _BYTEWISE_COLLATIONS:
         raise NotSupportedError(
             "cannot change the default collation because shard keys are compared bytewise",
             hint="Use COLLATE on individual columns or expressions.",
@@ -157,8 +157,8 @@ def _check_is_harmless(name: str, parsed: Configuration) -> None:
 def _keep_access_to_shards(gateway: Gateway, connection: duck.Connection) -> None:
     """Allow the database's directory before external access is disabled, so that new shards can still be created."""
     names = ("enable_external_access", "temp_directory", "allowed_directories")
-    asked = ", ".join(f"system.main.current_setting('{name}')" for name in names)
-    has_access, temp_directory, allowed = duck.rows(connection, f"SELECT {asked}")[0]
+    select_list = ", ".join(f"system.main.current_setting('{name}')" for name in names)
+    has_access, temp_directory, allowed = duck.rows(connection, f"SELECT {select_list}")[0]
     if gateway.directory is None or not has_access:
         return
     if not temp_directory:
@@ -169,15 +169,15 @@ def _keep_access_to_shards(gateway: Gateway, connection: duck.Connection) -> Non
         )
     listed = ", ".join(quote_string(path) for path in [*allowed, str(gateway.directory.path)])
     duck.execute(connection, f"SET GLOBAL allowed_directories = [{listed}]")
-    _keep_global(gateway, "allowed_directories", duck.rows(connection, f"SELECT [{listed}]::VARCHAR")[0][0])
+    _record_global(gateway, "allowed_directories", duck.rows(connection, f"SELECT [{listed}]::VARCHAR")[0][0])
 
 
-def _repeat_variable(connections: SessionConnections, name: str) -> None:
+def _propagate_variable(connections: SessionConnections, name: str) -> None:
     """Copy a variable's value from the gateway to the shards, where its query would see only one shard's rows."""
     called = f"system.main.getvariable({quote_string(name)})"
     value, kind = duck.rows(connections.gateway, f"SELECT {called}, system.main.typeof({called})")[0]
     cast = "$1" if kind in ('"NULL"', "NULL") else f"CAST($1 AS {kind})"
-    connections.repeat_on_shards(
+    connections.apply_to_shards(
         f"VARIABLE {name}", f"SET VARIABLE {quote_identifier(name)} = {cast}", [value]
     )
 

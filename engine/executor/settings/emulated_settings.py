@@ -53,7 +53,7 @@ def emulated_name(name: str) -> str | None:
 
 def values(context: Context) -> Mapping[str, Value]:
     """Return the emulated settings that are set for a session, under their names and aliases."""
-    found = {**context.gateway.shared(_node_values), **context.kept}
+    found = {**context.gateway.shared(_node_values), **context.emulated_settings}
     return found | {alias: found[name] for alias, name in ALIASES.items() if name in found}
 
 
@@ -85,22 +85,22 @@ def validation_instance() -> Iterator[duck.Connection]:
 
 def _value_of(connection: duck.Connection, name: str) -> Value | None:
     """Return the value of a setting on a connection, or None for NULL."""
-    asked = f"system.main.current_setting({quote_string(name)})"
-    text, kind = duck.rows(connection, f"SELECT CAST({asked} AS VARCHAR), system.main.typeof({asked})")[0]
+    call = f"system.main.current_setting({quote_string(name)})"
+    text, kind = duck.rows(connection, f"SELECT CAST({call} AS VARCHAR), system.main.typeof({call})")[0]
     return None if text is None else Value(text, kind)
 
 
 def store(context: Context, name: str, value: Value | None) -> None:
     """Store the validated value of a setting, or reset it for None. Raises errors.Error."""
-    found = context.gateway.shared(_node_values) if name in _NODE_WIDE else context.kept
+    found = context.gateway.shared(_node_values) if name in _NODE_WIDE else context.emulated_settings
     if value is None:
         found.pop(name, None)
     else:
         found[name] = value
-    show(context)
+    publish(context)
 
 
-def show(context: Context) -> None:
+def publish(context: Context) -> None:
     """Publish the session's emulated settings to `duckdb_settings()`. Raises errors.Error."""
     path = context.search_path or SearchPath()
     shown = {name: value.text for name, value in values(context).items()}
@@ -109,7 +109,7 @@ def show(context: Context) -> None:
         shown[SEARCHED] = ",".join(place.schema.lower() for place in path.searched)
     sql = f"SET VARIABLE {EMULATED_SETTINGS_VARIABLE} = CAST($1 AS MAP(VARCHAR, VARCHAR))"
     duck.execute(context.connections.gateway, sql, [shown])
-    context.connections.repeat_on_shards(EMULATED_SETTINGS_VARIABLE, sql, [shown])
+    context.connections.apply_to_shards(EMULATED_SETTINGS_VARIABLE, sql, [shown])
 
 
 def check_unlocked(context: Context, name: str) -> None:

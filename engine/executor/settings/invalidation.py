@@ -16,7 +16,7 @@ from ..context import Context
 from ..dml.subtransactions import under_savepoint
 from .emulated_settings import CURRENT_POLICY, DEFAULT_POLICY
 
-_FORGIVING = "SYNTACTIC_ERRORS_DO_NOT_INVALIDATE"
+_LENIENT_POLICY = "SYNTACTIC_ERRORS_DO_NOT_INVALIDATE"
 
 
 def run_by_policy(context: Context, sql: str, run: Callable[[], Result]) -> Result:
@@ -25,12 +25,14 @@ def run_by_policy(context: Context, sql: str, run: Callable[[], Result]) -> Resu
     Raises errors.Error.
     """
     if context.connections.transactions.explicit is None:
-        context.kept.pop(CURRENT_POLICY, None)  # This policy belonged to a transaction that has ended.
+        context.emulated_settings.pop(
+            CURRENT_POLICY, None
+        )  # This policy belonged to a transaction that has ended.
         return run()
-    policy = context.kept.get(CURRENT_POLICY) or context.kept.get(DEFAULT_POLICY)
+    policy = context.emulated_settings.get(CURRENT_POLICY) or context.emulated_settings.get(DEFAULT_POLICY)
     if (
         policy is None
-        or policy.text.upper() != _FORGIVING
+        or policy.text.upper() != _LENIENT_POLICY
         or Statement(sql).kind is StatementKind.TRANSACTION
     ):
         return run()

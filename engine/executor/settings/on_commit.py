@@ -12,7 +12,7 @@ from ...errors import NotSupportedError
 from ...gateway.results.result import Result
 from ...parser.dialect import Dialect
 from ...parser.names import folded
-from ...parser.on_commit import DELETE_ROWS, DROP, cut_on_commit
+from ...parser.on_commit import DELETE_ROWS, DROP, extract_on_commit
 from ...parser.statement import Statement
 from ...storage import duck
 from ...types import quote_identifier
@@ -27,7 +27,7 @@ def create(context: Context, statement: Statement, run: Callable[[Statement], Re
 
     `run` executes the statement without that clause.
     """
-    sql, action = cut_on_commit(statement.text)
+    sql, action = extract_on_commit(statement.text)
     is_postgresql = context.dialect is Dialect.POSTGRESQL or context.client.protocol == "postgres"
     if action == DELETE_ROWS and not is_postgresql:
         raise NotSupportedError(
@@ -35,9 +35,9 @@ def create(context: Context, statement: Statement, run: Callable[[Statement], Re
             hint="SET dialect = 'postgresql' first, or use ON COMMIT DROP.",
         )
     name = folded(statement.name[-1])
-    is_there = statement.if_exists and name in context.temporaries
+    exists = statement.if_exists and name in context.temporaries
     result = run(statement.with_text(sql))
-    if not is_there:
+    if not exists:
         context.on_commit.pop(name, None)
         if action in _STATEMENTS:
             context.on_commit[name] = _STATEMENTS[action], context.connections.transactions.explicit

@@ -15,7 +15,7 @@ from ...parser.statement import Statement
 from ...storage import duck
 from ..context import Context
 from . import emulated_settings
-from .duckdb_settings import given_value
+from .duckdb_settings import assigned_value
 
 NAMES = frozenset({"search_path", "schema", "current_schema"})
 _INTERNAL = ("temp", "system")
@@ -28,7 +28,7 @@ def set_path(context: Context, parsed: Configuration) -> None:
     if parsed.scope == "GLOBAL":
         raise ProgrammingError(f'option "{name}" cannot be set globally', sqlstate="42704")
     if parsed.resets:
-        take_path(context, None)
+        store_path(context, None)
         return
     is_list = name == "search_path"
     names = _names(connection, parsed)
@@ -45,28 +45,28 @@ def set_path(context: Context, parsed: Configuration) -> None:
     )
     schemas = {(database.lower(), schema.lower()) for database, schema in listed}
     current = (context.search_path or SearchPath()).current.database
-    places = tuple(_place(one, current, schemas) for one in names)
-    if not is_list and places[0].database.lower() in _INTERNAL:
+    entries = tuple(_resolve_entry(one, current, schemas) for one in names)
+    if not is_list and entries[0].database.lower() in _INTERNAL:
         raise ProgrammingError(
-            f'SET schema cannot be set to internal schema "{places[0].database}"', sqlstate="3F000"
+            f'SET schema cannot be set to internal schema "{entries[0].database}"', sqlstate="3F000"
         )
-    take_path(context, SearchPath(places) if places else None)
+    store_path(context, SearchPath(entries) if entries else None)
 
 
-def take_path(context: Context, path: SearchPath | None) -> None:
+def store_path(context: Context, path: SearchPath | None) -> None:
     """Set the session's search path, or clear it for None. Raises errors.Error."""
     context.search_path = path
-    emulated_settings.show(context)
+    emulated_settings.publish(context)
 
 
-def leave_dropped(context: Context, statement: Statement) -> None:
+def leave_dropped_schema(context: Context, statement: Statement) -> None:
     """Switch to `main` after the current schema has been dropped, as DuckDB does. Raises errors.Error."""
     path = context.search_path
     if path is None or not path.ends_in_main or statement.object_kind != "SCHEMA":
         return
     *database, schema = (part.lower() for part in statement.name)
     if (database or [HOME], schema) == ([path.current.database.lower() or HOME], path.current.schema.lower()):
-        take_path(context, SearchPath((PathEntry(path.current.database, MAIN),)))
+        store_path(context, SearchPath((PathEntry(path.current.database, MAIN),)))
 
 
 def check_is_not_current(context: Context, statement: Statement) -> None:
@@ -91,19 +91,19 @@ def _names(connection: duck.Connection, parsed: Configuration) -> list[tuple[str
     found = name_at(parsed.value, 0)
     if found is not None and found[1] == len(parsed.value):
         return [found[0]]
-    return names_in_path(given_value(connection, parsed) or "")
+    return names_in_path(assigned_value(connection, parsed) or "")
 
 
-def _place(name: tuple[str, ...], current: str, schemas: set[tuple[str, str]]) -> PathEntry:
+def _resolve_entry(name: tuple[str, ...], current: str, schemas: set[tuple[str, str]]) -> PathEntry:
     """Resolve a path entry. A schema of the `current` database takes precedence over a database of that name."""
     if len(name) == 1:
         candidates = [PathEntry(current, name[0]), PathEntry(name[0], MAIN)]
     else:
         candidates = [PathEntry(*name)] if len(name) == 2 else []
-    for place in candidates:
-        is_builtin = place.schema.lower() in ("pg_catalog", "information_schema")
-        if is_builtin or ((place.database or HOME).lower(), place.schema.lower()) in schemas:
-            return place
+    for entry in candidates:
+        is_builtin = entry.schema.lower() in ("pg_catalog", "information_schema")
+        if is_builtin or ((entry.database or HOME).lower(), entry.schema.lower()) in schemas:
+            return entry
     raise ProgrammingError(
         f'No catalog + schema named "{".".join(name)}" found.',
         sqlstate="3F000",

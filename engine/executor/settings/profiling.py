@@ -26,7 +26,7 @@ from ...storage import duck
 from ...types import Column, quote_string
 from ..context import Context
 from . import emulated_settings
-from .duckdb_settings import given_value
+from .duckdb_settings import assigned_value
 
 FORMAT, OUTPUT = "enable_profiling", "profiling_output"
 SWITCHES = frozenset(
@@ -51,20 +51,24 @@ _ARGUMENTS = {
 }
 """This maps the arguments of `CALL enable_profiling` to settings, in the order in which they are set."""
 _SILENT = "no_output"
-_DRAWN = frozenset({"json", "html", "graphviz", "yaml", "mermaid"})
+_RENDERED_FORMATS = frozenset({"json", "html", "graphviz", "yaml", "mermaid"})
 """DuckDB's client can render a profile in these formats. All others fall back to `text`."""
 
 
-def switch(context: Context, parsed: Configuration) -> None:
+def configure(context: Context, parsed: Configuration) -> None:
     """Turn profiling on or off, or change its format or file, by SET, RESET or PRAGMA. Raises errors.Error."""
-    before = {name: context.kept[name].text for name in (OUTPUT, FORMAT) if name in context.kept}
+    before = {
+        name: context.emulated_settings[name].text
+        for name in (OUTPUT, FORMAT)
+        if name in context.emulated_settings
+    }
     with emulated_settings.validation_instance() as validator:
         if FORMAT in before:  # DuckDB rejects a file name that does not match the format.
             duck.execute(validator, f"SET {FORMAT} = {quote_string(before[FORMAT])}")
         # The resulting value cannot be queried, because DuckDB would write a profile of that query.
         duck.execute(validator, parsed.text)
     form, output = before.get(FORMAT), before.get(OUTPUT)
-    name, value = parsed.name, given_value(context.connections.gateway, parsed)
+    name, value = parsed.name, assigned_value(context.connections.gateway, parsed)
     if name.endswith("_output"):
         output = value
     elif parsed.resets or name.startswith("disable"):
@@ -73,7 +77,7 @@ def switch(context: Context, parsed: Configuration) -> None:
         form = value.lower() if value and name == FORMAT else form or "query_tree"
     silently = f"RESET {FORMAT}" if form is None else f"SET {FORMAT} = '{_SILENT}'"
     duck.execute(context.connections.gateway, silently)
-    context.connections.repeat_on_shards(PROFILING, silently)
+    context.connections.apply_to_shards(PROFILING, silently)
     emulated_settings.store(context, FORMAT, None if form is None else emulated_settings.Value(form))
     emulated_settings.store(context, OUTPUT, emulated_settings.Value(output) if output else None)
 
@@ -83,16 +87,16 @@ def call(context: Context, sql: str, parsed: Call) -> Result:
     duck.rows(context.connections.gateway, f"EXPLAIN {sql}")  # DuckDB validates the arguments.
     given = {name or "metrics": value for name, value in parsed.arguments.items()}
     if "format" not in given:
-        switch(context, parse_configuration(f"PRAGMA {parsed.function}"))
+        configure(context, parse_configuration(f"PRAGMA {parsed.function}"))
     for argument, name in _ARGUMENTS.items():
         if argument in given:
             context.run(f"SET {name} = {given[argument]}")
     return Result((Column("Success", "BOOLEAN"),), "CALL", rowcount=0)
 
 
-def watch(context: Context, sql: str, result: Result) -> None:
+def write_when_finished(context: Context, sql: str, result: Result) -> None:
     """Arrange for the profile of the statement that has just run to be written when its last row is read."""
-    form = context.kept[FORMAT].text
+    form = context.emulated_settings[FORMAT].text
     statement = Statement(sql)
     if form == _SILENT or statement.kind is StatementKind.SETTING or "_profiling" in sql[:30].lower():
         return
@@ -103,7 +107,7 @@ def watch(context: Context, sql: str, result: Result) -> None:
         result.source, "connection", result.source
     )  # With streamed fragments, this is the merge's connection.
     source = source if isinstance(source, duck.Connection) else None
-    output = context.kept.get(OUTPUT)
+    output = context.emulated_settings.get(OUTPUT)
     execution = context.execution
     write = partial(_write, context, execution.statement, execution.started_at, source, form, output)
     if result.streaming:
@@ -141,8 +145,10 @@ def _profile(statement: str, time_s: float, source: duck.Connection | None, form
     if form != "json":
         if source is None:
             return f"{statement}\nTotal Time: {time_s:.4f}s\n"
-        drawn: Any = form if form in _DRAWN else "text"  # The client's type stubs lack some of its formats.
-        return duck.guarded(partial(source.get_profiling_information, drawn))
+        rendered_format: Any = (
+            form if form in _RENDERED_FORMATS else "text"
+        )  # The client's type stubs lack some of its formats.
+        return duck.guarded(partial(source.get_profiling_information, rendered_format))
     whole = {"sql": statement, "total_time": time_s}
     if source is None:
         return json.dumps({"query": whole}, indent=4)

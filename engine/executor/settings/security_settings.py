@@ -174,7 +174,7 @@ class SecuritySettings:
             if (value := self.get(name)) != self.variables.get(name):
                 self.variables[name] = "\0"  # The value stays unknown if a connection fails.
                 duck.execute(connections.gateway, sql := variable_sql(name, value))
-                connections.repeat_on_shards(f"VARIABLE {name}", sql)
+                connections.apply_to_shards(f"VARIABLE {name}", sql)
                 self.variables[name] = value
                 self._context.gateway.settings_version += 1
 

@@ -169,7 +169,7 @@ class Policy:
         """Free the slot of a finished scan, and update the estimated duration of queries of its shape."""
         scan.is_finished = True
         self.running.discard(scan)
-        self._learn(scan.shape, max(duration_s, _MIN_COST_S))
+        self._update_estimate(scan.shape, max(duration_s, _MIN_COST_S))
         if self._needs_gap(scan, now):
             self._lanes[scan.lane].gap_ends_at = now + _GAP_SHARE * min(duration_s, LANE_BOUNDS_S[1])
 
@@ -183,7 +183,7 @@ class Policy:
             return False
         return cheap.role != scan.role and cheap.quota.weight >= scan.quota.weight
 
-    def _learn(self, shape: Hashable, duration_s: float) -> None:
+    def _update_estimate(self, shape: Hashable, duration_s: float) -> None:
         """Update a shape's estimated duration with a new measurement."""
         # A geometric mean soon forgets an outlier, such as a first run that had to be planned.
         self._estimates_s[shape] = math.sqrt(self._estimates_s.get(shape, duration_s) * duration_s)
@@ -202,7 +202,7 @@ class Policy:
                 self.running.remove(scan)
             elif scan.lease_ends_at <= now and scan.shape not in self._estimates_s:
                 # The shape is not cheap, however soon this scan ends.
-                self._learn(scan.shape, 2 * LANE_BOUNDS_S[0])
+                self._update_estimate(scan.shape, 2 * LANE_BOUNDS_S[0])
 
     def _release_held(self) -> None:
         """Move new scans into the queues for their durations, in arrival order, up to each role's concurrency limit."""

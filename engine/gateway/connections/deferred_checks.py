@@ -101,7 +101,7 @@ class CheckScheduler:
         requested = DeferredChecks(self._state.waiting, modes)
         self._run([check for check in requested.waiting.values() if not requested.defers(check)])
         self._state = DeferredChecks(
-            {about: one for about, one in requested.waiting.items() if requested.defers(one)}, modes
+            {merge_key: one for merge_key, one in requested.waiting.items() if requested.defers(one)}, modes
         )
 
     def finish(self) -> None:
@@ -120,11 +120,11 @@ class CheckScheduler:
     def before_ddl(self, is_affected: Callable[[str], bool]) -> None:
         """Run the deferred checks on the tables that upcoming DDL may affect. Raises errors.Error."""
         waiting: dict[Hashable, Check] = {}
-        for about, check in self._state.waiting.items():
+        for merge_key, check in self._state.waiting.items():
             if (later := check.deferred_past_ddl(is_affected)) is None:
                 check.run()
             else:
-                waiting[about] = later
+                waiting[merge_key] = later
         self._state = DeferredChecks(waiting, self._state.modes)
 
     def state(self) -> DeferredChecks:

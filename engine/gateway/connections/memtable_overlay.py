@@ -19,7 +19,7 @@ from ...storage import duck, operations
 from ...storage.row_writes import RowWrites, rows_query
 from ...transactions.write_set import WriteSet
 from ...types import Parameters, quote_identifier
-from ..shards.binding import ROWS_PREFIX, rows_name
+from ..shards.binding import ROWS_PREFIX, row_view_name
 from ..shards.names import shard_table
 from .referenced_names import reachable_tables
 
@@ -51,7 +51,7 @@ class MemtableOverlay:
                 for shard, number in enumerate(table.placements)
                 if number in self._writes
             )
-            view = quote_identifier(rows_name(table))
+            view = quote_identifier(row_view_name(table))
             duck.execute(self._connection, f"CREATE TEMP VIEW {view} AS {' UNION ALL '.join(branches)}")
             self._missing.remove(table.key)
 

@@ -34,11 +34,11 @@ from ...parser.parameters import check_parameters, parameters_in
 from ...planner.plan import Fragment, Plan, TableSlot
 from ...storage import duck
 from ...types import Parameters, quote_identifier
-from ..shards.aggregate_states import as_values, cast_list, has_states
-from ..shards.binding import attached_sql, attached_text, rows_name, union_of
+from ..shards.aggregate_states import cast_list, has_states, with_value_types
+from ..shards.binding import attached_sql, attached_text, row_view_name, union_of
 from ..shards.names import shard_table
 from .referenced_names import reachable_tables
-from .row_transfer import Source, make_like, transfer_rows
+from .row_transfer import Source, create_table_like, transfer_rows
 from .transport import is_transferable
 
 if TYPE_CHECKING:
@@ -76,9 +76,9 @@ class Overlay:
         self._changed = changed
         self._has_own_names = has_own_names
         self._is_collated = is_collated
-        self._made: list[str] = []
+        self._created: list[str] = []
         self._copies: dict[tuple[tuple[str, str], int, bool], str] = {}
-        self._shown: set[tuple[str, str]] = set()
+        self._overlaid: set[tuple[str, str]] = set()
         self._parameters: Parameters = None
 
     def is_changed(self, table: Table, shard: int) -> bool:
@@ -116,52 +116,52 @@ class Overlay:
         tables = catalog.ready_tables()
         for table in tables if self._has_own_names else reachable_tables(text, catalog, tables):
             shards = range(table.strategy.shard_count)
-            if table.key in self._shown or not any(self.is_changed(table, shard) for shard in shards):
+            if table.key in self._overlaid or not any(self.is_changed(table, shard) for shard in shards):
                 continue
-            self._shown.add(table.key)
+            self._overlaid.add(table.key)
             columns = _columns_of(table)
             parts = [f"SELECT {columns} FROM {self.relation(table, shard)}" for shard in shards]
-            view = f"temp.{quote_identifier(rows_name(table))}"
-            self._made.append(f"VIEW IF EXISTS {view}")
+            view = f"temp.{quote_identifier(row_view_name(table))}"
+            self._created.append(f"VIEW IF EXISTS {view}")
             duck.execute(self._connection, f"CREATE TEMP VIEW {view} AS {' UNION ALL '.join(parts)}")
 
     def relation(self, table: Table, shard: int) -> str:
         """Return the relation through which the gateway reads a table's shard, including the transaction's writes."""
-        return self._copied(table, shard) if self.is_changed(table, shard) else shard_table(table, shard)
+        return self._copy_shard(table, shard) if self.is_changed(table, shard) else shard_table(table, shard)
 
     def numbered(self, table: Table, shard: int) -> tuple[str, str]:
         """Return the relation for a shard that includes the transaction's writes, and the name of its rowid column."""
         if self.is_changed(table, shard):
-            return self._copied(table, shard, numbered=True), quote_identifier(ROW)
+            return self._copy_shard(table, shard, numbered=True), quote_identifier(ROW)
         return shard_table(table, shard), "rowid"
 
     def close(self) -> None:
         """Drop the temporary objects, unless they ended with their transaction or connection. This is idempotent."""
-        made, self._made = self._made, []
+        made, self._created = self._created, []
         self._copies.clear()
-        self._shown.clear()
+        self._overlaid.clear()
         for what in reversed(made):
             _drop(self._connection, what)
 
     def _new_table(self) -> str:
         """Return a new qualified name for a temporary table, which `close` will drop."""
         table = f"temp.duckraft_own_{next(_numbers)}"
-        self._made.append(f"TABLE IF EXISTS {table}")
+        self._created.append(f"TABLE IF EXISTS {table}")
         return table
 
-    def _copied(self, table: Table, shard: int, *, numbered: bool = False) -> str:
+    def _copy_shard(self, table: Table, shard: int, *, numbered: bool = False) -> str:
         """Copy a shard's rows, including uncommitted ones, to a temporary table at the gateway, and return its name."""
         key = (table.key, shard, numbered)
         if key not in self._copies:
             number = f", rowid AS {quote_identifier(ROW)}" if numbered else ""
             query = f"SELECT {_columns_of(table)}{number} FROM {shard_table(table, shard)}"
             copy = self._new_table()
-            columns = make_like(self._connection, copy, query)
+            columns = create_table_like(self._connection, copy, query)
             if has_states(columns):  # Aggregate states travel as plain values, which the INSERT casts back.
-                columns = list(as_values(self._connection, copy, columns))
+                columns = list(with_value_types(self._connection, copy, columns))
                 query = f"SELECT {cast_list(columns)} FROM ({query})"
             if not is_transferable(columns, {}):
-                raise _not_carried(table)
+                raise _not_transferable_error(table)
             transfer_rows(self._connection, copy, [(self._written[table.placements[shard]], query)], columns)
             self._copies[key] = copy
         return self._copies[key]
@@ -172,8 +172,8 @@ class Overlay:
         others = [shard for shard in fragment.shards if shard not in own]
         if not own and not self._changed_references(fragment):
             return union_of(fragment)
-        parts = [self._here(fragment, shard) for shard in others]
-        return " UNION ALL ".join([*parts, *self._fetched(fragment, own)] if own else parts)
+        parts = [self._gateway_sql(fragment, shard) for shard in others]
+        return " UNION ALL ".join([*parts, *self._fetch_from_writers(fragment, own)] if own else parts)
 
     def _is_own(self, fragment: Fragment, shard: int) -> bool:
         """Return whether a fragment reads a table in which the transaction has uncommitted writes on this shard."""
@@ -190,11 +190,11 @@ class Overlay:
             return []
         return [table for table in _tables_in(fragment) if table.is_reference and self.is_changed(table, 0)]
 
-    def _here(self, fragment: Fragment, shard: int) -> str:
+    def _gateway_sql(self, fragment: Fragment, shard: int) -> str:
         """Return a fragment's SQL for one shard, to run on the gateway connection."""
         return fragment.sql(lambda table: self.relation(table, 0 if table.is_reference else shard))
 
-    def _fetched(self, fragment: Fragment, own: Sequence[int]) -> list[str]:
+    def _fetch_from_writers(self, fragment: Fragment, own: Sequence[int]) -> list[str]:
         """Run a fragment on the shards with uncommitted writes, copy its rows here, and return queries for them.
 
         If its output cannot be transferred, its tables are copied instead.
@@ -202,22 +202,24 @@ class Overlay:
         states = dict(fragment.states)
         rows = self._new_table()
         # Bind at the gateway first, so that invalid SQL cannot abort a writer's transaction.
-        columns = make_like(self._connection, rows, attached_text(fragment, own[0]), self._parameters)
+        columns = create_table_like(self._connection, rows, attached_text(fragment, own[0]), self._parameters)
         is_collated = fragment.collates() or any(self._is_collated(table) for table in _tables_in(fragment))
         if not is_transferable(columns, states) or (states and is_collated):
-            return [self._here(fragment, shard) for shard in own]
+            return [self._gateway_sql(fragment, shard) for shard in own]
         with ExitStack() as lent:
             sources: list[Source] = []
             for shard in own:
                 writer = self._written[fragment.place(shard)]
-                names = self._lend(fragment, writer, lent)
+                names = self._copy_reference_tables(fragment, writer, lent)
                 if names is None:
-                    return [self._here(fragment, shard) for shard in own]
+                    return [self._gateway_sql(fragment, shard) for shard in own]
                 sources.append((writer, _writer_sql(fragment, shard, names)))
             transfer_rows(self._connection, rows, sources, columns, states, self._parameters)
         return [f"SELECT * FROM {rows}"]
 
-    def _lend(self, fragment: Fragment, writer: duck.Connection, lent: ExitStack) -> dict[str, str] | None:
+    def _copy_reference_tables(
+        self, fragment: Fragment, writer: duck.Connection, lent: ExitStack
+    ) -> dict[str, str] | None:
         """Copy the written reference tables that a fragment reads to a shard's connection, and return their names.
 
         Closing `lent` drops the copies. Return None if the tables cannot be copied.
@@ -227,7 +229,7 @@ class Overlay:
             select = f"SELECT {_columns_of(table)} FROM "
             copy = names[name] = f"temp.duckraft_own_{next(_numbers)}"
             lent.callback(_drop, writer, f"TABLE IF EXISTS {copy}")
-            columns = make_like(writer, copy, select + name)
+            columns = create_table_like(writer, copy, select + name)
             if not is_transferable(columns, {}):
                 return None
             transfer_rows(writer, copy, [(self._connection, select + self.relation(table, 0))], columns)
@@ -260,7 +262,7 @@ def _columns_of(table: Table) -> str:
     return ", ".join(quote_identifier(column.name) for column in table.columns)
 
 
-def _not_carried(table: Table) -> NotSupportedError:
+def _not_transferable_error(table: Table) -> NotSupportedError:
     """Return the error for a written table whose values cannot be copied between connections for reading."""
     return NotSupportedError(
         f'cannot read "{table.name}" after writing to it in this transaction: it has values that cannot be '

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from ... import interruption
 from ...catalog.capture import PREPARED_TABLE
 from ...errors import Error, SerializationError
-from ...storage.operations import CAPTURED, RUN_PREPARED, Operation, decode, joined
+from ...storage.operations import CAPTURED, RUN_PREPARED, Operation, decode, merge_operations
 from ...tasks import BLOCKING, Task
 from ...transactions import prepared as stored
 from ...transactions.distributed.names import PREFIX
@@ -60,7 +60,7 @@ class TransactionPreparer:
                 own.shared.prepared.give_up(prepared)
             raise
         try:
-            yield from self._keep(prepared, owner)
+            yield from self._persist(prepared, owner)
         finally:
             own.definitions.settle()
         return True
@@ -80,28 +80,28 @@ class TransactionPreparer:
         writer.is_open = False
         own.shared.staged.add(transaction.id, writer.number, connection, is_large=writer.is_large)
 
-    def _keep(self, prepared: Prepared, owner: Owner) -> Task[None]:
+    def _persist(self, prepared: Prepared, owner: Owner) -> Task[None]:
         """Durably store the prepared state of a transaction that has left its session. Raises errors.Error."""
         own, transaction = self._transactions, prepared.transaction
         registry = own.shared.prepared
         writers = list(transaction.writers.values())
-        keeping: Transaction | None = None
+        internal: Transaction | None = None
         try:
             head = registry.detach(prepared, owner)
             changed = [writer for writer in writers if writer.changed]
             is_large = any(writer.is_large for writer in changed)
-            by_reference = is_large and own.shared.wal is not None and registry.may_log_once()
+            by_reference = is_large and own.shared.wal is not None and registry.may_log_by_reference()
             numbers = head.shards if by_reference else (head.home,)
             if is_large or not registry.has_tables(numbers):
                 yield BLOCKING
             with (
-                registry.tables_on(numbers) as lacking,
-                own.implicit("PREPARE TRANSACTION", waits=False) as keeping,
+                registry.ensuring_tables(numbers) as lacking,
+                own.implicit("PREPARE TRANSACTION", waits=False) as internal,
             ):
-                keeping.is_counted = False
-                keeping.modes = {*head.modes, stored.MAJORITY_MODE}
+                internal.is_counted = False
+                internal.modes = {*head.modes, stored.MAJORITY_MODE}
                 if by_reference:
-                    keeping.log_id = transaction.log_id  # Its commit includes the records logged so far.
+                    internal.log_id = transaction.log_id  # Its commit includes the records logged so far.
                 with own.atomic(numbers if is_large else sorted(lacking)) as targets:
                     for number in lacking:
                         stored.create_table(targets[number])
@@ -111,16 +111,16 @@ class TransactionPreparer:
                         head = stored.write_by_value(head, changed, targets[head.home])
                     else:
                         head = stored.with_operations(head, changed)
-                keeping.write_sets[head.home] = stored.head_rows(head)
-                # Check only once `keeping` has writes: from then on, a failover aborts `keeping` itself.
+                internal.write_sets[head.home] = stored.head_rows(head)
+                # Check only once `internal` has writes: from then on, a failover aborts `internal` itself.
                 if prepared.is_lost:
                     raise SerializationError("transaction aborted: another node has become the primary")
-                yield from own.commit_implicit(keeping)
+                yield from own.commit_implicit(internal)
             if not is_large and all(writer.rows for writer in changed):
                 prepared.write_sets = {writer.number: writer.rows for writer in changed if writer.rows}
         except BaseException as error:
             own.shared.staged.discard(transaction.id)
-            if own.shared.cluster_log is None and not _is_undone(error, keeping):
+            if own.shared.cluster_log is None and not _is_undone(error, internal):
                 # The transaction keeps its locks until recovery at the next open determines the outcome.
                 transaction.state = State.IN_DOUBT
                 raise
@@ -208,11 +208,11 @@ class TransactionPreparer:
         for number in head.shards:
             writers[number].staged = shared.staged.take(head.transaction, number)
         unstaged = [number for number in head.shards if writers[number].staged is None]
-        by_reference = bool(head.references) and shared.prepared.may_log_once()
+        by_reference = bool(head.references) and shared.prepared.may_log_by_reference()
         if by_reference:
             for parts in head.references:
                 writers[parts.shard].record(parts.directive(RUN_PREPARED))
-        settings = self._transactions.deviating()
+        settings = self._transactions.nondefault_settings()
         # Captured rows are logged again with this commit: a subscriber may not have the earlier WAL.
         captures = any(CAPTURED in parts.summary for parts in head.references)
         for number, body in stored.operations(
@@ -220,7 +220,7 @@ class TransactionPreparer:
         ):
             operations = decode(body)
             captured = [one for one in operations if one.sql == CAPTURED]
-            for operation in [*joined(operations), *captured] if head.references else operations:
+            for operation in [*merge_operations(operations), *captured] if head.references else operations:
                 interruption.check()
                 if number in unstaged:
                     writers[number].keyed.apply(operation, settings)
@@ -228,11 +228,11 @@ class TransactionPreparer:
                     writers[number].record(operation)
 
 
-def _is_undone(error: BaseException, keeping: Transaction | None) -> bool:
+def _is_undone(error: BaseException, internal: Transaction | None) -> bool:
     """Return whether a commit that raised an error has certainly not taken effect, and never will."""
     if isinstance(error, Error) and not error.is_undone:
         return False
-    return keeping is None or keeping.state is State.ENDED
+    return internal is None or internal.state is State.ENDED
 
 
 def _forget_operations(writers: Iterable[ShardWriter]) -> None:

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from ...catalog.model import Catalog, Table
 
 _READING = ("VIEW", "MACRO", "MACRO TABLE")
-_MAKES_NAMES = re.compile(r"\bquery|serialized_sql")
+_DYNAMIC_SQL = re.compile(r"\bquery|serialized_sql")
 """`query`, `query_table` and `json_execute_serialized_sql` take strings that may be built at run time."""
 _PLAIN = re.compile(r"[^\"'\\]*")
 """Such a name has only one spelling apart from its case, even inside quotes and strings."""
@@ -31,7 +31,7 @@ def name_matcher(text: str, catalog: Catalog) -> Callable[[str], bool]:
     while found := [definition for definition in waiting if _may_contain(sql, definition.name)]:
         sql = "\n".join([sql, *(definition.sql.lower() for definition in found)])
         waiting = [definition for definition in waiting if definition not in found]
-    everything = _MAKES_NAMES.search(sql) is not None
+    everything = _DYNAMIC_SQL.search(sql) is not None
     return lambda name: everything or _may_contain(sql, name)
 
 

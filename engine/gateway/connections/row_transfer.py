@@ -31,7 +31,7 @@ Source = tuple[duck.Connection, str]
 """A source is a connection and the query that it runs."""
 
 
-def make_like(
+def create_table_like(
     connection: duck.Connection, table: str, query: str, parameters: Parameters = None
 ) -> list[Column]:
     """Create an empty temporary table with a query's columns and collations, and describe it. Raises errors.Error."""

@@ -19,13 +19,13 @@ class Savepoint:
     """A `Savepoint` captures the state of a transaction.
 
     `marks` has the operation count of each shard's writer, and `level` the number of DDL levels (`session_ddl.py`).
-    `beside` is the position in `UndoLog`, and `checks` is the state of the deferred checks.
+    `undo_mark` is the position in `UndoLog`, and `checks` is the state of the deferred checks.
     """
 
     name: str
     marks: Mapping[int, int]
     level: int
-    beside: int
+    undo_mark: int
     checks: DeferredChecks
 
 
@@ -33,46 +33,46 @@ class Savepoints:
     """This is a transaction's stack of savepoints. A repeated name refers to its latest savepoint."""
 
     def __init__(self) -> None:
-        self._made: list[Savepoint] = []
+        self._stack: list[Savepoint] = []
 
     def __bool__(self) -> bool:
-        return bool(self._made)
+        return bool(self._stack)
 
     @property
     def names(self) -> tuple[str, ...]:
         """Return the names of the savepoints, oldest first."""
-        return tuple(one.name for one in self._made)
+        return tuple(one.name for one in self._stack)
 
     def has_at(self, level: int) -> bool:
         """Return whether a savepoint was created when the transaction had exactly `level` undo points for its DDL."""
-        return any(one.level == level for one in self._made)
+        return any(one.level == level for one in self._stack)
 
     def add(self, savepoint: Savepoint) -> None:
         """Push a new savepoint."""
-        self._made.append(savepoint)
+        self._stack.append(savepoint)
 
     def release(self, name: str) -> None:
         """Remove a savepoint and all later ones. Raises ProgrammingError if it does not exist."""
-        del self._made[self._find(name) :]
+        del self._stack[self._find(name) :]
 
     def go_back(self, name: str) -> Savepoint:
         """Return a savepoint, and remove all later ones. Raises ProgrammingError if it does not exist."""
         at = self._find(name)
-        del self._made[at + 1 :]
-        return self._made[at]
+        del self._stack[at + 1 :]
+        return self._stack[at]
 
     def change_checks(self, change: Callable[[DeferredChecks], DeferredChecks]) -> None:
         """Apply a function to the deferred checks of every savepoint."""
-        self._made = [replace(one, checks=change(one.checks)) for one in self._made]
+        self._stack = [replace(one, checks=change(one.checks)) for one in self._stack]
 
     def clear(self) -> None:
         """Remove all savepoints at the end of the transaction."""
-        self._made.clear()
+        self._stack.clear()
 
     def _find(self, name: str) -> int:
         """Return the stack index of the latest savepoint of this name. Raises ProgrammingError (3B001)."""
-        for at in reversed(range(len(self._made))):
-            if self._made[at].name == name:
+        for at in reversed(range(len(self._stack))):
+            if self._stack[at].name == name:
                 return at
         raise ProgrammingError(
             f'savepoint "{name}" does not exist',

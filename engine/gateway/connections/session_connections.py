@@ -80,7 +80,7 @@ class SessionConnections:
         """This is the participant for distributed tables, if the database has replication groups."""
         self.row_guards: Mapping[tuple[str, str], RowGuard] = {}
         """These guards apply to the writes of the running statement, by table."""
-        self.handed_rows: UploadedRows | None = None
+        self.uploaded_rows: UploadedRows | None = None
         """The running statement reads these rows as the table `INPUT_ROWS`."""
         self.prefers_reference = False
         """If this is true, tables created without a sharding clause are reference tables."""
@@ -91,8 +91,8 @@ class SessionConnections:
 
         Only the thread that runs the session's statement may access it.
         """
-        if self.handed_rows is not None:
-            self.handed_rows.register(self._gateway)
+        if self.uploaded_rows is not None:
+            self.uploaded_rows.register(self._gateway)
         return self._gateway
 
     def reconnect(self, instance: duck.Connection) -> None:
@@ -139,7 +139,7 @@ class SessionConnections:
             if error.sqlstate != "25P02":  # A failed transaction reads nothing until it ends.
                 raise
 
-    def keep_profile(self, *, is_wanted: bool) -> None:
+    def set_profiling(self, *, is_wanted: bool) -> None:
         """Turn silent profiling of the gateway connection on or off, unless the user has enabled profiling."""
         if self._settings.get(PROFILING, ("",))[0].startswith("SET"):
             self._profiled = None
@@ -167,7 +167,9 @@ class SessionConnections:
 
         If `may_read_files` is None, the session's current file access applies.
         """
-        return closing(self._new(number, self._may_read_files if may_read_files is None else may_read_files))
+        return closing(
+            self._open_connection(number, self._may_read_files if may_read_files is None else may_read_files)
+        )
 
     @contextmanager
     def probe_connection(self) -> Iterator[duck.Connection]:
@@ -178,11 +180,11 @@ class SessionConnections:
         else:
             yield self.gateway
 
-    def new_shard(self, number: int | None) -> duck.Connection:
+    def new_connection(self, number: int | None) -> duck.Connection:
         """Open an extra connection to a shard, or to the gateway for None. The caller must close it."""
-        return self._new(number, self._may_read_files)
+        return self._open_connection(number, self._may_read_files)
 
-    def _new(self, number: int | None, may_read_files: bool | None) -> duck.Connection:
+    def _open_connection(self, number: int | None, may_read_files: bool | None) -> duck.Connection:
         """Open a connection with the session's settings, to a shard after flushing it, or to the gateway for None."""
         if number is not None:
             self.transactions.shared.show([number])
@@ -208,15 +210,15 @@ class SessionConnections:
         successor = self._new_gateway()
         for sql, parameters in self._settings.values():
             duck.execute(successor, sql, parameters)
-        given, self._gateway = self.gateway, successor
-        self.snapshots.leave(given)
+        detached, self._gateway = self.gateway, successor
+        self.snapshots.leave(detached)
         self.on_interrupt.clear()  # Streams go with the connection that reads them.
-        return given
+        return detached
 
-    def deviating(self, version: int) -> settings.Settings:
+    def nondefault_settings(self, version: int) -> settings.Settings:
         """Return the non-default settings that are logged with writes. `version` is the gateway's settings version."""
         if self._deviating is None or self._deviating[0] != version:
-            self._deviating = version, settings.deviating(self.gateway)
+            self._deviating = version, settings.current_overrides(self.gateway)
         return self._deviating[1]
 
     @property
@@ -224,7 +226,7 @@ class SessionConnections:
         """Return the statements that reproduce the session's DuckDB settings on a new connection, by key."""
         return self._settings
 
-    def repeat_on_shards(self, key: str, sql: str, parameters: Parameters = None) -> None:
+    def apply_to_shards(self, key: str, sql: str, parameters: Parameters = None) -> None:
         """Repeat a statement that the gateway has run on every current and future shard connection.
 
         `key` identifies the setting. A later statement with the same key replaces this one.

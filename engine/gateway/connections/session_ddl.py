@@ -24,7 +24,7 @@ from ...lazy import dataclass
 from ...storage.operations import Operation
 from ...threads import start_thread
 from ...transactions.locks import Mode
-from ...transactions.snapshots import Locked
+from ...transactions.snapshots import LockTarget
 from ...transactions.transaction import Transaction
 from ...transactions.transactions import CATALOG, DDL_RESOURCE, Undo, tables_of
 from .savepoints import Savepoint, Savepoints
@@ -42,7 +42,7 @@ class _Written:
     """This records the operations of each shard's writer at the start of a level, and the rows locked for them."""
 
     operations: Mapping[int, Sequence[Operation]] = field(default_factory=dict)
-    locked: Sequence[Locked] = ()
+    locked: Sequence[LockTarget] = ()
 
 
 class SessionDdl:
@@ -106,14 +106,14 @@ class SessionDdl:
                 own.shared.definitions.settle()
             scope = find_scope()
             missing = locks.missing(owner, scope.locks)
-            if (has_waited or wait is None) and locks.try_all(owner, missing):
+            if (has_waited or wait is None) and locks.try_acquire_all(owner, missing):
                 break
             locks.release(owner, *_DDL_LOCK)
             self.acquire(transaction, missing)
             taken += missing
             if wait is not None:
                 wait(scope)
-            if not (has_waited := locks.try_all(owner, [_DDL_LOCK])):
+            if not (has_waited := locks.try_acquire_all(owner, [_DDL_LOCK])):
                 while taken:
                     locks.release(owner, *taken.pop())
                 self._acquire(transaction, _DDL_LOCK)
@@ -163,7 +163,7 @@ class SessionDdl:
         own = self._transactions
         if transaction.snapshot is not None:
             transaction.unseen |= tables_of(own.shared.snapshots.changed_since(transaction.snapshot))
-        own.snapshots.let_go()
+        own.snapshots.release_held()
         own.write_sets.spill()
         own.keys.before_ddl(is_affected)
         if transaction.has_written:
@@ -234,7 +234,7 @@ class SessionDdl:
     @contextmanager
     def _committing(self, transaction: Transaction) -> Iterator[None]:
         """Tie the DDL to the block's commit or prepare, by a write on the reference shard in the same transaction."""
-        self._transactions.snapshots.let_go()
+        self._transactions.snapshots.release_held()
         with (
             self._transactions.atomic([REFERENCE_SHARD]) as writers,
             self._undo.committing(transaction, writers[REFERENCE_SHARD]),

@@ -4,8 +4,8 @@ A DuckDB transaction takes its snapshot of each shard file separately, on first 
 all shards or on none, connections take all their snapshots together, inside the commit gate.
 
 - READ COMMITTED: each statement sees what was committed when it began. If another transaction has written a shard
-  since, its writer restarts and replays its writes when a statement next reads that shard. Between `hold_now` and
-  `let_go`, all queries share one snapshot.
+  since, its writer restarts and replays its writes when a statement next reads that shard. Between `hold_new_snapshot`
+  and `release_held`, all queries share one snapshot.
 - REPEATABLE READ: all connections take their snapshots together, at the first statement.
 - SERIALIZABLE: this works like READ COMMITTED, with locks on what is read.
 
@@ -54,9 +54,9 @@ class SessionSnapshots:
         self._reading: duck.Connection | None = None
         """The snapshot of this connection lasts until `end_reading`."""
         self._held: list[duck.Connection] = []
-        """The snapshots of these connections last until the transaction ends, or until `let_go`."""
+        """The snapshots of these connections last until the transaction ends, or until `release_held`."""
         self._stale_writers: list[ShardWriter] = []
-        """`hold_now` has restarted these writers, which lack their writes until `catch_up`."""
+        """`hold_new_snapshot` has restarted these writers, which lack their writes until `catch_up`."""
         self.companion: duck.Connection | None = None
         """This connection from `begin_snapshot` joins every snapshot that the session holds."""
         self.layout = 0
@@ -97,7 +97,7 @@ class SessionSnapshots:
             self._shared.snapshots.hold(commits)
         self._held, self._reading = [self._connections.gateway], None
 
-    def hold_now(self, transaction: Transaction, *, is_gateway_only: bool = False) -> None:
+    def hold_new_snapshot(self, transaction: Transaction, *, is_gateway_only: bool = False) -> None:
         """Take a new snapshot, including the transaction's writes, that its following queries share.
 
         Commits may be paused meanwhile, so replaying the writes is left to `catch_up`. `is_gateway_only` skips the
@@ -106,7 +106,7 @@ class SessionSnapshots:
         self._end_held("COMMIT")
         transaction.redefined = None
         if transaction.snapshot is not None:
-            self._shared.snapshots.let_go(transaction.snapshot)
+            self._shared.snapshots.release_held(transaction.snapshot)
             transaction.snapshot = None
         self._hold(transaction, is_gateway_only=is_gateway_only)
 
@@ -141,7 +141,7 @@ class SessionSnapshots:
                     if not shared.locks.holds(transaction.id, relation(key), Mode.EXCLUSIVE)
                 }
         finally:
-            shared.snapshots.let_go(before)
+            shared.snapshots.release_held(before)
         self.catch_up()
 
     def follow_ddl(self, transaction: Transaction) -> None:
@@ -149,17 +149,17 @@ class SessionSnapshots:
         count = self._shared.schema_changes
         stale = [one.number for one in transaction.writers.values() if one.base and one.base[2] != count]
         if stale and transaction.snapshot is None:
-            self.let_go()
+            self.release_held()
             if not self._held:
                 self.refresh(transaction, None, stale)
 
     def catch_up(self) -> None:
         """Replay uncommitted writes on the shard connections that moved to a newer snapshot. Raises errors.Error."""
         if self._stale_writers:
-            behind, self._stale_writers = self._stale_writers, []
-            self._rebuild(behind)
+            stale, self._stale_writers = self._stale_writers, []
+            self._rebuild(stale)
 
-    def let_go(self, *, keeps_changes: bool = True) -> None:
+    def release_held(self, *, keeps_changes: bool = True) -> None:
         """Release the snapshot that several queries have shared, if the isolation level is READ COMMITTED or weaker.
 
         Pending replays of uncommitted writes are run, unless `keeps_changes` is False. Raises errors.Error.
@@ -210,7 +210,7 @@ class SessionSnapshots:
         )
         return self._connections.shard(number, () if self._held else filters)
 
-    def read_together(
+    def read_on_snapshot(
         self,
         numbers: Collection[int],
         run: Callable[[], None],
@@ -262,7 +262,7 @@ class SessionSnapshots:
                 self.end_reading()
             raise
 
-    def begin_together(self, numbers: Collection[int]) -> None:
+    def begin_statement_snapshot(self, numbers: Collection[int]) -> None:
         """Begin a consistent snapshot of these shards at the gateway, until `end_reading`. Raises errors.Error."""
         transaction = self._explicit
         if transaction is not None and self._shares_snapshot(transaction):
@@ -369,21 +369,21 @@ class SessionSnapshots:
             self._hold(transaction)
             return {number: self._connections.shard(number) for number in numbers}
         self._admit({*numbers, *other_shards})
-        made = {number: self._connections.new_shard(number) for number in numbers}
+        opened = {number: self._connections.new_connection(number) for number in numbers}
 
         def begin() -> None:
             with self._shared.gate.snapshot({*numbers, *other_shards}):
                 self._begin_reading(self._connections.gateway, numbers)
-                for number, connection in made.items():
+                for number, connection in opened.items():
                     duck.begin(connection)
                     start_snapshot(connection, {number, *other_shards})
 
         try:
             in_turn(begin)
         except BaseException:
-            self.give_back(self._connections.gateway, made)
+            self.give_back(self._connections.gateway, opened)
             raise
-        return made
+        return opened
 
     def give_back(self, gateway: duck.Connection, snapshots: Mapping[int, duck.Connection]) -> None:
         """Close the extra per-shard connections of a query's snapshot, and end it on `gateway`. Never raises."""
@@ -405,7 +405,7 @@ class SessionSnapshots:
             return
         connection, self._reading = self._reading, None
         try:
-            duck.clean_up(connection, self._ending("COMMIT"))
+            duck.clean_up(connection, self._discard_overlay("COMMIT"))
         except Error:
             # A failed statement has aborted the transaction, but DuckDB still expects a ROLLBACK.
             with suppress(Error):
@@ -449,7 +449,7 @@ class SessionSnapshots:
 
     def _rebuild(self, writers: Sequence[ShardWriter]) -> None:
         """Replay the transaction's recorded operations on writers that were restarted on a newer snapshot."""
-        own = self._connections.deviating(self._connections.settings_version())
+        own = self._connections.nondefault_settings(self._connections.settings_version())
         for writer in writers:
             writer.rebuild(own)
 
@@ -462,7 +462,7 @@ class SessionSnapshots:
         """
         writer.begin()
         if not is_certain:
-            writer.store.look(writer.connection)
+            writer.store.begin_snapshot(writer.connection)
         writer.base = self._commits_of(writer)
 
     def release(self, verb: str) -> None:
@@ -478,9 +478,9 @@ class SessionSnapshots:
         self.end_reading()
         for connection in held:
             with suppress(Error):  # A writer's snapshot has already ended with its commit.
-                duck.clean_up(connection, self._ending(verb))
+                duck.clean_up(connection, self._discard_overlay(verb))
 
-    def _ending(self, verb: str) -> str:
+    def _discard_overlay(self, verb: str) -> str:
         """Discard any memtable overlay, and return ROLLBACK if there was one, so that its views end, or else `verb`."""
         overlay, self.overlay = self.overlay, None
         return verb if overlay is None else "ROLLBACK"
@@ -530,7 +530,7 @@ class SessionSnapshots:
                 start_snapshot(self._connections.gateway, numbers)
                 for number, connection in unwritten.items():
                     duck.begin(connection)
-                    self._shared.stores[number].look(connection)
+                    self._shared.stores[number].begin_snapshot(connection)
                 self._hold_writers(transaction)
                 if self.companion is not None:
                     duck.execute(self.companion, "COMMIT")
@@ -552,7 +552,7 @@ class SessionSnapshots:
         """
         for writer in transaction.writers.values():
             if writer.base == self._commits_of(writer):
-                writer.store.look(writer.connection)  # The writer may have deferred its snapshot.
+                writer.store.begin_snapshot(writer.connection)  # The writer may have deferred its snapshot.
                 continue
             if writer not in self._stale_writers:
                 self._stale_writers.append(writer)

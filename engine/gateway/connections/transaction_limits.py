@@ -21,7 +21,7 @@ from ...lazy import dataclass
 from ...transactions.transaction import Transaction
 from .transactions import SessionTransactions
 
-_AGAIN_S = 0.01
+_RETRY_INTERVAL_S = 0.01
 """A busy session whose transaction must end is checked again after this interval."""
 
 
@@ -54,7 +54,7 @@ class TransactionLimits:
         self._timed: tuple[Transaction | None, float | None] = (None, None)
         """This is the transaction that is being timed, and its timeout."""
         self._begun_at = 0.0
-        self._whole: _Timer | None = None
+        self._transaction_timer: _Timer | None = None
         self._idle: _Timer | None = None
 
     def enter(self, running: Running | None, *, waits: bool) -> bool:
@@ -78,23 +78,23 @@ class TransactionLimits:
         try:
             transaction = self._transactions.explicit
             if (transaction, self.transaction_timeout_s) != self._timed:
-                self._time(transaction)
+                self._reset_transaction_timer(transaction)
             if transaction is None or not transaction.is_open:
                 return
             if transaction.failure is not None:
                 self._fail()
             elif self.idle_timeout_s is not None:
-                self._idle = _Timer(self._idle_too_long)
+                self._idle = _Timer(self._on_idle_timeout)
                 watchdog.watch(self._idle, time.monotonic() + self.idle_timeout_s)
         finally:
             self._calls.release()
 
     def close(self, stop: Callable[[], None]) -> None:
         """Cancel the timers when the session ends. Call `stop` repeatedly until any running statement has ended."""
-        while not self._calls.acquire(timeout=_AGAIN_S):
+        while not self._calls.acquire(timeout=_RETRY_INTERVAL_S):
             stop()
         try:
-            self._time(None)
+            self._reset_transaction_timer(None)
             if self._idle is not None:
                 watchdog.forget(self._idle)
         finally:
@@ -112,7 +112,7 @@ class TransactionLimits:
         self._transactions.shared.locks.kill(transaction.id, error)
         if self._running is not None and self._transactions.current is transaction:
             self._running.stop(error)
-        self._undo(transaction)
+        self._roll_back_when_idle(transaction)
 
     def revoke(self, transaction: Transaction) -> None:
         """Roll back a transaction (40001) whose revocable read locks have kept a writer waiting, from any thread."""
@@ -126,22 +126,22 @@ class TransactionLimits:
         )
         self.end(transaction, error)
 
-    def _time(self, transaction: Transaction | None) -> None:
+    def _reset_transaction_timer(self, transaction: Transaction | None) -> None:
         """Replace the timer that rolls a transaction back `transaction_timeout` after its start.
 
         If there is no transaction or no timeout, the old timer is only canceled.
         """
-        if self._whole is not None:
-            watchdog.forget(self._whole)
-            self._whole = None
+        if self._transaction_timer is not None:
+            watchdog.forget(self._transaction_timer)
+            self._transaction_timer = None
         if transaction is not self._timed[0]:
             self._begun_at = time.monotonic()
         self._timed = (transaction, self.transaction_timeout_s)
         if transaction is not None and self.transaction_timeout_s is not None:
-            self._whole = _Timer(lambda _: self.end(transaction, _too_long()))
-            watchdog.watch(self._whole, self._begun_at + self.transaction_timeout_s)
+            self._transaction_timer = _Timer(lambda _: self.end(transaction, _transaction_timeout_error()))
+            watchdog.watch(self._transaction_timer, self._begun_at + self.transaction_timeout_s)
 
-    def _idle_too_long(self, timer: _Timer) -> None:
+    def _on_idle_timeout(self, timer: _Timer) -> None:
         """Roll back the open transaction when its idle timer expires, unless the session has been active since."""
         if not self._calls.acquire(blocking=False):
             return
@@ -152,33 +152,35 @@ class TransactionLimits:
             if running is not None:  # Otherwise the last statement was over when the timer began.
                 ends_at = running.left_at + self.idle_timeout_s
                 if running.busy or ends_at > time.monotonic():  # The client is still fetching rows.
-                    watchdog.watch(timer, max(ends_at, time.monotonic() + _AGAIN_S))
+                    watchdog.watch(timer, max(ends_at, time.monotonic() + _RETRY_INTERVAL_S))
                     return
-            error = transaction.failure = _idle()
+            error = transaction.failure = _idle_timeout_error()
             if running is not None:
                 running.stop(error)
             self._fail()
         finally:
             self._calls.release()
 
-    def _undo(self, transaction: Transaction) -> None:
+    def _roll_back_when_idle(self, transaction: Transaction) -> None:
         """Roll back a transaction that must end: now if its session is idle, or else as soon as it is."""
         if not self._calls.acquire(blocking=False):
-            self._undo_later(transaction)
+            self._schedule_rollback(transaction)
             return
         try:
             if self._transactions.explicit is not transaction:
                 return
             if self._running is not None and self._running.busy:
-                self._undo_later(transaction)
+                self._schedule_rollback(transaction)
             else:
                 self._fail()
         finally:
             self._calls.release()
 
-    def _undo_later(self, transaction: Transaction) -> None:
+    def _schedule_rollback(self, transaction: Transaction) -> None:
         """Schedule another attempt to roll back a transaction whose session is busy."""
-        watchdog.watch(_Timer(lambda _: self._undo(transaction)), time.monotonic() + _AGAIN_S)
+        watchdog.watch(
+            _Timer(lambda _: self._roll_back_when_idle(transaction)), time.monotonic() + _RETRY_INTERVAL_S
+        )
 
     def _fail(self) -> None:
         """Roll back the open transaction, leave it in the failed state, and call `on_end`.
@@ -190,7 +192,7 @@ class TransactionLimits:
         self._on_end()
 
 
-def _too_long() -> QueryCanceledError:
+def _transaction_timeout_error() -> QueryCanceledError:
     """Return the error (25P04) for a transaction that exceeded `transaction_timeout`."""
     return QueryCanceledError(
         "the transaction was rolled back due to transaction_timeout",
@@ -199,7 +201,7 @@ def _too_long() -> QueryCanceledError:
     )
 
 
-def _idle() -> QueryCanceledError:
+def _idle_timeout_error() -> QueryCanceledError:
     """Return the error (25P03) for a transaction that exceeded `idle_in_transaction_session_timeout`."""
     return QueryCanceledError(
         "the transaction was rolled back due to idle_in_transaction_session_timeout",

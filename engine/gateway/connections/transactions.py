@@ -36,7 +36,7 @@ from ...transactions.transaction import State, Transaction
 from ...transactions.transactions import Transactions, is_table_lock, rows_of
 from ...transactions.writer import ShardWriter
 from ..shards.names import shard_table
-from ..shards.stub_tables import numbered_view
+from ..shards.stub_tables import rowid_view
 from .deferred_checks import Check, CheckScheduler, DeferredChecks
 from .prepared_transactions import TransactionPreparer
 from .savepoints import Savepoint, Savepoints
@@ -90,7 +90,7 @@ class SessionTransactions:
         self.keys = CheckScheduler(self)
         self.write_sets = SessionWriteSets(self, connections)
         self.preparer = TransactionPreparer(self)
-        self.beside = UndoLog()
+        self.undo_log = UndoLog()
         self.definitions = SessionDdl(self, self._savepoints, before_commit)
         self.check_layout: Callable[[], None] = lambda: None
         """This hook raises if the running statement was planned for rows that have moved since."""
@@ -115,7 +115,7 @@ class SessionTransactions:
     def begin(self, isolation: Isolation, *, read_only: bool, waits: bool = True) -> Transaction:
         """Begin an explicit transaction, and return it. `Transactions.begin` describes `waits`."""
         invariant(self.current is None, "a transaction begins when none is open")
-        self.beside.has_attached_writes = False
+        self.undo_log.has_attached_writes = False
         self._began_at = key_map.tick()
         self.current = begun = self.shared.begin(self.session, isolation, read_only=read_only, waits=waits)
         return begun
@@ -136,7 +136,7 @@ class SessionTransactions:
             and self.definitions.transaction is None
             and not (transaction.writers or transaction.defines or self.keys.state().waiting)
             and self.snapshots.is_idle
-            and self.beside.is_empty
+            and self.undo_log.is_empty
         )
 
     def commit_task(self) -> Task[bool]:
@@ -151,7 +151,7 @@ class SessionTransactions:
             self.roll_back()
             return False
         try:
-            self.snapshots.let_go()
+            self.snapshots.release_held()
             self.write_sets.finish()
             self._finish_checks(transaction)
             with self.definitions.committing(transaction):
@@ -182,7 +182,7 @@ class SessionTransactions:
         It keeps its locks, so nothing can conflict with its writes, which its writers have recorded as operations.
         """
         transaction = self.open()
-        self.snapshots.let_go()
+        self.snapshots.release_held()
         self.write_sets.finish(rebuilds=True)
         self._finish_checks(transaction)
         # It acquires no more locks on rows, so it stays serializable without these.
@@ -196,10 +196,10 @@ class SessionTransactions:
             check_new_rows(transaction.writers, self.shared.indexes_written(transaction))
         for writer in transaction.writers.values():
             self.preparer.stage(transaction, writer, self._connections)
-        interruption.decide()
+        interruption.forbid_cancel()
         self._release("COMMIT")  # The session's temporary objects persist.
         if transaction.snapshot is not None:
-            self.shared.snapshots.let_go(transaction.snapshot)
+            self.shared.snapshots.release_held(transaction.snapshot)
             transaction.snapshot = None
         transaction.state = State.COMMITTING
         self.current = None
@@ -278,7 +278,7 @@ class SessionTransactions:
             self.snapshots.start_statement()
         targets = list(targets)
         if targets:
-            self.snapshots.let_go()
+            self.snapshots.release_held()
         # Lock in a fixed order, or writes to tables that a foreign key links could deadlock.
         if len(targets) > 1:
             targets.sort(key=lambda one: one.table.key)
@@ -343,7 +343,7 @@ class SessionTransactions:
                 for lock in taken:
                     locks.release(transaction.id, *lock)
                 raise
-            self._note_locked(transaction, taken)
+            self._record_locks(transaction, taken)
             self.check_layout()
             self.check_version()
         check_not_redefined(transaction, uses)
@@ -357,16 +357,16 @@ class SessionTransactions:
         missing = locks.missing(transaction.id, uses.locks)
         if not missing:
             return True
-        if not locks.try_all(transaction.id, missing):
+        if not locks.try_acquire_all(transaction.id, missing):
             return False
         if not is_current():
             for lock in missing:
                 locks.release(transaction.id, *lock)
             return False
-        self._note_locked(transaction, missing)
+        self._record_locks(transaction, missing)
         return True
 
-    def _note_locked(self, transaction: Transaction, taken: Iterable[Lock]) -> None:
+    def _record_locks(self, transaction: Transaction, taken: Iterable[Lock]) -> None:
         """Record that the transaction has table locks, and report an explicit one's new locks to `on_read_lock`."""
         transaction.keeps_definitions = transaction.has_looked = True
         for resource, _ in () if transaction.implicit else taken:
@@ -390,8 +390,8 @@ class SessionTransactions:
         transaction = self.open()
         self.write_sets.spill()
         marks = {number: writer.mark() for number, writer in transaction.writers.items()}
-        level, made = self.definitions.level, self.beside.mark()
-        self._savepoints.add(Savepoint(name, marks, level, made, self.keys.state()))
+        level, undo_position = self.definitions.level, self.undo_log.mark()
+        self._savepoints.add(Savepoint(name, marks, level, undo_position, self.keys.state()))
 
     def release_savepoint(self, name: str) -> None:
         """Release a savepoint. Raises ProgrammingError if it does not exist."""
@@ -405,16 +405,16 @@ class SessionTransactions:
         self.write_sets.forget()
         self.keys.restore(savepoint.checks)
         marks = {number: writer.mark() for number, writer in transaction.writers.items()}
-        now = (self.definitions.level, marks, self.beside.mark())
-        has_only_read = now == (savepoint.level, savepoint.marks, savepoint.beside)
+        now = (self.definitions.level, marks, self.undo_log.mark())
+        has_only_read = now == (savepoint.level, savepoint.marks, savepoint.undo_mark)
         if has_only_read and transaction.snapshot is not None and transaction.state is State.ACTIVE:
             return
-        self.snapshots.let_go(keeps_changes=False)
+        self.snapshots.release_held(keeps_changes=False)
         self.snapshots.end_reading()
         self.definitions.go_back(transaction, savepoint)
-        self.beside.undo(self._connections.gateway, savepoint.beside)
+        self.undo_log.undo(self._connections.gateway, savepoint.undo_mark)
         for writer in transaction.writers.values():
-            writer.forget_since(savepoint.marks.get(writer.number, 0))
+            writer.discard_since(savepoint.marks.get(writer.number, 0))
             writer.base = None  # This forces the writer to restart.
         if transaction.snapshot is None:
             self.snapshots.refresh(transaction, None)
@@ -531,7 +531,7 @@ class SessionTransactions:
     def numbered(self, table: Table, shard: int) -> tuple[str, str]:
         """Return the relation through which a write reads a table's shard at the gateway, and its rowid column."""
         if table.is_distributed:
-            return numbered_view(table), "rowid"
+            return rowid_view(table), "rowid"
         return (shard_table(table, shard), "rowid") if self.own is None else self.own.numbered(table, shard)
 
     def may_have_changed(self, table: Table, number: int) -> bool:
@@ -539,9 +539,9 @@ class SessionTransactions:
         whole = rows_of(table, number)
         return self.current is not None and any(known == whole for known, _ in self.current.locked)
 
-    def deviating(self) -> Settings:
+    def nondefault_settings(self) -> Settings:
         """Return the session's non-default DuckDB settings that are logged with writes."""
-        return self._connections.deviating(self._connections.settings_version())
+        return self._connections.nondefault_settings(self._connections.settings_version())
 
     def _writer(self, transaction: Transaction, number: int, *, is_certain: bool) -> ShardWriter:
         """Return the transaction's writer for a shard, creating it and its DuckDB transaction on first use."""
@@ -571,5 +571,5 @@ class SessionTransactions:
         self.write_sets.forget()
         self.snapshots.release(verb)
         if verb == "ROLLBACK":
-            self.beside.undo(self._connections.gateway)
-        self.beside.forget(self._connections.gateway)
+            self.undo_log.undo(self._connections.gateway)
+        self.undo_log.forget(self._connections.gateway)

@@ -16,12 +16,12 @@ from collections.abc import Mapping, Sequence
 from ...storage import duck
 from ...types import Column, Parameters, quote_identifier
 from ..results.row_source import nests_too_deep
-from ..shards.aggregate_states import as_values, has_states, typed_nulls
+from ..shards.aggregate_states import has_states, typed_nulls, with_value_types
 from . import unions
 
 _QUOTED = re.compile(r""""(?:[^"]|"")*"|'(?:[^']|'')*'""")
 _CHANGED = re.compile(r"\b(?:ENUM|TUPLE|UNION)\(")
-_NOT_CARRIED = re.compile(r"\bAGGREGATE_STATE\b")
+_NOT_TRANSFERABLE = re.compile(r"\bAGGREGATE_STATE\b")
 _CHECKED = re.compile(r"AGGREGATE_STATE|INTERVAL")
 
 States = Mapping[str, str]
@@ -36,7 +36,7 @@ def is_transferable(columns: Sequence[Column], states: States) -> bool:
     return all(
         "ENUM(" not in states[column.name]
         if column.name in states
-        else not _NOT_CARRIED.search(_QUOTED.sub("", column.type))
+        else not _NOT_TRANSFERABLE.search(_QUOTED.sub("", column.type))
         for column in columns
     )
 
@@ -46,7 +46,7 @@ def are_plain(columns: Sequence[Column]) -> bool:
     return not nests_too_deep(columns) and not any(_CHECKED.search(column.type) for column in columns)
 
 
-def are_changed(columns: Sequence[Column]) -> bool:
+def are_changed_by_arrow(columns: Sequence[Column]) -> bool:
     """Return whether Arrow changes the type of any of these columns."""
     return any(_CHANGED.search(_QUOTED.sub("", column.type)) for column in columns)
 
@@ -69,7 +69,7 @@ def select_lists(
         return encoding_list(columns), decoding_list(columns, {})
     nulls = typed_nulls(connection, query, columns, parameters)
     out, back = [], []
-    for column in as_values(connection, f"({query}\n)", columns, parameters):
+    for column in with_value_types(connection, f"({query}\n)", columns, parameters):
         name = quote_identifier(column.name)
         if column.name not in nulls:
             out.append(_encoded(column))
@@ -85,8 +85,8 @@ def select_lists(
 def _encoded(column: Column) -> str:
     """Return the select item that sends a column as Arrow, encoding the types that would not survive."""
     name = quote_identifier(column.name)
-    carried = unions.encode_sql(name, column.type)
-    return name if carried == name else f"{carried} AS {name}"
+    encoded = unions.encode_sql(name, column.type)
+    return name if encoded == name else f"{encoded} AS {name}"
 
 
 def _decoded(column: Column, state: str | None) -> str:
@@ -94,4 +94,4 @@ def _decoded(column: Column, state: str | None) -> str:
     name = quote_identifier(column.name)
     if state is not None:
         return f"{state.format(name)} AS {name}"
-    return f"{unions.decode_sql(name, column.type)} AS {name}" if are_changed([column]) else name
+    return f"{unions.decode_sql(name, column.type)} AS {name}" if are_changed_by_arrow([column]) else name

@@ -40,38 +40,40 @@ class UndoLog:
 
     def __init__(self) -> None:
         self._changes: list[_Change] = []
-        self._kept: set[str] = set()
+        self._saved: set[str] = set()
         """These temporary tables, by folded name, need no copy before the next savepoint."""
         self.has_attached_writes = False
         """This is true if the transaction has written rows in an attached database."""
 
     def mark(self) -> int:
         """Return a position to which `undo` can roll back."""
-        self._kept.clear()
+        self._saved.clear()
         return len(self._changes)
 
     @contextmanager
     def defining(self, connection: duck.Connection, kind: str, name: str) -> Iterator[None]:
         """Record the objects that the block's DDL creates. One that replaces an existing object is not undone."""
-        self._kept.clear()
-        before = {found[:2] for found in _listed(connection, kind, _NAMED, name)} if kind in KINDS else None
+        self._saved.clear()
+        before = (
+            {found[:2] for found in _find_objects(connection, kind, _NAMED, name)} if kind in KINDS else None
+        )
         yield
-        for *place, _, oid in () if before is None else _listed(connection, kind, _NAMED, name):
+        for *place, _, oid in () if before is None else _find_objects(connection, kind, _NAMED, name):
             if tuple(place) not in (before or ()):
                 self._changes.append(_Change(kind, oid))
-                self._kept.update([name.lower()] if place[0] == "temp" else [])
+                self._saved.update([name.lower()] if place[0] == "temp" else [])
 
-    def keep_rows(self, connection: duck.Connection, name: str) -> None:
+    def save_rows(self, connection: duck.Connection, name: str) -> None:
         """Save the rows of a temporary table that is about to be written. Raises errors.Error."""
-        if name.lower() in self._kept or name.startswith(INTERNAL_PREFIXES):
+        if name.lower() in self._saved or name.startswith(INTERNAL_PREFIXES):
             return
-        for *place, oid in _listed(connection, "TABLE", f"temporary AND {_NAMED}", name):
-            table, copy = _full(place), f"temp.__duckraft_before_{len(self._changes)}"
+        for *place, oid in _find_objects(connection, "TABLE", f"temporary AND {_NAMED}", name):
+            table, copy = _qualified_name(place), f"temp.__duckraft_before_{len(self._changes)}"
             defaults, generated = defaults_and_generated(connection, table)
             names = ", ".join(quote_identifier(column) for column in defaults if column not in generated)
             duck.execute(connection, f"CREATE OR REPLACE TEMP TABLE {copy} AS SELECT {names} FROM {table}")
             self._changes.append(_Change("TABLE", oid, copy))
-        self._kept.add(name.lower())
+        self._saved.add(name.lower())
 
     def undo(self, connection: duck.Connection, mark: int = 0) -> None:
         """Drop the temporary or attached objects created since a mark, and restore the rows of temporary tables.
@@ -80,8 +82,8 @@ class UndoLog:
         """
         for change in reversed(self._changes[mark:]):
             with suppress(Error), interruption.uninterruptible():
-                for *place, _ in _listed(connection, change.kind, "oid = ?", change.oid):
-                    _undo(connection, change, _full(place))
+                for *place, _ in _find_objects(connection, change.kind, "oid = ?", change.oid):
+                    _undo(connection, change, _qualified_name(place))
         self.forget(connection, mark)
 
     @property
@@ -95,7 +97,7 @@ class UndoLog:
             if copy := self._changes.pop().copy:
                 with suppress(Error):
                     duck.clean_up(connection, f"DROP TABLE IF EXISTS {copy}")
-        self._kept.clear()
+        self._saved.clear()
 
 
 def _undo(connection: duck.Connection, change: _Change, name: str) -> None:
@@ -112,12 +114,12 @@ def _undo(connection: duck.Connection, change: _Change, name: str) -> None:
     duck.execute(connection, "COMMIT")
 
 
-def _full(place: list[str]) -> str:
+def _qualified_name(place: list[str]) -> str:
     """Join a database, schema and name into a quoted SQL name."""
     return ".".join(map(quote_identifier, place))
 
 
-def _listed(
+def _find_objects(
     connection: duck.Connection, kind: str, condition: str, value: object
 ) -> list[tuple[str, str, str, int]]:
     """Return (database, schema, name, OID) for the objects of a kind that satisfy a condition."""

@@ -33,11 +33,11 @@ def has_union(kind: str) -> bool:
 def encode_sql(value: str, kind: str, depth: int = 0) -> str:
     """Return SQL that encodes a value of type `kind` for Arrow. `depth` counts the enclosing lambdas."""
     if not has_union(kind):
-        carried = ENUM.sub(lambda found: found.group(1) or "VARCHAR", kind)
-        return value if carried == kind else f"CAST({value} AS {carried})"
+        encoded_type = ENUM.sub(lambda found: found.group(1) or "VARCHAR", kind)
+        return value if encoded_type == kind else f"CAST({value} AS {encoded_type})"
     members = _members(kind)
     if members is None:
-        return _inside(value, kind, depth, encode_sql)
+        return _convert_nested(value, kind, depth, encode_sql)
     fields = [f"tag := CAST(system.main.union_tag({value}) AS VARCHAR)"]
     for number, (tag, member) in enumerate(members):
         extracted = f"system.main.union_extract({value}, {_string(tag)})"
@@ -51,11 +51,11 @@ def decode_sql(value: str, kind: str, depth: int = 0) -> str:
         return f"CAST({value} AS {kind})"
     members = _members(kind)
     if members is None:
-        return _inside(value, kind, depth, decode_sql)
+        return _convert_nested(value, kind, depth, decode_sql)
     cases = ""
     for number, (tag, member) in enumerate(members):
-        arrived = decode_sql(f"system.main.struct_extract({value}, 'm{number}')", member, depth)
-        cases += f" WHEN {_string(tag)} THEN CAST(system.main.union_value({tag} := {arrived}) AS {kind})"
+        decoded = decode_sql(f"system.main.struct_extract({value}, 'm{number}')", member, depth)
+        cases += f" WHEN {_string(tag)} THEN CAST(system.main.union_value({tag} := {decoded}) AS {kind})"
     return f"CASE system.main.struct_extract({value}, 'tag'){cases} END"
 
 
@@ -65,7 +65,7 @@ def _members(kind: str) -> list[tuple[str, str]] | None:
     return _fields(found.group(2)) if found is not None and found.group(1) == "UNION" else None
 
 
-def _inside(value: str, kind: str, depth: int, convert: _Convert) -> str:
+def _convert_nested(value: str, kind: str, depth: int, convert: _Convert) -> str:
     """Return SQL that applies `convert` to the elements or fields of a nested value."""
     suffix = _SUFFIX.fullmatch(kind)
     if suffix is not None:

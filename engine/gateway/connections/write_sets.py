@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from .session_connections import SessionConnections
     from .transactions import SessionTransactions
 
-_RUN = 3
+_INSERT_RUN_ROWS = 3
 """After this many rows are inserted with no other statement between them, more are likely to follow."""
 
 
@@ -35,7 +35,7 @@ class SessionWriteSets:
     def continues_run(self, rows: int) -> bool:
         """Count inserted rows, and return whether enough consecutive inserts have run to resume buffering them."""
         self._inserts += rows
-        return self._inserts > _RUN
+        return self._inserts > _INSERT_RUN_ROWS
 
     def cache_of(self, writer: ShardWriter) -> RowCache:
         """Return a primary key cache of a shard's rows as this transaction sees them, with its uncommitted writes.

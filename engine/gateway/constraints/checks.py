@@ -27,7 +27,7 @@ from .enforced_keys import MAX_LISTED_VALUES, BoundForeignKey, BoundUniqueKey, E
 from .finder import Finder, all_shards, numbered, scans_for, shards_of
 from .locator import maps_of, shards_with
 
-_MOST_SORTED = 1 << 24
+_MAX_SORTED_HASHES = 1 << 24
 """At most this many hashes are sorted at a time. Two copies of them take 256 MB."""
 
 
@@ -72,25 +72,25 @@ class UniqueCheck:
     def run(self) -> None:
         """Lock the values written to a unique key, and raise IntegrityError if two rows on any shards share one."""
         if self.placed is not None:
-            _refuse_repeated(self.unique, self._count(self.placed))
+            _check_no_duplicates(self.unique, self._count(self.placed))
             return
         lock_unique(self.finder, self.unique, None)
-        suspects = self._suspects()
+        suspects = self._possible_duplicates()
         if suspects is None:
             check_unique(self.finder, self.unique)
         else:
-            _refuse_repeated(self.unique, self.finder.count(self.unique.key, suspects))
+            _check_no_duplicates(self.unique, self.finder.count(self.unique.key, suspects))
 
-    def _suspects(self) -> list[Value] | None:
+    def _possible_duplicates(self) -> list[Value] | None:
         """Return the new values whose hashes repeat or are in a shard's key index, or None to check the whole table."""
         import numpy as np
 
-        from ...transactions.hash_runs import NONE, repeated
+        from ...transactions.hash_runs import NONE, duplicates
 
         finder, table = self.finder, self.unique.key.table
         if (
             self.written is None
-            or self.written > _MOST_SORTED
+            or self.written > _MAX_SORTED_HASHES
             or not (found := maps_of(finder.gateway, self.unique))
         ):
             return None
@@ -99,9 +99,9 @@ class UniqueCheck:
             return None
         scans = scans_for(finder.written(table), key.row_hash, self.unique.key.present, ())
         hashes = np.sort(np.concatenate([NONE, *(finder.numbers(table, *one) for one in scans.items())]))
-        finder.transactions.shared.show(table.homes)
+        finder.transactions.shared.show(table.shard_numbers)
         known = (hashes[one.current(key).runs.may_have(hashes)] for one in maps)
-        suspects = np.concatenate([repeated(hashes), *known])
+        suspects = np.concatenate([duplicates(hashes), *known])
         if not 0 < len(suspects) <= MAX_LISTED_VALUES:
             return None if len(suspects) else []
         is_suspect = f"{key.row_hash} IN ({', '.join(map(str, suspects.tolist()))})"
@@ -255,7 +255,7 @@ def check_unique(finder: Finder, unique: BoundUniqueKey) -> None:
     key, table, shards = unique.key, unique.key.table, all_shards(unique.key.table)
     own_hash = f"system.main.hash({', '.join(key.compared)})"
     rows = sum(count for (count,) in finder.rows(table, scans_for(shards, "count(*)", "true")))
-    passes = rows // _MOST_SORTED + 1
+    passes = rows // _MAX_SORTED_HASHES + 1
     for number in range(passes):
         is_in_pass = f"{own_hash} % {passes} = {number}" if passes > 1 else "true"
         queries = scans_for(shards, own_hash, f"{key.present} AND {is_in_pass}")
@@ -264,7 +264,7 @@ def check_unique(finder: Finder, unique: BoundUniqueKey) -> None:
         suspects = np.unique(hashes[1:][hashes[1:] == hashes[:-1]])
         for start in range(0, len(suspects), MAX_LISTED_VALUES):
             listed = ", ".join(map(str, suspects[start : start + MAX_LISTED_VALUES].tolist()))
-            _refuse_repeated(
+            _check_no_duplicates(
                 unique, finder.count_where(key, f"{key.present} AND {own_hash} IN ({listed})", None, shards)
             )
 
@@ -285,21 +285,21 @@ def _any_orphan(
     child, parent = link.child, link.parent
     same = " AND ".join(f"c.v{at} = p.v{at}" for at in range(len(child.parts)))
     texts = ", ".join(f"CAST(c.v{at} AS VARCHAR)" for at in range(len(child.parts)))
-    with finder.workspace() as gathering:
+    with finder.workspace() as workspace:
         # Read the child first, so that the parent of a concurrently committed row is visible when it is looked up.
-        children = gathering.relation(
+        children = workspace.relation(
             child.table, scans_for(shards, numbered(child.compared), child.present, () if only_new else None)
         )
-        parents = gathering.relation(
+        parents = workspace.relation(
             parent.table, scans_for(all_shards(parent.table), numbered(parent.compared), "true")
         )
-        found = gathering.rows(
+        found = workspace.rows(
             f"SELECT {texts} FROM {children} AS c ANTI JOIN {parents} AS p ON {same} LIMIT 1"
         )
     return found[0] if found else None
 
 
-def _refuse_repeated(unique: BoundUniqueKey, counts: Counter[Value]) -> None:
+def _check_no_duplicates(unique: BoundUniqueKey, counts: Counter[Value]) -> None:
     """Raise a duplicate key error if any of the counted values occurs in more than one row."""
     value = min((value for value, rows in counts.items() if rows > 1), default=None)
     if value is not None:

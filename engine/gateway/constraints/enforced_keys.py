@@ -34,7 +34,7 @@ Value = tuple[str, ...]
 MAX_LISTED_VALUES = 256
 """Up to this many values are locked and looked up individually."""
 
-_PRINTED_ALIKE: Mapping[str, type] = {
+_SAME_TEXT_TYPES: Mapping[str, type] = {
     **dict.fromkeys(INTEGER_TYPES, int),
     "VARCHAR": str,
     "UUID": UUID,
@@ -105,7 +105,7 @@ class Key:
                 if one is UNDECIDED or (kind == "VARCHAR" and self.is_collated)
                 else coerce(one, kind)
             )
-            if type(typed) is not _PRINTED_ALIKE.get(kind) or (
+            if type(typed) is not _SAME_TEXT_TYPES.get(kind) or (
                 type(typed) is date and not 1000 < typed.year < 9999
             ):
                 return None
@@ -218,7 +218,7 @@ class TableKeys:
         """Return the table's unique key with this definition's name."""
         return next(one for one in self.uniques if one.definition.name == definition.name)
 
-    def broken_by(self, change: RowChange) -> TableKeys:
+    def violable_by(self, change: RowChange) -> TableKeys:
         """Return the constraints that a write can violate."""
         return TableKeys(
             tuple(one for one in self.uniques if change.inserts or change.may_set(one.key)),
@@ -293,20 +293,20 @@ def bind_unique_key(
 def bind_foreign_key(gateway: Gateway, child: Table, key: ForeignKey, parent: Table) -> BoundForeignKey:
     """Return a foreign key with the SQL and comparable types of its child and parent columns. Raises errors.Error."""
     pairs = sorted(zip(key.parent_columns, key.columns, strict=True))
-    theirs = key_of(gateway, parent, [name for name, _ in pairs])
+    referenced = key_of(gateway, parent, [name for name, _ in pairs])
     own = key_of(gateway, child, [name for _, name in pairs])
     are_alike = all(
         one == other or {one, other} <= INTEGER_TYPES
-        for one, other in zip(own.types, theirs.types, strict=True)
+        for one, other in zip(own.types, referenced.types, strict=True)
     )
     # Widen them, so that neither side is searched for a number that overflows its type.
-    if own.types != theirs.types:
+    if own.types != referenced.types:
         wide = tuple(
             "HUGEINT" if one != other and {one, other} <= INTEGER_TYPES else other
-            for one, other in zip(own.types, theirs.types, strict=True)
+            for one, other in zip(own.types, referenced.types, strict=True)
         )
-        own, theirs = replace(own, types=wide), replace(theirs, types=wide)
-    return BoundForeignKey(key, own, theirs, are_alike)
+        own, referenced = replace(own, types=wide), replace(referenced, types=wide)
+    return BoundForeignKey(key, own, referenced, are_alike)
 
 
 def key_of(gateway: Gateway, table: Table, columns: Sequence[str]) -> Key:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from ...catalog.model import KeyKind, Table
 from ...lazy import dataclass
 from ..gateway import Gateway
-from ..participants.unique_checks import keys_on_shards, listed_parts
+from ..participants.unique_checks import format_key_parts, keys_on_shards
 from ..shards.binding import view_name
 from ..shards.definitions import linked_tables, native_foreign_keys
 from .enforced_keys import BoundForeignKey, BoundUniqueKey, Key, bind_foreign_key, bind_unique_key
@@ -64,7 +64,7 @@ def unmapped_rows(gateway: Gateway, table: Table) -> int | None:
     Raises errors.Error.
     """
     counts = []
-    for number in table.homes:
+    for number in table.shard_numbers:
         if (maps := gateway.transactions.stores[number].key_maps.of(table.key)) is not None:
             counts.append(sum(map(maps.count_missing, maps.keys)))
             if counts[-1]:
@@ -79,7 +79,7 @@ def _duplicates(unique: BoundUniqueKey) -> Verification:
     hashed = f"system.main.hash({', '.join(key.compared)})"
     suspects = f"SELECT {hashed} FROM {table} WHERE {key.present} GROUP BY 1 HAVING count(*) > 1"
     repeated = (
-        f"SELECT {_shown(key)} AS shown, count(*) AS copies FROM {table}"
+        f"SELECT {_display_sql(key)} AS shown, count(*) AS copies FROM {table}"
         f" WHERE {key.present} AND {hashed} IN ({suspects})"
         f" GROUP BY {', '.join(key.texts)} HAVING count(*) > 1"
     )
@@ -97,7 +97,9 @@ def _duplicates(unique: BoundUniqueKey) -> Verification:
 def _orphans(link: BoundForeignKey) -> Verification:
     """Build the verification that counts the child rows of a foreign key that have no parent."""
     child, parent = link.child, link.parent
-    children = f"SELECT {numbered(child.compared)}, {_shown(child)} AS shown FROM {view_name(child.table)}"
+    children = (
+        f"SELECT {numbered(child.compared)}, {_display_sql(child)} AS shown FROM {view_name(child.table)}"
+    )
     parents = f"SELECT {numbered(parent.compared)} FROM {view_name(parent.table)}"
     same = " AND ".join(f"c.v{at} = p.v{at}" for at in range(len(child.parts)))
     query = (
@@ -107,11 +109,11 @@ def _orphans(link: BoundForeignKey) -> Verification:
     return Verification(child.table, link.definition.name, "FOREIGN KEY", _parts(child), query)
 
 
-def _shown(key: Key) -> str:
+def _display_sql(key: Key) -> str:
     """Return SQL that formats a row's key value as comma-separated text."""
     return " || ', ' || ".join(key.texts)
 
 
 def _parts(key: Key) -> str:
     """Return a key's column names or expressions as one text for display."""
-    return listed_parts([column or part for column, part in zip(key.columns, key.parts, strict=True)])
+    return format_key_parts([column or part for column, part in zip(key.columns, key.parts, strict=True)])

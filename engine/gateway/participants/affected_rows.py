@@ -55,7 +55,7 @@ def verb_of(sql: str) -> str | None:
     return None if at is None else reader.word(at)
 
 
-def listed_rows(operation: Operation) -> int:
+def values_row_count(operation: Operation) -> int:
     """Return the number of rows in the VALUES list of a logged INSERT, which must be of the mergeable form."""
     reader = Reader(operation.sql[operation.head :])
     return len(reader.listed(0, reader.end))
@@ -68,7 +68,7 @@ def of_change(sql: str, table: str) -> AffectedRows:
     """
     parts = parse_dml(sql)
     if parts is None or parts.using or any(one.match is Match.BY_SOURCE for one in parts.clauses):
-        return everything(table)
+        return all_rows(table)
     name = quote_identifier(parts.alias or parts.target[-1])
     target = sql[parts.target_start : parts.target_end] + (f" AS {name}" if parts.alias else "")
     condition = "" if parts.condition is None else f" WHERE {parts.condition.text}"
@@ -78,10 +78,10 @@ def of_change(sql: str, table: str) -> AffectedRows:
     return AffectedRows(f"{table} WHERE rowid IN ({matched})", parts.prefix.text)
 
 
-def only_adds(sql: str) -> bool:
+def only_inserts(sql: str) -> bool:
     """Return whether an INSERT leaves all existing rows unchanged."""
     parts = parse_insert(sql)
-    return parts is not None and (not parts.resolves or parts.ignores)
+    return parts is not None and (not parts.handles_conflicts or parts.ignores)
 
 
 def of_upsert(sql: str, table: str, conflicts: Conflicts) -> AffectedRows:
@@ -91,21 +91,21 @@ def of_upsert(sql: str, table: str, conflicts: Conflicts) -> AffectedRows:
     """
     parts = parse_insert(sql)
     if parts is None or parts.prefix or conflicts.trial is None or _may_default(parts, conflicts):
-        return everything(table)
+        return all_rows(table)
     given = quote_identifier("duckraft given")
-    met = [
+    conflicting = [
         f"SELECT here.rowid FROM {table} here SEMI JOIN {given} USING ({', '.join(map(quote_identifier, key))})"
         for key in conflicts.keys
     ]
     prefix = f"WITH {given} AS (INSERT INTO {conflicts.trial} {parts.body} RETURNING *)"
     return (
-        AffectedRows(f"{table} WHERE rowid IN ({' UNION ALL '.join(met)})", prefix)
-        if met
+        AffectedRows(f"{table} WHERE rowid IN ({' UNION ALL '.join(conflicting)})", prefix)
+        if conflicting
         else AffectedRows(None)
     )
 
 
-def everything(table: str) -> AffectedRows:
+def all_rows(table: str) -> AffectedRows:
     """Return an `AffectedRows` that covers all rows of a table."""
     return AffectedRows(table)
 

@@ -25,16 +25,16 @@ from ...storage import duck
 from ...storage.input_stream import projected
 from ...storage.rows import ROWS_NAME, compact
 from ...transactions import writer
-from ...transactions.batch_keys import BatchKeys, combined, part_hash_sql, part_hashes
+from ...transactions.batch_keys import BatchKeys, combine_hashes, part_hash_sql, part_hashes
 from ...transactions.duckdb_hash import hash_columns, is_computable
-from ...transactions.hash_runs import NONE, Words, repeated
+from ...transactions.hash_runs import NONE, Words, duplicates
 from ...transactions.locks import Mode
-from ...transactions.mapped_keys import mapped_key, words_of
+from ...transactions.mapped_keys import as_uint64, mapped_key
 from ...transactions.transactions import note_append, rows_of
 from ...transactions.write_set import Batches
 from ...types import quote_identifier
 from ..columns import described_columns
-from ..shards.definitions import nullable_columns, text_of
+from ..shards.definitions import nullable_columns, table_ddl
 from ..shards.names import table_on
 from .capture import Captures
 from .interface import Write
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
     from ..connections import SessionConnections
     from ..gateway import Gateway
 
-MOST_LOCKED_ROWS = 1 << 23
+MAX_LOCKED_ROWS = 1 << 23
 """Beyond this many rows, whose hashes take 128 MB, a transaction's batches lock their table."""
 
 
@@ -74,9 +74,9 @@ class LocalBatch:
 
     def note(self, batch: pa.RecordBatch) -> pa.RecordBatch:
         """Record a batch's key hashes for later locking, and return the batch. Its last column is the shard number."""
-        if not (self._types or self._unique) or self._rows > MOST_LOCKED_ROWS:
+        if not (self._types or self._unique) or self._rows > MAX_LOCKED_ROWS:
             return batch
-        connect = self._transactions.shared.stores[self._table.homes[0]].key_maps.connect
+        connect = self._transactions.shared.stores[self._table.shard_numbers[0]].key_maps.connect
         named = {one.name.lower(): batch.column(at) for at, one in enumerate(self._write.columns)}
         unique = [[named[name] for name in key.columns] for key in self._unique]
         if (
@@ -88,14 +88,14 @@ class LocalBatch:
             self._take(batch.column(-1), shard_key, map(hash_columns, self._unique, unique))
         else:
             with connect() as connection:
-                self._take_selected(
+                self._record_selected_hashes(
                     projected(connection, batch, self._select(quote_identifier(batch.schema.names[-1])))
                 )
         return batch
 
     def record_staged_keys(self, connection: duck.Connection, stage: str, shard: str) -> None:
         """Record the keys of the rows in a staging table, whose column `shard` has the shard number."""
-        self._take_selected(
+        self._record_selected_hashes(
             duck.arrow_stream(
                 connection, f"SELECT {self._select(shard)} FROM {stage}", None, duck.ROW_GROUP_ROWS
             )
@@ -106,18 +106,18 @@ class LocalBatch:
         parts = map(part_hash_sql, self._types, map(quote_identifier, self._table.shard_key))
         return ", ".join([shard, *parts, *(key.row_hash for key in self._unique)])
 
-    def _take_selected(self, selected: Iterable[pa.RecordBatch]) -> None:
+    def _record_selected_hashes(self, selected: Iterable[pa.RecordBatch]) -> None:
         """Record for locking the key hashes that DuckDB has computed with the select list of `_select`."""
         for numbers, *columns in (batch.columns for batch in selected):
-            self._take(numbers, columns, map(words_of, columns[len(self._types) :]))
+            self._take(numbers, columns, map(as_uint64, columns[len(self._types) :]))
 
     def _take(self, numbers: pa.Array, shard_key: Sequence[pa.Array], unique: Iterable[Words]) -> None:
         """Count rows, and record their shard key and unique key hashes by shard, unless there are too many to lock."""
         self._rows += len(numbers)
-        if not len(numbers) or numbers.null_count or self._rows > MOST_LOCKED_ROWS:
+        if not len(numbers) or numbers.null_count or self._rows > MAX_LOCKED_ROWS:
             return  # A row without a shard ends the load.
         shards = np.frombuffer(numbers.buffers()[1], np.uint16, len(numbers), 2 * numbers.offset)
-        columns = [combined(list(map(part_hashes, self._types, shard_key))), *unique]
+        columns = [combine_hashes(list(map(part_hashes, self._types, shard_key))), *unique]
         for shard, rows in enumerate(
             np.split(np.argsort(shards, kind="stable"), np.bincount(shards).cumsum()[:-1])
         ):
@@ -135,7 +135,7 @@ class LocalBatch:
             return bool(own.open().writers) and not self._is_upsert
         if own.shared.wal is None and own.explicit is None:
             self._lock_table()  # Nothing records the rows, so `check` could not repeat them on a newer snapshot.
-            self._rows = MOST_LOCKED_ROWS + 1
+            self._rows = MAX_LOCKED_ROWS + 1
             return False
         return True
 
@@ -155,24 +155,26 @@ class LocalBatch:
             rows_of(table, table.placements[shard]): replace(keys, unique=None) if self._is_upsert else keys
             for shard, keys in self._keys.items()
         }
-        if self._rows > MOST_LOCKED_ROWS or not own.shared.locks.acquire_batch(
+        if self._rows > MAX_LOCKED_ROWS or not own.shared.locks.acquire_batch(
             transaction.id, wanted, own.lock_timeout_s
         ):
             self._lock_table()
-        for number in table.homes:
+        for number in table.shard_numbers:
             own.shared.stores[number].check()
             note_append(transaction, table, number)
         own.check_layout()
         if refreshes:
-            own.snapshots.start_statement(table.homes)
+            own.snapshots.start_statement(table.shard_numbers)
 
     def _lock_table(self) -> None:
         """Lock a load's whole table exclusively on all its shards, in place of its intention locks and keys."""
         own, transaction = self._transactions, self._transactions.open()
         self._keys.clear()
-        for number in self._table.homes:  # Otherwise two loads that do this would wait for each other.
+        for (
+            number
+        ) in self._table.shard_numbers:  # Otherwise two loads that do this would wait for each other.
             own.shared.locks.release(transaction.id, rows_of(self._table, number), Mode.INTENTION_EXCLUSIVE)
-        for number in self._table.homes:
+        for number in self._table.shard_numbers:
             own.shared.lock(transaction, self._table, number, None, timeout_s=own.lock_timeout_s)
 
     def buffer(self, pieces: Sequence[tuple[int, pa.RecordBatch]]) -> bool:
@@ -260,7 +262,7 @@ class LocalBatch:
             store.memtable.flush()
         maps = store.key_maps.of(self._table.key)
         return not any(
-            maps is None or len(repeated(hashes)) or maps.current(key).runs.may_have(hashes).any()
+            maps is None or len(duplicates(hashes)) or maps.current(key).runs.may_have(hashes).any()
             for key, hashes in (keys.unique or {}).items()
         )
 
@@ -312,7 +314,7 @@ class _BufferedTables:
         """Read a table's NOT NULL and default columns. Return None if it has a CHECK, generated or state column."""
         described = described_columns(self._gateway, table)
         with self._gateway.internal_connection(about_rows=False) as connection:
-            if described.generated or described.like or "CHECK(" in (text_of(connection, table) or ""):
+            if described.generated or described.like or "CHECK(" in (table_ddl(connection, table) or ""):
                 return None
             nullable = nullable_columns(connection, table)
         return _Buffered(

@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING
 
 from ...catalog.capture import Capture, capture_of, delta_columns, delta_id
 from ...storage.operations import CAPTURED, Operation, apply
-from ...storage.rows import ROWS_NAME, Rows, arrow_batches, arrow_carries, arrow_rows, chunked
+from ...storage.rows import ROWS_NAME, Rows, arrow_batches, arrow_rows, chunked, round_trips_in_arrow
 from ...threads import run_in_background
 from ...transactions.transactions import note_append
-from ..columns import stored
+from ..columns import without_generated_columns
 from ..shards.names import table_on
 from .logged_rows import logged_rows
 from .row_changes import RowChanges
@@ -57,7 +57,7 @@ class ShardCapture:
         self._table = table
         self._deltas = capture.deltas
         self._writer = writer
-        self._streamed = stored(gateway, table).columns if capture.is_streamed else ()
+        self._streamed = without_generated_columns(gateway, table).columns if capture.is_streamed else ()
         names = {one.name for delta in capture.deltas for one in delta_columns(delta)}
         self._columns = columns = [one for one in table.columns if one.name in names or one in self._streamed]
         self.changes = RowChanges(
@@ -94,7 +94,7 @@ class ShardCapture:
         """
         deltas, columns = captures[0]._deltas, captures[0]._columns
         names, types = [one.name for one in columns], [one.type for one in columns]
-        if not arrow_carries(types):
+        if not round_trips_in_arrow(types):
             for one, delta in product(captures, deltas):
                 yield from ((delta, chunk) for chunk in one._chunks(delta_columns(delta)))
             return

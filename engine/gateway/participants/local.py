@@ -20,11 +20,11 @@ from ...parser.determinism import mentions_time_zone
 from ...parser.equalities import Equalities, equalities
 from ...parser.parameters import parameters_in
 from ...parser.reader import Reader
-from ...planner.row_numbers import number_sql
+from ...planner.rowids import rowid_sql
 from ...storage import duck
 from ...storage.input_stream import registered_stream
 from ...storage.operations import Operation
-from ...storage.rows import ROWS_NAME, Rows, arrow_rows, bound, compact, parts, portions
+from ...storage.rows import ROWS_NAME, Rows, arrow_rows, bound, compact, slice_batch, split_stream
 from ...storage.settings import Settings, without_time
 from ...transactions import key_locks
 from ...transactions.key_lookups import find_candidates
@@ -34,11 +34,11 @@ from ...transactions.mapped_keys import hides_rowid
 from ...transactions.transactions import rows_of
 from ...types import Parameters, Row, quote_identifier
 from ..composed import ComposedSql
-from ..connections.row_transfer import BATCH_ROWS, describe_query, make_like, transfer_rows
+from ..connections.row_transfer import BATCH_ROWS, create_table_like, describe_query, transfer_rows
 from ..results.result import Result
 from ..shards.definitions import indexes_of, row_counts, unique_keys
 from ..shards.names import shard_table
-from .affected_rows import only_adds
+from .affected_rows import only_inserts
 from .capture import Captures, ShardCapture
 from .interface import ROW, SHARD, Loader, Mark, Scan, Scans, ValueWait, Write, combined
 from .logged_rows import logged_rows
@@ -83,7 +83,7 @@ class LocalParticipant:
         own = self._transactions
         if targets and targets[0].is_batch:
             own.shared.check_accepts_writes(own.open())
-            own.snapshots.let_go()
+            own.snapshots.release_held()
             self.lock_table(targets[0].table, Mode.INTENTION_EXCLUSIVE, "wait")
             own.open().modes.add(targets[0].table.replication)
             own.check_layout()
@@ -108,7 +108,7 @@ class LocalParticipant:
         own = self._transactions
         # On a standby, the lock would block the source's commits, but not its DDL.
         if not own.shared.is_standby():
-            for number in table.homes:
+            for number in table.shard_numbers:
                 resource = rows_of(table, number)
                 own.shared.locks.acquire(
                     own.open().id, resource, mode, timeout_s=own.lock_timeout_s, wait=wait
@@ -199,7 +199,7 @@ class LocalParticipant:
     def prepare_load(self, table: Table) -> None:
         """Read the settings to log with a load now, before its query occupies the gateway connection."""
         del table
-        self._load_settings = self._connections.deviating(self._gateway.settings_version)
+        self._load_settings = self._connections.nondefault_settings(self._gateway.settings_version)
 
     @contextmanager
     def loader(self, write: Write, chunk_bytes: int) -> Iterator[Loader]:
@@ -207,9 +207,9 @@ class LocalParticipant:
         table, captures = write.table, list[ShardCapture]()
         statements = [self._statement(write, shard) for shard in range(len(table.placements))]
         operations = [self._operation(write, statement) for statement in statements]
-        most_bytes = None if write.is_whole else chunk_bytes
+        max_bytes = None if write.is_whole else chunk_bytes
         self._transactions.open()  # The writers outlast the block.
-        with self._transactions.atomic(table.homes) as writers:
+        with self._transactions.atomic(table.shard_numbers) as writers:
 
             def load(shard: int, schema: pa.Schema, batches: Iterator[pa.RecordBatch]) -> int:
                 writer, statement = writers[table.placements[shard]], statements[shard]
@@ -217,12 +217,12 @@ class LocalParticipant:
                     batches = self._within_index_budget(table, batches)
                 if capture := self._capture(table, writer):
                     captures.append(capture)
-                if not only_adds(sql := statement.sql):
-                    chunked = map(operations[shard], _chunked(batches, most_bytes))
+                if not only_inserts(sql := statement.sql):
+                    chunked = map(operations[shard], _chunked(batches, max_bytes))
                     return self._upsert(writer, statement, capture, chunked)
                 if capture:
                     capture.changes.note(Operation(sql))
-                chunks = _Chunks(writer, operations[shard], most_bytes)
+                chunks = _Chunks(writer, operations[shard], max_bytes)
                 rows = map(chunks.add, batches) if writer.recording else batches
                 count = 0
                 for run in self._runs(table, rows):
@@ -241,7 +241,7 @@ class LocalParticipant:
         """Split a load's batches into one stream per INSERT. Only a sorted table gets several, to bound memory."""
         if not table.sort_key or (limit_bytes := self._transactions.shared.memory.limit_bytes) is None:
             return [rows]
-        return portions(rows, limit_bytes // (_SORT_SHARE * len(table.placements)))
+        return split_stream(rows, limit_bytes // (_SORT_SHARE * len(table.placements)))
 
     def _upsert(
         self,
@@ -273,7 +273,11 @@ class LocalParticipant:
         def indexed_rows() -> int:
             with gateway.internal_connection(about_rows=False) as connection:
                 is_indexed = unique_keys(connection, table) or indexes_of(connection, table)
-                return sum(row_counts(connection, table)) + loaded * len(table.homes) if is_indexed else 0
+                return (
+                    sum(row_counts(connection, table)) + loaded * len(table.shard_numbers)
+                    if is_indexed
+                    else 0
+                )
 
         for batch in batches:
             gateway.transactions.memory.check_load(table.name, indexed_rows)
@@ -301,7 +305,7 @@ class LocalParticipant:
         """Return the settings with which a statement must be replayed."""
         found = self._load_settings
         if found is None:
-            found = self._connections.deviating(self._gateway.settings_version)
+            found = self._connections.nondefault_settings(self._gateway.settings_version)
         if found and not mentions_time_zone(sql, (column.type for column in table.columns), parameters):
             return without_time(found)
         return found
@@ -320,7 +324,7 @@ class LocalParticipant:
         branches = []
         for shard in shards:
             rows, number = self._transactions.numbered(table, shard)
-            numbers = f"{shard} AS {SHARD}, {number} AS {ROW}, {number_sql(shard, number)} AS rowid"
+            numbers = f"{shard} AS {SHARD}, {number} AS {ROW}, {rowid_sql(shard, number)} AS rowid"
             branches.append(f"SELECT {numbers}, {columns} FROM {rows}")
         return " UNION ALL ".join(branches)
 
@@ -371,7 +375,7 @@ class LocalParticipant:
             maps = [stores[table.placements[shard]].key_maps for shard in scans]
             epochs, equal = [one.epoch for one in maps], _common_equalities(scans)
             if found := equal and find_candidates(
-                maps, table.key, equal, parameters, own.deviating, own.snapshot_tick
+                maps, table.key, equal, parameters, own.nondefault_settings, own.snapshot_tick
             ):
                 narrowed = {
                     shard: replace(scan, condition=f"{rows.condition()} AND {scan.condition}")
@@ -416,7 +420,7 @@ class LocalParticipant:
             listed = ", ".join(f"{column.name} {column.type}" for column in columns)
             duck.execute(connection, f"CREATE TEMP TABLE {name} ({listed})")
         else:
-            columns = make_like(connection, name, own[0][1] if own else others[0])
+            columns = create_table_like(connection, name, own[0][1] if own else others[0])
         transfer_rows(connection, name, own, columns)
         if others and copies:
             duck.execute(connection, f"INSERT INTO {name} {_union(others)}")
@@ -428,32 +432,34 @@ class LocalParticipant:
     ) -> tuple[list[tuple[duck.Connection, str]], list[str]]:
         """Split scans into queries that need a particular session connection, and queries that can run on any."""
         queries = {shard: _scan_sql(table, shard, scan) for shard, scan in scans.items()}
-        homes, transaction = table.placements, self._transactions.current
+        placements, transaction = table.placements, self._transactions.current
         if self._altering is not None:
             own = {
-                shard: self._altering[homes[shard]].connection
+                shard: self._altering[placements[shard]].connection
                 for shard in queries
-                if homes[shard] in self._altering
+                if placements[shard] in self._altering
             }
         elif transaction is None:
             own = {}
         elif transaction.snapshot is not None and in_snapshot:
-            own = {shard: self._connections.shard(homes[shard]) for shard in queries}
+            own = {shard: self._connections.shard(placements[shard]) for shard in queries}
         else:
             written = self.written(table)
             own = {
-                shard: transaction.writers[homes[shard]].connection for shard in queries if shard in written
+                shard: transaction.writers[placements[shard]].connection
+                for shard in queries
+                if shard in written
             }
             holds = self._transactions.shared.locks.holds
             shared = {
-                homes[shard]
+                placements[shard]
                 for shard in own
-                if not holds(transaction.id, rows_of(table, homes[shard]), Mode.EXCLUSIVE)
+                if not holds(transaction.id, rows_of(table, placements[shard]), Mode.EXCLUSIVE)
             }
             if shared and transaction.snapshot is None:
                 self._transactions.snapshots.start_statement(shared)
         if flushes:
-            self._transactions.shared.show([homes[shard] for shard in queries if shard not in own])
+            self._transactions.shared.show([placements[shard] for shard in queries if shard not in own])
         return (
             [(connection, queries[shard]) for shard, connection in own.items()],
             [query for shard, query in queries.items() if shard not in own],
@@ -484,32 +490,32 @@ def _union(queries: Sequence[str]) -> str:
     return " UNION ALL ".join(f"({query})" for query in queries)
 
 
-def _chunked(batches: Iterator[pa.RecordBatch], most_bytes: int | None) -> Iterator[Rows]:
-    """Serialize Arrow batches for the WAL: each as its own chunk, or all as one if `most_bytes` is None."""
-    if most_bytes is not None:
+def _chunked(batches: Iterator[pa.RecordBatch], max_bytes: int | None) -> Iterator[Rows]:
+    """Serialize Arrow batches for the WAL: each as its own chunk, or all as one if `max_bytes` is None."""
+    if max_bytes is not None:
         yield from (arrow_rows([compact(batch)]) for batch in batches)
     elif whole := [compact(batch) for batch in batches]:
         yield arrow_rows(whole)
 
 
 class _Chunks:
-    """This class logs the rows of a load as operations of at most `most_bytes`, or as one operation for None."""
+    """This class logs the rows of a load as operations of at most `max_bytes`, or as one operation for None."""
 
     def __init__(
-        self, writer: ShardWriter, operation: Callable[[Rows], Operation], most_bytes: int | None
+        self, writer: ShardWriter, operation: Callable[[Rows], Operation], max_bytes: int | None
     ) -> None:
         # A writer references its connection, which references its input rows, which reference this object. Python could
         # not free that cycle, because it runs through C++.
         self._writer = weakref.proxy(writer)
         self._operation = operation
-        self._most_bytes = most_bytes
+        self._max_bytes = max_bytes
         self._batches: list[pa.RecordBatch] = []
         self._size = 0
 
     def add(self, batch: pa.RecordBatch) -> pa.RecordBatch:
         """Buffer a batch for the WAL on its way to the shard, and return it."""
-        for part in [compact(batch)] if self._most_bytes is None else parts(compact(batch)):
-            if self._most_bytes is not None and self._size + part.nbytes > self._most_bytes:
+        for part in [compact(batch)] if self._max_bytes is None else slice_batch(compact(batch)):
+            if self._max_bytes is not None and self._size + part.nbytes > self._max_bytes:
                 self.finish()
             self._batches.append(part)
             self._size += part.nbytes

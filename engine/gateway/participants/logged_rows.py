@@ -10,7 +10,7 @@ import uuid
 from collections.abc import Iterator, Sequence
 
 from ...storage import duck
-from ...storage.rows import Rows, arrow_carries, rows_of
+from ...storage.rows import Rows, round_trips_in_arrow, rows_of
 from ...types import quote_identifier
 from ..connections.row_transfer import describe_query, transfer_rows
 from ..connections.transport import is_transferable
@@ -23,7 +23,7 @@ def logged_rows(
 
     `is_open` means that the query may read uncommitted data.
     """
-    columns = describe_query(connection, query) if is_open and not arrow_carries(types) else []
+    columns = describe_query(connection, query) if is_open and not round_trips_in_arrow(types) else []
     if not columns or not is_transferable(columns, {}):
         yield from rows_of(connection, query, types, whole=whole)
         return

@@ -65,7 +65,7 @@ def answer(gateway: Gateway, connections: SessionConnections, request: bytes) ->
     key = (name[0].lower(), name[1].lower())
     uses = Uses(written={key}) if call.startswith("lock") else Uses(read={key})
     transactions.lock_tables(lambda: uses)
-    transactions.snapshots.let_go()
+    transactions.snapshots.release_held()
     transactions.write_sets.spill()
     table = gateway.catalog.table(*name)
     if table is None:
@@ -160,7 +160,7 @@ class _Part:
 
         The whole table is locked if `keys` is None, or if a key's shard is unknown.
         """
-        table, whole = self._table, LockedRows(self._table, self._table.homes)
+        table, whole = self._table, LockedRows(self._table, self._table.shard_numbers)
         if keys is None:
             return [whole]
         placed = [(number, key) for key in keys if (number := self._placement(key)) is not None]

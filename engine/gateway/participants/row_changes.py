@@ -53,15 +53,15 @@ class RowChanges:
         self._connection = connection
         self._table = table
         self._target = table_on(number, table.schema, table.name)
-        self._has_numbers = all(one.name.lower() != "rowid" for one in table.columns)
+        self._has_rowids = all(one.name.lower() != "rowid" for one in table.columns)
         self._copied = {one.name: f"c{at}" for at, one in enumerate(columns)}
         copied = (f", {quote_identifier(name)} AS {copy}" for name, copy in self._copied.items())
-        self._kept = f"{'rowid' if self._has_numbers else 0} AS number{''.join(copied)}"
+        self._saved_columns = f"{'rowid' if self._has_rowids else 0} AS number{''.join(copied)}"
         self._temporary: list[str] = []
-        self._only_deletes = self._has_numbers
+        self._only_deletes = self._has_rowids
         self._last = BEFORE_NEW_ROWS
-        if not self._has_numbers:  # A user column hides the rowids, so all rows are compared.
-            self._create(_OLD, f"SELECT {self._kept} FROM {self._target}")
+        if not self._has_rowids:  # A user column hides the rowids, so all rows are compared.
+            self._create(_OLD, f"SELECT {self._saved_columns} FROM {self._target}")
         elif has_added:
             last = f"SELECT system.main.max(rowid) FROM {self._target} WHERE rowid > {BEFORE_NEW_ROWS}"
             self._last = duck.rows(connection, last)[0][0] or BEFORE_NEW_ROWS
@@ -71,20 +71,20 @@ class RowChanges:
 
         `has_settings` means that its settings are already applied.
         """
-        if not self._has_numbers:
+        if not self._has_rowids:
             return
-        reached = self._reach(number_parameters(operation.sql))
-        self._only_deletes &= reached.are_gone
-        if reached.rows is None:
+        affected = self._affected_rows(number_parameters(operation.sql))
+        self._only_deletes &= affected.are_gone
+        if affected.rows is None:
             return
-        rows = f"SELECT {self._kept} FROM {reached.rows}"
+        rows = f"SELECT {self._saved_columns} FROM {affected.rows}"
         if _OLD in self._temporary or not self._only_deletes:
-            self._create(_OLD, f"SELECT {self._kept} FROM {self._target} LIMIT 0")
+            self._create(_OLD, f"SELECT {self._saved_columns} FROM {self._target} LIMIT 0")
             is_first = f"number <= {self._last} AND number NOT IN (SELECT number FROM {_OLD})"
-            sql = f"{reached.prefix}\nINSERT INTO {_OLD} FROM ({rows}\n) WHERE {is_first}"
+            sql = f"{affected.prefix}\nINSERT INTO {_OLD} FROM ({rows}\n) WHERE {is_first}"
         else:
             self._temporary.append(_OLD)
-            sql = f"CREATE OR REPLACE TEMP TABLE {_OLD} AS {reached.prefix}\n{rows}"
+            sql = f"CREATE OR REPLACE TEMP TABLE {_OLD} AS {affected.prefix}\n{rows}"
         parameters, settings = (
             parameters_in(sql, operation.parameters),
             () if has_settings else operation.settings,
@@ -105,7 +105,7 @@ class RowChanges:
 
         new, old = select(1, _names(columns)), select(-1, (self._copied[one.name] for one in columns))
         parts = [] if self._only_deletes else [f"{new} {self._target}"]
-        if self._has_numbers and parts:
+        if self._has_rowids and parts:
             parts[0] += f" WHERE rowid > {self._last}"
             if _OLD in self._temporary:
                 parts.append(f"{new} {self._target} WHERE rowid IN (SELECT number FROM {_OLD})")
@@ -135,13 +135,13 @@ class RowChanges:
             duck.execute(self._connection, f"CREATE OR REPLACE TEMP TABLE {name} AS {query}")
             self._temporary.append(name)
 
-    def _reach(self, sql: str) -> affected_rows.AffectedRows:
+    def _affected_rows(self, sql: str) -> affected_rows.AffectedRows:
         """Return an SQL description of the existing rows that a DML statement may update or delete."""
         if affected_rows.verb_of(sql) != "INSERT":
             return affected_rows.of_change(sql, self._target)
         return (
             affected_rows.AffectedRows(None)
-            if affected_rows.only_adds(sql)
+            if affected_rows.only_inserts(sql)
             else affected_rows.of_upsert(sql, self._target, self._conflicts())
         )
 

@@ -16,7 +16,7 @@ from ...types import Parameters
 from ..composed import ComposedSql, in_statement
 from ..results.result import Result
 from .affected_rows import verb_of
-from .statements import run_whole
+from .statements import run_on_connection
 from .unique_checks import check_keys
 from .upserts import as_merge, check_upsert
 
@@ -51,7 +51,7 @@ class ShardStatement:
         self._bindable = self.sql.replace(ROWS_NAME, no_rows, 1)
         self._resolved: Sequence[UniqueKey] = ()
         may_resolve = table.local_keys and _MAY_RESOLVE.search(self.sql) and verb_of(self.sql) == "INSERT"
-        if may_resolve and (parts := parse_insert(self.sql)) is not None and parts.resolves:
+        if may_resolve and (parts := parse_insert(self.sql)) is not None and parts.handles_conflicts:
             with in_statement(text):
                 self.sql, self._resolved = as_merge(gateway, table, self._bindable, parts, parameters)
 
@@ -70,7 +70,7 @@ class ShardStatement:
         try:
             with writer.keyed.running(self.sql + suffix, self._parameters) as sql:
                 text = self._text if sql == self._text.sql else ComposedSql(((sql, None),))
-                return run_whole(
+                return run_on_connection(
                     connections, writer.connection, text, self._parameters, "", returning=returning
                 )
         except ProgrammingError:

@@ -10,7 +10,7 @@ from ..connections import SessionConnections
 from ..results.result import Result
 
 
-def run_whole(
+def run_on_connection(
     connections: SessionConnections,
     connection: duck.Connection,
     text: ComposedSql,
@@ -25,13 +25,13 @@ def run_whole(
     """
     if not returning:
         execute_whole(connection, text, parameters)
-        return counted(connection, verb)
+        return row_count_result(connection, verb)
     with in_statement(text):
         columns, rows = run_returning(connection, text.sql, parameters, connections.wants_exact)
     return Result(columns, f"{verb} {len(rows)}", rows=rows, rowcount=len(rows))
 
 
-def counted(connection: duck.Connection, verb: str) -> Result:
+def row_count_result(connection: duck.Connection, verb: str) -> Result:
     """Return the row count result of the DML without RETURNING that a connection has just run."""
     row = duck.guarded(connection.fetchone)
     count = row[0] if row is not None and isinstance(row[0], int) else 0

@@ -6,7 +6,7 @@ refer to the user's text.
 
 from __future__ import annotations
 
-from ...parser.determinism import instants
+from ...parser.determinism import clock_calls
 from ...parser.edits import Edit
 from ...storage import duck
 from ...types import quote_string
@@ -15,7 +15,7 @@ from ..composed import ComposedSql, composed_of
 
 def with_time_literals(connection: duck.Connection, text: str) -> ComposedSql:
     """Replace `now()` and similar calls with their values in the connection's transaction. Raises errors.Error."""
-    found = instants(text)
+    found = clock_calls(text)
     if not found:
         return ComposedSql(((text, 0),))
     calls = sorted({one.sql for one in found})

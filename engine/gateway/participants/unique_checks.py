@@ -71,17 +71,19 @@ def check_keys(
     name, maps = table_on(writer.number, table.schema, table.name), writer.keyed.maps_of(table.key)
     writer.keyed.added_rows += rows
     if refresh is not None and writer.keyed.began_at != writer.store.key_maps.commits:
-        if maps is not None and all(_is_free(writer, maps, mapped_key(table, key)) for key in keys):
+        if maps is not None and all(
+            _is_certainly_unique(writer, maps, mapped_key(table, key)) for key in keys
+        ):
             return
         writer.base = None
         refresh()
     is_large = maps is not None and (writer.keyed.added_rows > key_map.SMALL_ROWS or maps.is_large())
     for key in keys:
         mapped = mapped_key(table, key)
-        with _evaluating(writer, mapped):
+        with _default_settings(writer, mapped):
             if maps is not None and is_large and mapped in maps.keys:
                 known = maps.current(mapped)
-                parts = rows_with_hashes(known, mapped, _suspects(writer, known, mapped))
+                parts = rows_with_hashes(known, mapped, _possible_duplicates(writer, known, mapped))
             else:
                 parts = iter([name])
             value = next(filter(None, (_duplicate(writer.connection, mapped, part) for part in parts)), None)
@@ -89,13 +91,13 @@ def check_keys(
             raise duplicate_error(table, key, value)
 
 
-def _is_free(writer: ShardWriter, maps: key_map.TableMaps, key: MappedKey) -> bool:
+def _is_certainly_unique(writer: ShardWriter, maps: key_map.TableMaps, key: MappedKey) -> bool:
     """Return whether a writer's new values are certainly unique, in its own snapshot and in the latest one."""
     known = maps.current(key)
     with writer.store.key_maps.connect() as latest:
         return not any(
             duck.rows(latest, f"SELECT 1 FROM {rows} LIMIT 1") or _duplicate(writer.connection, key, rows)
-            for rows in rows_with_hashes(known, key, _suspects(writer, known, key))
+            for rows in rows_with_hashes(known, key, _possible_duplicates(writer, known, key))
         )
 
 
@@ -107,15 +109,15 @@ def rows_with_hashes(known: key_map.KeyMap, key: MappedKey, hashes: Words) -> It
         yield f"(FROM {rows} WHERE {key.row_hash} IN (SELECT unnest(CAST('{some.tolist()}' AS UBIGINT[]))))"
 
 
-def _suspects(writer: ShardWriter, known: key_map.KeyMap, key: MappedKey) -> Words:
+def _possible_duplicates(writer: ShardWriter, known: key_map.KeyMap, key: MappedKey) -> Words:
     """Return those hashes of the writer's new rows that another row may have."""
     import numpy as np
 
-    from ...transactions.hash_runs import NONE, repeated
+    from ...transactions.hash_runs import NONE, duplicates
 
     found = [NONE]
     for hashes, earlier in writer.keyed.new_hashes(known.table, key):
-        found += [repeated(hashes), hashes[earlier.may_have(hashes) | known.runs.may_have(hashes)]]
+        found += [duplicates(hashes), hashes[earlier.may_have(hashes) | known.runs.may_have(hashes)]]
     return np.concatenate(found)
 
 
@@ -132,9 +134,9 @@ def _duplicate(connection: duck.Connection, key: MappedKey, rows: str) -> Sequen
 
 
 @contextmanager
-def _evaluating(writer: ShardWriter, key: MappedKey) -> Iterator[None]:
+def _default_settings(writer: ShardWriter, key: MappedKey) -> Iterator[None]:
     """Run the block with default settings, so that a unique key's expressions mean the same in every session."""
-    own = () if key.is_plain else settings.deviating(writer.connection)
+    own = () if key.is_plain else settings.current_overrides(writer.connection)
     try:
         with settings.overridden(writer.connection, (), own):
             yield
@@ -142,7 +144,7 @@ def _evaluating(writer: ShardWriter, key: MappedKey) -> Iterator[None]:
         error.position = None
         if own:
             writer.roll_back()
-            settings.restore_deviations(writer.connection, own)
+            settings.restore_overrides(writer.connection, own)
         raise
 
 
@@ -167,11 +169,11 @@ def _in_one_parenthesis(expression: str) -> str:
 
 
 def duplicate_detail(parts: Sequence[str], values: Sequence[str]) -> str:
-    """Return PostgreSQL's DETAIL for a duplicate key, which ORMs parse. `listed_parts` describes `parts`."""
-    return f"Key ({listed_parts(parts)})=({', '.join(values)}) already exists."
+    """Return PostgreSQL's DETAIL for a duplicate key, which ORMs parse. `format_key_parts` describes `parts`."""
+    return f"Key ({format_key_parts(parts)})=({', '.join(values)}) already exists."
 
 
-def listed_parts(parts: Sequence[str]) -> str:
+def format_key_parts(parts: Sequence[str]) -> str:
     """Format the parts of a key as PostgreSQL does. Each part is a column name or an `(expression)`."""
     return ", ".join(
         part[1:-1]

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from ...catalog.model import Table, UniqueKey
 from ...errors import NotSupportedError
 from ...lazy import dataclass
-from ...parser.constraints import with_columns
+from ...parser.constraints import substitute_columns
 from ...parser.dml import without_schema
 from ...parser.fingerprint import number_parameters
 from ...parser.insert import InsertParts
@@ -86,9 +86,10 @@ def same_key(
         for side in (quote_identifier(alias), "excluded")
     ]
     terms = [
-        " = ".join(compared(at, with_columns(part, side)) for side in sides) for at, part in enumerate(parts)
+        " = ".join(compared(at, substitute_columns(part, side)) for side in sides)
+        for at, part in enumerate(parts)
     ]
-    return " AND ".join(terms + [with_columns(condition, side) for side in sides if condition])
+    return " AND ".join(terms + [substitute_columns(condition, side) for side in sides if condition])
 
 
 def replace_assignments(columns: Sequence[str], key: Sequence[str]) -> str:
@@ -105,7 +106,7 @@ def as_merge(
     described = described_columns(gateway, table)
     names = [one.column.name for one in described.insertable]
     keys, resolution = _clauses(table, parts, parts.columns or names)
-    rows = _whole_rows(table, described, parts)
+    rows = _complete_rows(table, described, parts)
     if not keys or rows is None:
         check_upsert(gateway, table, sql, parameters)
         raise NotSupportedError(
@@ -178,7 +179,7 @@ def _clauses(
     return keys if is_whole else (), resolution
 
 
-def _whole_rows(table: Table, described: TableColumns, parts: InsertParts) -> str | None:
+def _complete_rows(table: Table, described: TableColumns, parts: InsertParts) -> str | None:
     """Return a subquery of an INSERT's rows with defaults filled in and values cast, or None if they do not fit."""
     known = {one.column.name.lower(): one for one in described.insertable}
     given = list(map(str.lower, parts.columns or known))

@@ -33,7 +33,7 @@ from .row_source import ARROW_BATCH_ROWS
 _INFINITE = {"infinity": 1, "-infinity": -1}
 _UNIT = re.compile(r"(-?\d+) (year|month|day)")
 _CLOCK = re.compile(r"(-?)(\d+):(\d\d):(\d\d)(?:\.(\d{1,6}))?")
-_CANNOT = "could not buffer the rows of an open result"
+_SPILL_FAILED = "could not buffer the rows of an open result"
 
 
 class ArrowRows:
@@ -65,10 +65,10 @@ class ArrowRows:
         return sum(batch.num_rows for batch in self._ahead)
 
     def pass_through(
-        self, passing: Callable[[pa.Schema, Iterator[pa.RecordBatch]], Iterator[pa.RecordBatch]]
+        self, wrapper: Callable[[pa.Schema, Iterator[pa.RecordBatch]], Iterator[pa.RecordBatch]]
     ) -> None:
         """Route all batches through a wrapper. This must be called before any batch is read."""
-        self._batches = passing(self.schema, self._batches)
+        self._batches = wrapper(self.schema, self._batches)
 
     def read(self, count: int) -> pa.RecordBatch | None:
         """Return between one and `count` more rows, or None at the end. Raises errors.Error."""
@@ -114,7 +114,7 @@ def open_rows(
     one. `is_exact` selects DuckDB's lossless Arrow format instead of the portable one.
     """
     reader = duck.open_export(connection, relation, ARROW_BATCH_ROWS, sql, is_exact=is_exact)
-    return _rows_of(reader, connection, columns, sql, failure)
+    return _wrap_reader(reader, connection, columns, sql, failure)
 
 
 def open_plain_rows(
@@ -125,19 +125,19 @@ def open_plain_rows(
     Raises errors.Error.
     """
     columns, reader = duck.open_plain_export(connection, sql, ARROW_BATCH_ROWS)
-    return columns, _rows_of(reader, connection, columns, sql, failure)
+    return columns, _wrap_reader(reader, connection, columns, sql, failure)
 
 
-def waiting_rows(connection: duck.Connection, columns: Sequence[Column], sql: str) -> ArrowRows:
+def export_pending_rows(connection: duck.Connection, columns: Sequence[Column], sql: str) -> ArrowRows:
     """Read the unfetched rows of a connection's query into memory, and return them as an Arrow stream.
 
-    The connection must be prepared for Arrow export (`duck.is_exporting`). Raises errors.Error.
+    The connection must be prepared for Arrow export (`duck.uses_client_arrow_format`). Raises errors.Error.
     """
-    reader = duck.export_waiting(connection, ARROW_BATCH_ROWS, sql)
-    return _rows_of(reader, connection, columns, sql, lambda: None)
+    reader = duck.export_pending_result(connection, ARROW_BATCH_ROWS, sql)
+    return _wrap_reader(reader, connection, columns, sql, lambda: None)
 
 
-def _rows_of(
+def _wrap_reader(
     reader: pa.RecordBatchReader,
     connection: duck.Connection,
     columns: Sequence[Column],
@@ -179,7 +179,7 @@ def spilled_rows(rows: ArrowRows, directory: Path) -> ArrowRows:
             raise
         return ArrowRows(rows.schema, iter(pa.ipc.open_stream(file)), file.close)
     except OSError as error:
-        raise file_error(error, _CANNOT) from None
+        raise file_error(error, _SPILL_FAILED) from None
 
 
 def rows_of_values(
@@ -230,7 +230,7 @@ def _converter(kind: pa.DataType) -> _Converter:
     if kinds.is_struct(kind):
         names = [field.name for field in kind]
         parts = [_converter(field.type) for field in kind]
-        return lambda value: _struct(value, names, parts)
+        return lambda value: _convert_struct(value, names, parts)
     if kinds.is_map(kind):
         key, item = _converter(kind.key_type), _converter(kind.item_type)
         return lambda value: list(
@@ -242,7 +242,7 @@ def _converter(kind: pa.DataType) -> _Converter:
     return next((convert for fits, convert in _SCALARS if fits(kind)), None)
 
 
-def _struct(value: Any, names: Sequence[str], parts: Sequence[_Converter]) -> dict[str, Any]:
+def _convert_struct(value: Any, names: Sequence[str], parts: Sequence[_Converter]) -> dict[str, Any]:
     """Convert a STRUCT value, given as a dict or tuple, to a dict of field values that pyarrow accepts."""
     items = value.values() if isinstance(value, dict) else value
     return {
@@ -251,22 +251,22 @@ def _struct(value: Any, names: Sequence[str], parts: Sequence[_Converter]) -> di
     }
 
 
-def _text(value: Any) -> Any:
+def _uuid_to_text(value: Any) -> Any:
     """Convert a UUID to a string, and return any other value unchanged."""
     return str(value) if isinstance(value, uuid.UUID) else value
 
 
-def _time(value: datetime.time) -> datetime.time:
+def _strip_time_zone(value: datetime.time) -> datetime.time:
     """Strip the time zone from a time of day, since Arrow's time type has none."""
     return value.replace(tzinfo=None)
 
 
-def _date(value: datetime.date | str) -> Any:
+def _convert_date(value: datetime.date | str) -> Any:
     """Convert `infinity` and `-infinity` to DuckDB's day numbers, and return other dates unchanged."""
     return _INFINITE[value] * (2**31 - 1) if isinstance(value, str) and value in _INFINITE else value
 
 
-def _timestamp(value: datetime.datetime | str) -> Any:
+def _convert_timestamp(value: datetime.datetime | str) -> Any:
     """Convert an infinite or nanosecond timestamp from text (`storage/returning.Texts`) to an integer for Arrow.
 
     A datetime is returned unchanged.
@@ -278,14 +278,14 @@ def _timestamp(value: datetime.datetime | str) -> Any:
     return pa.scalar(value).cast(pa.timestamp("ns")).value
 
 
-def _interval(value: datetime.timedelta | str) -> Any:
+def _convert_interval(value: datetime.timedelta | str) -> Any:
     """Convert a timedelta, or DuckDB's interval text, to Arrow's months, days and nanoseconds."""
     if isinstance(value, str):
-        return _printed_interval(value)
+        return _parse_interval(value)
     return pa.MonthDayNano([0, value.days, (value.seconds * 1_000_000 + value.microseconds) * 1000])
 
 
-def _printed_interval(text: str) -> Any:
+def _parse_interval(text: str) -> Any:
     """Parse an interval in DuckDB's format: `1 year 2 months 3 days 04:05:06.789`."""
     found = {unit: int(count) for count, unit in _UNIT.findall(text)}
     micros = 0
@@ -298,21 +298,21 @@ def _printed_interval(text: str) -> Any:
     )
 
 
-def _bytes(value: bytes | str) -> bytes:
+def _encode_binary(value: bytes | str) -> bytes:
     """Return a BLOB unchanged. Encode a BIT string as its padding length, and then its bits left-padded with ones."""
     if isinstance(value, bytes):
         return value
-    filling = -len(value) % 8
-    digits = "1" * filling + value
-    return bytes([filling, *int(digits, 2).to_bytes(len(digits) // 8, "big")])
+    padding = -len(value) % 8
+    digits = "1" * padding + value
+    return bytes([padding, *int(digits, 2).to_bytes(len(digits) // 8, "big")])
 
 
-def _bignum(value: Any) -> bytes:
+def _encode_bignum(value: Any) -> bytes:
     """Encode a BIGNUM as DuckDB does: three bytes of sign and length, then the magnitude, all inverted if negative."""
     size = abs(int(value))
     data = size.to_bytes(max((size.bit_length() + 7) // 8, 1), "big")
-    kept = (0x800000 | len(data)).to_bytes(3, "big") + data
-    return bytes(255 - byte for byte in kept) if int(value) < 0 else kept
+    encoded = (0x800000 | len(data)).to_bytes(3, "big") + data
+    return bytes(255 - byte for byte in encoded) if int(value) < 0 else encoded
 
 
 def _is_bignum(kind: pa.DataType) -> bool:
@@ -321,12 +321,12 @@ def _is_bignum(kind: pa.DataType) -> bool:
 
 
 _SCALARS: tuple[tuple[Callable[[pa.DataType], bool], Callable[[Any], Any]], ...] = (
-    (kinds.is_string, _text),
-    (kinds.is_binary, _bytes),
-    (kinds.is_interval, _interval),
-    (kinds.is_date, _date),
-    (kinds.is_timestamp, _timestamp),
-    (kinds.is_time, _time),
-    (_is_bignum, _bignum),
+    (kinds.is_string, _uuid_to_text),
+    (kinds.is_binary, _encode_binary),
+    (kinds.is_interval, _convert_interval),
+    (kinds.is_date, _convert_date),
+    (kinds.is_timestamp, _convert_timestamp),
+    (kinds.is_time, _strip_time_zone),
+    (_is_bignum, _encode_bignum),
 )
 """These Arrow types need a converter, because pyarrow does not accept the values of DuckDB's client."""

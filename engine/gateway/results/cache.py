@@ -12,9 +12,9 @@ from collections import Counter, OrderedDict
 from collections.abc import Hashable
 
 from ...lazy import dataclass
-from .answers import Answer
+from .cached_result import CachedResult
 
-_SHARE = 8
+_MAX_ENTRY_DIVISOR = 8
 """One result may use at most 1/N of the cache, so that a large result cannot evict all other entries."""
 _ENTRY_BYTES = 1024
 _PART_BYTES = 256
@@ -38,7 +38,7 @@ class Entry:
     tried and the result was too large.
     """
 
-    answer: Answer | None
+    answer: CachedResult | None
     shards: tuple[tuple[int, int], ...] = ()
     is_taken: bool = False
     is_large: bool = False
@@ -55,7 +55,7 @@ class ResultCache:
         self.evictions = 0
         self.outcomes: Counter[str] = Counter()
         self._entries: OrderedDict[Key, tuple[Entry, int]] = OrderedDict()
-        self._definitions: object = None
+        self._schema_version: object = None
         self._lock = threading.Lock()
 
     def __len__(self) -> int:
@@ -64,7 +64,7 @@ class ResultCache:
     @property
     def max_entry_bytes(self) -> int:
         """Return the maximum size of one cached result."""
-        return self.size_bytes // _SHARE
+        return self.size_bytes // _MAX_ENTRY_DIVISOR
 
     def resize(self, size_bytes: int) -> None:
         """Set the capacity and evict entries as needed. A size of 0 disables the cache."""
@@ -80,28 +80,28 @@ class ResultCache:
     def get(self, key: Key, definitions: object) -> Entry | None:
         """Return the entry for a key, or None. A change of `definitions`, the schema version, clears the cache."""
         with self._lock:
-            if definitions != self._definitions:
+            if definitions != self._schema_version:
                 self._entries.clear()
-                self._definitions, self.used_bytes = definitions, 0
+                self._schema_version, self.used_bytes = definitions, 0
             if key not in self._entries:
                 return None
             self._entries.move_to_end(key)
             return self._entries[key][0]
 
-    def in_any_form(self, query: str, definitions: object) -> list[Entry]:
+    def peek_all_formats(self, query: str, schema_version: object) -> list[Entry]:
         """Return a query's cached results in all row formats, without updating the LRU order."""
         with self._lock:
-            is_current = definitions == self._definitions
+            is_current = schema_version == self._schema_version
             return [entry for key, (entry, _) in self._entries.items() if is_current and key.query == query]
 
-    def put(self, key: Key, definitions: object, entry: Entry) -> None:
+    def put(self, key: Key, schema_version: object, entry: Entry) -> None:
         """Store an entry, unless it is too large or the schema has changed."""
         size = _ENTRY_BYTES + sys.getsizeof(key.query) + _PART_BYTES * len(entry.shards)
         if entry.answer is not None:
             size += entry.answer.size_bytes
             size += sum(_PART_BYTES + len(one.name) + len(one.type) for one in entry.answer.columns)
         with self._lock:
-            if definitions != self._definitions or size > self.size_bytes:
+            if schema_version != self._schema_version or size > self.size_bytes:
                 return
             self.used_bytes += size - self._entries.pop(key, (entry, 0))[1]
             self._entries[key] = entry, size

@@ -14,21 +14,24 @@ from collections.abc import Sequence
 
 from ...lazy import dataclass
 from ...types import Column
-from .query_start import Always
+from .query_start import AlwaysArrow
 
-_CHANGED = re.compile(r""""(?:[^"]|"")*"|'(?:[^']|'')*'|\bUNION\(|\bINTERVAL(?=[\[,)]|$)""")
-_INSTEAD = {"UNION(": 'UNION("duckraft: no member" BOOLEAN, ', "INTERVAL": "VARCHAR"}
+_LOSSY_TYPE = re.compile(r""""(?:[^"]|"")*"|'(?:[^']|'')*'|\bUNION\(|\bINTERVAL(?=[\[,)]|$)""")
+_REPLACEMENTS = {"UNION(": 'UNION("duckraft: no member" BOOLEAN, ', "INTERVAL": "VARCHAR"}
 
 
 @dataclass(frozen=True, slots=True)
-class Lossless(Always):
+class Lossless(AlwaysArrow):
     """`Lossless` always requests exact Arrow, with casts for UNION and INTERVAL."""
 
     is_exact: bool = True
 
     def __call__(self, columns: Sequence[Column]) -> bool | Sequence[str]:
         """Return the type to cast each column to (empty for no cast), or True if no column needs a cast."""
-        cast = [_CHANGED.sub(lambda part: _INSTEAD.get(part[0], part[0]), column.type) for column in columns]
+        cast = [
+            _LOSSY_TYPE.sub(lambda part: _REPLACEMENTS.get(part[0], part[0]), column.type)
+            for column in columns
+        ]
         types = ["" if kind == column.type else kind for kind, column in zip(cast, columns, strict=True)]
         return types if any(types) else True
 

@@ -31,8 +31,8 @@ It may return a DuckDB type to cast each column to (empty for no cast). Text pre
 
 
 @dataclass(frozen=True, slots=True)
-class Always:
-    """`Always` is a `WantsArrow` that requests Arrow for any columns, optionally cast to `types`.
+class AlwaysArrow:
+    """`AlwaysArrow` is a `WantsArrow` that requests Arrow for any columns, optionally cast to `types`.
 
     `is_exact` selects the format used between DuckDB instances, which preserves every type, instead of the portable
     one. `is_plain` means that the types need no checks, so the query is bound once instead of twice.
@@ -47,9 +47,9 @@ class Always:
         return self.types or True
 
 
-always = Always()
-exactly = Always(is_exact=True)
-plainly = Always(is_exact=True, is_plain=True)
+always = AlwaysArrow()
+exact_arrow = AlwaysArrow(is_exact=True)
+unchecked_arrow = AlwaysArrow(is_exact=True, is_plain=True)
 
 
 class QueryStart:
@@ -122,7 +122,7 @@ class QueryStart:
             return columns
         return tuple(replace(column, name=name) for column, name in zip(columns, self._names, strict=True))
 
-    def _is_known_unwanted(self, wants: WantsArrow) -> bool:
+    def _declines_arrow(self, wants: WantsArrow) -> bool:
         """Return whether the reader's callback `wants` declines Arrow for the query's columns. Raises errors.Error.
 
         The result is False if the columns cannot be determined without loading Arrow.
@@ -135,17 +135,17 @@ class QueryStart:
 
         If it was not, the caller must execute it for ordinary Python values.
         """
-        is_sure = isinstance(wants, Always)
-        if not is_sure and may_advance_sequence(self._sql):
+        requires_arrow = isinstance(wants, AlwaysArrow)
+        if not requires_arrow and may_advance_sequence(self._sql):
             return False  # Describing the columns would waste sequence values.
-        duck.abandon(self._connection)
-        if isinstance(wants, Always) and wants.is_plain and not self._parameters:
+        duck.discard_result(self._connection)
+        if isinstance(wants, AlwaysArrow) and wants.is_plain and not self._parameters:
             from .arrow import open_plain_rows
 
             self._columns, self._arrow = open_plain_rows(self._connection, self._sql, self._failure)
             return True
         try:
-            if not is_sure and self._is_known_unwanted(wants):
+            if not requires_arrow and self._declines_arrow(wants):
                 return False
             relation = duck.relation(self._connection, self._sql, self._parameters, self._parsed)
         except Error as error:
@@ -165,7 +165,7 @@ class QueryStart:
             self._columns = columns
             return True
         if nests_too_deep(columns):
-            if is_sure:
+            if requires_arrow:
                 raise NotSupportedError(
                     f"Arrow does not support values nested {ARROW_NESTING} or more levels deep",
                     hint="Fetch the rows as Python values instead.",
@@ -181,7 +181,7 @@ class QueryStart:
             columns,
             self._sql,
             self._failure,
-            is_exact=isinstance(wants, Always) and wants.is_exact,
+            is_exact=isinstance(wants, AlwaysArrow) and wants.is_exact,
         )
         self._columns = columns
         return True

@@ -38,8 +38,8 @@ if TYPE_CHECKING:
 
     from ...interruption import Running
     from ...monitoring.execution import Execution
-    from .answers import ResultCopy
     from .arrow import ArrowRows
+    from .cached_result import ResultCopy
 
 _READER_STOP_S = 10.0
 
@@ -106,7 +106,7 @@ class Result:
         self._ahead = iter(list(rows))
         self._source = source
         self._arrow = arrow
-        self._arrow_waits = arrow is not None and arrow.waits
+        self._arrow_pending = arrow is not None and arrow.waits
         """This is true if rows are pending in `_arrow`, and false if they are in memory or converted from values."""
         self._rerun_result: Result | None = None
         """This is the result of rerunning the query for Arrow."""
@@ -124,7 +124,7 @@ class Result:
     @property
     def streaming(self) -> bool:
         """Return whether rows are still to come from DuckDB."""
-        return self._source is not None or self._arrow_waits
+        return self._source is not None or self._arrow_pending
 
     @property
     def is_live(self) -> bool:
@@ -134,7 +134,7 @@ class Result:
     @property
     def source(self) -> RowSource | None:
         """Return the DuckDB connection or other row source that has the unfetched rows, or None."""
-        return self._arrow.connection if self._arrow is not None and self._arrow_waits else self._source
+        return self._arrow.connection if self._arrow is not None and self._arrow_pending else self._source
 
     @property
     def comes_as_arrow(self) -> bool:
@@ -204,18 +204,18 @@ class Result:
         while (batch := self._next_batch(rows_per_batch)) is not None:
             yield batch
 
-    def has_few_exact_values(self, most_rows: int) -> bool:
-        """Read ahead, and return whether at most `most_rows` rows remain, all of which Python represents exactly.
+    def has_few_exact_values(self, max_rows: int) -> bool:
+        """Read ahead, and return whether at most `max_rows` rows remain, all of which Python represents exactly.
 
         Otherwise the caller must read Arrow, for which this may run the query again. Raises errors.Error.
         """
-        again = self.again
-        if again is None or not self.streaming or self._arrow is not None or self.held_arrow is not None:
+        rerun = self.again
+        if rerun is None or not self.streaming or self._arrow is not None or self.held_arrow is not None:
             return False
         if not self._should_convert_values():
-            self._run_again(again)
+            self._run_again(rerun)
             return False
-        return self._source is None and length_hint(self._ahead) <= most_rows
+        return self._source is None and length_hint(self._ahead) <= max_rows
 
     def take_all(self, take: Callable[[duck.Connection], Any]) -> Any:
         """Return all rows as the DataFrame or arrays that the callback `take` fetches from the DuckDB connection.
@@ -275,7 +275,7 @@ class Result:
             self._give_up()
         try:
             arrow = self._arrow
-            if arrow is not None and self._arrow_waits and self._read_or_end(lambda: arrow.keep(count)):
+            if arrow is not None and self._arrow_pending and self._read_or_end(lambda: arrow.keep(count)):
                 self._finish()
             while self._source is not None and len(rows) < count:
                 rows += self._read(count)
@@ -293,12 +293,12 @@ class Result:
         """Spill the remaining rows to a file in `directory`. Errors are deferred, as in `keep`."""
         arrow, source = self._arrow, self._source
         try:
-            if arrow is not None and self._arrow_waits:
+            if arrow is not None and self._arrow_pending:
                 from .arrow import spilled_rows
 
                 moved = spilled_rows(arrow, directory)
                 self._end()
-                self._arrow, self._arrow_waits, self._on_close = moved, True, moved.close
+                self._arrow, self._arrow_pending, self._on_close = moved, True, moved.close
             elif source is not None:
                 from .spilled import SpilledRows
 
@@ -462,20 +462,20 @@ class Result:
             return self._arrow
         from .arrow import rows_of_values
 
-        if (waiting := self._waiting_arrow(is_whole=is_whole)) is not None:
+        if (waiting := self._export_pending(is_whole=is_whole)) is not None:
             self._bypass_copy()
             self._arrow = waiting
-            self._source, self.again, self._arrow_waits, self._arrow_only = None, None, True, True
+            self._source, self.again, self._arrow_pending, self._arrow_only = None, None, True, True
             return waiting
-        again = self.again
-        if again is not None and self.streaming and not self._should_convert_values():
-            return self._run_again(again)._for_arrow(batch_rows)
+        rerun = self.again
+        if rerun is not None and self.streaming and not self._should_convert_values():
+            return self._run_again(rerun)._for_arrow(batch_rows)
         self._arrow = rows_of_values(self.columns, self.fetchmany, batch_rows)
         return self._arrow
 
-    def _waiting_arrow(self, *, is_whole: bool) -> ArrowRows | None:
+    def _export_pending(self, *, is_whole: bool) -> ArrowRows | None:
         """Return the remaining rows if their source can export the requested Arrow directly, otherwise None."""
-        from .arrow import waiting_rows
+        from .arrow import export_pending_rows
 
         source, held = self._source, self.held_arrow
         if (
@@ -488,10 +488,10 @@ class Result:
         if held is not None:
             return self._read_or_end(held)
         # This export materializes all rows outside DuckDB's memory limit, so it is unfit for streaming.
-        if not (is_whole and isinstance(source, duck.Connection) and duck.is_exporting(source)):
+        if not (is_whole and isinstance(source, duck.Connection) and duck.uses_client_arrow_format(source)):
             return None
         return self._read_cancelably(
-            lambda: self._read_or_end(lambda: waiting_rows(source, self.columns, self._text))
+            lambda: self._read_or_end(lambda: export_pending_rows(source, self.columns, self._text))
         )
 
     def _should_convert_values(self) -> bool:
@@ -514,14 +514,14 @@ class Result:
         self._ahead = iter(rows if is_enough else ())
         return is_enough
 
-    def _run_again(self, again: Callable[[Sequence[str]], Result]) -> Result:
+    def _run_again(self, rerun: Callable[[Sequence[str]], Result]) -> Result:
         """Rerun the query for Arrow, and read the rows from the new result."""
         if self.running is not None:
             self.running.on_end = None  # The rerun counts as the same statement.
         self._give_up()
         self._arrow_only = True
         try:
-            self._rerun_result = again(self.arrow_types)
+            self._rerun_result = rerun(self.arrow_types)
         except Error as error:
             self._failure = error
             raise
@@ -532,7 +532,7 @@ class Result:
         rows = self._for_arrow(size)
         if self._rerun_result is not None:
             return self._rerun_result._next_batch(size)
-        if not self._arrow_waits:
+        if not self._arrow_pending:
             self.check()
             return rows.read(size)
         batch = self._read_cancelably(lambda: self._read_or_end(lambda: rows.read(size)))
@@ -552,7 +552,7 @@ class Result:
         """Abandon the pending rows and end the stream."""
         if isinstance(self._source, duck.Connection):
             with suppress(Error):  # Its session may be closed already.
-                duck.abandon(self._source)
+                duck.discard_result(self._source)
         self._end()
 
     def _finish(self) -> None:
@@ -567,9 +567,9 @@ class Result:
 
     def _end(self) -> None:
         """End the stream and release its source."""
-        if self._arrow is not None and self._arrow_waits:
+        if self._arrow is not None and self._arrow_pending:
             self._arrow.close()  # Close this first, because it occupies the connection.
-            self._arrow_waits = False
+            self._arrow_pending = False
         self._source = self._copy = None
         if self.running is not None:
             self.running.end()

@@ -1,7 +1,7 @@
 """This module buffers the partitioned output of a shuffle until its destinations fetch it.
 
 A few megabytes stay in memory, and the rest spills to an anonymous file. Any number of threads may read a partition
-independently. `cluster/distributed/queries/moved_rows.py` assigns the partitions, and `duckraft.proxy.node.exchange`
+independently. `cluster/distributed/queries/exchanges.py` assigns the partitions, and `duckraft.proxy.node.exchange`
 transfers them.
 """
 
@@ -20,7 +20,7 @@ import pyarrow as pa
 
 from ...errors import OperationalError
 from ...storage.directory import file_error
-from ...storage.rows import empty_batch, packed, parts, unpacked, without_views
+from ...storage.rows import deserialize_batches, empty_batch, serialize_batch, slice_batch, without_views
 
 _IN_MEMORY_BYTES = 8 << 20
 _FAILED = "could not buffer rows for a join on other nodes"
@@ -47,10 +47,10 @@ class ShuffleOutput:
 
         The batches must have passed through `without_views`.
         """
-        self._empty = packed(without_views(empty_batch(schema)))
+        self._empty = serialize_batch(without_views(empty_batch(schema)))
         for part, batch in batches:
-            for rows in parts(batch):
-                piece = packed(rows)
+            for rows in slice_batch(batch):
+                piece = serialize_batch(rows)
                 self.rows += rows.num_rows
                 self.bytes += len(piece)
                 self._pieces[part].append(piece if self.bytes <= _IN_MEMORY_BYTES else self._write(piece))
@@ -91,9 +91,9 @@ class ShuffleOutput:
                 raise file_error(error, _FAILED) from None
 
 
-def read_pieces(offers: Iterable[Iterable[bytes]]) -> pa.RecordBatchReader:
+def read_pieces(outputs: Iterable[Iterable[bytes]]) -> pa.RecordBatchReader:
     """Return one lazy Arrow reader over the serialized batches of one or more shuffle outputs. Raises errors.Error."""
-    batches = (batch for pieces in offers for piece in pieces for batch in unpacked(piece))
+    batches = (batch for pieces in outputs for piece in pieces for batch in deserialize_batches(piece))
     first = next(batches)
     return pa.RecordBatchReader.from_batches(first.schema, chain([first], batches))
 

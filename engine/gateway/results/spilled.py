@@ -14,7 +14,7 @@ from ...storage.directory import file_error
 from ...types import Row
 from .row_source import BATCH_ROWS, RowSource
 
-_CANNOT = "could not buffer the rows of an open result"
+_SPILL_FAILED = "could not buffer the rows of an open result"
 
 
 class SpilledRows:
@@ -26,7 +26,7 @@ class SpilledRows:
         try:
             self._file = tempfile.TemporaryFile(dir=directory)  # noqa: SIM115  (it lives as long as this object)
         except OSError as error:
-            raise file_error(error, _CANNOT) from None
+            raise file_error(error, _SPILL_FAILED) from None
         try:
             self._write(source)
         except BaseException:
@@ -61,7 +61,7 @@ class SpilledRows:
             pickle.dump([], self._file)
             self._file.seek(0)
         except OSError as error:
-            raise file_error(error, _CANNOT) from None
+            raise file_error(error, _SPILL_FAILED) from None
 
     def _load(self) -> list[Row]:
         """Read the next batch. An empty batch marks the end, and `Result` never reads past it."""

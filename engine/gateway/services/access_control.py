@@ -44,9 +44,9 @@ EMBEDDED = "embedded"
 JOBS = "jobs"
 """This is the protocol of TTLs and scheduled refreshes, which run as the table's owner."""
 
-_ASK_S = 1.0
+_SESSION_COUNT_TIMEOUT_S = 1.0
 """A login waits at most this long for other nodes to report a role's session count."""
-LOST = "terminating connection because its user was dropped or renamed, or can no longer log in"
+LOGIN_REVOKED = "terminating connection because its user was dropped or renamed, or can no longer log in"
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,12 +91,12 @@ class AccessControl:
         self._gateway = gateway
         self._now = now
         self.allow_files = False
-        self._keeps_out = False
-        self._closing = Lock()
-        self._admitting = Lock()
-        self.on_lost: Callable[[], None] = lambda: None
+        self._restricts_files = False
+        self._restriction_lock = Lock()
+        self._admission_lock = Lock()
+        self.on_login_revoked: Callable[[], None] = lambda: None
         """The server sets this callback to disconnect clients whose role may no longer log in."""
-        self._counted: tuple[Access | None, bool] = (None, False)
+        self._has_users_cache: tuple[Access | None, bool] = (None, False)
         self._limits: tuple[Access | None, dict[tuple[str, str], _Limits]] = (None, {})
         self.role_source = self
         """This instance owns the roles. All databases of a server share the roles of its main database."""
@@ -105,9 +105,9 @@ class AccessControl:
     def follow(self, main: AccessControl) -> None:
         """Start sharing the roles, audit log and file access policy of the server's main database."""
         self.role_source, self.audit, self.allow_files = main, main.audit, main.allow_files
-        self.on_lost = main.on_lost
+        self.on_login_revoked = main.on_login_revoked
         main._followers.add(self)
-        self._take_roles()
+        self._copy_roles()
 
     def stop_following(self) -> None:
         """Stop receiving role changes, because the database is about to close."""
@@ -115,25 +115,25 @@ class AccessControl:
             with self._gateway.write_lock:
                 self.role_source._followers.discard(self)
 
-    def _take_roles(self) -> None:
+    def _copy_roles(self) -> None:
         """Apply the main database's roles, even if saving fails: they are copied again on the next open."""
         with self._gateway.write_lock:
             changed = self.rules.with_roles_of(self.role_source.rules)
             if self in self.role_source._followers and changed != self.rules:
-                self._gateway.catalogs.conclude(_with_access(self._gateway.catalogs.in_force, changed))
+                self._gateway.catalogs.conclude(_with_access(self._gateway.catalogs.active_rules, changed))
 
     @property
     def rules(self) -> Access:
         """Return the current roles and grants."""
-        return self._gateway.catalogs.in_force.access
+        return self._gateway.catalogs.active_rules.access
 
     @property
     def has_users(self) -> bool:
         """Return whether any user exists, in which case clients must log in."""
         rules = self.rules
-        if self._counted[0] is not rules:
-            self._counted = (rules, rules.has_users)
-        return self._counted[1]
+        if self._has_users_cache[0] is not rules:
+            self._has_users_cache = (rules, rules.has_users)
+        return self._has_users_cache[1]
 
     @cached_property
     def audit(self) -> AuditLog:
@@ -143,15 +143,15 @@ class AccessControl:
 
     def role_of(self, client: Client) -> Role | None:
         """Return a client's login role, or None if it no longer exists or may no longer log in."""
-        role = self.rules.find_same(client.user, client.identity)
+        role = self.rules.find_by_identity(client.user, client.identity)
         return role if role is not None and (role.login or client.protocol == JOBS) else None
 
     def abort_revoked_sessions(self) -> None:
         """After a role change, abort the sessions whose role no longer exists or may no longer log in."""
         for member in self._gateway.sessions.members():
             if self.is_lost(member.client):
-                member.give_up(QueryCanceledError(LOST, sqlstate="57P01"))
-        self.on_lost()
+                member.give_up(QueryCanceledError(LOGIN_REVOKED, sqlstate="57P01"))
+        self.on_login_revoked()
 
     def is_lost(self, client: Client) -> bool:
         """Return whether a client's login role no longer exists or may no longer log in."""
@@ -195,15 +195,15 @@ class AccessControl:
         if role is None or role.connection_limit is None or role.superuser:
             join()
             return
-        with self._admitting:
+        with self._admission_lock:
             if self.sessions_of(role.identity) >= role.connection_limit:
-                raise _too_many(role)
+                raise _connection_limit_error(role)
             join()
             cluster = self._gateway.cluster
             if cluster is not None:
-                elsewhere = cluster.sessions_elsewhere(role.identity, _ASK_S)
+                elsewhere = cluster.count_peer_sessions(role.identity, _SESSION_COUNT_TIMEOUT_S)
                 if elsewhere and elsewhere + self.sessions_of(role.identity) > role.connection_limit:
-                    raise _too_many(role)
+                    raise _connection_limit_error(role)
 
     def sessions_of(self, identity: str) -> int:
         """Count a role's sessions whose clients are connected to this node."""
@@ -313,14 +313,14 @@ class AccessControl:
 
     def enable_file_restrictions(self) -> None:
         """Enable blocking file access per connection, and disable extension autoloading unless `allow_files`."""
-        with self._closing:
-            if self._keeps_out:
+        with self._restriction_lock:
+            if self._restricts_files:
                 return
-            self._close_files()
-            self._gateway.restart_hooks.append(self._close_files)
-            self._keeps_out = True
+            self._restrict_file_access()
+            self._gateway.restart_hooks.append(self._restrict_file_access)
+            self._restricts_files = True
 
-    def _close_files(self) -> None:
+    def _restrict_file_access(self) -> None:
         """Create the macros that block file access, and disable extension autoloading unless `allow_files`."""
         with self._gateway.internal_connection() as connection:
             file_guard.create_blocking_macros(connection)
@@ -331,7 +331,7 @@ class AccessControl:
     def change(self, change: Callable[[Access], Access]) -> None:
         """Apply `change` to the current roles and grants, and publish the result. Raises errors.Error."""
         with self._gateway.write_lock:
-            catalog = self._gateway.catalogs.in_force
+            catalog = self._gateway.catalogs.active_rules
             changed = change(catalog.access)
             if changed != catalog.access:
                 self._gateway.catalogs.publish(_with_access(catalog, changed))
@@ -341,7 +341,7 @@ class AccessControl:
     def share_roles(self) -> None:
         """Propagate the current roles to the server's other databases."""
         for follower in self._followers.copy():
-            follower._take_roles()
+            follower._copy_roles()
 
     def record(
         self, client: Client, event: str, statement: str = "", outcome: str = "00000", *, session: str = ""
@@ -387,7 +387,7 @@ def _with_access(catalog: Catalog, changed: Access) -> Catalog:
     return replace(catalog.with_access(changed), alerts=catalog.alerts.with_owners(owners))
 
 
-def _too_many(role: Role) -> OperationalError:
+def _connection_limit_error(role: Role) -> OperationalError:
     """Return the error (53300) for a role that has reached its connection limit."""
     return OperationalError(
         f'too many connections for role "{role.name}"',

@@ -120,10 +120,10 @@ class PrimarySession(Protocol):
 
     @property
     def takes_rows(self) -> bool:
-        """Return whether the primary accepts rows uploaded with `hand_in`, which older versions do not."""
+        """Return whether the primary accepts rows uploaded with `upload_rows`, which older versions do not."""
         ...
 
-    def hand_in(self, rows: pa.RecordBatch | None) -> None:
+    def upload_rows(self, rows: pa.RecordBatch | None) -> None:
         """Upload rows that the next statement reads as the table `storage.rows.INPUT_ROWS`.
 
         None discards the rows uploaded so far. Raises errors.Error.
@@ -163,11 +163,11 @@ class SharedReads(Protocol):
         """Return the nodes available for reads, this node first, and the policy that assigns shards to them."""
         ...
 
-    def mark(self, request: bytes, look: Callable[[], None], timeout_s: float) -> str:
+    def mark(self, request: bytes, take_snapshots: Callable[[], None], timeout_s: float) -> str:
         """Append a snapshot marker to the Raft log, and return its name once it has been applied locally.
 
-        By then another thread has called `look`, and the nodes named in `request` have taken or will take their
-        snapshots (`executor/queries/replica_snapshots.py`). All snapshots contain exactly the entries before the
+        By then another thread has called `take_snapshots`, and the nodes named in `request` have taken or will take
+        their snapshots (`executor/queries/replica_snapshots.py`). All snapshots contain exactly the entries before the
         marker. Raises errors.Error.
         """
         ...
@@ -208,7 +208,7 @@ class Cluster(Protocol):
         """Return whether this node believes that it is the primary. Only a commit confirms it."""
         ...
 
-    def is_primary_still(self, timeout_s: float) -> bool:
+    def confirm_primary(self, timeout_s: float) -> bool:
         """Confirm that no other node was primary when the call began. Return False on timeout."""
         ...
 
@@ -273,15 +273,15 @@ class Cluster(Protocol):
         """Return a bounded number of recent events, oldest first."""
         ...
 
-    def rows_elsewhere(self, table: str, timeout_s: float) -> Mapping[str, Sequence[Row] | Error]:
+    def peer_system_rows(self, table: str, timeout_s: float) -> Mapping[str, Sequence[Row] | Error]:
         """Return each other node's rows of a system table, or its error or timeout, by node name."""
         ...
 
-    def sessions_elsewhere(self, identity: str, timeout_s: float) -> int:
+    def count_peer_sessions(self, identity: str, timeout_s: float) -> int:
         """Count a role's sessions on the other nodes that answer in time."""
         ...
 
-    def measured_elsewhere(self, timeout_s: float) -> Mapping[str, bytes]:
+    def peer_measurements(self, timeout_s: float) -> Mapping[str, bytes]:
         """Return the measurements (`admin/measurements/meter.py`) of each other node that answers in time."""
         ...
 
@@ -289,7 +289,9 @@ class Cluster(Protocol):
         """Return all cluster settings, including those at their defaults."""
         ...
 
-    def changed_configuration(self, known: Mapping[str, str], timeout_s: float) -> dict[str, str] | None:
+    def wait_for_configuration_change(
+        self, known: Mapping[str, str], timeout_s: float
+    ) -> dict[str, str] | None:
         """Wait until the configuration differs from `known` and return it, or return None on timeout."""
         ...
 

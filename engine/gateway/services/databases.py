@@ -14,7 +14,7 @@ from ...access.roles import Access
 MAIN = "duckraft"
 """This is the name of a server's initial database, and of an embedded database."""
 
-Permit = Callable[[Access], None]
+PermissionCheck = Callable[[Access], None]
 """This check receives a database's roles and owners, and raises errors.Error if the operation is denied."""
 
 
@@ -29,10 +29,10 @@ class Databases(Protocol):
         """Return whether any database, including the main one, has this name."""
         ...
 
-    def create(self, name: str, owner: str, template: str | None, permit: Permit | None) -> None:
+    def create(self, name: str, owner: str, template: str | None, permit: PermissionCheck | None) -> None:
         """Create an empty database, or a copy of `template` if `permit` allows it. Raises errors.Error."""
         ...
 
-    def drop(self, name: str, permit: Permit | None, *, force: bool) -> None:
+    def drop(self, name: str, permit: PermissionCheck | None, *, force: bool) -> None:
         """Drop a database and all its data. `force` disconnects its clients. Raises errors.Error."""
         ...

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 TIMEOUT_S = 1.0
 """This is the timeout for status queries. System tables are unavailable during the wait."""
-_STEP_S = 0.05
+_POLL_S = 0.05
 
 
 class _GroupQuery:
@@ -41,7 +41,7 @@ class _GroupQuery:
         self._sql = sql
         self._timeout_s = timeout_s
         self._session: PrimarySession | None = None
-        self._is_late = False
+        self._is_abandoned = False
         self._lock = threading.Lock()
         self._thread = start_thread(self._run, name=f"asking {group}", daemon=True)
 
@@ -49,12 +49,12 @@ class _GroupQuery:
         """Wait for the answer until the monotonic time `until_s`. Raises QueryCanceledError."""
         while self._thread.is_alive() and (left_s := until_s - time.monotonic()) > 0:
             interruption.check()
-            self._thread.join(min(left_s, _STEP_S))
+            self._thread.join(min(left_s, _POLL_S))
 
     def give_up(self) -> None:
         """Abandon the query and close its session."""
         with self._lock:
-            self._is_late = True
+            self._is_abandoned = True
             session = self._session
         if self._thread.is_alive() and session is not None:
             with suppress(Error):
@@ -67,13 +67,13 @@ class _GroupQuery:
             try:
                 with self._lock:
                     self._session = session
-                    is_late = self._is_late
-                if not is_late:
+                    is_abandoned = self._is_abandoned
+                if not is_abandoned:
                     self.answer = session.execute(self._sql).fetchall()
             finally:
                 session.close()
         except Error as error:
-            if not self._is_late:  # A late error only says that the session was closed.
+            if not self._is_abandoned:  # A late error only says that the session was closed.
                 self.answer = error
 
 
@@ -85,14 +85,14 @@ def query_groups(
     Raises QueryCanceledError.
     """
     until_s = time.monotonic() + timeout_s
-    questions = {name: _GroupQuery(groups, name, sql, timeout_s) for name in dict.fromkeys(names)}
+    queries = {name: _GroupQuery(groups, name, sql, timeout_s) for name in dict.fromkeys(names)}
     try:
-        for question in questions.values():
-            question.wait(until_s)
+        for query in queries.values():
+            query.wait(until_s)
     finally:
-        for question in questions.values():
-            question.give_up()
-    return {name: question.answer for name, question in questions.items()}
+        for query in queries.values():
+            query.give_up()
+    return {name: query.answer for name, query in queries.items()}
 
 
 def query_group(groups: Groups, name: str, sql: str, timeout_s: float) -> Sequence[Row]:
@@ -103,7 +103,7 @@ def query_group(groups: Groups, name: str, sql: str, timeout_s: float) -> Sequen
     return answer
 
 
-def ask_groups(
+def query_available_groups(
     groups: Groups | None, names: Iterable[str], sql: str, timeout_s: float = TIMEOUT_S
 ) -> Mapping[str, Sequence[Row]]:
     """Return a query's rows by group name, omitting groups that fail or time out."""

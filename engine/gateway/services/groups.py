@@ -104,7 +104,7 @@ class Groups(Protocol):
         """
         ...
 
-    def are_untroubled(self) -> bool:
+    def are_healthy(self) -> bool:
         """Return whether every group had a primary, healthy replicas and no lock waits a few seconds ago."""
         ...
 

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from ...transactions.transactions import Transactions
 
 
-class Archived(Protocol):
+class MergedLogsHost(Protocol):
     """This protocol is the part of the gateway that `MergedLogs` uses."""
 
     catalogs: Catalogs
@@ -47,7 +47,7 @@ class MergedLogs:
     sends = True
     """This process always ships the log, because there is no other node."""
 
-    def __init__(self, gateway: Archived, directory: Path) -> None:
+    def __init__(self, gateway: MergedLogsHost, directory: Path) -> None:
         """Start timestamping WAL records and catalog saves. Callers use `begin` or `resume` instead."""
         self._gateway = gateway
         self._directory = directory
@@ -70,7 +70,7 @@ class MergedLogs:
         gateway.merged_logs = self
 
     @classmethod
-    def begin(cls, gateway: Archived, directory: Path) -> MergedLogs:
+    def begin(cls, gateway: MergedLogsHost, directory: Path) -> MergedLogs:
         """Start and return a new log of WAL records and catalog versions for the archive, in an open database.
 
         Catalog versions of any earlier log are deleted. The caller holds the write lock.
@@ -80,12 +80,12 @@ class MergedLogs:
         return merged
 
     @classmethod
-    def resume(cls, gateway: Archived, directory: Path) -> None:
+    def resume(cls, gateway: MergedLogsHost, directory: Path) -> None:
         """Resume collecting WAL records and catalog versions for the archive at startup, before the shards open.
 
         Nothing happens if the database is a copy, or has no archive spool. Raises errors.Error.
         """
-        spool = Spool(directory, gateway.catalogs.in_force.archive.timeline)
+        spool = Spool(directory, gateway.catalogs.active_rules.archive.timeline)
         if not spool.is_copy and spool.newest is not None:
             merged = cls(gateway, directory)
             merged._clock.advance_to(spool.newest.last)
@@ -121,7 +121,7 @@ class MergedLogs:
         return 0
 
     @contextmanager
-    def at_rest(self) -> Iterator[int]:
+    def commits_paused(self) -> Iterator[int]:
         """Pause commits on all shards, and yield the log position of the committed state.
 
         The caller holds the write lock.
@@ -152,7 +152,7 @@ class MergedLogs:
         """
         self._released = position
         if self._read_to:
-            self._log.keep_from(self._read_to + 1)
+            self._log.retain_from(self._read_to + 1)
         with self._lock:
             released = [one[0] for one in self._catalogs if one[0] <= position]
             del self._catalogs[: len(released)]
@@ -179,7 +179,7 @@ class MergedLogs:
 
         Times are assigned under the log's lock, so every record up to `last` has been appended.
         """
-        first, end = self._log.kept_from, self._log.last_sequence
+        first, end = self._log.retained_from, self._log.last_sequence
         if end < first:
             return
         self._log.sync(end)
@@ -233,15 +233,15 @@ class MergedLogs:
         """Load the saved catalog versions at startup, and delete the newest if it never became the catalog file."""
         try:
             times = sorted(int(path.name) for path in self._folder.glob("[0-9]*"))
-            kept = [(time_us, self._file(time_us).read_bytes()) for time_us in times]
-            if kept and kept[-1][1] != (self._directory / CATALOG_NAME).read_bytes():
-                self._file(kept.pop()[0]).unlink()
+            saved = [(time_us, self._file(time_us).read_bytes()) for time_us in times]
+            if saved and saved[-1][1] != (self._directory / CATALOG_NAME).read_bytes():
+                self._file(saved.pop()[0]).unlink()
                 sync_directory(self._folder)
         except OSError as error:
             raise file_error(error, f'cannot read "{self._folder}"') from None
         self._clock.advance_to(max(times, default=0))
         self._catalogs = [
-            (time_us, time_us, Kind.CATALOG, "", ((0, for_archive(data)),)) for time_us, data in kept
+            (time_us, time_us, Kind.CATALOG, "", ((0, for_archive(data)),)) for time_us, data in saved
         ]
 
     def _file(self, time_us: int) -> Path:

@@ -47,8 +47,8 @@ class Client:
         return self.role or self.user
 
 
-class Member(Protocol):
-    """A `Member` is the view of a session that any thread may use at any time."""
+class SessionHandle(Protocol):
+    """A `SessionHandle` is the view of a session that any thread may use at any time."""
 
     @property
     def client(self) -> Client:
@@ -128,20 +128,20 @@ class Sessions:
     """`Sessions` is the thread-safe registry of open sessions."""
 
     def __init__(self) -> None:
-        self._members: dict[str, Member] = {}
+        self._members: dict[str, SessionHandle] = {}
         self._lock = threading.Lock()
 
-    def join(self, member: Member) -> None:
+    def join(self, member: SessionHandle) -> None:
         """Register a new session."""
         with self._lock:
             self._members[member.name] = member
 
-    def leave(self, member: Member) -> None:
+    def leave(self, member: SessionHandle) -> None:
         """Unregister a closed session."""
         with self._lock:
             self._members.pop(member.name, None)
 
-    def members(self) -> list[Member]:
+    def members(self) -> list[SessionHandle]:
         """Return all open sessions, oldest first."""
         with self._lock:
             return list(self._members.values())
@@ -150,13 +150,13 @@ class Sessions:
         """Return the statements that sessions are working on now."""
         return [running for member in self.members() if (running := member.running) is not None]
 
-    def find(self, identifier: str) -> Member | None:
+    def find(self, identifier: str) -> SessionHandle | None:
         """Return the session with this name or transaction id, or None."""
         with self._lock:
             known = self._members.get(identifier)
         if known is not None:
             return known
-        return next((one for one in self.members() if _is_in(one, identifier)), None)
+        return next((one for one in self.members() if _is_in_transaction(one, identifier)), None)
 
     def statement_of(self, identifier: str) -> str:
         """Return the current or last statement of the session with this name or transaction id, or ""."""
@@ -164,7 +164,7 @@ class Sessions:
         return "" if member is None else member.statement
 
 
-def session_state(member: Member, *, waits: bool) -> str:
+def session_state(member: SessionHandle, *, waits: bool) -> str:
     """Return a session's activity state, such as `active` or `idle`. `waits` means that it is waiting for a lock."""
     if waits:
         return "waiting"
@@ -178,7 +178,7 @@ def session_state(member: Member, *, waits: bool) -> str:
     return "idle in transaction" if transaction.state is State.ACTIVE else "failed in transaction"
 
 
-def _is_in(member: Member, transaction_id: str) -> bool:
+def _is_in_transaction(member: SessionHandle, transaction_id: str) -> bool:
     """Return whether a session's open transaction has this id."""
     transaction = member.transaction
     return transaction is not None and transaction.id == transaction_id

@@ -28,14 +28,14 @@ def check_has_no_states(connection: duck.Connection, table: Table, stored: str) 
 
     `stored` is the table's name in DuckDB.
     """
-    if has_states(_described(connection, stored)):
+    if has_states(_describe_columns(connection, stored)):
         raise NotSupportedError(
             f'"{table.name}" contains aggregate states, whose types DuckDB cannot write',
             hint="Copy the values to another table with finalize(…), then drop this table.",
         )
 
 
-def _described(connection: duck.Connection, table: str) -> list[Column]:
+def _describe_columns(connection: duck.Connection, table: str) -> list[Column]:
     """Return a table's column names and types as DESCRIBE reports them."""
     return [Column(*row[:2]) for row in duck.rows(connection, f"DESCRIBE {table}")]
 
@@ -48,7 +48,7 @@ def _is_state(column: Column) -> bool:
     return any(one.text == STATE and following.kind is Kind.SYMBOL for one, following in pairwise(lexemes))
 
 
-def as_values(
+def with_value_types(
     connection: duck.Connection, table: str, columns: Sequence[Column], parameters: Parameters = None
 ) -> tuple[Column, ...]:
     """Return a table's columns with aggregate state types replaced by their underlying types. Raises errors.Error."""
@@ -95,7 +95,7 @@ def typed_nulls(
 
 def typed_nulls_of(connection: duck.Connection, table: str) -> dict[str, str]:
     """Map the name of each aggregate state column of a table to a NULL expression of its type."""
-    return typed_nulls(connection, f"FROM {table}", _described(connection, table))
+    return typed_nulls(connection, f"FROM {table}", _describe_columns(connection, table))
 
 
 def create_statements(create_sql: str, table: str, nulls: Mapping[str, str]) -> list[str]:

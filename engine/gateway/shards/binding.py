@@ -14,9 +14,9 @@ from .names import shard_table
 
 if TYPE_CHECKING:
     from ...catalog.model import Table
-    from ...planner.plan import Fragment, Move, Plan
+    from ...planner.plan import Fragment, Plan, PlannedExchange
 
-MOST_BRANCHES = 16
+MAX_UNION_BRANCHES = 16
 """Above this many shards, a fragment that reads most shards uses the gateway's views, not one branch per shard.
 
 With 256 shards and two million rows, a join then takes a quarter of the time, and a top-ten query a fifth. DuckDB
@@ -55,13 +55,15 @@ def union_of(fragment: Fragment) -> str:
     Whole co-located tables behave like one large shard, because matching rows are together in both. Any extra shards in
     a view have no rows that pass the fragment's conditions.
     """
-    if _reads_most_of_many(fragment):
+    if _should_use_views(fragment):
         return fragment.sql(lambda table: shard_table(table, 0) if table.is_reference else view_name(table))
 
     return " UNION ALL ".join(attached_text(fragment, shard) for shard in fragment.shards)
 
 
-def attached_text(fragment: Fragment, shard: int, stored: Callable[[Move, int], str] | None = None) -> str:
+def attached_text(
+    fragment: Fragment, shard: int, stored: Callable[[PlannedExchange, int], str] | None = None
+) -> str:
     """Return a fragment's SQL for one shard, on a connection that has all shards attached.
 
     `stored` returns the relation that an exchange has delivered to a shard. Without it, the SQL computes those rows
@@ -71,25 +73,25 @@ def attached_text(fragment: Fragment, shard: int, stored: Callable[[Move, int], 
         return fragment.sql(lambda table: shard_table(table, shard))
     text = fragment.sql(
         lambda table: shard_table(table, 0 if table.is_reference else table.placements.index(shard)),
-        lambda move: (stored or _computed)(move, shard),
+        lambda move: (stored or _inline_exchange_sql)(move, shard),
         shard,
     )
     return f"({text})"  # Its ORDER BY or LIMIT must not apply to a union around it.
 
 
-def _computed(move: Move, shard: int) -> str:
+def _inline_exchange_sql(move: PlannedExchange, shard: int) -> str:
     """Return a subquery that computes inline the rows that a shuffle or broadcast would deliver to a shard."""
     where = "" if move.number_sql is None else f" WHERE {move.number_sql} = {shard}"
     return f"(SELECT * FROM ({union_of(move.source)}){where})"
 
 
-def _reads_most_of_many(fragment: Fragment) -> bool:
-    """Return whether a fragment reads over `MOST_BRANCHES` shards, and at least half of each table's shards.
+def _should_use_views(fragment: Fragment) -> bool:
+    """Return whether a fragment reads over `MAX_UNION_BRANCHES` shards, and at least half of each table's shards.
 
     Reference tables are ignored. A fragment with a `row_type` never qualifies.
     """
     count = len(fragment.shards)
-    if count <= MOST_BRANCHES or fragment.row_type:
+    if count <= MAX_UNION_BRANCHES or fragment.row_type:
         return False
     return all(
         route.table.is_reference or route.table.strategy.shard_count <= 2 * count for route in fragment.routes
@@ -104,7 +106,7 @@ def view_sql(table: Table, query: str = "") -> tuple[str, str]:
     one connection.
     """
     columns = ", ".join(quote_identifier(column.name) for column in table.columns)
-    rows = quote_identifier(rows_name(table))
+    rows = quote_identifier(row_view_name(table))
     query = query or projection_sql(table, columns)
     return (
         f"CREATE OR REPLACE VIEW memory.{quote_identifier(table.schema)}.{rows} AS {query}",
@@ -118,12 +120,12 @@ def projection_sql(table: Table, columns: str) -> str:
     return " UNION ALL ".join(f"SELECT {columns} FROM {shard_table(table, shard)}" for shard in shards)
 
 
-def rows_name(table: Table) -> str:
+def row_view_name(table: Table) -> str:
     """Return the name of the hidden view that unions a table's shards. The name is unique across schemas."""
     return f"{ROWS_PREFIX}{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
 
 
-def rows_name_sql(schema: str, name: str) -> str:
+def row_view_name_sql(schema: str, name: str) -> str:
     """Return SQL that computes the name of the hidden view over a table's shards from the SQL `schema` and `name`."""
     quoted = [f"""'"' || replace({part}, '"', '""') || '"'""" for part in (schema, name)]
     return f"'{ROWS_PREFIX}' || {quoted[0]} || '.' || {quoted[1]}"

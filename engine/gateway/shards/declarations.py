@@ -12,7 +12,7 @@ from itertools import zip_longest
 
 from ...catalog.declarations import LocalDeclaration
 from ...catalog.model import KeyKind, Table, UniqueKey
-from ...parser.constraints import columns_at, is_table_constraint, items_of, spans_of
+from ...parser.constraints import column_list_offset, is_table_constraint, items_of, keyword_spans
 from ...parser.lexer import Lexeme, significant
 from ...storage import duck
 from ...types import quote_identifier
@@ -22,7 +22,7 @@ _PLAIN = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _keywords: set[str] = set()
 
 
-def written_name(connection: duck.Connection, name: str) -> str:
+def quote_if_needed(connection: duck.Connection, name: str) -> str:
     """Return an identifier as DuckDB writes it, which is quoted only if necessary."""
     if not _keywords:
         found = duck.rows(connection, "SELECT keyword_name FROM system.main.duckdb_keywords()")
@@ -38,7 +38,7 @@ def local_constraints(table: Table) -> list[tuple[UniqueKey, LocalDeclaration]]:
 
 def key_text(connection: duck.Connection, key: UniqueKey) -> str:
     """Return a unique key's constraint text in DuckDB's format, such as `PRIMARY KEY(a, b)`."""
-    return f"{key.kind}({', '.join(written_name(connection, name) for name in key.columns)})"
+    return f"{key.kind}({', '.join(quote_if_needed(connection, name) for name in key.columns)})"
 
 
 def listed_name(table: Table, key: UniqueKey) -> str:
@@ -65,12 +65,12 @@ def declared_constraints(connection: duck.Connection, table: Table) -> list[tupl
     return found
 
 
-def declared_text(connection: duck.Connection, table: Table, text: str) -> str:
+def declared_ddl(connection: duck.Connection, table: Table, text: str) -> str:
     """Return a shard's CREATE TABLE text with the primary and unique keys added that duckraft enforces per shard."""
     keys = local_constraints(table)
     if not keys:
         return text
-    start, end = columns_at(text), text.rindex(")")
+    start, end = column_list_offset(text), text.rindex(")")
     body = text[start:end]
     items = items_of(significant(body))
     columns = [" ".join(_column(table, body, item)) for item in items if not is_table_constraint(item)]
@@ -84,7 +84,7 @@ def _column(table: Table, body: str, item: list[Lexeme]) -> Iterator[str]:
     """Yield a column's definition and its inline keys. DuckDB omits the NOT NULL of a primary key."""
     keys = [one for one in local_constraints(table) if item[0].identifier in one[0].columns]
     is_primary = any(key.kind is KeyKind.PRIMARY for key, _ in keys)
-    omitted = spans_of(item, "NOT", "NULL") if is_primary else []
+    omitted = keyword_spans(item, "NOT", "NULL") if is_primary else []
     start, end = omitted[-1] if omitted else (item[-1].end, item[-1].end)
     yield body[item[0].start : start].rstrip() + body[end : item[-1].end]
     yield from sorted({key.kind for key, declared in keys if declared.is_inline})

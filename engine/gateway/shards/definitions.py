@@ -45,32 +45,32 @@ class Index:
     comment: str | None
 
 
-def _place(table: Table, number: int = 0) -> list[str]:
+def _name_parts(table: Table, number: int = 0) -> list[str]:
     """Return the [database, schema, name] under which DuckDB lists a table's shard, or its stub if distributed."""
     database = DATABASE if table.is_distributed else shard.alias(table.placements[number])
     return [database, table.schema, table.name]
 
 
-def text_of(connection: duck.Connection, table: Table) -> str | None:
+def table_ddl(connection: duck.Connection, table: Table) -> str | None:
     """Return a table's CREATE TABLE as DuckDB writes it, or None if the table is missing."""
     # DuckDB evaluates the condition for one table at a time, and lower() takes most of that time.
     for condition in ("database_name = $1 AND table_name = $3 AND schema_name = $2", OF_TABLE):
         query = f"SELECT sql FROM system.main.duckdb_tables() WHERE {condition}"
-        if found := duck.rows(connection, query, _place(table)):
+        if found := duck.rows(connection, query, _name_parts(table)):
             return str(found[0][0])
     return None
 
 
-def texts_of(connection: duck.Connection, tables: Sequence[Table]) -> dict[tuple[str, str], str | None]:
+def ddl_by_table(connection: duck.Connection, tables: Sequence[Table]) -> dict[tuple[str, str], str | None]:
     """Map each table's (schema, name) to its CREATE TABLE text or None, reading DuckDB's catalog only once."""
     if len(tables) < 2:
-        return {table.key: text_of(connection, table) for table in tables}
+        return {table.key: table_ddl(connection, table) for table in tables}
     query = "SELECT database_name, schema_name, table_name, sql FROM system.main.duckdb_tables()"
     texts = {tuple(map(str.lower, place)): sql for *place, sql in duck.rows(connection, query)}
-    return {table.key: texts.get(tuple(map(str.lower, _place(table)))) for table in tables}
+    return {table.key: texts.get(tuple(map(str.lower, _name_parts(table)))) for table in tables}
 
 
-def all_texts(connection: duck.Connection) -> list[tuple[str, str]]:
+def all_table_ddl(connection: duck.Connection) -> list[tuple[str, str]]:
     """Return (name, CREATE TABLE) for each table on each shard."""
     return duck.rows(
         connection,
@@ -114,7 +114,7 @@ def comments_of(connection: duck.Connection, table: Table) -> dict[str, str]:
         f" WHERE comment IS NOT NULL AND {OF_TABLE} UNION ALL"
         " SELECT column_name, comment FROM system.main.duckdb_columns()"
         f" WHERE comment IS NOT NULL AND {OF_TABLE}",
-        _place(table),
+        _name_parts(table),
     )
     return dict(found)
 
@@ -125,17 +125,17 @@ def defaults_of(connection: duck.Connection, table: Table) -> list[str]:
         connection,
         "SELECT column_default FROM system.main.duckdb_columns()"
         f" WHERE column_default IS NOT NULL AND {OF_TABLE}",
-        _place(table),
+        _name_parts(table),
     )
     return [default for (default,) in found]
 
 
-def generated_of(connection: duck.Connection, table: Table) -> list[str]:
+def generation_expressions(connection: duck.Connection, table: Table) -> list[str]:
     """Return the expressions of a table's generated columns, which are evaluated on every read."""
     found = duck.rows(
         connection,
         f"SELECT generation_expression FROM system.main.duckdb_columns() WHERE is_generated AND {OF_TABLE}",
-        _place(table),
+        _name_parts(table),
     )
     return [expression for (expression,) in found]
 
@@ -147,7 +147,7 @@ def constraints_of(connection: duck.Connection, table: Table) -> list[Constraint
         "SELECT constraint_type, constraint_text, constraint_column_names, constraint_name"
         " FROM system.main.duckdb_constraints()"
         f" WHERE constraint_type <> 'NOT NULL' AND {OF_TABLE} ORDER BY constraint_index ASC",
-        _place(table),
+        _name_parts(table),
     )
     names = [*table.constraint_names, *[""] * len(rows)]
     return [
@@ -190,7 +190,7 @@ def indexes_of(connection: duck.Connection, table: Table, number: int = 0) -> li
     """Return a table's indexes on one of its shards."""
     if table.has_bare_shards:
         return []
-    place = _place(table, number)
+    place = _name_parts(table, number)
     found = duck.rows(
         connection,
         f"SELECT index_name, sql, is_unique, comment FROM system.main.duckdb_indexes() WHERE {OF_TABLE}",
@@ -206,7 +206,7 @@ def unique_indexes(connection: duck.Connection, table: Table) -> list[UniqueKey]
     return [UniqueKey(name, KeyKind.INDEX, one.columns, one.parts) for name, one in clauses.items() if one]
 
 
-def texts_of_indexed(connection: duck.Connection) -> list[tuple[str, str, str]]:
+def indexed_table_ddl(connection: duck.Connection) -> list[tuple[str, str, str]]:
     """Return (schema, table, SQL) for each index, with the DDL of the index and its table concatenated."""
     return duck.rows(
         connection,
@@ -238,12 +238,12 @@ def index_locations(connection: duck.Connection, catalog: Catalog, name: tuple[s
         " AND system.main.lower(index_name) = system.main.lower(?)",
         list(name),
     )
-    homes: dict[int, str] = {}
+    locations: dict[int, str] = {}
     for database, schema, owner, index in found:
         number, table = shard.number_of(database), catalog.tables.get((schema.lower(), owner.lower()))
         if number is not None and table is not None and number in table.placements:
-            homes[number] = shard.qualified(number, schema, index)
-    return homes
+            locations[number] = shard.qualified(number, schema, index)
+    return locations
 
 
 def owners_of_index(connection: duck.Connection, catalog: Catalog, name: tuple[str, str]) -> list[Table]:
@@ -271,7 +271,7 @@ def tables_with_prefix(connection: duck.Connection, schema: str, prefix: str) ->
     return [(number, name) for database, name in found if (number := shard.number_of(database)) is not None]
 
 
-def children_of(connection: duck.Connection, table: Table) -> list[str]:
+def referencing_tables(connection: duck.Connection, table: Table) -> list[str]:
     """Return the tables in the same schema whose DuckDB-enforced foreign keys reference `table`."""
     if table.has_bare_shards:
         return []
@@ -279,7 +279,7 @@ def children_of(connection: duck.Connection, table: Table) -> list[str]:
         connection,
         "SELECT DISTINCT table_name FROM system.main.duckdb_constraints() WHERE constraint_type = 'FOREIGN KEY'"
         f" AND {_IN_SCHEMA} AND system.main.lower(referenced_table) = system.main.lower($3)",
-        _place(table),
+        _name_parts(table),
     )
     return [name for (name,) in found]
 
@@ -290,7 +290,7 @@ def native_foreign_keys(connection: duck.Connection, table: Table) -> list[Forei
         connection,
         "SELECT referenced_table, referenced_column_names FROM system.main.duckdb_constraints()"
         f" WHERE constraint_type = 'FOREIGN KEY' AND {OF_TABLE} ORDER BY constraint_index ASC",
-        _place(table),
+        _name_parts(table),
     )
     keys = [one for one in constraints_of(connection, table) if one.kind == "FOREIGN KEY"]
     return [
@@ -306,7 +306,7 @@ def has_deleted_rows(connection: duck.Connection, table: Table) -> bool:
         duck.rows(
             connection,
             f"SELECT count(*) < ({stored}) FROM {shard_table(table, number)}",
-            _place(table, number),
+            _name_parts(table, number),
         )[0][0]
         for number in range(len(table.placements))
     )
@@ -348,7 +348,7 @@ def record_ddl_commit(writer: ShardWriter, transaction: str) -> None:
     writer.execute(f"CREATE OR REPLACE TABLE {table} AS SELECT {quote_string(transaction)} AS last")
 
 
-def last_committed(connection: duck.Connection) -> str:
+def last_ddl_commit(connection: duck.Connection) -> str:
     """Return the id in the reference shard's marker of the last committed DDL transaction, or "" if there is none."""
     if not tables_with_prefix(connection, "duckraft", "committed"):
         return ""
@@ -357,4 +357,4 @@ def last_committed(connection: duck.Connection) -> str:
 
 def last_change(connection: duck.Connection, number: int) -> int:
     """Return the number of the last schema change applied on database shard `number`, or 0."""
-    return shard.last_change(connection, number)
+    return shard.last_schema_change(connection, number)

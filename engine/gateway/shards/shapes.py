@@ -6,11 +6,11 @@ from dataclasses import replace
 
 from ...catalog.definition import ForeignKey, Shape
 from ...catalog.model import Table
-from ...parser.names import check_spelling
+from ...parser.names import check_case_collision
 from ...storage import duck, shard
 from ...storage.table_info import generated_columns
 from ...types import Column
-from .aggregate_states import as_values, has_states
+from .aggregate_states import has_states, with_value_types
 from .definitions import OF_TABLE
 from .names import shard_table
 
@@ -45,7 +45,7 @@ def read_columns(connection: duck.Connection, table: str) -> Shape:
     generated = tuple(generated_columns(connection, table, described))
     columns = tuple(Column(str(row[0]), str(row[1])) for row in described)
     for number, column in enumerate(columns):
-        check_spelling(column.name, [other.name for other in columns[:number]])
+        check_case_collision(column.name, [other.name for other in columns[:number]])
     if has_states(columns):
-        return Shape(as_values(connection, table, columns), generated=generated, has_states=True)
+        return Shape(with_value_types(connection, table, columns), generated=generated, has_states=True)
     return Shape(columns, generated=generated)

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 _TABLE = f"{shard.alias(REFERENCE_SHARD)}.duckraft.followed"
 
 
-def followed(connection: duck.Connection, timeline: str) -> ReplayPosition | None:
+def read_standby_position(connection: duck.Connection, timeline: str) -> ReplayPosition | None:
     """Return a standby's stored replay position on an archive timeline, or None. Raises errors.Error."""
     is_there = (
         "SELECT 1 FROM system.main.duckdb_tables()"
@@ -36,7 +36,7 @@ def followed(connection: duck.Connection, timeline: str) -> ReplayPosition | Non
     return ReplayPosition(*found[0]) if found else None
 
 
-def begin_following(writer: ShardWriter, timeline: str) -> None:
+def init_standby_position(writer: ShardWriter, timeline: str) -> None:
     """Store 0 as a standby's replay position on an archive timeline, unless it has one. Raises errors.Error."""
     columns = "timeline VARCHAR PRIMARY KEY, position BIGINT, resume BIGINT, time_us BIGINT"
     writer.execute(f"CREATE TABLE IF NOT EXISTS {_TABLE} ({columns})")

@@ -17,12 +17,12 @@ from ...errors import Error
 from ...lazy import logger
 from ...parser.collations import collations_in
 from ...parser.names import object_name
-from ...parser.sequences import on_shards
+from ...parser.sequences import mask_nextval
 from ...storage import duck
 from ...storage.shard import PREFIX
 from ...types import Column, quote_identifier, quote_string
 from .aggregate_states import typed_nulls_of
-from .binding import rows_name, view_sql
+from .binding import row_view_name, view_sql
 from .names import shard_table
 
 if TYPE_CHECKING:
@@ -39,7 +39,7 @@ _CREATE_INDEX = ("CREATE INDEX", "CREATE UNIQUE INDEX")
 ROWID = Column("rowid", "BIGINT")
 
 
-def empty_table(table: Table) -> str:
+def stub_name(table: Table) -> str:
     """Return the qualified name of the empty stub table that represents a distributed table in this DuckDB."""
     return f"{_schema(table)}.{quote_identifier(table.name)}"
 
@@ -49,24 +49,24 @@ def defining_table(table: Table) -> str:
 
     The stub is used for a distributed table.
     """
-    return empty_table(table) if table.is_distributed else shard_table(table, 0)
+    return stub_name(table) if table.is_distributed else shard_table(table, 0)
 
 
-def numbered_name(table: Table) -> str:
+def rowid_view_name(table: Table) -> str:
     """Return the bare name of a distributed table's view with `rowid`.
 
     The view is in `main` so that a temporary view can shadow it.
     """
-    return f"{rows_name(table)} with rowid"
+    return f"{row_view_name(table)} with rowid"
 
 
-def numbered_view(table: Table) -> str:
+def rowid_view(table: Table) -> str:
     """Return the qualified name of the view that exposes a distributed table with `rowid` as its last column."""
-    return f"main.{quote_identifier(numbered_name(table))}"
+    return f"main.{quote_identifier(rowid_view_name(table))}"
 
 
 def with_rowid(table: Table) -> Table:
-    """Return the table with a trailing `rowid` column, as the planner sees `numbered_view`."""
+    """Return the table with a trailing `rowid` column, as the planner sees `rowid_view`."""
     return replace(table, columns=(*table.columns, ROWID))
 
 
@@ -83,21 +83,21 @@ def has_states(one: DistributedTable) -> bool:
     return any(sql.startswith("ALTER TABLE") and "to_aggregate_state" in sql for sql in one.made_by)
 
 
-def make(connection: duck.Connection, one: DistributedTable) -> None:
+def create(connection: duck.Connection, one: DistributedTable) -> None:
     """Create or replace the empty stub table and the views that represent a distributed table. Raises errors.Error."""
     table = one.table
     duck.execute(connection, f"ATTACH IF NOT EXISTS ':memory:' AS {DATABASE}")
     duck.execute(connection, f"CREATE SCHEMA IF NOT EXISTS {_schema(table)}")
     with closing(connection.cursor()) as own:
         duck.execute(own, f"SET search_path = '{DATABASE}.main,memory.main'")
-        for statements in (one.made_by, (_bare(table),)):
+        for statements in (one.made_by, (_fallback_ddl(table),)):
             if statements and _replace(own, table, statements):
                 break
-    nulls = typed_nulls_of(connection, empty_table(table)) if has_states(one) else {}
-    for sql in view_sql(table, _refusal(one, table, nulls)):
+    nulls = typed_nulls_of(connection, stub_name(table)) if has_states(one) else {}
+    for sql in view_sql(table, _failing_query(one, table, nulls)):
         duck.execute(connection, sql)
-    numbered = _refusal(one, with_rowid(table), nulls)
-    duck.execute(connection, f"CREATE OR REPLACE VIEW memory.{numbered_view(table)} AS {numbered}")
+    numbered = _failing_query(one, with_rowid(table), nulls)
+    duck.execute(connection, f"CREATE OR REPLACE VIEW memory.{rowid_view(table)} AS {numbered}")
 
 
 def _replace(connection: duck.Connection, table: Table, statements: Sequence[str]) -> bool:
@@ -107,13 +107,13 @@ def _replace(connection: duck.Connection, table: Table, statements: Sequence[str
     """
     duck.begin(connection)
     try:
-        duck.execute(connection, f"DROP TABLE IF EXISTS {empty_table(table)}")
+        duck.execute(connection, f"DROP TABLE IF EXISTS {stub_name(table)}")
         for index in index_names(
             statements
         ):  # After a rename or a rollback, an outdated table may still have it.
             duck.execute(connection, f"DROP INDEX IF EXISTS {_schema(table)}.{quote_identifier(index)}")
         for sql in statements:
-            duck.execute(connection, on_shards(sql))
+            duck.execute(connection, mask_nextval(sql))
     except Error as error:
         duck.execute(connection, "ROLLBACK")
         log.warning('table "%s" is shown without its keys: %s', table.name, error)
@@ -128,8 +128,8 @@ def drop(connection: duck.Connection, table: Table) -> None:
         connection, "SELECT 1 FROM system.main.duckdb_databases() WHERE database_name = ?", [DATABASE]
     )
     if attached:
-        duck.execute(connection, f"DROP VIEW IF EXISTS memory.{numbered_view(table)}")
-        duck.execute(connection, f"DROP TABLE IF EXISTS {empty_table(table)}")
+        duck.execute(connection, f"DROP VIEW IF EXISTS memory.{rowid_view(table)}")
+        duck.execute(connection, f"DROP TABLE IF EXISTS {stub_name(table)}")
 
 
 def _schema(table: Table) -> str:
@@ -137,15 +137,15 @@ def _schema(table: Table) -> str:
     return f"{DATABASE}.{quote_identifier(table.schema)}"
 
 
-def _bare(table: Table) -> str:
+def _fallback_ddl(table: Table) -> str:
     """Return a fallback CREATE TABLE with only the catalog's columns and primary key."""
     columns = [f"{quote_identifier(column.name)} {column.type}" for column in table.columns]
     if table.primary_key:
         columns.append(f"PRIMARY KEY ({', '.join(map(quote_identifier, table.primary_key))})")
-    return f"CREATE TABLE {empty_table(table)} ({', '.join(columns)})"
+    return f"CREATE TABLE {stub_name(table)} ({', '.join(columns)})"
 
 
-def _refusal(one: DistributedTable, table: Table, nulls: Mapping[str, str]) -> str:
+def _failing_query(one: DistributedTable, table: Table, nulls: Mapping[str, str]) -> str:
     """Return a query with a distributed table's columns that binds normally but raises an error when executed."""
     select = "*, rowid" if table.columns[-1] is ROWID else "*"
     collated = {name: f" COLLATE {kind}" for sql in one.made_by[:1] for name, kind in collations_in(sql)}
@@ -158,6 +158,6 @@ def _refusal(one: DistributedTable, table: Table, nulls: Mapping[str, str]) -> s
         for column in table.columns
     )
     return (
-        f"SELECT {select} FROM {empty_table(table)} UNION ALL SELECT {columns}"
+        f"SELECT {select} FROM {stub_name(table)} UNION ALL SELECT {columns}"
         f" FROM (SELECT CAST(system.main.error({why}) AS VARCHAR) AS refusal) WHERE refusal IS NULL"
     )

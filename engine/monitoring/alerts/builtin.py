@@ -16,7 +16,7 @@ from ...catalog.alert_rules import AlertRule, AlertRules, Level
 _S, _MIN = 1000, 60_000
 
 _VERSIONS = "('duckraft ' || version || ' with DuckDB ' || duckdb)"
-_NODES_WHY = "string_agg(node || ' (' || ailments || ')', ', ' ORDER BY node)"
+_NODE_PROBLEMS = "string_agg(node || ' (' || ailments || ')', ', ' ORDER BY node)"
 _IN_GROUP = "group_name || ' on ' || node"
 _CERTIFICATE = "purpose || ' on ' || node || ' (' || strftime(valid_until, '%Y-%m-%d') || ')'"
 _LIFETIME_S = "(epoch(valid_until) - epoch(valid_from))"
@@ -46,7 +46,7 @@ CLUSTER_RULES: tuple[AlertRule, ...] = (
     ),
     AlertRule(
         "node_unwell",
-        f"(SELECT {_NODES_WHY} FROM duckraft.nodes WHERE status <> 'down' AND health < 60) IS NOT NULL",
+        f"(SELECT {_NODE_PROBLEMS} FROM duckraft.nodes WHERE status <> 'down' AND health < 60) IS NOT NULL",
         30 * _S,
         Level.WARNING,
         "nodes are unhealthy",
@@ -120,14 +120,14 @@ CLUSTER_RULES: tuple[AlertRule, ...] = (
 COMMON_RULES: tuple[AlertRule, ...] = (
     AlertRule(
         "disk_full",
-        f"(SELECT {_NODES_WHY} FROM duckraft.nodes WHERE ailments LIKE '%disk%') IS NOT NULL",
+        f"(SELECT {_NODE_PROBLEMS} FROM duckraft.nodes WHERE ailments LIKE '%disk%') IS NOT NULL",
         0,
         Level.ERROR,
         "disk space is low",
     ),
     AlertRule(
         "memory_low",
-        f"(SELECT {_NODES_WHY} FROM duckraft.nodes WHERE ailments LIKE '%memory%') IS NOT NULL",
+        f"(SELECT {_NODE_PROBLEMS} FROM duckraft.nodes WHERE ailments LIKE '%memory%') IS NOT NULL",
         30 * _S,
         Level.WARNING,
         "available memory is low",

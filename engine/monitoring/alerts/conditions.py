@@ -17,7 +17,7 @@ from ...parser.lexer import Kind, Lexeme, significant
 from ...parser.sequences import may_advance_sequence
 from .states import Evaluation
 
-LIMIT_S, PATIENT_LIMIT_S = 3.0, 10.0
+TIMEOUT_S, RETRY_TIMEOUT_S = 3.0, 10.0
 """These are the timeouts for a normal evaluation and for the retry after a timeout."""
 
 _SESSION_SETUP = (
@@ -27,9 +27,9 @@ _SESSION_SETUP = (
 )
 """Each new session runs these statements first."""
 _COMPARES = frozenset({"=", "==", "<", ">", "<=", ">=", "<>", "!=", "IS"})
-_JOINS = frozenset({"AND", "OR", "NOT", "IN", "BETWEEN", "LIKE", "ILIKE", "SIMILAR", "CASE"})
+_COMPOUND_KEYWORDS = frozenset({"AND", "OR", "NOT", "IN", "BETWEEN", "LIKE", "ILIKE", "SIMILAR", "CASE"})
 _OPENING, _CLOSING = frozenset("([{"), frozenset(")]}")
-_LONGEST_TEXT = 500
+_MAX_TEXT_LENGTH = 500
 _USER_IS_GONE = "28000"
 
 
@@ -64,12 +64,12 @@ class Conditions:
         self._open = open_session
         self._sessions: dict[str, AlertSession] = {}
 
-    def look(self, rule: AlertRule, *, patiently: bool = False) -> Evaluation:
+    def evaluate(self, rule: AlertRule, *, patiently: bool = False) -> Evaluation:
         """Run a rule's condition as its owner, and return its truth and compared value, or its error.
 
         `patiently` selects the longer timeout.
         """
-        limit_s = PATIENT_LIMIT_S if patiently else LIMIT_S
+        limit_s = RETRY_TIMEOUT_S if patiently else TIMEOUT_S
         try:
             session = self._session(rule.owner)
             session.execute(f"SET statement_timeout = '{limit_s * 1000:.0f}ms'").close()
@@ -78,13 +78,13 @@ class Conditions:
             if error.sqlstate == _USER_IS_GONE and rule.owner in self._sessions:
                 self._sessions.pop(rule.owner).close()  # A new role may have this name by now.
             return Evaluation(
-                error=error.message[:_LONGEST_TEXT], was_cut_short=isinstance(error, QueryCanceledError)
+                error=error.message[:_MAX_TEXT_LENGTH], was_cut_short=isinstance(error, QueryCanceledError)
             )
         if isinstance(value, float) and not math.isfinite(value):
             return Evaluation(
                 error="value is not a number because of a division by zero; use nullif(…, 0) to get NULL"
             )
-        return Evaluation(is_true is True, None if value is None else _text(value))
+        return Evaluation(is_true is True, None if value is None else _format_value(value))
 
     def cancel(self) -> None:
         """Cancel the evaluation in progress."""
@@ -114,7 +114,7 @@ class Conditions:
 
 def condition_query(condition: str) -> str:
     """Return a query for a condition's truth value and its compared value, which is `x` in `x > 5`."""
-    compared = _compared(condition)
+    compared = _left_operand(condition)
     return f"SELECT ({condition}\n), {'NULL' if compared is None else f'({compared})'}"
 
 
@@ -152,14 +152,14 @@ def _is_one_expression(condition: str) -> bool:
     return depth == 0
 
 
-def _compared(condition: str) -> str | None:
+def _left_operand(condition: str) -> str | None:
     """Return the left operand if a condition is a single comparison, otherwise None."""
     at: Lexeme | None = None
     for lexeme in _outside_parentheses(significant(condition)):
         word = lexeme.upper or lexeme.text
         if word in _COMPARES and at is None:
             at = lexeme
-        elif word in _COMPARES or (word in _JOINS and not (word == "NOT" and at is not None)):
+        elif word in _COMPARES or (word in _COMPOUND_KEYWORDS and not (word == "NOT" and at is not None)):
             return None
     return None if at is None else condition[: at.start].strip()
 
@@ -169,8 +169,8 @@ def _outside_parentheses(lexemes: Sequence[Lexeme]) -> list[Lexeme]:
     return [lexemes[at] for at in outermost(lexemes) if lexemes[at].text not in NESTING]
 
 
-def _text(value: object) -> str:
+def _format_value(value: object) -> str:
     """Format a value for display, rounding floats below 100 to three significant digits."""
     if isinstance(value, float):
         return f"{value:.0f}" if abs(value) >= 100 else f"{value:.3g}"
-    return str(value)[:_LONGEST_TEXT]
+    return str(value)[:_MAX_TEXT_LENGTH]

@@ -24,7 +24,7 @@ Callback = Callable[[AlertEvent], object]
 
 MAX_QUEUED = 1000
 """Each callback's queue holds this many events."""
-_LAST_S = 1.0
+_CLOSE_TIMEOUT_S = 1.0
 """Shutdown waits at most this long for a callback's queued events."""
 _LEVELS = {
     Level.INFO: logging.INFO,
@@ -56,32 +56,32 @@ class Notifications:
 
     def on_alert(self, callback: Callback) -> Callable[[], None]:
         """Subscribe a callback to all future events, and return a function that unsubscribes it."""
-        courier = _CallbackWorker(callback)
+        worker = _CallbackWorker(callback)
         with self._lock:
-            self._callbacks.append(courier)
+            self._callbacks.append(worker)
 
         def stop() -> None:
             with self._lock, suppress(ValueError):
-                self._callbacks.remove(courier)
-            courier.close()
+                self._callbacks.remove(worker)
+            worker.close()
 
         return stop
 
-    def tell(self, event: AlertEvent) -> None:
+    def notify(self, event: AlertEvent) -> None:
         """Send an event to the log and the callbacks, and to the webhook if it is `fired` or `resolved`."""
         level = logging.INFO if event.event is AlertEventKind.RESOLVED else _LEVELS[event.level]
         about = {"alert": event.name, "level": event.level.value}
         log.log(level, "alert %s %s: %s", event.name, event.event, event.message, extra=about)
         with self._lock:
-            couriers = list(self._callbacks)
-        for courier in couriers:
-            courier.give(event)
+            workers = list(self._callbacks)
+        for worker in workers:
+            worker.enqueue(event)
         if event.event in (AlertEventKind.FIRED, AlertEventKind.RESOLVED) and self._webhook_url():
-            self._sender().tell(event)
+            self._sender().notify(event)
 
     def test(self, event: AlertEvent) -> list[tuple[str, str]]:
         """Send a test event now, and return (receiver, outcome) pairs."""
-        self.tell(event)
+        self.notify(event)
         outcomes = [("log", "written"), ("callbacks", f"{len(self._callbacks)} called")]
         if url := self._webhook_url():
             from .webhook import Origin, redacted_url, test  # Imported lazily: it loads an HTTP client.
@@ -101,9 +101,9 @@ class Notifications:
     def close(self) -> None:
         """Stop the callbacks and the webhook. This is idempotent."""
         with self._lock:
-            couriers, self._callbacks = self._callbacks, []
-        for courier in couriers:
-            courier.close()
+            workers, self._callbacks = self._callbacks, []
+        for worker in workers:
+            worker.close()
         if self._webhook is not None:
             self._webhook.close()
 
@@ -116,7 +116,7 @@ class _CallbackWorker:
         self._waiting: queue.Queue[AlertEvent | None] = queue.Queue(MAX_QUEUED)
         self._thread = start_thread(self._run, name="duckraft-alert-callback", daemon=True)
 
-    def give(self, event: AlertEvent) -> None:
+    def enqueue(self, event: AlertEvent) -> None:
         """Queue an event, or drop it with a warning if the queue is full."""
         try:
             self._waiting.put_nowait(event)
@@ -128,7 +128,7 @@ class _CallbackWorker:
         with suppress(queue.Full):
             self._waiting.put_nowait(None)
         if threading.current_thread() is not self._thread:
-            self._thread.join(_LAST_S)
+            self._thread.join(_CLOSE_TIMEOUT_S)
 
     def _run(self) -> None:
         """Pass each queued event to the callback until `close`, and log the callback's exceptions."""

@@ -11,9 +11,9 @@ from ...cache import BoundedCache
 from .states import AlertEvent
 
 MAX_QUEUED = 1000
-FIRST_S, LONGEST_S = 1.0, 60.0
+INITIAL_BACKOFF_S, MAX_BACKOFF_S = 1.0, 60.0
 """These are the initial and maximum retry delays."""
-GIVE_UP_S = 3600.0
+EXPIRY_S = 3600.0
 
 
 class Outbox:
@@ -31,7 +31,7 @@ class Outbox:
 
     def give_up(self, now: float) -> int:
         """Drop expired events and return their number."""
-        old = [key for key, event in self._waiting.items() if event.at < now - GIVE_UP_S]
+        old = [key for key, event in self._waiting.items() if event.at < now - EXPIRY_S]
         for key in old:
             del self._waiting[key]
         return len(old)
@@ -53,6 +53,6 @@ class Outbox:
 
     def refused(self, now: float) -> bool:
         """Schedule a retry after a failed delivery, and return whether it is the first failure in a row."""
-        self._next_at = now + min(FIRST_S * 2 ** min(self._failures, 30), LONGEST_S)
+        self._next_at = now + min(INITIAL_BACKOFF_S * 2 ** min(self._failures, 30), MAX_BACKOFF_S)
         self._failures += 1
         return self._failures == 1

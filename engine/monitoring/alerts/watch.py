@@ -31,8 +31,8 @@ if TYPE_CHECKING:
 
 EVALUATIONS_PER_DURATION = 5
 """A rule is evaluated this many times per FOR duration."""
-OFTEN_S, SELDOM_S = 1.0, 60.0
-_SHARE = 10
+MIN_INTERVAL_S, MAX_INTERVAL_S = 1.0, 60.0
+_MIN_INTERVAL_FACTOR = 10
 
 log = logging.getLogger("duckraft.alerts")
 
@@ -54,7 +54,7 @@ class AlertWatch:
         self.webhook_url: Callable[[], str] = lambda: rules().webhook
         """This returns the webhook URL. A cluster takes it from a cluster setting."""
         self.notifications = Notifications(lambda: self.webhook_url(), self._record_undelivered)
-        self.is_on_duty: Callable[[], bool] = lambda: True
+        self.is_evaluator: Callable[[], bool] = lambda: True
         """This returns whether this node evaluates the rules, as one node per cluster does.
 
         Every node evaluates `PER_NODE_RULES` regardless.
@@ -63,14 +63,14 @@ class AlertWatch:
         """A cluster node sets this callback, which runs after possible board changes and before notifications."""
         self.inactive_rules: Callable[[], Collection[str]] = lambda: ()
         """This returns the keys of built-in rules that are known to be false, and so are evaluated rarely."""
-        self.often_s = OFTEN_S
+        self.min_interval_s = MIN_INTERVAL_S
         """This is the pause between rounds. Tests may shorten it."""
         self._rules = rules
         self._open_session = open_session
         self._has_cluster = has_cluster
         self._due: dict[str, tuple[AlertRule, float]] = {}
         """This maps keys to each rule and its next `time.monotonic` due time. A changed rule is due at once."""
-        self._late: set[str] = set()
+        self._timed_out: set[str] = set()
         """These are the keys of rules whose last evaluation timed out and will be retried."""
         self._conditions: Conditions | None = None
         self._thread: threading.Thread | None = None
@@ -80,7 +80,7 @@ class AlertWatch:
     def rules(self) -> dict[str, AlertRule]:
         """Return the active rules by key."""
         built_in = (*CLUSTER_RULES, *COMMON_RULES) if self._has_cluster() else COMMON_RULES
-        return self._rules().in_force(built_in)
+        return self._rules().active_rules(built_in)
 
     def silenced_until(self, key: str) -> int | None:
         """Return the Unix time until which an alert is silenced, or None if it is not."""
@@ -101,9 +101,9 @@ class AlertWatch:
 
         Nothing happens if this node evaluates the rules itself.
         """
-        if not self.is_on_duty():
-            for over in self.board.adopt(snapshot, time.time()):
-                self.notifications.tell(over)
+        if not self.is_evaluator():
+            for resolved in self.board.adopt(snapshot, time.time()):
+                self.notifications.notify(resolved)
 
     def test(self, rule: AlertRule) -> list[tuple[str, str]]:
         """Send a test notification for a rule, and return (receiver, outcome) pairs."""
@@ -129,7 +129,7 @@ class AlertWatch:
         conditions = self._conditions
         if conditions is None:
             return
-        while not self._closing.wait(self.often_s):
+        while not self._closing.wait(self.min_interval_s):
             try:
                 self._tick(conditions)
             except Exception:  # A transient error must not end monitoring.
@@ -139,31 +139,31 @@ class AlertWatch:
     def _tick(self, conditions: Conditions) -> None:
         """Evaluate the alert rules that are due, update their states, and send the resulting notifications."""
         rules = self.rules()
-        if is_on_duty := self.is_on_duty():
-            for over in self.board.keep(rules.keys(), time.time()):
-                self._notify(over)
+        if is_evaluator := self.is_evaluator():
+            for resolved in self.board.keep(rules.keys(), time.time()):
+                self._notify(resolved)
         self._due = {key: due for key, due in self._due.items() if key in rules}
-        self._late &= rules.keys()
-        moot = self._inactive_rules()
+        self._timed_out &= rules.keys()
+        inactive = self._inactive_rules()
         for key, rule in rules.items():
-            if not (is_on_duty or key in PER_NODE_RULES):
+            if not (is_evaluator or key in PER_NODE_RULES):
                 continue
             known, due_s = self._due.get(key, (None, 0.0))
             began_s = time.monotonic()
-            if key in moot and rule == BUILT_IN[key] and self._is_in(key, State.OK):
-                due_s += SELDOM_S
+            if key in inactive and rule == BUILT_IN[key] and self._is_in_state(key, State.OK):
+                due_s += MAX_INTERVAL_S
             if self._closing.is_set() or (known == rule and began_s < due_s):
                 continue
-            is_second = key in self._late
-            evaluation = conditions.look(rule, patiently=is_second)
-            if self._closing.is_set() or not self._is_for_me(key):
+            is_retry = key in self._timed_out
+            evaluation = conditions.evaluate(rule, patiently=is_retry)
+            if self._closing.is_set() or not self._evaluates_here(key):
                 return  # The evaluation may have been canceled, or another node has taken over.
-            self._late.discard(key)
-            if evaluation.was_cut_short and not is_second and not self._is_in(key, State.FAILING):
-                self._late.add(key)
+            self._timed_out.discard(key)
+            if evaluation.was_cut_short and not is_retry and not self._is_in_state(key, State.FAILING):
+                self._timed_out.add(key)
                 continue
             took_s = time.monotonic() - began_s
-            self._due[key] = (rule, began_s + max(self._period_s(rule), took_s * _SHARE))
+            self._due[key] = (rule, began_s + max(self._period_s(rule), took_s * _MIN_INTERVAL_FACTOR))
             is_silenced = self.silenced_until(key) is not None
             event = self.board.note(rule, evaluation, time.time(), is_silenced=is_silenced)
             if event is not None:
@@ -177,16 +177,16 @@ class AlertWatch:
         except (Error, OSError):
             return ()  # The affected rules will fail and report the error.
 
-    def _is_for_me(self, key: str) -> bool:
+    def _evaluates_here(self, key: str) -> bool:
         """Return whether this node evaluates a rule: either the rule is per node, or this node evaluates all rules."""
-        return key in PER_NODE_RULES or self.is_on_duty()
+        return key in PER_NODE_RULES or self.is_evaluator()
 
     def _share(self) -> None:
         """Send the alert states and recent events to the other nodes, if this node evaluates the rules."""
-        if self.is_on_duty():
+        if self.is_evaluator():
             self.share()
 
-    def _is_in(self, key: str, wanted: State) -> bool:
+    def _is_in_state(self, key: str, wanted: State) -> bool:
         """Return whether an alert has been evaluated and is now in the given state."""
         state = self.board.state(key)
         return state is not None and state.state is wanted
@@ -200,8 +200,9 @@ class AlertWatch:
     def _notify(self, event: AlertEvent) -> None:
         """Share the alert states with the other nodes, and then send an event to the log, callbacks and webhook."""
         self._share()
-        self.notifications.tell(event)
+        self.notifications.notify(event)
 
     def _period_s(self, rule: AlertRule) -> float:
-        """Return the seconds between a rule's evaluations: a fifth of its FOR duration, from `often_s` to a minute."""
-        return min(max(rule.for_ms / 1000 / EVALUATIONS_PER_DURATION, self.often_s), SELDOM_S)
+        """Return the seconds between a rule's evaluations: a fifth of its FOR duration, from `min_interval_s` to a
+        minute."""
+        return min(max(rule.for_ms / 1000 / EVALUATIONS_PER_DURATION, self.min_interval_s), MAX_INTERVAL_S)

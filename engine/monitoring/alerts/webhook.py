@@ -28,9 +28,9 @@ from .outbox import Outbox
 from .states import AlertEvent, AlertEventKind
 
 TIMEOUT_S, TEST_TIMEOUT_S = 10.0, 3.0
-_LAST_S = 1.0
+_CLOSE_TIMEOUT_S = 1.0
 """Shutdown waits at most this long for queued events."""
-_NOT_YET = "0001-01-01T00:00:00Z"
+_NO_END_TIME = "0001-01-01T00:00:00Z"
 """Alertmanager uses this end time for an alert that is still firing."""
 
 _GROUPED_BY = ("alertname", "cluster", "instance")
@@ -74,7 +74,7 @@ class Webhook:
         self._closing = False
         self._thread: threading.Thread | None = None
 
-    def tell(self, event: AlertEvent) -> None:
+    def notify(self, event: AlertEvent) -> None:
         """Queue an event for delivery."""
         if not self._url():
             return
@@ -93,7 +93,7 @@ class Webhook:
             self._closing = True
             self._changed.notify()
         if self._thread is not None:
-            self._thread.join(_LAST_S)
+            self._thread.join(_CLOSE_TIMEOUT_S)
 
     def _run(self) -> None:
         """Post queued events one at a time until shutdown, retrying failures and reporting the first of a series."""
@@ -112,10 +112,8 @@ class Webhook:
         """Wait for the next event to send, or return None at shutdown."""
         with self._changed:
             while True:
-                if given_up := self._outbox.give_up(time.time()):
-                    log.error(
-                        "discarded %d alert events that could not be delivered to the webhook", given_up
-                    )
+                if expired := self._outbox.give_up(time.time()):
+                    log.error("discarded %d alert events that could not be delivered to the webhook", expired)
                 events = self._outbox.due(time.time())
                 if events:
                     return events[0]
@@ -145,17 +143,17 @@ def post(
 def _request(url: str, body: bytes) -> Request:
     """Build a POST. Credentials in the URL become HTTP Basic, since urllib would read them as the host."""
     headers = {"Content-Type": "application/json", "User-Agent": "duckraft"}
-    who, _, host = urlsplit(url).netloc.rpartition("@")
-    if who:
-        headers["Authorization"] = f"Basic {b64encode(unquote_to_bytes(who)).decode()}"
+    credentials, _, host = urlsplit(url).netloc.rpartition("@")
+    if credentials:
+        headers["Authorization"] = f"Basic {b64encode(unquote_to_bytes(credentials)).decode()}"
     return Request(urlsplit(url)._replace(netloc=host).geturl(), body, headers)
 
 
 def test(url: str, event: AlertEvent, origin: Origin = Origin()) -> str:  # noqa: PT028
     """Post a test alert to a webhook as fired and then as resolved. Return the reason for a failure, or ""."""
     fired = replace(event, name=f"{event.name} (test)")
-    over = replace(fired, event=AlertEventKind.RESOLVED)
-    return post(url, [fired], TEST_TIMEOUT_S, origin) or post(url, [over], TEST_TIMEOUT_S, origin)
+    resolved = replace(fired, event=AlertEventKind.RESOLVED)
+    return post(url, [fired], TEST_TIMEOUT_S, origin) or post(url, [resolved], TEST_TIMEOUT_S, origin)
 
 
 def payload(events: Sequence[AlertEvent], origin: Origin = Origin()) -> dict[str, Any]:
@@ -185,7 +183,7 @@ def _common(found: Sequence[dict[str, str]]) -> dict[str, str]:
 
 def _alert(event: AlertEvent, origin: Origin) -> dict[str, Any]:
     """Convert an event to one entry in the `alerts` list of an Alertmanager message."""
-    is_over = event.event is AlertEventKind.RESOLVED
+    is_resolved = event.event is AlertEventKind.RESOLVED
     labels = {"alertname": event.name, "severity": event.level.value, "job": "duckraft"}
     if origin.cluster:
         labels["cluster"] = origin.cluster
@@ -195,11 +193,11 @@ def _alert(event: AlertEvent, origin: Origin) -> dict[str, Any]:
         labels["instance"] = origin.node
     annotations = {"summary": event.message, "event": event.event.value}
     return {
-        "status": "resolved" if is_over else "firing",
+        "status": "resolved" if is_resolved else "firing",
         "labels": labels,
         "annotations": annotations if event.value is None else annotations | {"value": event.value},
         "startsAt": _iso_timestamp(event.began_at),
-        "endsAt": _iso_timestamp(event.at) if is_over else _NOT_YET,
+        "endsAt": _iso_timestamp(event.at) if is_resolved else _NO_END_TIME,
         "generatorURL": "",
         "fingerprint": event.name.lower() + (f"@{origin.node}" if is_of_node else ""),
     }

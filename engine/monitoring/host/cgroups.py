@@ -31,7 +31,7 @@ def control_groups(controller: str) -> Iterator[tuple[Path, int]]:
             yield top / inner, version
 
 
-def numbers_in(path: Path) -> dict[str, int]:
+def read_counters(path: Path) -> dict[str, int]:
     """Parse a file with a name and a number on each line. Raises OSError or ValueError."""
     return {
         words[0]: int(words[1]) for line in path.read_text().splitlines() if len(words := line.split()) > 1

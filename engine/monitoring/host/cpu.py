@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 
-from .cgroups import control_groups, numbers_in
+from .cgroups import control_groups, read_counters
 
 _WINDOW_S, _STALE_S = 0.5, 30.0
 """A shorter interval is too noisy, and a longer one is out of date."""
@@ -39,7 +39,7 @@ def _quotas() -> Iterator[tuple[str, tuple[float, float]]]:
         with suppress(OSError, KeyError, ValueError):  # Without a limit, the file contains "max".
             if version == 2:
                 quota, period = map(int, (group / "cpu.max").read_text().split())
-                used_s = numbers_in(group / "cpu.stat")["usage_usec"] / 1e6
+                used_s = read_counters(group / "cpu.stat")["usage_usec"] / 1e6
             else:
                 quota, period = (
                     int((group / f"cpu.cfs_{one}_us").read_text()) for one in ("quota", "period")
@@ -60,7 +60,7 @@ class CpuHeadroom:
         self._lock = threading.Lock()
         self._measured_at = float("-inf")
         self._before: Usage = {}
-        self._idle_share = 0.0
+        self._idle_fraction = 0.0
 
     def idle_share(self) -> float:
         """Return the idle fraction (0 to 1) of the tightest limit since the previous measurement."""
@@ -73,5 +73,5 @@ class CpuHeadroom:
                     (used_s - before[name][0]) / (passed_s * cores) if name in before and cores else 1.0
                     for name, (used_s, cores) in self._before.items()
                 ]
-                self._idle_share = max(0.0, 1 - max(used))
-            return self._idle_share
+                self._idle_fraction = max(0.0, 1 - max(used))
+            return self._idle_fraction

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from .cgroups import control_groups, numbers_in
+from .cgroups import control_groups, read_counters
 
 _PROC = Path("/proc")
 _FILES = {
@@ -18,26 +18,26 @@ _FILES = {
 _CACHES = ("inactive_file", "active_file")
 
 
-def free_share() -> float | None:
+def free_fraction() -> float | None:
     """Return the free fraction of memory (0 to 1), or None if the system does not report it."""
     try:
-        machine = numbers_in(_PROC / "meminfo")
+        machine = read_counters(_PROC / "meminfo")
         total = machine["MemTotal:"] * 1024
-        shares = (_share_of(*group, total) for group in control_groups("memory"))
+        shares = (_cgroup_free_fraction(*group, total) for group in control_groups("memory"))
         limited = [share for share in shares if share is not None]
         return min(limited) if limited else machine["MemAvailable:"] * 1024 / total
     except (OSError, KeyError, ValueError, IndexError, ZeroDivisionError):
         return None
 
 
-def _share_of(group: Path, version: int, machine_bytes: int) -> float | None:
+def _cgroup_free_fraction(group: Path, version: int, machine_bytes: int) -> float | None:
     """Return the free fraction of a cgroup's memory limit, or None if it has no limit."""
     limit_name, used_name, prefix = _FILES[version]
     try:
         limit = (group / limit_name).read_text().strip()
         if limit == "max" or int(limit) >= machine_bytes:
             return None
-        used, caches = int((group / used_name).read_text()), numbers_in(group / "memory.stat")
+        used, caches = int((group / used_name).read_text()), read_counters(group / "memory.stat")
     except OSError:
         return None
     taken = used - sum(caches.get(prefix + name, 0) for name in _CACHES)

@@ -9,12 +9,31 @@ from collections.abc import Sequence
 from dataclasses import field, replace
 
 from ...lazy import dataclass
-from ..mergeable import BY_VALUE, HOLISTIC, IDEMPOTENT, MEANS, ORDERLESS, average, has_count, restored_state
-from .expressions import NOT_DISTINCT, Column, Expr, Trait, cast, compare, is_key, over_nulls, term
+from ..mergeable import (
+    BY_VALUE,
+    HOLISTIC,
+    IDEMPOTENT,
+    MEANS,
+    ORDERLESS,
+    average_template,
+    is_top_n_form,
+    restored_state,
+)
+from .expressions import (
+    NOT_DISTINCT,
+    Column,
+    Expr,
+    Trait,
+    can_partition_by,
+    cast,
+    compare,
+    term,
+    type_probe_sql,
+)
 from .operators import Aggregate, Call, Extend, Node
 from .placement import Placed, Placement, PlanningContext, Scheme
 
-_SLIGHTLY_MORE = 1.25
+_MAX_TRANSFER_RATIO = 1.25
 """Skipping the partial aggregate may move this many times the bytes."""
 _FEW_GROUPS = 100
 """Fewer groups than this do not spread evenly over the locations."""
@@ -46,7 +65,7 @@ def place_aggregate(planning: PlanningContext, node: Aggregate, child: Placed, *
 
     `is_final` means that no join follows.
     """
-    if child.placement.keeps_together(node.common_keys):
+    if child.placement.is_colocated_by(node.common_keys):
         return _local(node, child)
     phases = split(planning, node, child.placement)
     if phases is None:
@@ -54,7 +73,7 @@ def place_aggregate(planning: PlanningContext, node: Aggregate, child: Placed, *
         needed = node.needs(frozenset())
         return _local(node, planning.together(child, node.common_keys, needed, reason, is_final=is_final))
     partial = Placed(phases.first(child.node, node.keys), child.placement)
-    if _gains_nothing(planning, node, child, partial, is_final=is_final):
+    if _should_skip_partial(planning, node, child, partial, is_final=is_final):
         reason = "the GROUP BY keys are nearly unique"
         needed = node.needs(frozenset())
         return _local(node, planning.together(child, node.keys, needed, reason, is_final=is_final))
@@ -72,11 +91,11 @@ def place_aggregate(planning: PlanningContext, node: Aggregate, child: Placed, *
     return merged.extended(phases.results)
 
 
-def _gains_nothing(
+def _should_skip_partial(
     planning: PlanningContext, node: Aggregate, child: Placed, partial: Placed, *, is_final: bool
 ) -> bool:
     """Return whether partial aggregation would build a large hash table and barely reduce the transfer."""
-    if node.sets or not any(map(is_key, node.keys)) or node.traits:
+    if node.sets or not any(map(can_partition_by, node.keys)) or node.traits:
         return False
     if not planning.is_large(partial.node, partial.node.columns, is_final=is_final):
         return False
@@ -85,7 +104,7 @@ def _gains_nothing(
         estimator.bytes(child.node, node.needs(frozenset())),
         estimator.bytes(partial.node, partial.node.columns),
     )
-    return whole < _SLIGHTLY_MORE * reduced and estimator.is_nearly_unique(child.node, node.keys)
+    return whole < _MAX_TRANSFER_RATIO * reduced and estimator.is_nearly_unique(child.node, node.keys)
 
 
 def _local(node: Aggregate, child: Placed) -> Placed:
@@ -103,7 +122,7 @@ def _distinct_key(
     if len(arguments) != 1 or node.sets or any(column.sample for column in phases.partial):
         return None
     key = calls[0].arguments[0] if calls[0].arguments else None
-    if not isinstance(key, Column) or not is_key(key) or not all(map(_is_additive, calls)):
+    if not isinstance(key, Column) or not can_partition_by(key) or not all(map(_is_additive, calls)):
         return None
     if not planning.is_large(partial.node, partial.node.columns, is_final=is_final):
         return None
@@ -121,7 +140,7 @@ def by_distinct_argument(
     for column, call in node.calls.items():
         if _needs_distinct_values(call):
             parts.setdefault(call.arguments, {})[column] = call
-    if len(parts) < 2 or node.sets or child.placement.keeps_together(node.keys):
+    if len(parts) < 2 or node.sets or child.placement.is_colocated_by(node.keys):
         return None
     needed = node.needs(frozenset())
     if any(key.collation for key in node.keys) or not planning.is_large(child.node, needed, is_final=False):
@@ -156,7 +175,7 @@ def split(planning: PlanningContext, node: Aggregate, placement: Placement | Non
     are_disjoint = (
         placement is not None
         and not node.sets
-        and all(_is_additive(call) and placement.keeps_together(call.arguments) for call in distinct)
+        and all(_is_additive(call) and placement.is_colocated_by(call.arguments) for call in distinct)
     )
     for column, call in node.calls.items():
         if call.name == "grouping":
@@ -164,7 +183,7 @@ def split(planning: PlanningContext, node: Aggregate, placement: Placement | Non
         elif _needs_distinct_values(call) and not are_disjoint:
             if not _defer(planning, column, call, phases):
                 return None
-        elif not _merge(planning, node, column, call, phases):
+        elif not _split_call(planning, node, column, call, phases):
             return None
     return phases
 
@@ -176,34 +195,38 @@ def _defer(planning: PlanningContext, column: Column, call: Call, phases: Phases
     if call.condition is not None and call.expression.traits:
         return False  # The filter may be there to keep an argument from failing.
 
-    def kept(value: Expr) -> Expr:
+    def input_column(value: Expr) -> Expr:
         # Include constants: without keys, an empty input would give one partial row.
         if value not in phases.inputs:
-            typed = value if isinstance(value, Column) else _typed(planning, value)
+            typed = value if isinstance(value, Column) else _column_for(planning, value)
             phases.inputs[value] = typed
         return phases.inputs[value]
 
-    condition = None if call.condition is None else kept(call.condition)
+    condition = None if call.condition is None else input_column(call.condition)
     # Further arguments, such as a separator or a quantile, may have to be constants.
-    arguments = tuple(kept(one) if one.columns or not at else one for at, one in enumerate(call.arguments))
+    arguments = tuple(
+        input_column(one) if one.columns or not at else one for at, one in enumerate(call.arguments)
+    )
     phases.final[column] = replace(call, arguments=arguments, condition=condition)
     return True
 
 
-def _typed(planning: PlanningContext, value: Expr) -> Column:
+def _column_for(planning: PlanningContext, value: Expr) -> Column:
     """Create a plan column with an expression's type and collation, to hold its value."""
     return planning.columns.new("value", _type_of(planning, value), value.collation)
 
 
 def _type_of(planning: PlanningContext, value: Expr) -> str:
     """Return an expression's SQL type, asking DuckDB if the text does not show it."""
-    return value.type or planning.environment.types(over_nulls(value))[0]
+    return value.type or planning.environment.types(type_probe_sql(value))[0]
 
 
-def _merge(planning: PlanningContext, node: Aggregate, column: Column, call: Call, phases: Phases) -> bool:
+def _split_call(
+    planning: PlanningContext, node: Aggregate, column: Column, call: Call, phases: Phases
+) -> bool:
     """Add an aggregate call's partial and merging calls to a two-phase plan; return False if it cannot be split."""
     name, new = call.name, planning.columns.new
-    if call.suffix or name in HOLISTIC or has_count(name, len(call.arguments)):
+    if call.suffix or name in HOLISTIC or is_top_n_form(name, len(call.arguments)):
         return False
     if call.order and name not in ORDERLESS:
         return False
@@ -226,18 +249,18 @@ def _merge(planning: PlanningContext, node: Aggregate, column: Column, call: Cal
     elif (template := _average(planning, node, call, column)) is not None:
         parts = [replace(call, name=one, function=f"system.main.{one}") for one in ("sum", "count")]
         totals = [merged(one, "sum", _type_of(planning, one.expression)) for one in parts]
-        result = _filled(template, totals)
+        result = _from_template(template, totals)
     else:
         restored = restored_state(name, [_type_of(planning, one) for one in call.arguments])
         if restored is None or "ENUM" in restored:
             return False
         # DuckDB exports no state of a DISTINCT call. One that gets here gives the same without DISTINCT.
         exported = replace(call, is_distinct=False, suffix=" EXPORT_STATE")
-        state = new(name, "STRUCT()", sample=f"({over_nulls(exported.expression)})")
+        state = new(name, "STRUCT()", sample=f"({type_probe_sql(exported.expression)})")
         combined = new(name, "STRUCT()")
         phases.partial[state] = exported
         phases.final[combined] = Call(
-            "combine_aggr", "system.main.combine_aggr", (_filled(restored, [state]),)
+            "combine_aggr", "system.main.combine_aggr", (_from_template(restored, [state]),)
         )
         result = term("", "system.main.finalize(", combined, ")")
     if name in _ZERO_WITHOUT_ROWS:
@@ -258,10 +281,10 @@ def _average(planning: PlanningContext, node: Aggregate, call: Call, column: Col
         )
         for other in node.calls.values()
     )
-    return average(_type_of(planning, call.arguments[0]), divides=not node.keys or shares_parts)
+    return average_template(_type_of(planning, call.arguments[0]), divides=not node.keys or shares_parts)
 
 
-def _filled(template: str, values: Sequence[Expr]) -> Expr:
+def _from_template(template: str, values: Sequence[Expr]) -> Expr:
     """Build an expression from an SQL template, with `values` in place of {0}, {1} and so on."""
     texts = template.format(*(f"\0{at}\0" for at in range(len(values)))).split("\0")
     return term("", "(", *(values[int(text)] if at % 2 else text for at, text in enumerate(texts)), ")")

@@ -17,7 +17,7 @@ from .expressions import (
     Column,
     Expr,
     Trait,
-    connect,
+    combine_conditions,
     op_of,
     sql_of,
     substitute,
@@ -43,9 +43,9 @@ from .operators import (
 
 _SELECTIVITY = {EQUAL: 0.1, "IN": 0.2, NOT_NULL: 0.95, "!=": 0.9}
 _OTHER_SELECTIVITY = 0.4
-_NEARLY_ALL = 0.7
+_UNIQUE_FRACTION = 0.7
 """This fraction of distinct rows counts as unique. It is well below 1, because distinct counts are approximate."""
-_FEW = 0.25
+_RESAMPLE_FRACTION = 0.25
 """Fewer combinations than this share of the rows need no second estimate, which takes another sample."""
 _UNNESTED_ROWS = 4
 _UNKNOWN_ROWS = 1000
@@ -67,14 +67,14 @@ class Estimator:
         self._statistics = statistics
         self._ctes = ctes
         self._places = places
-        self._is_bound = is_bound
+        self._is_upper_bound = is_bound
         self._rows: dict[Node, float] = {}
         self._distinct: dict[tuple[Node, frozenset[Expr]], float] = {}
 
     def rows(self, node: Node) -> float:
         """Estimate an operator's rows over all locations, counting replicated rows once. The minimum is 1."""
         if node not in self._rows:
-            self._rows[node] = max(1.0, self._count(node))
+            self._rows[node] = max(1.0, self._estimate_rows(node))
         return self._rows[node]
 
     def bytes(self, node: Node, columns: Iterable[Column]) -> float:
@@ -92,9 +92,9 @@ class Estimator:
             self._distinct[node, wanted] = max(1.0, self._combinations(node, wanted))
         return self._distinct[node, wanted]
 
-    def identifies(self, node: Node, expressions: Iterable[Expr]) -> bool:
+    def is_estimated_unique(self, node: Node, expressions: Iterable[Expr]) -> bool:
         """Return whether these expressions are estimated to be nearly unique in an operator's rows."""
-        return self.distinct(node, expressions) >= _NEARLY_ALL * self.rows(node)
+        return self.distinct(node, expressions) >= _UNIQUE_FRACTION * self.rows(node)
 
     def is_nearly_unique(self, node: Node, expressions: Iterable[Expr]) -> bool:
         """Return whether a sample of one table shows that these expressions are nearly unique.
@@ -104,8 +104,8 @@ class Estimator:
         wanted = {uncast(one) for one in expressions if not one.traits}
         match node:
             case Scan():
-                found = self._measured(node, wanted, "") if wanted else None
-                return found is not None and found >= _NEARLY_ALL * self.rows(node)
+                found = self._measure_distinct(node, wanted, "") if wanted else None
+                return found is not None and found >= _UNIQUE_FRACTION * self.rows(node)
             case Filter():
                 return self.is_nearly_unique(node.child, wanted)
             case Extend():
@@ -114,17 +114,19 @@ class Estimator:
                 facts, dimension, keys = self._sides(node)
                 own = [one for one in wanted if one.columns and one.columns <= facts.columns]
                 others = [one for one in wanted if one.columns and one.columns <= dimension.columns]
-                if others and node.kind is JoinKind.INNER and self.identifies(dimension, others):
+                if others and node.kind is JoinKind.INNER and self.is_estimated_unique(dimension, others):
                     own += keys
-                return _NEARLY_ALL * self.rows(node) <= self.rows(facts) and self.is_nearly_unique(facts, own)
+                return _UNIQUE_FRACTION * self.rows(node) <= self.rows(facts) and self.is_nearly_unique(
+                    facts, own
+                )
         return False
 
-    def matching_share(self, join: Join) -> float:
+    def match_fraction(self, join: Join) -> float:
         """Estimate the fraction of a join's left rows whose keys occur in the right input."""
         left = self.distinct(join.left, (key.left for key in join.keys))
         return min(1.0, self.distinct(join.right, (key.right for key in join.keys)) / left)
 
-    def _count(self, node: Node) -> float:
+    def _estimate_rows(self, node: Node) -> float:
         """Estimate an operator's output rows from table statistics or its inputs' estimates, without caching."""
         match node:
             case Scan():
@@ -137,7 +139,7 @@ class Estimator:
             case Filter():
                 return self.rows(node.child) * self._selectivity(node)
             case Join():
-                return self._joined(node)
+                return self._join_rows(node)
             case SetOperation():
                 return sum(map(self.rows, node.inputs))
             case Aggregate() if node.is_partial:
@@ -157,23 +159,25 @@ class Estimator:
 
         An estimator of upper bounds returns 1.
         """
-        if self._is_bound:
+        if self._is_upper_bound:
             return 1.0
-        if (found := _on_table(node)) is not None:
+        if (found := _scan_and_condition(node)) is not None:
             scan, condition = found
             if (measured := self._statistics.selectivity(scan.table, condition)) is not None:
                 return measured
-        return _guess(node.conditions)
+        return _default_selectivity(node.conditions)
 
-    def _joined(self, join: Join) -> float:
+    def _join_rows(self, join: Join) -> float:
         """Estimate a join's output rows from its kind, its inputs' sizes and their distinct key counts."""
         left, right = self.rows(join.left), self.rows(join.right)
         if join.kind is JoinKind.SEMI:
-            return left * self.matching_share(join)
+            return left * self.match_fraction(join)
         if join.kind not in (JoinKind.INNER, JoinKind.LEFT, JoinKind.FULL):
             return left
         sides = (join.left, [key.left for key in join.keys]), (join.right, [key.right for key in join.keys])
-        others = 1.0 if self._is_bound else _OTHER_SELECTIVITY ** (len(join.conditions) - len(join.keys))
+        others = (
+            1.0 if self._is_upper_bound else _OTHER_SELECTIVITY ** (len(join.conditions) - len(join.keys))
+        )
         matches = left * right / max(self.distinct(*side) for side in sides) * others
         if join.kind is JoinKind.INNER:
             return matches
@@ -187,9 +191,15 @@ class Estimator:
             case Reference():
                 return self.distinct(self._ctes[node.name], (substitute(one, node.outputs) for one in wanted))
             case Scan():
-                found = self._measured(node, wanted, "")
-            case Filter() if (table := _on_table(node)) and self._is_small(table[0]) and not self._is_bound:
-                found = self._measured(table[0], wanted, table[1]) if _is_on(table[0], wanted) else None
+                found = self._measure_distinct(node, wanted, "")
+            case Filter() if (
+                (table := _scan_and_condition(node)) and self._is_small(table[0]) and not self._is_upper_bound
+            ):
+                found = (
+                    self._measure_distinct(table[0], wanted, table[1])
+                    if _reads_only(table[0], wanted)
+                    else None
+                )
             case SetOperation():
                 each = (
                     self.distinct(
@@ -199,10 +209,10 @@ class Estimator:
                 )
                 found = sum(each)
             case _:
-                found = self._of_inputs(node, wanted)
+                found = self._distinct_from_inputs(node, wanted)
         return self.rows(node) if found is None else min(found, self.rows(node))
 
-    def _of_inputs(self, node: Node, wanted: frozenset[Expr]) -> float | None:
+    def _distinct_from_inputs(self, node: Node, wanted: frozenset[Expr]) -> float | None:
         """Estimate an operator's distinct value combinations by multiplying those of its inputs, capped by join keys.
 
         Return None if a non-Boolean expression does not come from a single input.
@@ -219,11 +229,11 @@ class Estimator:
                 if wanted <= {uncast(key.left), uncast(key.right)}:
                     return min(self.distinct(node.left, [key.left]), self.distinct(node.right, [key.right]))
         independent = prod(counts) * (1 << len(own))
-        if isinstance(node, Join) and not own and independent > _FEW * self.rows(node):
-            return min(independent, self._through_keys(node, wanted))
+        if isinstance(node, Join) and not own and independent > _RESAMPLE_FRACTION * self.rows(node):
+            return min(independent, self._star_join_bound(node, wanted))
         return independent
 
-    def _through_keys(self, node: Node, wanted: frozenset[Expr]) -> float:
+    def _star_join_bound(self, node: Node, wanted: frozenset[Expr]) -> float:
         """Bound the distinct combinations in a star join, where the fact table's keys determine dimension values.
 
         This captures correlations that independence misses: a customer buys on few dates, though the date is in another
@@ -233,19 +243,19 @@ class Estimator:
             case Scan():
                 return self.distinct(node, wanted)
             case Filter():
-                return self._through_keys(node.child, wanted)
+                return self._star_join_bound(node.child, wanted)
             case Extend():
-                return self._through_keys(
+                return self._star_join_bound(
                     node.child, frozenset(substitute(one, node.values) for one in wanted)
                 )
             case Join() if node.kind.is_left_driven:
                 facts, dimension, keys = self._sides(node)
                 own = frozenset(one for one in wanted if one.columns <= facts.columns)
                 if own == wanted:
-                    return self._through_keys(facts, own)
+                    return self._star_join_bound(facts, own)
                 is_separate = all(one.columns <= dimension.columns for one in wanted - own)
-                if is_separate and self.identifies(dimension, keys.values()):
-                    return self._through_keys(facts, own.union(keys)) * self.rows(node) / self.rows(facts)
+                if is_separate and self.is_estimated_unique(dimension, keys.values()):
+                    return self._star_join_bound(facts, own.union(keys)) * self.rows(node) / self.rows(facts)
         return inf
 
     def _sides(self, join: Join) -> tuple[Node, Node, dict[Expr, Expr]]:
@@ -258,7 +268,7 @@ class Estimator:
         """Return whether a table has at most `_SMALL_TABLE_ROWS` rows, so that distinct counts use its filters."""
         return self.rows(scan) <= _SMALL_TABLE_ROWS
 
-    def _measured(self, scan: Scan, wanted: Collection[Expr], condition: str) -> float | None:
+    def _measure_distinct(self, scan: Scan, wanted: Collection[Expr], condition: str) -> float | None:
         """Measure the distinct combinations of expressions in the table rows that satisfy `condition`.
 
         Return None if they include the primary key, are volatile, or cannot be measured.
@@ -270,12 +280,12 @@ class Estimator:
         return self._statistics.distinct(scan.table, sorted(map(_writer(scan), wanted)), condition)
 
 
-def _guess(conditions: Iterable[Expr]) -> float:
+def _default_selectivity(conditions: Iterable[Expr]) -> float:
     """Guess the fraction of rows that pass all conditions, from a fixed selectivity per operator."""
     return prod(_SELECTIVITY.get(op_of(one), _OTHER_SELECTIVITY) for one in conditions if one.columns)
 
 
-def _is_on(scan: Scan, expressions: Iterable[Expr]) -> bool:
+def _reads_only(scan: Scan, expressions: Iterable[Expr]) -> bool:
     """Return whether the expressions read only columns of this table scan."""
     return all(one.columns <= scan.columns for one in expressions)
 
@@ -285,10 +295,10 @@ def _writer(scan: Scan) -> Callable[[Expr], str]:
     return lambda expression: sql_of(expression, lambda column: quote_identifier(scan.names[column]))
 
 
-def _on_table(node: Filter) -> tuple[Scan, str] | None:
+def _scan_and_condition(node: Filter) -> tuple[Scan, str] | None:
     """Return a filter's table scan and its condition as SQL, or None if it is volatile or not over a scan."""
     below = node.child
-    condition: Expr = connect("AND", node.conditions)
+    condition: Expr = combine_conditions("AND", node.conditions)
     while isinstance(below, Extend) and not condition.traits & Trait.SWOLLEN:
         condition = substitute(condition, below.values)
         below = below.child

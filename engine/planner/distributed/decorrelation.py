@@ -101,10 +101,10 @@ def _decorrelated(node: Node, guarded: set[str], *, may_fail: bool) -> Node:
     right = _decorrelated(node.right, guarded, may_fail=below_may_fail and not ends_subquery)
     node = node.with_inputs([left, right])
     if node.kind in (JoinKind.SEMI, JoinKind.ANTI):
-        return _with_outer_columns(node)
+        return _decorrelate_semi_join(node)
     if node.kind in (JoinKind.INNER, JoinKind.LEFT) and (hoisted := _hoisted(node)) is not None:
         return hoisted
-    return _with_equal_values(node) if is_inner_join(node) and not may_fail else node
+    return _decorrelate_inner_joins(node) if is_inner_join(node) and not may_fail else node
 
 
 def _equal_values(
@@ -136,7 +136,7 @@ def _product(relations: Sequence[Node]) -> Node:
     return reduce(lambda left, right: Join(JoinKind.INNER, left, right), relations)
 
 
-def _with_equal_values(node: Node) -> Node:
+def _decorrelate_inner_joins(node: Node) -> Node:
     """Decorrelate inner joins by dropping the relation of a subquery's distinct outer values, and return the new tree.
 
     Each of its columns must be equated with an expression over the other relations, which then replaces it.
@@ -148,11 +148,11 @@ def _with_equal_values(node: Node) -> Node:
         values = _equal_values(domain, columns, graph.conditions, (EQUAL, NOT_DISTINCT))
         if values is not None:
             joined = filtered(_product(others), _substituted(graph.conditions, values))
-            return Extend(Extend(_with_equal_values(joined), values), graph.aliases)
+            return Extend(Extend(_decorrelate_inner_joins(joined), values), graph.aliases)
     return node
 
 
-def _with_outer_columns(join: Join) -> Join:
+def _decorrelate_semi_join(join: Join) -> Join:
     """Decorrelate a semi or anti join, so that its conditions compare the outer (left) columns directly.
 
     This removes the relation of distinct outer values from its right input. The join is unchanged if that fails.

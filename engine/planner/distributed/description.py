@@ -35,7 +35,7 @@ _WORDS = {
     Lateral: "unnest",
 }
 _LARGE_TABLE_ROWS = 100_000
-_WHOLE = 0.9
+_WHOLE_TABLE_FRACTION = 0.9
 
 
 def steps(nodes: Sequence[Node]) -> str:
@@ -58,7 +58,10 @@ def hint(exchange: Exchange, nodes: Sequence[Node], estimator: Estimator) -> str
     scan = max(scans, key=estimator.rows, default=None)
     if any(isinstance(node, Aggregate) for node in nodes):
         return None  # Aggregated rows are not a table's rows.
-    if scan is None or not _LARGE_TABLE_ROWS <= estimator.rows(scan) <= estimator.rows(exchange) / _WHOLE:
+    if (
+        scan is None
+        or not _LARGE_TABLE_ROWS <= estimator.rows(scan) <= estimator.rows(exchange) / _WHOLE_TABLE_FRACTION
+    ):
         return None
     used: frozenset[Column] = frozenset() if exchange.destination is None else exchange.destination.columns
     if keys := [name for column, name in scan.names.items() if column in used]:

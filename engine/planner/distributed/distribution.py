@@ -10,11 +10,11 @@ import re
 from collections.abc import Sequence
 from dataclasses import replace
 
-from ..plan import MoveKind
+from ..plan import ExchangeKind
 from .aggregates import by_distinct_argument, place_aggregate
-from .eager_aggregation import eager_of
+from .eager_aggregation import find_eager_aggregation
 from .environment import Environment, Statistics
-from .expressions import Column, Columns, Expr, Trait, arguments_of, op_of, sql_of, substitute, term
+from .expressions import Column, ColumnFactory, Expr, Trait, arguments_of, op_of, sql_of, substitute, term
 from .joins import join_members, place_inner_joins, place_join
 from .operators import (
     Aggregate,
@@ -36,18 +36,27 @@ from .operators import (
     UnsupportedError,
     Window,
 )
-from .placement import COORDINATOR, Kind, Placed, Placement, PlanningContext, Scheme, at_own_place, exchange
+from .placement import (
+    COORDINATOR,
+    Kind,
+    Placed,
+    Placement,
+    PlanningContext,
+    Scheme,
+    exchange,
+    filter_to_local_rows,
+)
 from .routing import route
 
 _INTEGER_CONSTANT = re.compile(r"(?:CAST\()*\d+(?: AS \w+\))*")
-_MOST_ROWS = 2**62
+_MAX_LIMIT = 2**62
 
 
 class Distribution:
     """A `Distribution` places the operators of one query."""
 
     def __init__(
-        self, query: Query, environment: Environment, statistics: Statistics, columns: Columns
+        self, query: Query, environment: Environment, statistics: Statistics, columns: ColumnFactory
     ) -> None:
         self._query = query
         self.planning = PlanningContext(environment, statistics, columns, dict(query.ctes), self._place)
@@ -138,11 +147,11 @@ class Distribution:
         match node:
             case Extend():
                 return child.extended(node.values)
-            case Distinct() if not child.placement.keeps_together(node.keys):
+            case Distinct() if not child.placement.is_colocated_by(node.keys):
                 reason = "DISTINCT ON compares rows of all groups"
                 child = planning.together(child.under(node), node.keys, needed, reason, is_final=is_final)
             case Sort() if is_final:
-                child = self._for_client(child, needed, "the rows are sorted for the client")
+                child = self._gather_if_movable(child, needed, "the rows are sorted for the client")
             case Sort() | Clause(is_local=False) if child.placement.is_partitioned:
                 child = planning.gather(child, needed, "the rows are sorted or sampled as a whole")
         return child.under(node)
@@ -150,7 +159,7 @@ class Distribution:
     def _aggregate(self, node: Aggregate, wanted: frozenset[Column], *, is_final: bool) -> Placed:
         """Place an aggregate and its input, aggregating below joins or per DISTINCT argument if that moves less."""
         planning = self.planning
-        if (eager := eager_of(planning, node)) is None:
+        if (eager := find_eager_aggregation(planning, node)) is None:
             child = self._input(node, node.needs(wanted) & node.child.columns, is_final=is_final)
         else:
             node = eager.aggregate
@@ -173,7 +182,7 @@ class Distribution:
             return self.planning.at_coordinator(child, needed, "a function needs the session")
         return child
 
-    def _for_client(self, placed: Placed, wanted: frozenset[Column], reason: str) -> Placed:
+    def _gather_if_movable(self, placed: Placed, wanted: frozenset[Column], reason: str) -> Placed:
         """Gather rows at the coordinator, unless they cannot move."""
         return self.planning.at_coordinator(placed, wanted, reason) if placed.can_move else placed
 
@@ -186,7 +195,7 @@ class Distribution:
         """
         needed = node.needs(wanted) & node.child.columns
         child = self._input(node, needed, is_final=is_final)
-        if not child.placement.keeps_together(node.partition):
+        if not child.placement.is_colocated_by(node.partition):
             if (bound := _rank_bound(node, conditions)) is not None:
                 # A row outside the local top N cannot be in the global top N.
                 ((rank, call),) = node.values.items()
@@ -206,12 +215,12 @@ class Distribution:
         def sorted_(placed: Placed) -> Placed:
             return placed if sort is None else placed.under(sort)
 
-        is_far = (
+        is_remote = (
             is_final and sort is not None and COORDINATOR not in child.placement.places and child.can_move
         )
-        if child.placement.is_partitioned or is_far:
-            if (most := node.count + node.offset) < _MOST_ROWS:
-                child = sorted_(child).under(Limit(child.node, most))
+        if child.placement.is_partitioned or is_remote:
+            if (max_rows := node.count + node.offset) < _MAX_LIMIT:
+                child = sorted_(child).under(Limit(child.node, max_rows))
             child = self.planning.gather(child, needed, "the first rows of each group are compared")
         return sorted_(child).under(node)
 
@@ -219,29 +228,29 @@ class Distribution:
         """Place a set operation: a UNION ALL stays partitioned if it can, and any other runs at one location."""
         is_final = is_final and not node.recursion
         branches = [self._place(below, frozenset(own), is_final=is_final) for below, own in node.branches]
-        spread = [one.placement for one in branches if one.placement.is_partitioned]
-        if node.is_union_all and spread:
-            places = max((one.places for one in spread), key=len)
-            stay = [_is_within(one.placement, places) for one in branches]
+        partitioned = [one.placement for one in branches if one.placement.is_partitioned]
+        if node.is_union_all and partitioned:
+            locations = max((one.places for one in partitioned), key=len)
+            stay = [_is_within(one.placement, locations) for one in branches]
             if all(stay) or (not is_final and all(one.can_move for one in branches)):
-                return _concatenated(node, branches, places)
-        return self._at_one_place(node, branches)
+                return _partitioned_union_all(node, branches, locations)
+        return self._at_one_location(node, branches)
 
-    def _at_one_place(self, node: SetOperation, branches: Sequence[Placed]) -> Placed:
+    def _at_one_location(self, node: SetOperation, branches: Sequence[Placed]) -> Placed:
         """Place a set operation where all its inputs are available, gathering those that are elsewhere.
 
         Raises UnsupportedError if each step of a recursion would need new volatile values from the groups.
         """
         planning = self.planning
-        places, moved = planning.everywhere, list(branches)
+        locations, moved = planning.everywhere, list(branches)
         # Inputs that cannot move determine the location.
         for at, branch in sorted(enumerate(branches), key=lambda pair: pair[1].can_move):
-            common = tuple(place for place in places if place in branch.placement.places)
+            common = tuple(location for location in locations if location in branch.placement.places)
             if branch.placement.is_partitioned or not common:
                 reason = f"{node.operation} needs its inputs at one place"
                 moved[at] = planning.gather(branch, frozenset(node.branches[at][1]), reason)
             else:
-                places = common
+                locations = common
         is_replicated = all(one.placement.kind is Kind.REPLICATED for one in moved) and node.is_union_all
         is_fixed = any(one.placement.is_fixed for one in moved)
         if node.recursion:
@@ -250,37 +259,39 @@ class Distribution:
                 raise UnsupportedError("each step of a recursive CTE needs new random values from the groups")
             working = (one for one in node.walk() if isinstance(one, Source) and one.site is Site.RECURSION)
             own = all(node.name in sql_of(one.relation, str) for one in working)
-            is_fixed = is_fixed and (not own or places == (COORDINATOR,))
-        placement = Placement(Kind.REPLICATED if is_replicated else Kind.SINGLE, places, is_fixed=is_fixed)
+            is_fixed = is_fixed and (not own or locations == (COORDINATOR,))
+        placement = Placement(Kind.REPLICATED if is_replicated else Kind.SINGLE, locations, is_fixed=is_fixed)
         return Placed(node.with_inputs([one.node for one in moved]), placement)
 
 
-def _is_within(placement: Placement, places: Sequence[int]) -> bool:
+def _is_within(placement: Placement, locations: Sequence[int]) -> bool:
     """Return whether a UNION ALL input can be evaluated at all these locations, and needs no other."""
     if placement.is_partitioned:
-        return set(placement.places) == set(places)
-    return set(placement.places) >= set(places) and not placement.is_fixed
+        return set(placement.places) == set(locations)
+    return set(placement.places) >= set(locations) and not placement.is_fixed
 
 
-def _concatenated(node: SetOperation, branches: Sequence[Placed], places: tuple[int, ...]) -> Placed:
+def _partitioned_union_all(
+    node: SetOperation, branches: Sequence[Placed], locations: tuple[int, ...]
+) -> Placed:
     """Run UNION ALL at each location. Inputs not partitioned over these locations go to the first one."""
-    first = term("literal", str(places[0]))
+    first = term("literal", str(locations[0]))
     inputs: list[Node] = []
     placements: list[Placement] = []
     for branch, (_, own) in zip(branches, node.branches, strict=True):
         placement = branch.placement
-        if _is_within(placement, places) and placement.is_partitioned:
+        if _is_within(placement, locations) and placement.is_partitioned:
             inputs.append(branch.node)
             placements.append(placement.renamed(dict(zip(own, node.outputs, strict=True))))
             continue
-        if _is_within(placement, places):
-            inputs.append(at_own_place(branch.node, first))
+        if _is_within(placement, locations):
+            inputs.append(filter_to_local_rows(branch.node, first))
         else:
             reason = "the other inputs of UNION ALL are at other groups"
-            inputs.append(exchange(branch, MoveKind.REPARTITION, frozenset(own), reason, first))
-        placements.append(Placement(Kind.PARTITIONED, places, places[:1]))
-    active = tuple(sorted({place for one in placements for place in one.active}))
-    placement, scheme = Placement(Kind.PARTITIONED, places, active), placements[0].scheme
+            inputs.append(exchange(branch, ExchangeKind.REPARTITION, frozenset(own), reason, first))
+        placements.append(Placement(Kind.PARTITIONED, locations, locations[:1]))
+    active = tuple(sorted({location for one in placements for location in one.active}))
+    placement, scheme = Placement(Kind.PARTITIONED, locations, active), placements[0].scheme
     if scheme is not None and all(
         one.scheme is not None and scheme.matches(one.scheme) and len(one.keys) == len(placements[0].keys)
         for one in placements
@@ -299,7 +310,11 @@ def _rank_bound(window: Window, conditions: Sequence[Expr]) -> Expr | None:
         return None
     for condition in conditions:
         if op_of(condition) in ("=", "<", "<=", "BETWEEN"):
-            subject, *_, most = arguments_of(condition)
-            if subject is rank and not most.columns and _INTEGER_CONSTANT.fullmatch(sql_of(most, str)):
-                return term("<=", "(", rank, " <= ", most, ")")
+            subject, *_, max_rows = arguments_of(condition)
+            if (
+                subject is rank
+                and not max_rows.columns
+                and _INTEGER_CONSTANT.fullmatch(sql_of(max_rows, str))
+            ):
+                return term("<=", "(", rank, " <= ", max_rows, ")")
     return None

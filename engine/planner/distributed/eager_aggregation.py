@@ -17,7 +17,7 @@ from .operators import Aggregate, Call, Extend, Join
 from .placement import Placed, PlanningContext
 from .pruning import in_order
 
-_WORTHWHILE = 0.5
+_MAX_OUTPUT_FRACTION = 0.5
 """Eager aggregation must reduce the rows to at most this fraction."""
 _INEXACT_KEYS = ("FLOAT", "DOUBLE", "INTERVAL")
 """These types have values that are equal but distinguishable, such as 0 and −0."""
@@ -65,14 +65,14 @@ class EagerAggregation:
         if not keys or any(key.collation or key.type in _INEXACT_KEYS for key in keys):
             return None
         node = self.phases.first(member.node, keys)
-        if planning.estimator.rows(node) > _WORTHWHILE * planning.estimator.rows(member.node):
+        if planning.estimator.rows(node) > _MAX_OUTPUT_FRACTION * planning.estimator.rows(member.node):
             return None
         self.is_applied = True
         placement = member.placement.renamed({key: key for key in keys})
         return Placed(node, placement if node.is_deterministic else placement.once())
 
 
-def eager_of(planning: PlanningContext, node: Aggregate) -> EagerAggregation | None:
+def find_eager_aggregation(planning: PlanningContext, node: Aggregate) -> EagerAggregation | None:
     """Return a candidate for aggregating partially below the inner joins under a GROUP BY, or None if that is invalid.
 
     Every call must merge from plain values, not from aggregate states.

@@ -82,7 +82,7 @@ class Statistics(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Exchanges:
+class ExchangeContext:
     """This holds what the planner needs to plan shuffles and broadcasts between shards."""
 
     environment: Environment

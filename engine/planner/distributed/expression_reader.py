@@ -19,22 +19,22 @@ from .expressions import (
     COMPARISONS,
     NOT_DISTINCT,
     Column,
-    Columns,
+    ColumnFactory,
     Expr,
     Term,
     Trait,
     cast,
+    combine_conditions,
     compare,
-    connect,
     is_not_null,
-    over_nulls,
     separated,
     term,
+    type_probe_sql,
 )
 from .operators import Call, UnsupportedError
 from .tokens import Span, Tokens, unquoted
 
-CLOCKS = frozenset(
+CLOCK_FUNCTIONS = frozenset(
     {
         *("now", "get_current_timestamp", "transaction_timestamp", "current_date", "today"),
         *("get_current_time", "current_localtime", "current_localtimestamp"),
@@ -43,7 +43,7 @@ CLOCKS = frozenset(
 """These functions return the statement's timestamp, date or time."""
 SYSTEM = '"system"'
 
-_STABLE = CLOCKS | {"current_setting", "current_database", "current_schema", "getvariable"}
+_STABLE = CLOCK_FUNCTIONS | {"current_setting", "current_database", "current_schema", "getvariable"}
 _RANDOM = frozenset({"random", "uuid", "uuidv4", "uuidv7", "gen_random_uuid", "sleep_ms"})
 _PARSERS = frozenset(
     {
@@ -80,7 +80,7 @@ class ExpressionReader:
     extracted calls until the caller replaces it.
     """
 
-    def __init__(self, tokens: Tokens, environment: Environment, columns: Columns) -> None:
+    def __init__(self, tokens: Tokens, environment: Environment, columns: ColumnFactory) -> None:
         self._tokens = tokens
         self._environment = environment
         self._functions = environment.functions()
@@ -99,7 +99,7 @@ class ExpressionReader:
 
     def type_of(self, expression: Expr) -> str:
         """Return an expression's type, asking DuckDB if the text does not show it."""
-        return expression.type or self._environment.types(over_nulls(expression))[0]
+        return expression.type or self._environment.types(type_probe_sql(expression))[0]
 
     def function_name(self, token: str) -> str:
         """Return a built-in function's name, qualified if a macro shadows it."""
@@ -239,7 +239,7 @@ class ExpressionReader:
             traits = Trait.VOLATILE if name in _RANDOM else Trait.VOLATILE | Trait.PINNED
         call = term(name, f"{function}(", *separated(", ", arguments), ")", traits=traits)
         if name in _STABLE and not call.columns:
-            text, sql_type = self._environment.literal(over_nulls(call, "{}"))
+            text, sql_type = self._environment.literal(type_probe_sql(call, "{}"))
             return cast(term("literal", text), sql_type)
         return call
 
@@ -255,7 +255,7 @@ class ExpressionReader:
         else:
             bare = Call(call.name, call.function, call.arguments, order=call.order, suffix=call.suffix)
             sql_type = self.type_of(bare.expression)
-        sample = f"({over_nulls(call.expression)})" if call.suffix else ""
+        sample = f"({type_probe_sql(call.expression)})" if call.suffix else ""
         column = self._columns.new(call.name, sql_type, sample=sample)
         self.extracted.aggregates[column] = call
         return column
@@ -298,7 +298,7 @@ def _combined(items: Sequence[Item], *, is_enclosed: bool) -> Expr:
         return compare(operands[0], op, operands[1])
     for op in ("AND", "OR"):
         if operands and shape == f" {op} ".join("_" * len(operands)):
-            return connect(op, operands)
+            return combine_conditions(op, operands)
     if shape == "_ IS NOT NULL":
         return is_not_null(operands[0])
     known = {"NOT _": "NOT", "_ BETWEEN _ AND _": "BETWEEN", "_ IS NULL": "IS NULL"}.get(shape)

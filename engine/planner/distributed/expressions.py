@@ -92,11 +92,11 @@ _WIDTHS = (
     (re.compile(r"U?BIGINT|DOUBLE|TIME.*"), 8),
 )
 _TEXT_BYTES = 20
-_MOST_GROWTH = 2000
+_MAX_GROWTH = 2000
 """A substitution that adds more terms than this marks the expression as too large to push down further."""
 
 
-class Columns:
+class ColumnFactory:
     """This factory creates the uniquely numbered columns of one plan."""
 
     def __init__(self) -> None:
@@ -157,7 +157,7 @@ def is_not_null(expression: Expr) -> Term:
     return term(NOT_NULL, "(", expression, " IS NOT NULL)", sql_type=BOOLEAN)
 
 
-def connect(op: str, conditions: Iterable[Expr]) -> Expr:
+def combine_conditions(op: str, conditions: Iterable[Expr]) -> Expr:
     """Combine one or more conditions with AND or OR."""
     parts = list(dict.fromkeys(part for condition in conditions for part in operands(op, condition)))
     return parts[0] if len(parts) == 1 else term(op, "(", *separated(f" {op} ", parts), ")", sql_type=BOOLEAN)
@@ -235,7 +235,7 @@ def substitute(expression: Expr, values: Mapping[Column, Expr]) -> Expr:
         *pieces,
         sql_type=expression.type,
         collation=expression.collation,
-        traits=expression.traits | Trait.SWOLLEN if growth > _MOST_GROWTH else expression.traits,
+        traits=expression.traits | Trait.SWOLLEN if growth > _MAX_GROWTH else expression.traits,
     )
 
 
@@ -251,7 +251,7 @@ def typed_null(column: Column) -> str:
     return column.sample or f"CAST(NULL AS {column.type})"
 
 
-def over_nulls(expression: Expr, template: str = "SELECT {} FROM {}") -> str:
+def type_probe_sql(expression: Expr, template: str = "SELECT {} FROM {}") -> str:
     """Return a query that evaluates an expression over typed NULLs, independent of its column names."""
     names: dict[Column, str] = {}
     text = sql_of(expression, lambda column: names.setdefault(column, f"__c{len(names)}"))
@@ -269,7 +269,7 @@ def uncast(expression: Expr) -> Expr:
     return expression
 
 
-def is_key(expression: Expr) -> bool:
+def can_partition_by(expression: Expr) -> bool:
     """Return whether an expression can be a partitioning key, for which equal values must hash equally."""
     return bool(expression.columns) and not expression.collation and not expression.traits & Trait.VOLATILE
 

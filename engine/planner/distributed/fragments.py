@@ -7,14 +7,14 @@ from math import ceil
 
 from ...types import quote_identifier
 from ..plan import (
+    ExchangeKind,
+    ExchangeSlot,
     Fragment,
     FragmentSlot,
-    Move,
-    MoveKind,
-    MoveSlot,
     Piece,
-    PlaceSlot,
     Plan,
+    PlannedExchange,
+    ShardNumberSlot,
     TableRoute,
     TableSlot,
 )
@@ -37,57 +37,59 @@ from .operators import (
     Site,
     Source,
 )
-from .placement import COORDINATOR, THIS_PLACE
+from .placement import COORDINATOR, THIS_LOCATION
 from .pruning import in_order
 from .writer import NO_COLUMN, Writer
 
-Places = tuple[int, ...]
+Locations = tuple[int, ...]
 Consumer = Exchange | str | None
 """A fragment is identified by its consumer: an exchange, a CTE's name, or None for the client."""
 
 
-def cut(query: Query, environment: Environment, catalog_version: int, estimator: Estimator | None) -> Plan:
+def build_fragments(
+    query: Query, environment: Environment, catalog_version: int, estimator: Estimator | None
+) -> Plan:
     """Cut a distributed operator tree at its exchanges into a `Plan` of SQL fragments and the SQL that merges them.
 
     `estimator` adds sizes and hints for EXPLAIN.
     """
-    return _Cutter(query, environment, estimator).plan(catalog_version)
+    return _Fragmenter(query, environment, estimator).plan(catalog_version)
 
 
-def _within(top: Node) -> Iterator[Node]:
+def _fragment_operators(top: Node) -> Iterator[Node]:
     """Yield the operators of the fragment rooted at `top`, including the exchanges that it reads."""
     yield top
     if not isinstance(top, Exchange):
         for below in top.inputs:
-            yield from _within(below)
+            yield from _fragment_operators(below)
 
 
-class _Cutter:
-    """A `_Cutter` splits one placed query at its exchanges, and writes each fragment as SQL."""
+class _Fragmenter:
+    """A `_Fragmenter` splits one placed query at its exchanges, and writes each fragment as SQL."""
 
     def __init__(self, query: Query, environment: Environment, estimator: Estimator | None) -> None:
         self._query = query
         self._environment = environment
         self._estimator = estimator
-        self._places: dict[Consumer, Places] = {None: (COORDINATOR,)}
+        self._places: dict[Consumer, Locations] = {None: (COORDINATOR,)}
         self._readers: dict[str, dict[Consumer, None]] = {name: {} for name in query.ctes}
         self._read: dict[str, set[Column]] = {name: set() for name in query.ctes}
-        self._kept: dict[str, Move] = {}
-        self._moves: dict[Hashable, Move] = {}
+        self._materialized: dict[str, PlannedExchange] = {}
+        self._exchanges: dict[Hashable, PlannedExchange] = {}
         self._hints: list[str] = []
         self._count = 0
         self._visit(query.root, None)
         for name in reversed(list(query.ctes)):
             readers = self._readers[name]
-            places = tuple(sorted({place for reader in readers for place in self._places[reader]}))
-            if len(readers) > 1 and places != (COORDINATOR,):
-                self._places[name], readers = places, {name: None}
+            locations = tuple(sorted({location for reader in readers for location in self._places[reader]}))
+            if len(readers) > 1 and locations != (COORDINATOR,):
+                self._places[name], readers = locations, {name: None}
             for reader in readers:
                 self._visit(query.ctes[name], reader)
 
     def _visit(self, top: Node, fragment: Consumer) -> None:
         """Record which fragments read each CTE and its columns, and where the source of each exchange runs."""
-        for node in _within(top):
+        for node in _fragment_operators(top):
             if isinstance(node, Reference):
                 self._readers[node.name][fragment] = None
                 self._read[node.name].update(node.outputs.values())
@@ -98,7 +100,7 @@ class _Cutter:
     def plan(self, catalog_version: int) -> Plan:
         """Write the coordinator's merge SQL and the fragments below it, and return them as a `Plan`."""
         query = self._query
-        pieces, _ = self._written(None, query.root, query.outputs, [*map(quote_identifier, query.names)])
+        pieces, _ = self._render(None, query.root, query.outputs, [*map(quote_identifier, query.names)])
         merge = tuple(piece for piece in pieces if isinstance(piece, str | FragmentSlot))
         at_groups = [
             node for key in self._places if self._places[key] != (COORDINATOR,) for node in self._nodes(key)
@@ -130,13 +132,13 @@ class _Cutter:
         else:
             top = self._query.root if fragment is None else self._query.ctes[fragment]
         tops = [*(self._query.ctes[name] for name in self._inlined(fragment)), top]
-        return [node for one in tops for node in reversed(list(_within(one)))]
+        return [node for one in tops for node in reversed(list(_fragment_operators(one)))]
 
-    def _written(
+    def _render(
         self, fragment: Consumer, top: Node, columns: Sequence[Column], names: Sequence[str] | None = None
     ) -> tuple[list[Piece | FragmentSlot], Writer]:
         """Render a fragment as SQL pieces, and return them with the writer that named its columns."""
-        places, slots = self._places[fragment], list[Piece | FragmentSlot]()
+        locations, slots = self._places[fragment], list[Piece | FragmentSlot]()
 
         def name_of(node: Scan | Exchange | Reference) -> tuple[str, Sequence[Column]]:
             outputs = node.outputs if isinstance(node, Exchange) else ()
@@ -144,9 +146,9 @@ class _Cutter:
                 outputs = in_order(self._read[node.name])
                 if node.name not in self._places:
                     return node.name, outputs
-            if isinstance(node, Scan) and places == (COORDINATOR,):
+            if isinstance(node, Scan) and locations == (COORDINATOR,):
                 return self._environment.name_at_coordinator(node.table), ()
-            slots.append(self._slot(node, places))
+            slots.append(self._slot(node, locations))
             return f"\0{len(slots) - 1}\0", outputs
 
         writer = Writer(name_of)
@@ -155,11 +157,11 @@ class _Cutter:
             for name in self._inlined(fragment)
         ]
         text = (f"WITH {', '.join(ctes)} " if ctes else "") + writer.query(top, columns, names)
-        slots.append(PlaceSlot())
-        texts = text.replace(THIS_PLACE, "\0-1\0").split("\0")
+        slots.append(ShardNumberSlot())
+        texts = text.replace(THIS_LOCATION, "\0-1\0").split("\0")
         return [slots[int(part)] if at % 2 else part for at, part in enumerate(texts)], writer
 
-    def _slot(self, node: Scan | Exchange | Reference, places: Places) -> Piece | FragmentSlot:
+    def _slot(self, node: Scan | Exchange | Reference, locations: Locations) -> Piece | FragmentSlot:
         """Return the placeholder for a table, CTE or exchange in a fragment's SQL, building its source fragment.
 
         Identical exchanges share one transfer, unless their rows are random or sampled.
@@ -167,55 +169,57 @@ class _Cutter:
         if isinstance(node, Scan):
             return TableSlot(node.table)
         if isinstance(node, Reference):
-            return MoveSlot(self._kept.get(node.name) or self._keep(node.name))
+            return ExchangeSlot(self._materialized.get(node.name) or self._materialize(node.name))
         source, writer = self._fragment(node, node.child, node.outputs)
         nodes = self._nodes(node)
         if self._estimator is not None and (found := hint(node, nodes, self._estimator)):
             self._hints.append(found)
-        if places == (COORDINATOR,):
+        if locations == (COORDINATOR,):
             return FragmentSlot(source)
-        copies = len(places) if node.kind.copies else 1
-        kind = MoveKind.GATHER if node.kind is MoveKind.BROADCAST and copies == 1 else node.kind
+        copies = len(locations) if node.kind.copies else 1
+        kind = ExchangeKind.GATHER if node.kind is ExchangeKind.BROADCAST and copies == 1 else node.kind
         destination = None if node.destination is None else sql_of(node.destination, writer.label)
         rows, size = (copies * (one or 0) for one in (source.rows, source.bytes))
-        move = Move(
-            _moved(source),
+        move = PlannedExchange(
+            _exchange_name(source),
             kind,
             source,
-            places,
+            locations,
             destination,
             node.reason,
             rows,
             size,
-            all(map(_is_exact, nodes)),
+            all(map(_is_repeatable, nodes)),
         )
         if any(one.traits & Trait.VOLATILE or isinstance(one, Clause) for one in nodes):
-            return MoveSlot(move)
+            return ExchangeSlot(move)
         # Rows that several parts of a query need move once, unless they are random or a sample.
         text = source.sql(lambda table: repr(table.key))
-        return MoveSlot(self._moves.setdefault((text, source.shards, places, destination), move))
+        return ExchangeSlot(self._exchanges.setdefault((text, source.shards, locations, destination), move))
 
-    def _keep(self, name: str) -> Move:
+    def _materialize(self, name: str) -> PlannedExchange:
         """Create, remember and return the plan step that materializes a CTE in place for several fragments to read."""
         source, _ = self._fragment(name, self._query.ctes[name], in_order(self._read[name]))
         reason = "several fragments read it"
-        self._kept[name] = Move(
-            _moved(source), MoveKind.MATERIALIZE, source, source.shards, None, reason, 0, 0
+        self._materialized[name] = PlannedExchange(
+            _exchange_name(source), ExchangeKind.MATERIALIZE, source, source.shards, None, reason, 0, 0
         )
-        return self._kept[name]
+        return self._materialized[name]
 
     def _fragment(
         self, fragment: Exchange | str, top: Node, columns: Sequence[Column]
     ) -> tuple[Fragment, Writer]:
         """Build the `Fragment` that feeds an exchange or CTE, and return it with the writer that named its columns."""
-        pieces, writer = self._written(fragment, top, columns)
+        pieces, writer = self._render(fragment, top, columns)
         nodes, estimator, coordinator = self._nodes(fragment), self._estimator, self._environment.group_count
         row = ", ".join(f"{typed_null(column)} AS {writer.label(column)}" for column in columns)
         self._count += 1
         made = Fragment(
             f"fragment_{self._count}",
             tuple(piece for piece in pieces if not isinstance(piece, FragmentSlot)),
-            tuple(coordinator if place == COORDINATOR else place for place in self._places[fragment]),
+            tuple(
+                coordinator if location == COORDINATOR else location for location in self._places[fragment]
+            ),
             _routes(nodes),
             steps(nodes) or "scan",
             states=tuple((writer.label(column), "{0}") for column in columns if column.sample),
@@ -226,7 +230,7 @@ class _Cutter:
         return made, writer
 
 
-def _is_exact(node: Node) -> bool:
+def _is_repeatable(node: Node) -> bool:
     """Return whether an operator gives the same rows on every run, in any input order, unlike a sum of floats.
 
     Only a deterministic scan, filter, projection, join, exchange or DISTINCT qualifies.
@@ -237,7 +241,7 @@ def _is_exact(node: Node) -> bool:
     )
 
 
-def _moved(source: Fragment) -> str:
+def _exchange_name(source: Fragment) -> str:
     """Return the name of the exchange that carries a fragment's rows, such as `move_2` for `fragment_2`."""
     return source.name.replace("fragment", "move")
 

@@ -12,7 +12,7 @@ from itertools import combinations
 from typing import NamedTuple
 
 from ...lazy import dataclass
-from ..plan import MoveKind
+from ..plan import ExchangeKind
 from .eager_aggregation import EagerAggregation
 from .expressions import (
     EQUAL,
@@ -21,9 +21,9 @@ from .expressions import (
     Expr,
     Trait,
     arguments_of,
+    can_partition_by,
     columns_of,
     compare,
-    is_key,
     op_of,
     substitute,
     uncast,
@@ -51,9 +51,9 @@ from .pushdown import transparent_columns
 
 _SELECTIVE = 0.5
 """A join that keeps less than this fraction of the rows is worth running before an exchange."""
-_FENCED_SHARE = 0.1
+_FENCE_ROW_RATIO = 0.1
 """A semi or anti join is fenced if its left input has less than this share of the right one's rows."""
-_REDUCED_BYTES = 4 * EXCHANGE_BYTES
+_MIN_REDUCTION_BYTES = 4 * EXCHANGE_BYTES
 """A smaller transfer cannot gain from a semi-join reduction, which costs an exchange and a temporary table."""
 _REFERENCE_PENALTY = 1 << 40
 """This penalty makes moving replicated rows the last resort."""
@@ -92,8 +92,8 @@ def place_join(planning: PlanningContext, join: Join, wanted: frozenset[Column])
         left, right = (
             planning.at_coordinator(one, needed, "a join needs the session") for one in (left, right)
         )
-    may_sink = join.kind is JoinKind.SEMI and not join.is_sunk and left.exchanges
-    if may_sink and planning.estimator.matching_share(join) < _SELECTIVE:
+    may_push_down = join.kind is JoinKind.SEMI and not join.is_sunk and left.exchanges
+    if may_push_down and planning.estimator.match_fraction(join) < _SELECTIVE:
         return planning.place(_push_down_semi_join(replace(join, is_sunk=True)), wanted)
     return _fenced(planning, _with_reduction(planning, join, left, right, wanted))
 
@@ -110,7 +110,7 @@ def _fenced(planning: PlanningContext, placed: Placed) -> Placed:
         return placed
     if not planning.is_large(join.right, join.needs(frozenset()), is_final=False):
         return placed
-    is_few = estimator.rows(join.left) < _FENCED_SHARE * estimator.rows(join.right)
+    is_few = estimator.rows(join.left) < _FENCE_ROW_RATIO * estimator.rows(join.right)
     return Placed(replace(join, is_fenced=is_few), placed.placement)
 
 
@@ -141,7 +141,9 @@ def join_members(
     eager: EagerAggregation | None = None,
 ) -> Placed:
     """Inner-join already placed inputs: in place if they are co-located, and otherwise the cheapest pair first."""
-    joined = _colocated(members, conditions) or _ordered(planning, members, conditions, wanted, eager)
+    joined = _join_colocated(members, conditions) or _join_greedily(
+        planning, members, conditions, wanted, eager
+    )
     may_be_moved = any(isinstance(one, Exchange | Reference) for one in joined.node.walk())
     if may_be_moved and len(members) > 2 and not planning.needs_statistics:
         planning.needs_statistics = _has_many_to_many(planning, members, conditions)
@@ -167,7 +169,7 @@ def _has_many_to_many(
         keys = [[[key for key in same if key.columns <= node.columns] for node in pair] for same in classes]
         shared = [both for both in keys if all(both)]
         if shared and not any(
-            planning.estimator.identifies(node, (key for both in shared for key in both[at]))
+            planning.estimator.is_estimated_unique(node, (key for both in shared for key in both[at]))
             for at, node in enumerate(pair)
         ):
             return True
@@ -184,7 +186,7 @@ def _pairs(members: Sequence[Placed], conditions: Sequence[Expr]) -> list[tuple[
     return [pair for pair in found if pair[2].conditions] or found
 
 
-def _colocated(members: list[Placed], conditions: Sequence[Expr]) -> Placed | None:
+def _join_colocated(members: list[Placed], conditions: Sequence[Expr]) -> Placed | None:
     """Join all inputs in place, which needs no estimates, or return None if an exchange is required."""
     while len(members) > 1:
         for left, right, join in _pairs(members, conditions):
@@ -197,7 +199,7 @@ def _colocated(members: list[Placed], conditions: Sequence[Expr]) -> Placed | No
     return members[0]
 
 
-def _ordered(
+def _join_greedily(
     planning: PlanningContext,
     members: list[Placed],
     conditions: Sequence[Expr],
@@ -227,13 +229,13 @@ def _ordered(
         joined = _with_reduction(planning, join, left, right, still_needed(join))
         others = (one for one in members if one not in (left, right))
         if eager and all(one.placement.kind is Kind.REPLICATED for one in others):
-            joined = _aligned(planning, join, left, right, still_needed(join), eager, joined)
+            joined = _align_with_grouping(planning, join, left, right, still_needed(join), eager, joined)
         members = [joined, *(one for one in members if one not in (left, right))]
         conditions = [one for one in conditions if one not in join.conditions]
     return members[0]
 
 
-def _aligned(
+def _align_with_grouping(
     planning: PlanningContext,
     join: Join,
     left: Placed,
@@ -244,20 +246,20 @@ def _aligned(
 ) -> Placed:
     """Partition the last join that moves rows by the GROUP BY keys, if that saves a larger shuffle afterwards."""
     keys = [key for key in eager.common_keys if key.columns <= join.columns]
-    if eager.is_applied or not keys or best.placement.keeps_together(keys):
+    if eager.is_applied or not keys or best.placement.is_colocated_by(keys):
         return best
     if not planning.is_large(join, wanted, is_final=False):
         return best
     aligned = [
         one.placed
         for one in _options(planning, join, left, right, wanted)
-        if one.placed.placement.is_partitioned and one.placed.placement.keeps_together(keys)
+        if one.placed.placement.is_partitioned and one.placed.placement.is_colocated_by(keys)
     ]
     if not aligned or not planning.estimator.is_nearly_unique(join, keys):
         return best
     other = min(aligned, key=lambda one: planning.cost(one.exchanges))
-    spared = EXCHANGE_BYTES + planning.estimator.bytes(join, wanted)
-    return other if planning.cost(other.exchanges) < planning.cost(best.exchanges) + spared else best
+    saved_bytes = EXCHANGE_BYTES + planning.estimator.bytes(join, wanted)
+    return other if planning.cost(other.exchanges) < planning.cost(best.exchanges) + saved_bytes else best
 
 
 def _rank(
@@ -281,13 +283,16 @@ def _with_reduction(
 ) -> Placed:
     """Return the cheapest join, with a semi-join reduction of its right input if that pays off."""
     plain = _cheapest(planning, join, left, right, wanted)
-    keys = [key for key in join.keys if is_key(key.left) and is_key(key.right)]
+    keys = [key for key in join.keys if can_partition_by(key.left) and can_partition_by(key.right)]
     moves = right.exchanges or (plain.cost and join.kind is not JoinKind.INNER)
     may_reduce = join.kind.is_left_driven and not join.is_reduction and left.can_move
     if not (keys and moves and may_reduce) or right.logical is None:
         return plain.placed
     cost = plain.cost + planning.cost(right.exchanges)
-    if cost < _REDUCED_BYTES or planning.estimator.matching_share(_mirrored(join, left, right)) > _SELECTIVE:
+    if (
+        cost < _MIN_REDUCTION_BYTES
+        or planning.estimator.match_fraction(_mirrored(join, left, right)) > _SELECTIVE
+    ):
         return plain.placed
     name = f"cte_{planning.columns.new('', '').number}"
     planning.share(name, left)
@@ -355,7 +360,7 @@ def _options(
         return [_Option(joined, 0.0)]
     return [
         _Option(joined, _added_cost(planning, (left, right), moved, joined))
-        for moved in _movements(planning, join, left, right, join.needs(wanted))
+        for moved in _exchange_candidates(planning, join, left, right, join.needs(wanted))
         if (joined := _in_place(join, *moved)) is not None
     ]
 
@@ -377,11 +382,11 @@ def _added_cost(
     return cost * len(planning.groups) if is_serial else cost
 
 
-def _movements(
+def _exchange_candidates(
     planning: PlanningContext, join: Join, left: Placed, right: Placed, needed: frozenset[Column]
 ) -> Iterator[tuple[Placed, Placed]]:
     """Yield a join's inputs after each broadcast, shuffle or gather that may co-locate matching rows."""
-    keys = [key for key in join.keys if is_key(key.left) and is_key(key.right)]
+    keys = [key for key in join.keys if can_partition_by(key.left) and can_partition_by(key.right)]
     flipped = [JoinKey(key.right, key.op, key.left) for key in keys]
     sent = _distinct(planning, right, needed) if join.kind.is_existence_test else right
     smaller, partitioned = (
@@ -390,7 +395,10 @@ def _movements(
     )
     if right.can_move:
         if join.is_reduction:
-            yield left, planning.broadcast(sent, needed, "they filter rows before those move", MoveKind.KEYS)
+            yield (
+                left,
+                planning.broadcast(sent, needed, "they filter rows before those move", ExchangeKind.KEYS),
+            )
         else:
             yield left, planning.broadcast(sent, needed, smaller)
         if (found := _matching_partitioning(left.placement, keys)) is not None:
@@ -428,7 +436,8 @@ def _matching_partitioning(placement: Placement, keys: Sequence[JoinKey]) -> tup
     if (scheme := placement.scheme) is None:
         return None
     found = [
-        next((key.right for key in keys if scheme.normal(key.left) in same), None) for same in placement.keys
+        next((key.right for key in keys if scheme.normalize_key(key.left) in same), None)
+        for same in placement.keys
     ]
     values = [one for one in found if one is not None]
     return (scheme, values) if len(values) == len(found) else None
@@ -444,15 +453,15 @@ def _in_place(join: Join, left: Placed, right: Placed) -> Placed | None:
     elif other.is_partitioned:
         placement = other if join.kind is JoinKind.INNER and _covers(one, other) else None
     else:
-        places = tuple(place for place in one.places if place in other.places)
+        locations = tuple(location for location in one.places if location in other.places)
         is_replicated = one.kind is other.kind is Kind.REPLICATED and join.is_deterministic
         kind = Kind.REPLICATED if is_replicated else Kind.SINGLE
-        placement = Placement(kind, places, is_fixed=one.is_fixed or other.is_fixed) if places else None
+        placement = Placement(kind, locations, is_fixed=one.is_fixed or other.is_fixed) if locations else None
     if placement is None:
         return None
     if join.kind is JoinKind.INNER:
         pairs = [(key.left, key.right) for key in join.keys]
-        placement = placement.with_equal([*pairs, *(pair[::-1] for pair in pairs)])
+        placement = placement.with_equivalent_keys([*pairs, *(pair[::-1] for pair in pairs)])
     return Placed(join.with_inputs([left.node, right.node]), placement)
 
 
@@ -466,7 +475,11 @@ def _co_partitioned(join: Join, left: Placement, right: Placement) -> Placement 
     scheme = left.scheme
     if scheme is None or right.scheme is None or not scheme.matches(right.scheme):
         return None
-    pairs = [(scheme.normal(key.left), scheme.normal(key.right)) for key in join.keys if is_key(key.left)]
+    pairs = [
+        (scheme.normalize_key(key.left), scheme.normalize_key(key.right))
+        for key in join.keys
+        if can_partition_by(key.left)
+    ]
     if len(left.keys) != len(right.keys) or not all(
         any(a in ours and b in theirs for a, b in pairs)
         for ours, theirs in zip(left.keys, right.keys, strict=True)
@@ -477,7 +490,7 @@ def _co_partitioned(join: Join, left: Placement, right: Placement) -> Placement 
         active = tuple(sorted({*left.active, *right.active}))
         return Placement(Kind.PARTITIONED, left.places, active)
     if join.kind in (JoinKind.INNER, JoinKind.SEMI):
-        active = tuple(place for place in left.active if place in right.active) or left.active[:1]
+        active = tuple(location for location in left.active if location in right.active) or left.active[:1]
         left = replace(left, active=active)
     if join.kind is JoinKind.INNER:
         return replace(left, keys=tuple(map(frozenset.union, left.keys, right.keys)))

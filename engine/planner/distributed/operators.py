@@ -14,7 +14,7 @@ from functools import cached_property, reduce
 from ...catalog.model import Table
 from ...lazy import dataclass
 from ..mergeable import ORDERLESS
-from ..plan import MoveKind, TableRoute
+from ..plan import ExchangeKind, TableRoute
 from .expressions import (
     EQUAL,
     NOT_DISTINCT,
@@ -339,7 +339,7 @@ class Exchange(Unary):
     `outputs` are the transferred columns. For a shuffle, `destination` computes each row's location.
     """
 
-    kind: MoveKind
+    kind: ExchangeKind
     sources: tuple[int, ...]
     reason: str
     outputs: tuple[Column, ...]

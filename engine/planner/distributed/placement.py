@@ -14,16 +14,16 @@ from functools import cached_property
 from ...catalog.colocation import colocated
 from ...catalog.model import Table
 from ...lazy import dataclass
-from ..plan import MoveKind
+from ..plan import ExchangeKind
 from .cardinality import Estimator
 from .environment import Environment, Statistics
 from .expressions import (
     EQUAL,
     Column,
-    Columns,
+    ColumnFactory,
     Expr,
+    can_partition_by,
     compare,
-    is_key,
     separated,
     substitute,
     term,
@@ -33,7 +33,7 @@ from .operators import Exchange, Extend, Filter, Node, Reference, UnsupportedErr
 from .pruning import in_order
 
 COORDINATOR = -1
-THIS_PLACE = "\0place\0"
+THIS_LOCATION = "\0place\0"
 """This SQL placeholder stands for the number of the location that evaluates it."""
 
 EXCHANGE_BYTES = 500_000
@@ -42,7 +42,7 @@ LARGE_BYTES = 2 << 20
 """Larger inputs are shuffled, so that the groups process them in parallel."""
 LARGE_FINAL_BYTES = 16 << 20
 """This higher threshold applies if the rows could instead stream to the coordinator, which saves a step."""
-_VALUES_PER_PLACE = 200
+_VALUES_PER_LOCATION = 200
 """A key with this many distinct values per location is assumed to spread rows evenly."""
 
 
@@ -67,7 +67,7 @@ class Scheme:
             return self.table is other.table and self.places == other.places
         return self.table is other.table or colocated(self.table, other.table)
 
-    def normal(self, key: Expr) -> Expr:
+    def normalize_key(self, key: Expr) -> Expr:
         """Normalize a partitioning key for comparison, stripping integer casts if the scheme is a table's sharding.
 
         A table places integers by value, whereas a hash also depends on type.
@@ -115,19 +115,23 @@ class Placement:
         """Return whether the rows are split among the locations."""
         return self.kind is Kind.PARTITIONED
 
-    def keeps_together(self, expressions: Iterable[Expr]) -> bool:
+    def is_colocated_by(self, expressions: Iterable[Expr]) -> bool:
         """Return whether rows with equal values of these expressions are at the same location."""
-        known = {uncast(one) for one in expressions if is_key(one)}
+        known = {uncast(one) for one in expressions if can_partition_by(one)}
         return not self.is_partitioned or (
             bool(self.keys)
             and all(any(uncast(key) in known or key.columns <= known for key in same) for same in self.keys)
         )
 
-    def with_equal(self, pairs: Iterable[tuple[Expr, Expr]]) -> Placement:
+    def with_equivalent_keys(self, pairs: Iterable[tuple[Expr, Expr]]) -> Placement:
         """Return the placement with more equivalent partitioning keys: `b` for each pair (a, b) whose `a` is one."""
         if self.scheme is None:
             return self
-        normal = [(self.scheme.normal(a), self.scheme.normal(b)) for a, b in pairs if is_key(a) and is_key(b)]
+        normal = [
+            (self.scheme.normalize_key(a), self.scheme.normalize_key(b))
+            for a, b in pairs
+            if can_partition_by(a) and can_partition_by(b)
+        ]
         return replace(self, keys=tuple(same | {b for a, b in normal if a in same} for same in self.keys))
 
     def renamed(self, names: Mapping[Column, Column]) -> Placement:
@@ -175,7 +179,7 @@ class Placed:
 
     def extended(self, values: Mapping[Column, Expr]) -> Placed:
         """Return this tree with additional computed columns."""
-        placement = self.placement.with_equal((value, column) for column, value in values.items())
+        placement = self.placement.with_equivalent_keys((value, column) for column, value in values.items())
         return Placed(Extend(self.node, values), placement)
 
 
@@ -189,7 +193,7 @@ class PlanningContext:
 
     environment: Environment
     statistics: Statistics
-    columns: Columns
+    columns: ColumnFactory
     ctes: dict[str, Node]
     place: Callable[[Node, frozenset[Column]], Placed]
     shared: dict[str, Placed] = field(default_factory=dict)
@@ -217,8 +221,8 @@ class PlanningContext:
 
         `is_final` means that no join follows.
         """
-        most = LARGE_FINAL_BYTES if is_final else LARGE_BYTES
-        return all(one.bytes(node, wanted) > most for one in (self._bounds, self.estimator))
+        threshold_bytes = LARGE_FINAL_BYTES if is_final else LARGE_BYTES
+        return all(one.bytes(node, wanted) > threshold_bytes for one in (self._bounds, self.estimator))
 
     def cost(self, exchanges: Iterable[Exchange]) -> float:
         """Return the cost of exchanges in bytes, including a fixed charge for their round trips."""
@@ -230,11 +234,15 @@ class PlanningContext:
 
     def gather(self, placed: Placed, wanted: frozenset[Column], reason: str) -> Placed:
         """Return a plan subtree with an exchange on top that gathers all its rows at one location."""
-        node = exchange(placed, MoveKind.GATHER, wanted, reason)
+        node = exchange(placed, ExchangeKind.GATHER, wanted, reason)
         return Placed(node, Placement(Kind.SINGLE, self.everywhere))
 
     def broadcast(
-        self, placed: Placed, wanted: frozenset[Column], reason: str, kind: MoveKind = MoveKind.BROADCAST
+        self,
+        placed: Placed,
+        wanted: frozenset[Column],
+        reason: str,
+        kind: ExchangeKind = ExchangeKind.BROADCAST,
     ) -> Placed:
         """Return a plan subtree with an exchange on top that copies all its rows to every location that reads them."""
         return Placed(exchange(placed, kind, wanted, reason), Placement(Kind.REPLICATED, self.everywhere))
@@ -246,10 +254,10 @@ class PlanningContext:
         destination, before = scheme.destination(keys), placed.placement
         node: Node
         if before.kind is Kind.REPLICATED and set(before.places) >= set(scheme.places):
-            node = at_own_place(placed.node, destination)
+            node = filter_to_local_rows(placed.node, destination)
         else:
-            node = exchange(placed, MoveKind.REPARTITION, wanted, reason, destination)
-        known = tuple(frozenset({scheme.normal(key)}) for key in keys)
+            node = exchange(placed, ExchangeKind.REPARTITION, wanted, reason, destination)
+        known = tuple(frozenset({scheme.normalize_key(key)}) for key in keys)
         return Placed(node, Placement(Kind.PARTITIONED, scheme.places, scheme.places, scheme, known))
 
     def together(
@@ -259,13 +267,13 @@ class PlanningContext:
 
         Small inputs are broadcast. Large ones are shuffled or, without a usable key, gathered at one replication group.
         """
-        if placed.placement.keeps_together(keys):
+        if placed.placement.is_colocated_by(keys):
             return placed
         if not self.is_large(placed.node, wanted, is_final=is_final):
             return self.broadcast(placed, wanted, reason)
-        if usable := [key for key in keys if is_key(key) and not key.traits]:
+        if usable := [key for key in keys if can_partition_by(key) and not key.traits]:
             # Rows that are partitioned by one key stay in place for every later operator that has it among its keys.
-            enough = _VALUES_PER_PLACE * len(placed.placement.places)
+            enough = _VALUES_PER_LOCATION * len(placed.placement.places)
             if len(usable) > 1:
                 usable = next(
                     ([key] for key in usable if self.estimator.distinct(placed.node, [key]) >= enough), usable
@@ -284,10 +292,10 @@ class PlanningContext:
         placement = placed.placement
         if not placement.is_partitioned:
             groups = tuple(place for place in placement.places if place != COORDINATOR)
-            places = (groups if placement.kind is Kind.REPLICATED else groups[:1]) or (COORDINATOR,)
+            locations = (groups if placement.kind is Kind.REPLICATED else groups[:1]) or (COORDINATOR,)
             # The coordinator computes a CTE again for each exchange that reads it.
             is_fixed = not groups and not all(_is_repeatable(one) for one in placed.node.walk())
-            placement = replace(placement, places=places, is_fixed=placement.is_fixed or is_fixed)
+            placement = replace(placement, places=locations, is_fixed=placement.is_fixed or is_fixed)
         self.ctes.setdefault(name, placed.node)
         self.shared[name] = Placed(placed.node, placement)
 
@@ -305,9 +313,9 @@ class PlanningContext:
         return Placed(reference, self.shared[reference.name].placement.renamed(names))
 
 
-def at_own_place(node: Node, destination: Expr) -> Node:
+def filter_to_local_rows(node: Node, destination: Expr) -> Node:
     """Filter replicated rows down to those whose destination is the evaluating location."""
-    return Filter(node, (compare(destination, EQUAL, term("literal", THIS_PLACE)),))
+    return Filter(node, (compare(destination, EQUAL, term("literal", THIS_LOCATION)),))
 
 
 def _is_repeatable(node: Node) -> bool:
@@ -316,7 +324,11 @@ def _is_repeatable(node: Node) -> bool:
 
 
 def exchange(
-    placed: Placed, kind: MoveKind, wanted: frozenset[Column], reason: str, destination: Expr | None = None
+    placed: Placed,
+    kind: ExchangeKind,
+    wanted: frozenset[Column],
+    reason: str,
+    destination: Expr | None = None,
 ) -> Exchange:
     """Build an exchange of the wanted columns. Raises UnsupportedError if the rows cannot move."""
     if not placed.can_move:

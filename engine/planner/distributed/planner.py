@@ -8,18 +8,18 @@ from ...types import Parameters
 from ..plan import Plan
 from .decorrelation import decorrelate
 from .distribution import Distribution
-from .environment import Exchanges
-from .expressions import Columns
-from .fragments import cut
+from .environment import ExchangeContext
+from .expressions import ColumnFactory
+from .fragments import build_fragments
 from .operators import UnsupportedError
 from .pruning import prune
 from .pushdown import push_filters
 from .reader import read_query
 
 
-def plan_bound(sql: str, parameters: Parameters, exchanges: Exchanges, catalog_version: int) -> Plan:
+def plan_bound(sql: str, parameters: Parameters, exchanges: ExchangeContext, catalog_version: int) -> Plan:
     """Bind a query in DuckDB and distribute its plan. Raises UnsupportedError."""
-    environment, columns = exchanges.environment, Columns()
+    environment, columns = exchanges.environment, ColumnFactory()
     exported = environment.export(sql, parameters)
     try:
         query = push_filters(read_query(exported, environment, columns))
@@ -28,7 +28,7 @@ def plan_bound(sql: str, parameters: Parameters, exchanges: Exchanges, catalog_v
         distribution = Distribution(prune(query), environment, exchanges.statistics, columns)
         distributed = prune(distribution.distributed())
         estimator = distribution.planning.estimator if exchanges.with_estimates else None
-        plan = cut(distributed, environment, catalog_version, estimator)
+        plan = build_fragments(distributed, environment, catalog_version, estimator)
         return replace(plan, needs_statistics=distribution.planning.needs_statistics)
     except RecursionError:
         raise UnsupportedError("the query is nested too deeply") from None

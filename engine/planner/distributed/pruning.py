@@ -40,24 +40,26 @@ def in_order(columns: Iterable[Column]) -> tuple[Column, ...]:
 
 
 def _pruned(
-    node: Node, wanted: frozenset[Column], of_ctes: dict[str, frozenset[Column]], *, is_ordered: bool
+    node: Node, wanted: frozenset[Column], cte_columns: dict[str, frozenset[Column]], *, is_ordered: bool
 ) -> Node:
     """Remove a subtree's unused columns, sorts, windows and mark joins.
 
-    `of_ctes` collects each CTE's used columns, and `is_ordered` means that row order matters.
+    `cte_columns` collects each CTE's used columns, and `is_ordered` means that row order matters.
     """
     node = _narrowed(node, wanted)
-    is_idle = (
+    is_redundant = (
         (isinstance(node, Sort) and not is_ordered)
         or (isinstance(node, Window) and not node.values)
         or (isinstance(node, Join) and node.mark is not None and node.mark not in wanted)
     )
-    if is_idle:
-        return _pruned(node.inputs[0], wanted, of_ctes, is_ordered=is_ordered)
+    if is_redundant:
+        return _pruned(node.inputs[0], wanted, cte_columns, is_ordered=is_ordered)
     if isinstance(node, Reference):
-        of_ctes[node.name] = of_ctes.get(node.name, frozenset()).union(node.outputs.values())
+        cte_columns[node.name] = cte_columns.get(node.name, frozenset()).union(node.outputs.values())
     needed, keeps_order = node.needs(wanted), _depends_on_order(node, is_ordered=is_ordered)
-    return node.mapped(lambda below: _pruned(below, needed & below.columns, of_ctes, is_ordered=keeps_order))
+    return node.mapped(
+        lambda below: _pruned(below, needed & below.columns, cte_columns, is_ordered=keeps_order)
+    )
 
 
 def _narrowed(node: Node, wanted: frozenset[Column]) -> Node:

@@ -21,7 +21,7 @@ from .expressions import (
     Expr,
     Trait,
     arguments_of,
-    connect,
+    combine_conditions,
     op_of,
     operands,
     rejects_nulls,
@@ -52,7 +52,7 @@ from .operators import (
 from .reader import DOMAIN
 
 _FALSE = term("literal", "FALSE", sql_type=BOOLEAN)
-_MOST_DISJUNCTS = 64
+_MAX_DISJUNCTS = 64
 """Nothing is derived from a longer OR: evaluating it twice would cost more than it saves."""
 
 
@@ -63,7 +63,11 @@ def push_filters(query: Query) -> Query:
     ctes: dict[str, Node] = {}
     for name in reversed(list(query.ctes)):
         if uses := pushdown.uses.get(name):
-            wanted = [connect("OR", (connect("AND", one) for one in uses))] if all(uses) else []
+            wanted = (
+                [combine_conditions("OR", (combine_conditions("AND", one) for one in uses))]
+                if all(uses)
+                else []
+            )
             ctes[name] = pushdown.push(query.ctes[name], _factored(wanted))
     return replace(query, root=root, ctes=dict(reversed(ctes.items())))
 
@@ -102,7 +106,7 @@ class _Pushdown:
                 inlined = {one: substitute(one, node.values) for one in conditions}
                 down = [one for one in inlined.values() if not one.traits]
                 if not all(isinstance(one, Scan | Filter | Extend) for one in node.child.walk()):
-                    down += _tolerant(inlined.values())
+                    down += _error_tolerant(inlined.values())
                 below = self.push(node.child, down)
                 return filtered(node.with_inputs([below]), (one for one in inlined if inlined[one].traits))
             case Limit(child=Extend() as extend) if not extend.traits & Trait.VOLATILE and _is_sorted(extend):
@@ -126,9 +130,9 @@ class _Pushdown:
         """Simplify a join under the filters above it, and push those and its own conditions into its inputs if safe."""
         if join.mark is not None and (simpler := _without_mark(join, join.mark, above)) is not None:
             return self.push(*simpler)
-        join = _narrowed(join, above)
-        held = [one for one in above if one.traits and _is_guarded(join, one)]
-        above = [*_without(above, held), *_tolerant(held)]
+        join = _simplify_join_kind(join, above)
+        unpushable = [one for one in above if one.traits and _is_guarded(join, one)]
+        above = [*_without(above, unpushable), *_error_tolerant(unpushable)]
         own = _factored(join.conditions)
         left, right = join.left.columns, join.right.columns
         to_left: list[Expr] = []
@@ -143,7 +147,9 @@ class _Pushdown:
             to_left, above = _split(above, left)
             if join.kind in (JoinKind.LEFT, JoinKind.SEMI, JoinKind.ANTI, JoinKind.SINGLE):
                 to_right, own = _split(own, right)
-            equalities = [one for one in own if any(_is_of(one, key.left, key.right) for key in join.keys)]
+            equalities = [
+                one for one in own if any(_has_operands(one, key.left, key.right) for key in join.keys)
+            ]
             to_right += [
                 one
                 for one in _with_transitive([*equalities, *to_left])
@@ -151,7 +157,7 @@ class _Pushdown:
             ]
         inputs = self.push(join.left, to_left), self.push(join.right, to_right)
         joined = replace(join, left=inputs[0], right=inputs[1], conditions=tuple(own))
-        return filtered(joined, [*above, *held])
+        return filtered(joined, [*above, *unpushable])
 
 
 def _is_guarded(join: Join, condition: Expr) -> bool:
@@ -164,13 +170,13 @@ def _is_guarded(join: Join, condition: Expr) -> bool:
     return node is not None
 
 
-def _tolerant(conditions: Iterable[Expr]) -> list[Expr]:
+def _error_tolerant(conditions: Iterable[Expr]) -> list[Expr]:
     """Return a variant of each fallible condition that keeps a row instead of failing on it."""
     tried = (term("TRY", "TRY(", one, " IS TRUE)") for one in conditions if one.traits)
     return [term("", "(", one, " IS NOT FALSE)", sql_type=BOOLEAN) for one in tried if not one.traits]
 
 
-def _is_of(condition: Expr, *sides: Expr) -> bool:
+def _has_operands(condition: Expr, *sides: Expr) -> bool:
     """Return whether a condition's operands are exactly these expressions, in any order."""
     return set(arguments_of(condition)) == set(sides)
 
@@ -203,7 +209,7 @@ def _factored(conditions: Iterable[Expr]) -> list[Expr]:
         rests = [_without(case, common) for case in cases]
         found += common
         if all(rests):
-            found.append(connect("OR", (connect("AND", rest) for rest in rests)))
+            found.append(combine_conditions("OR", (combine_conditions("AND", rest) for rest in rests)))
     return list(dict.fromkeys(found))
 
 
@@ -212,12 +218,14 @@ def _split(conditions: Sequence[Expr], columns: frozenset[Column]) -> tuple[list
     down = [one for one in conditions if one.columns <= columns]
     up = [one for one in conditions if not one.columns <= columns]
     for condition in up:
-        if op_of(condition) == "OR" and len(cases := arguments_of(condition)) <= _MOST_DISJUNCTS:
+        if op_of(condition) == "OR" and len(cases := arguments_of(condition)) <= _MAX_DISJUNCTS:
             parts = [
                 _split([one for one in operands("AND", case) if not one.traits], columns)[0] for case in cases
             ]
             if all(parts):
-                down += _factored([connect("OR", (connect("AND", part) for part in parts))])
+                down += _factored(
+                    [combine_conditions("OR", (combine_conditions("AND", part) for part in parts))]
+                )
     return down, up
 
 
@@ -264,7 +272,7 @@ def _without_mark(join: Join, mark: Column, above: Sequence[Expr]) -> tuple[Node
     return None
 
 
-def _narrowed(join: Join, above: Sequence[Expr]) -> Join:
+def _simplify_join_kind(join: Join, above: Sequence[Expr]) -> Join:
     """Reduce a join to the simplest kind that gives the same rows under the conditions above it."""
 
     def is_required(side: Node) -> bool:

@@ -17,16 +17,16 @@ from .expressions import (
     BOOLEAN,
     NOT_DISTINCT,
     Column,
-    Columns,
+    ColumnFactory,
     Expr,
     Term,
     Trait,
     can_overflow,
     compare,
     operands,
-    over_nulls,
     separated,
     term,
+    type_probe_sql,
 )
 from .operators import (
     UNION_ALL,
@@ -65,7 +65,7 @@ Relation = tuple[Node, tuple[Column, ...]]
 """A relation is an operator with the columns that a query selects from it."""
 
 
-def read_query(text: str, environment: Environment, columns: Columns) -> Query:
+def read_query(text: str, environment: Environment, columns: ColumnFactory) -> Query:
     """Parse the SQL that `EXPLAIN (SQL)` gives for a bound plan into a tree of operators. Raises UnsupportedError."""
     if "\0" in text:
         raise UnsupportedError("a string has a NUL character")
@@ -75,7 +75,7 @@ def read_query(text: str, environment: Environment, columns: Columns) -> Query:
 class _Reader:
     """This recursive descent parser turns the SQL of one exported plan into relational operators."""
 
-    def __init__(self, tokens: Tokens, environment: Environment, columns: Columns) -> None:
+    def __init__(self, tokens: Tokens, environment: Environment, columns: ColumnFactory) -> None:
         self._tokens = tokens
         self._environment = environment
         self._columns = columns
@@ -86,17 +86,17 @@ class _Reader:
         self._names: list[str] = []
         """These are the column names of the last parsed select list."""
         texts = tokens.texts
-        self._numbered = {
+        self._rowid_aliases = {
             texts[at - 2] for at, text in enumerate(texts) if text == "rowid" and texts[at - 1] == "."
         }
         """These are the aliases of the tables whose rowid is read."""
-        self._skipped = 0
+        self._branches_to_skip = 0
         """This many more branches of the current UNION ALL belong to the table just parsed."""
 
     def read(self) -> Query:
         """Parse the whole exported text into a `Query` with its output columns and CTEs. Raises UnsupportedError."""
         root, outputs = self._query((0, self._tokens.count))
-        if self._skipped:
+        if self._branches_to_skip:
             raise UnsupportedError("the query reads a single shard by its name")
         return Query(root, outputs, tuple(self._names), self._ctes)
 
@@ -128,7 +128,7 @@ class _Reader:
         stem = DOMAIN if written.startswith("__duckdb_delim_dedup") else "cte_"
         name = f"{stem}{self._columns.new('', '').number}"
         start, stop = tokens.inside(body)
-        if tokens[start] == "(" and self._names_itself(written, (start, stop)):
+        if tokens[start] == "(" and self._is_recursive(written, (start, stop)):
             node, outputs = self._recursion(written, name, tokens.text((head, at)), (start, stop))
         else:
             node, outputs = self._query((start, stop))
@@ -141,7 +141,7 @@ class _Reader:
         self._ctes[name], self._visible[written] = node, (name, outputs)
         return stop + 1
 
-    def _names_itself(self, written: str, span: Span) -> bool:
+    def _is_recursive(self, written: str, span: Span) -> bool:
         """Return whether a CTE's body reads the CTE's own name, which makes it recursive."""
         texts = self._tokens.texts
         return any(texts[at] == written and texts[at + 1] == "AS" for at in range(*span))
@@ -173,8 +173,8 @@ class _Reader:
         operation, branches = words.pop() if words else UNION_ALL, []
         while starts:
             branches.append(self._query(tokens.inside(starts.pop(0))))
-            if operation == UNION_ALL and self._skipped <= len(starts):
-                starts, self._skipped = starts[self._skipped :], 0
+            if operation == UNION_ALL and self._branches_to_skip <= len(starts):
+                starts, self._branches_to_skip = starts[self._branches_to_skip :], 0
         if len(branches) == 1:
             return branches[0]
         if operation in ("INTERSECT", "EXCEPT") and len(branches) == 2:
@@ -339,8 +339,8 @@ class _Reader:
         elif tokens[at] == SYSTEM and tokens[at + 5] == "(":
             node, outputs = self._table_function(at + 4, alias - 1, len(names))
         else:
-            has_rowid = tokens[alias] in self._numbered
-            node, outputs = self._named(tokens.texts[at : alias - 1 : 2], has_rowid=has_rowid)
+            has_rowid = tokens[alias] in self._rowid_aliases
+            node, outputs = self._named_relation(tokens.texts[at : alias - 1 : 2], has_rowid=has_rowid)
             names += ["rowid"] * has_rowid
         if len(names) != len(outputs):
             raise tokens.unexpected(alias)
@@ -359,11 +359,11 @@ class _Reader:
             f") {tokens.text((tokens.behind(at + 1), end))}".rstrip(),
             traits=Trait.NONE if is_pure else Trait.PINNED,
         )
-        types = self._environment.types(over_nulls(call, "FROM {1}, {0}"), is_constant=is_pure)[-count:]
+        types = self._environment.types(type_probe_sql(call, "FROM {1}, {0}"), is_constant=is_pure)[-count:]
         outputs = tuple(self._columns.new(name, sql_type) for sql_type in types)
         return _source(call, outputs, None), outputs
 
-    def _named(self, parts: Sequence[str], *, has_rowid: bool) -> Relation:
+    def _named_relation(self, parts: Sequence[str], *, has_rowid: bool) -> Relation:
         """Resolve a name in FROM to a CTE, a recursion's working table, a table scan or a coordinator-only relation."""
         if len(parts) < 3:
             if parts[-1] not in self._visible:
@@ -379,9 +379,9 @@ class _Reader:
             types = self._environment.types(f"FROM {name}", is_constant=False)
             outputs = tuple(self._columns.new("column", sql_type) for sql_type in types)
             return Source(term("", name), outputs, Site.COORDINATOR), outputs
-        if self._skipped:
+        if self._branches_to_skip:
             raise UnsupportedError("the query reads a single shard by its name")
-        self._skipped = bound.other_branches
+        self._branches_to_skip = bound.other_branches
         names = {
             self._columns.new(one.name, one.type, bound.collations.get(one.name, "")): one.name
             for one in bound.table.columns

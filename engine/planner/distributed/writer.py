@@ -140,9 +140,9 @@ class Writer:
             case Source():
                 return self._positional(sql_of(node.relation, str), node.outputs)
             case Exchange():
-                return self._moved(node, {column: column for column in node.outputs})
+                return self._exchange_or_cte(node, {column: column for column in node.outputs})
             case Reference():
-                return self._moved(node, node.outputs)
+                return self._exchange_or_cte(node, node.outputs)
             case Join():
                 return self._join(node, node.needs(wanted))
             case SetOperation():
@@ -151,7 +151,7 @@ class Writer:
                 return self._unary(node, node.needs(wanted))
         raise AssertionError(node)
 
-    def _moved(self, node: Exchange | Reference, sources: Mapping[Column, Column]) -> _Select:
+    def _exchange_or_cte(self, node: Exchange | Reference, sources: Mapping[Column, Column]) -> _Select:
         """Start a SELECT from an exchange's or CTE's rows, restoring the collations lost in transfer.
 
         `sources` maps each column to the input's.
@@ -166,7 +166,7 @@ class Writer:
 
     def _unary(self, node: Unary, needed: frozenset[Column]) -> _Select:
         """Add a single-input operator to its input's SELECT as a clause, nesting a subquery where necessary."""
-        select = self._input(node.child, needed, _latest_input(node))
+        select = self._input(node.child, needed, _max_input_stage(node))
         match node:
             case Filter():
                 if node.traits and (select.conditions or select.is_join):
@@ -253,7 +253,7 @@ def _only_renames(node: Compute) -> bool:
     return isinstance(node, Extend) and all(isinstance(value, Column) for value in node.values.values())
 
 
-def _latest_input(node: Unary) -> _Stage:
+def _max_input_stage(node: Unary) -> _Stage:
     """Return the last clause, such as WHERE or GROUP BY, that a SELECT may have if an operator is to be added to it."""
     if isinstance(node, Clause) or (isinstance(node, Compute) and _only_renames(node)):
         return _Stage.COMPLETE

@@ -20,11 +20,11 @@ from ..conditions import has_column
 from ..sqlglot_parser import DIALECT
 from .eager_select import select_of
 from .join import join_of
-from .names import add_common_tables, fresh_name, owner, set_args, takes_common_tables
+from .names import accepts_ctes, fresh_name, owning_table, prepend_ctes, present_args
 
-MOST_ROWS = 2_000_000
+MAX_MATERIALIZED_ROWS = 2_000_000
 """A join with more rows is computed twice rather than materialized."""
-_AROUND = SELECT_PARTS | {"qualify"}
+_SUPPORTED_CLAUSES = SELECT_PARTS | {"qualify"}
 _Key = tuple[frozenset[tuple[str, str]], frozenset[str]]
 
 
@@ -41,15 +41,15 @@ class _Block:
 def share_joins(analysis: Analysis, binder: Binder) -> bool:
     """Move repeated joins into CTEs, in place. Return whether anything changed."""
     root = analysis.root
-    if not takes_common_tables(root):
+    if not accepts_ctes(root):
         return False
     shared: list[exp.CTE] = []
     for blocks in _equal_blocks(analysis).values():
         first = blocks[0]
-        if len(blocks) > 1 and (binder.estimated_rows(_text_of(first)) or 0) <= MOST_ROWS:
+        if len(blocks) > 1 and (binder.estimated_rows(_estimate_sql(first)) or 0) <= MAX_MATERIALIZED_ROWS:
             shared.append(_share(blocks, fresh_name(root, f"shared_{len(shared) + 1}")))
     if shared:
-        add_common_tables(root, shared)
+        prepend_ctes(root, shared)
     return bool(shared)
 
 
@@ -71,12 +71,12 @@ def _block(analysis: Analysis, select: exp.Select) -> _Block | None:
     It cannot if, for example, a name in the SELECT or its subqueries could refer to another row.
     """
     join = join_of(analysis, select)
-    if join is None or join.optional is not None or set_args(select) - _AROUND:
+    if join is None or join.optional is not None or present_args(select) - _SUPPORTED_CLAUSES:
         return None
     if len({id(ref.table) for ref in join.refs}) < len(join.refs):
         return None
     columns: list[tuple[exp.Column, TableRef]] = []
-    for clause in sorted(_AROUND - {"from_", "joins", "where"}):
+    for clause in sorted(_SUPPORTED_CLAUSES - {"from_", "joins", "where"}):
         used = _columns_in(analysis, select, clause)
         if used is None:
             return None
@@ -114,7 +114,7 @@ def _owner_within(analysis: Analysis, column: exp.Column) -> TableRef | None:
     scope = column.find_ancestor(exp.Query)
     if not isinstance(scope, exp.Select):
         return None
-    return owner(analysis, scope, column)
+    return owning_table(analysis, scope, column)
 
 
 def _key(block: _Block) -> _Key:
@@ -142,7 +142,7 @@ def _canonical(block: _Block, condition: exp.Expr) -> str:
     return whole.sql(dialect=DIALECT)
 
 
-def _text_of(block: _Block) -> str:
+def _estimate_sql(block: _Block) -> str:
     """Return `SELECT 1` over a join's tables and conditions, with which the join's rows are estimated."""
     return select_of(block.refs, [exp.Literal.number(1)], block.conditions).sql(dialect=DIALECT)
 

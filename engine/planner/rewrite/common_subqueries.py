@@ -12,13 +12,13 @@ from sqlglot import exp
 from ..analysis import Analysis
 from ..binder import Binder
 from ..sqlglot_parser import DIALECT
-from .names import add_common_tables, fresh_name, is_closed, takes_common_tables
+from .names import accepts_ctes, fresh_name, is_self_contained, prepend_ctes
 
 
 def share_subqueries(analysis: Analysis, binder: Binder) -> bool:
     """Turn repeated subqueries into CTEs in place, and return whether anything changed."""
     root = analysis.root
-    if not takes_common_tables(root):
+    if not accepts_ctes(root):
         return False
     equal: dict[str, list[exp.Select]] = {}
     for select in root.find_all(exp.Select):  # This visits outer queries first.
@@ -27,14 +27,14 @@ def share_subqueries(analysis: Analysis, binder: Binder) -> bool:
     shared: list[exp.CTE] = []
     for selects in equal.values():
         left = [select for select in selects if select.root() is root]
-        if len(left) < 2 or not all(is_closed(select, binder) for select in left):
+        if len(left) < 2 or not all(is_self_contained(select, binder) for select in left):
             continue
         name = fresh_name(root, f"equal_{len(shared) + 1}")
         shared.append(exp.CTE(this=left[0].copy(), alias=exp.TableAlias(this=exp.to_identifier(name))))
         for select in left:
             select.replace(exp.select("*").from_(name))
     if shared:
-        add_common_tables(root, shared)
+        prepend_ctes(root, shared)
     return bool(shared)
 
 

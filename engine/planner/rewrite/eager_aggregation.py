@@ -23,10 +23,12 @@ from ..colocation import aligned
 from ..conditions import collect
 from ..sqlglot_parser import DIALECT
 from .eager_select import Sides, merged_select, select_of
-from .join import OPAQUE, Join, join_of, joins_two_tables, touched
-from .names import is_relation, owner, set_args
+from .join import OPAQUE, Join, join_of, joins_two_tables, tables_used
+from .names import is_relation, owning_table, present_args
 
-_UNDERSTOOD = frozenset({"expressions", "from_", "joins", "where", "group", "order", "limit", "offset"})
+_SUPPORTED_CLAUSES = frozenset(
+    {"expressions", "from_", "joins", "where", "group", "order", "limit", "offset"}
+)
 _MERGEABLE = (exp.Sum, exp.Count, exp.Min, exp.Max)
 _ARITHMETIC = (exp.Add, exp.Sub, exp.Mul, exp.Neg)
 _SUMMABLE = re.compile(r"U?(?:TINY|SMALL|BIG)INT|U?INTEGER|FLOAT|DOUBLE|DECIMAL\((?:\d|[12]\d|3[0-7]),\d+\)")
@@ -45,9 +47,9 @@ def aggregate_before_joins(analysis: Analysis, binder: Binder) -> bool:
         refs = [ref for ref in analysis.refs_of(select) if not ref.table.is_reference]
         if aligned(refs, conditions):
             continue  # Each shard can run the whole join.
-        written = _rewrite_select(analysis, select, binder)
-        if written is not None:
-            for name, part in written.args.items():
+        rewritten = _rewrite_select(analysis, select, binder)
+        if rewritten is not None:
+            for name, part in rewritten.args.items():
                 select.set(name, part)
             changed = True
     return changed
@@ -55,7 +57,11 @@ def aggregate_before_joins(analysis: Analysis, binder: Binder) -> bool:
 
 def _rewrite_select(analysis: Analysis, select: exp.Select, binder: Binder) -> exp.Select | None:
     """Return a SELECT rewritten to aggregate before its join, or None if that is invalid or would not pay."""
-    if not is_relation(select) or set_args(select) - _UNDERSTOOD or not _is_grouped_by_columns(select):
+    if (
+        not is_relation(select)
+        or present_args(select) - _SUPPORTED_CLAUSES
+        or not _is_grouped_by_columns(select)
+    ):
         return None
     join = join_of(analysis, select)
     aggregates = _aggregates_of(analysis, select, binder)
@@ -67,16 +73,16 @@ def _rewrite_select(analysis: Analysis, select: exp.Select, binder: Binder) -> e
     columns = binder.describe(select.sql(dialect=DIALECT))
     if columns is None or len(columns) != len(select.expressions):
         return None
-    written = merged_select(analysis, select, sides, [column.name for column in columns])
-    if written is None or binder.describe(written.sql(dialect=DIALECT)) != columns:
+    rewritten = merged_select(analysis, select, sides, [column.name for column in columns])
+    if rewritten is None or binder.describe(rewritten.sql(dialect=DIALECT)) != columns:
         return None
-    return written
+    return rewritten
 
 
 def _is_grouped_by_columns(select: exp.Select) -> bool:
     """Return whether a SELECT groups by plain columns that cannot be confused with output aliases."""
     group = select.args.get("group")
-    if group is None or set_args(group) != {"expressions"}:
+    if group is None or present_args(group) != {"expressions"}:
         return False
     aliased = {item.alias.lower(): item.this for item in select.expressions if isinstance(item, exp.Alias)}
     return all(
@@ -95,7 +101,7 @@ def _aggregates_of(analysis: Analysis, select: exp.Select, binder: Binder) -> li
         found += _outermost_aggregates(item, binder)
     if not all(isinstance(aggregate, _MERGEABLE) and _is_plain_call(aggregate) for aggregate in found):
         return None
-    return found if all(touched(analysis, select, aggregate) is not None for aggregate in found) else None
+    return found if all(tables_used(analysis, select, aggregate) is not None for aggregate in found) else None
 
 
 def _outermost_aggregates(node: exp.Expr, binder: Binder) -> list[exp.Expr]:
@@ -107,9 +113,9 @@ def _outermost_aggregates(node: exp.Expr, binder: Binder) -> list[exp.Expr]:
 
 def _is_plain_call(aggregate: exp.Expr) -> bool:
     """Return whether an aggregate is `count(*)`, or takes one column or arithmetic on columns."""
-    if set_args(aggregate) - {"this", "big_int"}:
+    if present_args(aggregate) - {"this", "big_int"}:
         return False
-    if _counts_rows(aggregate):
+    if _is_count_star(aggregate):
         return True
     argument = aggregate.this
     if isinstance(argument, exp.Column):
@@ -120,7 +126,7 @@ def _is_plain_call(aggregate: exp.Expr) -> bool:
     )
 
 
-def _counts_rows(aggregate: exp.Expr) -> bool:
+def _is_count_star(aggregate: exp.Expr) -> bool:
     """Return whether an aggregate is `count(*)`."""
     return isinstance(aggregate, exp.Count) and isinstance(aggregate.this, exp.Star)
 
@@ -128,13 +134,14 @@ def _counts_rows(aggregate: exp.Expr) -> bool:
 def _sides_of(analysis: Analysis, select: exp.Select, join: Join, aggregates: list[exp.Expr]) -> Sides | None:
     """Split a join into the tables to aggregate first and the rest, or return None if that would not pay."""
     grouped = {
-        (owner(analysis, select, column), column.name.lower()) for column in select.args["group"].expressions
+        (owning_table(analysis, select, column), column.name.lower())
+        for column in select.args["group"].expressions
     }
-    inside = set[TableRef]().union(*(touched(analysis, select, one) or set() for one in aggregates))
+    inside = set[TableRef]().union(*(tables_used(analysis, select, one) or set() for one in aggregates))
     if not inside or any(ref is None for ref, _ in grouped):
         return None
     if join.optional is not None and (
-        inside != {join.optional} or any(_counts_rows(aggregate) for aggregate in aggregates)
+        inside != {join.optional} or any(_is_count_star(aggregate) for aggregate in aggregates)
     ):
         return None
     while True:
@@ -155,7 +162,7 @@ def _sides_of(analysis: Analysis, select: exp.Select, join: Join, aggregates: li
     outside_conditions = [condition for condition, refs in join.conditions if not refs & inside]
     if not all(joins_two_tables(condition, refs) for condition, refs in join.conditions if not refs & inside):
         return None
-    if join.optional is None and not _gives_groups(analysis, select, outside, across, grouped):
+    if join.optional is None and not _has_outside_grouping_key(analysis, select, outside, across, grouped):
         return None
     return Sides(
         inside=[ref for ref in join.refs if ref in inside],
@@ -173,12 +180,12 @@ _Grouped = set[tuple[TableRef | None, str]]
 def _is_grouped(analysis: Analysis, select: exp.Select, condition: exp.Expr, grouped: _Grouped) -> bool:
     """Return whether a condition equates two columns, one of which is a grouping key."""
     return joins_two_tables(condition, None) and any(
-        (owner(analysis, select, column), column.name.lower()) in grouped
+        (owning_table(analysis, select, column), column.name.lower()) in grouped
         for column in condition.find_all(exp.Column)
     )
 
 
-def _gives_groups(
+def _has_outside_grouping_key(
     analysis: Analysis, select: exp.Select, outside: list[TableRef], across: list[exp.Expr], grouped: _Grouped
 ) -> bool:
     """Return whether GROUP BY has a column, other than a join key, of a table that is not pre-aggregated.
@@ -186,7 +193,7 @@ def _gives_groups(
     Each row of such a table is then likely one group.
     """
     keys = {
-        (owner(analysis, select, column), column.name.lower())
+        (owning_table(analysis, select, column), column.name.lower())
         for condition in across
         for column in condition.find_all(exp.Column)
     }

@@ -13,7 +13,7 @@ from sqlglot import exp
 from ...lazy import dataclass
 from ..analysis import Analysis, TableRef
 from ..sqlglot_parser import DIALECT
-from .names import fresh_name, owner
+from .names import fresh_name, owning_table
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,28 +64,28 @@ def merged_select(
         # DuckDB derives an unaliased column's name from its text.
         renamed = merged != item and not isinstance(item, exp.Alias)
         projections.append(exp.alias_(merged, name, quoted=True) if renamed else merged)
-    written = select_of(sides.outside, projections, [])
-    written.set("group", merger.merged(select.args["group"]))
+    rewritten = select_of(sides.outside, projections, [])
+    rewritten.set("group", merger.merged(select.args["group"]))
     if (order := select.args.get("order")) is not None:
-        if not (sorting := _sorted_by(order, merger, {name.lower() for name in names})):
+        if not (sorting := _rewrite_order_by(order, merger, {name.lower() for name in names})):
             return None
-        written.set("order", exp.Order(expressions=sorting))
+        rewritten.set("order", exp.Order(expressions=sorting))
     for clause in ("limit", "offset"):
         if (cut := select.args.get(clause)) is not None:
-            written.set(clause, cut.copy())
+            rewritten.set(clause, cut.copy())
     across = exp.and_(*(merger.merged(condition) for condition in sides.across))
     derived = merger.derived(sides.within)
     if merger.is_lost:
         return None
     if sides.is_optional:
-        written.append("joins", exp.Join(this=derived, side="LEFT", on=across))
+        rewritten.append("joins", exp.Join(this=derived, side="LEFT", on=across))
     else:
-        written.append("joins", exp.Join(this=derived))
-        written.set("where", exp.Where(this=exp.and_(*sides.beside, across)))
-    return written
+        rewritten.append("joins", exp.Join(this=derived))
+        rewritten.set("where", exp.Where(this=exp.and_(*sides.beside, across)))
+    return rewritten
 
 
-def _sorted_by(order: exp.Expr, merger: _Merger, names: set[str]) -> list[exp.Expr]:
+def _rewrite_order_by(order: exp.Expr, merger: _Merger, names: set[str]) -> list[exp.Expr]:
     """Rewrite ORDER BY items to read from the pre-aggregating subquery, or return [] if any is ambiguous."""
     items: list[exp.Expr] = []
     for item in order.expressions:
@@ -123,7 +123,7 @@ class _Merger:
     def add_keys(self, condition: exp.Expr) -> None:
         """Make a join condition's columns of the pre-aggregated tables grouping keys of their subquery."""
         for column in condition.find_all(exp.Column):
-            ref = owner(self.analysis, self.select, column)
+            ref = owning_table(self.analysis, self.select, column)
             if ref is not None and ref in self.inside:
                 name = f"{self.alias}_key_{len(self.keys) + 1}"
                 self.keys.setdefault((ref, column.name.lower()), (column, name))
@@ -149,7 +149,7 @@ class _Merger:
                 exp.Coalesce(this=exp.Sum(this=part), expressions=[exp.Literal.number(0)]), "BIGINT"
             )
         if isinstance(node, exp.Column):
-            ref = owner(self.analysis, self.select, node)
+            ref = owning_table(self.analysis, self.select, node)
             if ref is not None and ref in self.inside:
                 _, name = self.keys.get((ref, node.name.lower()), (node, ""))
                 self.is_lost = self.is_lost or not name

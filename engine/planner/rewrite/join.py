@@ -8,7 +8,7 @@ from sqlglot import exp
 
 from ...lazy import dataclass
 from ..analysis import Analysis, TableRef, conjuncts
-from .names import is_plain_source, owner, sources_of
+from .names import is_plain_source, owning_table, sources_of
 
 OPAQUE = (exp.Query, exp.Lambda, exp.Comprehension, exp.Window)
 """Inside these nodes, a name need not be a column of the SELECT's own tables."""
@@ -44,7 +44,7 @@ def join_of(analysis: Analysis, select: exp.Select) -> Join | None:
             return None
         optional = tables[1]
     conditions = conditions_of(select)
-    found = [touched(analysis, select, condition) for condition in conditions]
+    found = [tables_used(analysis, select, condition) for condition in conditions]
     known = [refs for refs in found if refs]
     if len(known) != len(found):
         return None
@@ -77,11 +77,11 @@ def conditions_of(select: exp.Select) -> list[exp.Expr]:
     return conditions
 
 
-def touched(analysis: Analysis, select: exp.Select, expression: exp.Expr) -> set[TableRef] | None:
+def tables_used(analysis: Analysis, select: exp.Select, expression: exp.Expr) -> set[TableRef] | None:
     """Return the tables whose columns an expression uses, or None if that is uncertain."""
     if expression.find(*OPAQUE) is not None:
         return None
-    owners = [owner(analysis, select, column) for column in expression.find_all(exp.Column)]
+    owners = [owning_table(analysis, select, column) for column in expression.find_all(exp.Column)]
     known = {ref for ref in owners if ref is not None}
     return None if None in owners else known
 

@@ -23,7 +23,7 @@ _EXACT = frozenset({"BOOLEAN", "VARCHAR", "UUID", "DATE", "TIMESTAMP"})
 _DECIMAL = re.compile(r"DECIMAL\(\d+,\d+\)")
 
 
-def set_args(node: exp.Expr) -> set[str]:
+def present_args(node: exp.Expr) -> set[str]:
     """Return the names of the clauses and arguments that are set on a sqlglot node, such as `where`."""
     return {name for name, value in node.args.items() if value}
 
@@ -38,9 +38,9 @@ def sources_of(select: exp.Select) -> list[exp.Expr]:
 def is_plain_source(source: exp.Expr) -> bool:
     """Return whether a source is a bare table or subquery, without a sample, pivot or parenthesized join."""
     if isinstance(source, exp.Table):
-        return isinstance(source.this, exp.Identifier) and not set_args(source) - _PLAIN_TABLE
+        return isinstance(source.this, exp.Identifier) and not present_args(source) - _PLAIN_TABLE
     is_subquery = isinstance(source, exp.Subquery) and isinstance(source.this, exp.Query)
-    return is_subquery and not set_args(source) - _PLAIN_SUBQUERY
+    return is_subquery and not present_args(source) - _PLAIN_SUBQUERY
 
 
 def is_relation(select: exp.Select) -> bool:
@@ -94,21 +94,21 @@ def is_exact(kind: str) -> bool:
     return kind in INTEGERS or kind in _EXACT or _DECIMAL.fullmatch(kind) is not None
 
 
-def is_closed(query: exp.Expr, binder: Binder) -> bool:
+def is_self_contained(query: exp.Expr, binder: Binder) -> bool:
     """Return whether a query is self-contained: it reads only base tables and has no outer references."""
     if any(REF not in table.meta for table in query.find_all(exp.Table)):
         return False
     return binder.describe(query.sql(dialect=DIALECT)) is not None
 
 
-def takes_common_tables(root: exp.Expr) -> bool:
+def accepts_ctes(root: exp.Expr) -> bool:
     """Return whether CTEs can be added: the statement is a SELECT or set operation without WITH RECURSIVE."""
     with_clause = root.args.get("with_")
     is_recursive = with_clause is not None and with_clause.args.get("recursive")
     return isinstance(root, (exp.Select, exp.SetOperation)) and not is_recursive
 
 
-def add_common_tables(root: exp.Expr, tables: Sequence[exp.CTE]) -> None:
+def prepend_ctes(root: exp.Expr, tables: Sequence[exp.CTE]) -> None:
     """Prepend CTEs to the WITH clause of a statement."""
     with_clause = root.args.get("with_")
     if with_clause is None:
@@ -126,7 +126,7 @@ def fresh_name(root: exp.Expr, base: str) -> str:
     return f"{base}_{number}"
 
 
-def owner(analysis: Analysis, scope: exp.Select, column: exp.Column) -> TableRef | None:
+def owning_table(analysis: Analysis, scope: exp.Select, column: exp.Column) -> TableRef | None:
     """Return the table of `scope` that a column belongs to, or None if the name could mean anything else."""
     ref = resolve(analysis, scope, column)
     if ref is None or not has_column(ref, column.name):

@@ -20,13 +20,13 @@ from ..analysis import Analysis, TableRef
 from ..binder import Binder
 from ..sqlglot_parser import DIALECT
 from .join import Join, join_of, joins_two_tables
-from .names import owner
+from .names import owning_table
 
-LEAST_ROWS = 200_000
+MIN_ROWS = 200_000
 """A table with fewer rows is not worth reducing."""
-_TIMES_SMALLER = 4
+_MIN_SIZE_RATIO = 4
 """The filtered table must be at least this many times smaller than the largest table."""
-_TIMES_SMALLER_AT_MOST = 16
+_MAX_BUILD_SIDE_RATIO = 16
 """An unfiltered table counts as a costly build side if it is at most this many times smaller than the largest."""
 _ESTIMABLE = (exp.EQ, exp.In, exp.Is, exp.NullSafeEQ)
 """DuckDB estimates these conditions from distinct counts. It assumes a selectivity of 20 % for all others."""
@@ -54,7 +54,7 @@ def reduce_largest(analysis: Analysis, binder: Binder) -> bool:
             continue
         reduction = _reduction(analysis, select, join, binder)
         if reduction is not None:
-            _add(select, reduction)
+            _add_reduction(select, reduction)
             changed = True
     return changed
 
@@ -70,7 +70,7 @@ def _reduction(analysis: Analysis, select: exp.Select, join: Join, binder: Binde
         return None
     rows = {ref: binder.estimated_rows(f"FROM {ref.node.sql(dialect=DIALECT)}") or 0 for ref in own}
     large = max(own, key=lambda ref: rows[ref])
-    if rows[large] < LEAST_ROWS or own[large]:
+    if rows[large] < MIN_ROWS or own[large]:
         return None
     partners = [
         (ref, condition)
@@ -79,11 +79,13 @@ def _reduction(analysis: Analysis, select: exp.Select, join: Join, binder: Binde
         for ref in refs - {large}
         if ref in own
     ]
-    if not any(not own[ref] and rows[ref] * _TIMES_SMALLER_AT_MOST >= rows[large] for ref, _ in partners):
+    if not any(not own[ref] and rows[ref] * _MAX_BUILD_SIDE_RATIO >= rows[large] for ref, _ in partners):
         return None
     for ref, condition in partners:
-        if _has_unknown_selectivity(own[ref]) and rows[ref] * _TIMES_SMALLER <= rows[large]:
-            columns = {owner(analysis, select, column): column for column in condition.find_all(exp.Column)}
+        if _has_unknown_selectivity(own[ref]) and rows[ref] * _MIN_SIZE_RATIO <= rows[large]:
+            columns = {
+                owning_table(analysis, select, column): column for column in condition.find_all(exp.Column)
+            }
             return _Reduction(columns[large], ref, columns[ref], own[ref])
     return None
 
@@ -93,7 +95,7 @@ def _has_unknown_selectivity(conditions: list[exp.Expr]) -> bool:
     return bool(conditions) and not any(isinstance(condition, _ESTIMABLE) for condition in conditions)
 
 
-def _add(select: exp.Select, reduction: _Reduction) -> None:
+def _add_reduction(select: exp.Select, reduction: _Reduction) -> None:
     """Add the reduction's condition `large_key IN (SELECT key …)` to the WHERE clause, in place."""
     keys = exp.Select(
         expressions=[reduction.key.copy()],

@@ -29,7 +29,7 @@ from .reduction import reduce_largest
 from .self_join import self_joins_as_groups
 from .semijoin import exists_as_joins
 from .star_parts import aggregate_facts_first
-from .subquery_pullup import aggregate_without_subquery
+from .subquery_pullup import pull_up_subquery
 from .totals import fuse_totals
 from .window import correlated_as_windows
 
@@ -51,9 +51,9 @@ class _Rule:
     reason: str
 
 
-_MOVING_RULES = (
+_SHUFFLE_RULES = (
     _Rule(
-        aggregate_without_subquery,
+        pull_up_subquery,
         exp.Subquery,
         "a join-only subquery is flattened into the outer query",
     ),
@@ -83,7 +83,7 @@ def _rules(statistics: Statistics | None, *, moves: bool) -> tuple[_Rule, ...]:
     statistics.
     """
     if moves:
-        return (*_MOVING_RULES, *_RULES)
+        return (*_SHUFFLE_RULES, *_RULES)
     if statistics is None:
         return _RULES
     because = "facts are aggregated by their keys before dimensions are joined"
@@ -118,14 +118,16 @@ def rewrite(
         draft = draft or analyse(current.text, catalog)
         if draft is None or not rule.change(draft, binder):
             continue
-        changed, draft = _checked(current, draft, catalog, binder), None
+        changed, draft = _validate_rewrite(current, draft, catalog, binder), None
         if changed is not None:
             current = changed
             reasons.append(rule.reason)
     return Rewritten(current, "; ".join(reasons)) if reasons else None
 
 
-def _checked(analysis: Analysis, draft: Analysis, catalog: Catalog, binder: Binder) -> Analysis | None:
+def _validate_rewrite(
+    analysis: Analysis, draft: Analysis, catalog: Catalog, binder: Binder
+) -> Analysis | None:
     """Return the analysis of the rewritten `draft`, or None if it might not be equivalent to `analysis`."""
     unchanged = analysis.root.sql(dialect=DIALECT)
     if not binder.same_meaning(analysis.text, unchanged):

@@ -18,7 +18,7 @@ from ..analysis import REF, Analysis, type_of
 from ..binder import Binder
 from .eager_select import select_of
 from .join import Join, join_of
-from .names import is_exact, is_plain_source, owner, set_args, sources_of
+from .names import is_exact, is_plain_source, owning_table, present_args, sources_of
 
 _PLAIN = frozenset({"expressions", "from_", "joins", "where", "distinct"})
 
@@ -30,7 +30,7 @@ def self_joins_as_groups(analysis: Analysis, binder: Binder) -> bool:
     changed = False
     for select in list(analysis.root.find_all(exp.Select)):
         join = join_of(analysis, select) if _only_joins(select, binder) else None
-        compared = None if join is None else _compared(join, binder)
+        compared = None if join is None else _compared_columns(join, binder)
         if join is None or compared is None:
             continue
         key, value = (exp.column(name, table=join.refs[0].name, quoted=True) for name in compared)
@@ -47,7 +47,7 @@ def self_joins_as_groups(analysis: Analysis, binder: Binder) -> bool:
 def _only_joins(select: exp.Select, binder: Binder) -> bool:
     """Return whether each result row of a SELECT depends on just one row of each source."""
     distinct = select.args.get("distinct")
-    if set_args(select) - _PLAIN or (distinct is not None and distinct.args.get("on")):
+    if present_args(select) - _PLAIN or (distinct is not None and distinct.args.get("on")):
         return False
     nodes = [node for item in select.expressions for node in item.walk()]
     if any(isinstance(node, (exp.Window, exp.Query)) or is_aggregate(node, binder) for node in nodes):
@@ -58,7 +58,7 @@ def _only_joins(select: exp.Select, binder: Binder) -> bool:
     )
 
 
-def _compared(join: Join, binder: Binder) -> tuple[str, str] | None:
+def _compared_columns(join: Join, binder: Binder) -> tuple[str, str] | None:
     """Return the columns `k` and `x` of a self-join on exactly `a.k = b.k AND a.x <> b.x`, or else None."""
     first, *others = join.refs
     if join.optional is not None or len(others) != 1 or others[0].table is not first.table:
@@ -79,7 +79,7 @@ def _is_column(analysis: Analysis, select: exp.Select, node: exp.Expr, name: str
     return (
         isinstance(node, exp.Column)
         and node.name.lower() == name
-        and owner(analysis, select, node) is not None
+        and owning_table(analysis, select, node) is not None
     )
 
 
@@ -126,7 +126,9 @@ def _names_read(table: exp.Table, binder: Binder) -> set[str] | None:
 def _is_membership_subquery(select: exp.Select) -> bool:
     """Return whether a SELECT is the subquery of an IN or an EXISTS."""
     around = select.parent
-    is_among = isinstance(around, exp.Subquery) and around.arg_key == "query" and set_args(around) == {"this"}
+    is_among = (
+        isinstance(around, exp.Subquery) and around.arg_key == "query" and present_args(around) == {"this"}
+    )
     return isinstance(around, exp.Exists) or (
         is_among and around is not None and isinstance(around.parent, exp.In)
     )

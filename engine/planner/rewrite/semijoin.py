@@ -18,12 +18,12 @@ from ..analysis import Analysis, TableRef, conjuncts, resolve
 from ..binder import Binder
 from ..block import SELECT_PARTS
 from ..conditions import has_column
-from .names import fresh_name, is_plain_source, is_relation, owner, set_args, sources_of
+from .names import fresh_name, is_plain_source, is_relation, owning_table, present_args, sources_of
 
-_AROUND = SELECT_PARTS | {"with_", "qualify"}
+_OUTER_CLAUSES = SELECT_PARTS | {"with_", "qualify"}
 """The outer SELECT may have these clauses, which apply after the rows are joined and filtered."""
 
-_WITHIN = frozenset({"expressions", "from_", "where", "distinct"})
+_SUBQUERY_CLAUSES = frozenset({"expressions", "from_", "where", "distinct"})
 _OPAQUE = (exp.Query, exp.Lambda, exp.Comprehension, exp.Star, exp.Window)
 """Inside these nodes, a name need not be a column of the query."""
 
@@ -50,7 +50,7 @@ def exists_as_joins(analysis: Analysis, binder: Binder) -> bool:
         found = [_candidate(analysis, select, condition, binder) for condition in conditions]
         candidates = [candidate for candidate in found if candidate is not None]
         if candidates:
-            _join(analysis, select, conditions, candidates)
+            _replace_with_joins(analysis, select, conditions, candidates)
             changed = True
     return changed
 
@@ -58,7 +58,11 @@ def exists_as_joins(analysis: Analysis, binder: Binder) -> bool:
 def _can_take_joins(select: exp.Select) -> bool:
     """Return whether joins can be appended to the FROM clause without changing its meaning."""
     sources = sources_of(select)
-    if not sources or set_args(select) - _AROUND or not all(is_plain_source(source) for source in sources):
+    if (
+        not sources
+        or present_args(select) - _OUTER_CLAUSES
+        or not all(is_plain_source(source) for source in sources)
+    ):
         return False
     after_comma = False
     for join in select.args.get("joins") or []:
@@ -74,7 +78,7 @@ def _can_take_joins(select: exp.Select) -> bool:
 
 def _is_comma(join: exp.Join) -> bool:
     """Return whether a join has no kind or condition, as in `FROM a, b`."""
-    return not set_args(join) - {"this"}
+    return not present_args(join) - {"this"}
 
 
 def _candidate(
@@ -88,7 +92,7 @@ def _candidate(
     subquery = exists.this
     refs = analysis.refs_of(subquery)
     where = subquery.args.get("where")
-    if len(refs) != 1 or where is None or set_args(subquery) - _WITHIN:
+    if len(refs) != 1 or where is None or present_args(subquery) - _SUBQUERY_CLAUSES:
         return None
     sources = sources_of(subquery)
     if len(sources) != 1 or sources[0] is not refs[0].node or not is_plain_source(sources[0]):
@@ -118,7 +122,7 @@ def _candidate(
 def _yields_a_row(analysis: Analysis, subquery: exp.Select, item: exp.Expr) -> bool:
     """Return whether a result column of an EXISTS can neither fail nor aggregate rows."""
     if isinstance(item, exp.Column):
-        return isinstance(item.this, exp.Star) or owner(analysis, subquery, item) is not None
+        return isinstance(item.this, exp.Star) or owning_table(analysis, subquery, item) is not None
     return isinstance(item, (exp.Star, exp.Literal, exp.Boolean, exp.Null))
 
 
@@ -129,7 +133,7 @@ def _is_inner(analysis: Analysis, select: exp.Select, ref: TableRef, column: exp
     if not column.table:
         if has_column(ref, column.name):
             return True
-        return False if owner(analysis, select, column) is not None else None
+        return False if owning_table(analysis, select, column) is not None else None
     name = column.table.lower()
     if name == ref.name.lower():
         return True if has_column(ref, column.name) else None
@@ -139,7 +143,7 @@ def _is_inner(analysis: Analysis, select: exp.Select, ref: TableRef, column: exp
     if len(sources) != 1:
         return None
     is_table = any(known.node is sources[0] for known in analysis.refs_of(select))
-    return None if is_table and owner(analysis, select, column) is None else False
+    return None if is_table and owning_table(analysis, select, column) is None else False
 
 
 def _captures(analysis: Analysis, select: exp.Select, ref: TableRef) -> bool:
@@ -153,7 +157,7 @@ def _captures(analysis: Analysis, select: exp.Select, ref: TableRef) -> bool:
     )
 
 
-def _join(
+def _replace_with_joins(
     analysis: Analysis, select: exp.Select, conditions: list[exp.Expr], candidates: list[_Candidate]
 ) -> None:
     """Replace EXISTS and NOT EXISTS conditions in a SELECT's WHERE clause by semi and anti joins, in place."""

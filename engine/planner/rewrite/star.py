@@ -6,7 +6,7 @@ table, or a sharded table that is much smaller than the fact table.
 DuckDB assumes that any date range selects a fifth of a calendar, and does not know that the facts cover only five of
 its hundred years. Dimensions are small and local, so the rows that pass their filters are counted instead.
 
-No probe reads more than `MOST_COUNTED` rows, whatever the size of the fact table. The estimates affect only
+No probe reads more than `MAX_PROBE_ROWS` rows, whatever the size of the fact table. The estimates affect only
 performance, never correctness.
 """
 
@@ -23,11 +23,11 @@ from ..sqlglot_parser import DIALECT
 from ..statistics import Statistics
 from .eager_select import select_of
 from .join import join_of, joins_two_tables
-from .names import owner
+from .names import owning_table
 
-MOST_COUNTED = 250_000
+MAX_PROBE_ROWS = 250_000
 """For a dimension with more rows, DuckDB's estimate is used instead of a count."""
-_FACTS_TO_A_DIMENSION_ROW = 4
+_MIN_FACT_DIMENSION_RATIO = 4
 """A sharded dimension must be at least this many times smaller than the facts, or it is a second fact table."""
 _SAMPLE_ROWS = 8192
 _ONE = exp.Literal.number(1)
@@ -74,7 +74,9 @@ def star_of(analysis: Analysis, select: exp.Select, statistics: Statistics) -> S
             continue
         if facts not in refs or not joins_two_tables(condition, refs):
             return None
-        columns = {owner(analysis, select, column): column for column in condition.find_all(exp.Column)}
+        columns = {
+            owning_table(analysis, select, column): column for column in condition.find_all(exp.Column)
+        }
         (ref,) = refs - {facts}
         if ref in dimensions or any(type_of(one, columns[one].name) not in INTEGERS for one in refs):
             return None
@@ -86,15 +88,15 @@ def star_of(analysis: Analysis, select: exp.Select, statistics: Statistics) -> S
 
 def _fact_table(refs: Sequence[TableRef], statistics: Statistics) -> TableRef | None:
     """Return the sharded table that is much larger than all other sharded tables, if there is one."""
-    rows = {ref: all_rows(ref, statistics) for ref in refs if not ref.table.is_reference}
+    rows = {ref: table_row_count(ref, statistics) for ref in refs if not ref.table.is_reference}
     if not rows:
         return None
     largest = max(rows, key=rows.__getitem__)
     others = (count for ref, count in rows.items() if ref is not largest)
-    return largest if max(others, default=0) * _FACTS_TO_A_DIMENSION_ROW <= rows[largest] else None
+    return largest if max(others, default=0) * _MIN_FACT_DIMENSION_RATIO <= rows[largest] else None
 
 
-def all_rows(ref: TableRef, statistics: Statistics) -> int:
+def table_row_count(ref: TableRef, statistics: Statistics) -> int:
     """Return the estimated row count of a table."""
     return sum(statistics.rows(ref.table, shard) for shard in range(ref.table.strategy.shard_count))
 
@@ -109,8 +111,8 @@ class Size:
 
 def size_of(star: Star, by: Keys, binder: Binder, statistics: Statistics) -> Size | None:
     """Estimate how many rows and groups a star join has when grouped by the columns `by`. Return None if unknown."""
-    rows, own = all_rows(star.facts, statistics), by.get(star.facts, ())
-    left = binder.estimated_rows(_text(star.facts, [_ONE], star.filters)) if star.filters else rows
+    rows, own = table_row_count(star.facts, statistics), by.get(star.facts, ())
+    left = binder.estimated_rows(_select_sql(star.facts, [_ONE], star.filters)) if star.filters else rows
     deciding = [*own, *(dimension.foreign_key for dimension in star.dimensions if dimension.ref in by)]
     sampled = _sampled_groups(star.facts, deciding, binder)
     if left is None or sampled is None:
@@ -121,7 +123,9 @@ def size_of(star: Star, by: Keys, binder: Binder, statistics: Statistics) -> Siz
     for dimension in star.dimensions:
         if not dimension.filters and dimension.ref not in by:
             continue
-        counted = _counted(star, dimension, by.get(dimension.ref, [dimension.key]), binder, statistics)
+        counted = _probe_dimension(
+            star, dimension, by.get(dimension.ref, [dimension.key]), binder, statistics
+        )
         if counted is None:
             return None
         share, values = counted
@@ -134,24 +138,24 @@ def size_of(star: Star, by: Keys, binder: Binder, statistics: Statistics) -> Siz
     return Size(joined, min(combined, clustered))
 
 
-def _counted(
+def _probe_dimension(
     star: Star, dimension: Dimension, columns: Sequence[exp.Column], binder: Binder, statistics: Statistics
 ) -> tuple[float, int] | None:
     """Return the selectivity of a dimension's filters, and the distinct count of `columns` after them.
 
     Only rows within the fact table's key range are counted. None means that no estimate is available.
     """
-    rows = all_rows(dimension.ref, statistics)
-    if rows > MOST_COUNTED:
-        passing = binder.estimated_rows(_text(dimension.ref, [_ONE], dimension.filters))
+    rows = table_row_count(dimension.ref, statistics)
+    if rows > MAX_PROBE_ROWS:
+        passing = binder.estimated_rows(_select_sql(dimension.ref, [_ONE], dimension.filters))
         return None if passing is None else (passing / rows, passing)
     bounds = _bounds(star.facts, dimension.foreign_key, statistics)
     if bounds is None:
         return None
     # Without TRY, an error would abort the connection's transaction.
     met = exp.Try(this=exp.and_(*dimension.filters)) if dimension.filters else exp.true()
-    among = _text(
-        dimension.ref, [exp.alias_(met, "met"), _grouped(columns)], [dimension.key.between(*bounds)]
+    among = _select_sql(
+        dimension.ref, [exp.alias_(met, "met"), _group_hash(columns)], [dimension.key.between(*bounds)]
     )
     found = binder.counts(
         f"SELECT count(*) FILTER (met), count(*), count(DISTINCT grouped) FILTER (met) FROM ({among})"
@@ -173,18 +177,18 @@ def _bounds(ref: TableRef, column: exp.Column, statistics: Statistics) -> tuple[
 
 def _sampled_groups(facts: TableRef, columns: Sequence[exp.Column], binder: Binder) -> float | None:
     """Return the ratio of groups to rows in the first rows of a table."""
-    first = f"{_text(facts, [_grouped(columns)], [])} LIMIT {_SAMPLE_ROWS}"
+    first = f"{_select_sql(facts, [_group_hash(columns)], [])} LIMIT {_SAMPLE_ROWS}"
     found = binder.counts(f"SELECT count(DISTINCT grouped), count(*) FROM ({first})")
     return found[0] / found[1] if found is not None and found[1] else None
 
 
-def _grouped(columns: Sequence[exp.Column]) -> exp.Expr:
+def _group_hash(columns: Sequence[exp.Column]) -> exp.Expr:
     """Return `hash(columns) AS grouped`, whose distinct count estimates the number of groups."""
     return exp.alias_(
         exp.Anonymous(this="system.main.hash", expressions=[column.copy() for column in columns]), "grouped"
     )
 
 
-def _text(ref: TableRef, expressions: Sequence[exp.Expr], conditions: Sequence[exp.Expr]) -> str:
+def _select_sql(ref: TableRef, expressions: Sequence[exp.Expr], conditions: Sequence[exp.Expr]) -> str:
     """Return the SQL that selects `expressions` from one table, filtered by `conditions`."""
     return select_of([ref], expressions, conditions).sql(dialect=DIALECT)

@@ -18,15 +18,21 @@ from sqlglot import exp
 from ...types import Column
 from ..analysis import Analysis, TableRef, type_of
 from ..binder import Binder
-from ..mergeable import Kinds, TwoPhaseAggregate, plain_call, two_phase_aggregate, type_sensitive_arguments
+from ..mergeable import (
+    AggregateTypes,
+    TwoPhaseAggregate,
+    plain_call,
+    two_phase_aggregate,
+    type_sensitive_arguments,
+)
 from ..sqlglot_parser import DIALECT
 from ..statistics import Statistics
 from .eager_select import select_of
 from .names import fresh_name, is_exact, is_relation
-from .star import Dimension, Keys, Star, all_rows, size_of, star_of
+from .star import Dimension, Keys, Star, size_of, star_of, table_row_count
 from .star_uses import Aggregate, Uses, uses_of
 
-LEAST_ROWS = 100_000
+MIN_ROWS = 100_000
 """If the join has fewer rows, the extra aggregation costs more than it can save."""
 MIN_ROWS_PER_GROUP = 6
 """Pre-aggregation requires at least this many rows per group."""
@@ -39,21 +45,21 @@ def aggregate_facts_first(analysis: Analysis, binder: Binder, statistics: Statis
     changed = False
     for select in list(analysis.root.find_all(exp.Select)):
         star = star_of(analysis, select, statistics) if is_relation(select) else None
-        if star is None or all_rows(star.facts, statistics) < LEAST_ROWS:
+        if star is None or table_row_count(star.facts, statistics) < MIN_ROWS:
             continue
         uses = uses_of(analysis, select, star, binder)
         if uses is None or not (late := _joined_late(star, uses)):
             continue
         keys = _keys(star, uses, late)
-        if keys is None or not _pays(star, keys, late, binder, statistics):
+        if keys is None or not _is_profitable(star, keys, late, binder, statistics):
             continue
         columns = binder.describe(select.sql(dialect=DIALECT))
-        steps = _steps(star, uses, binder)
+        steps = _split_aggregates(star, uses, binder)
         if columns is not None and steps is not None:
-            parts = _Parts(fresh_name(analysis.root, "facts"), keys)
+            parts = _PreAggregation(fresh_name(analysis.root, "facts"), keys)
             _name_results(select, columns)
-            parts.read_instead(uses, steps)
-            _join(select, star, late, parts)
+            parts.redirect_references(uses, steps)
+            _join_late_dimensions(select, star, late, parts)
             changed = True
     return changed
 
@@ -87,7 +93,9 @@ def _keys(star: Star, uses: Uses, late: Sequence[Dimension]) -> Keys | None:
     return {ref: list(columns.values()) for ref, columns in found.items()}
 
 
-def _pays(star: Star, keys: Keys, late: Sequence[Dimension], binder: Binder, statistics: Statistics) -> bool:
+def _is_profitable(
+    star: Star, keys: Keys, late: Sequence[Dimension], binder: Binder, statistics: Statistics
+) -> bool:
     """Return whether the join is estimated to have enough rows, in all and per group, to be worth pre-aggregating."""
     # The selectivity of fact filters is a guess. If far fewer rows pass, a large dimension gives one group per row.
     if star.filters and any(not dimension.ref.table.is_reference for dimension in late):
@@ -97,10 +105,10 @@ def _pays(star: Star, keys: Keys, late: Sequence[Dimension], binder: Binder, sta
     own = [column for column in keys[star.facts] if column.name.lower() not in foreign]
     by = {**keys, star.facts: own, **{dimension.ref: [dimension.key] for dimension in late}}
     size = size_of(star, by, binder, statistics)
-    return size is not None and size.rows >= max(LEAST_ROWS, MIN_ROWS_PER_GROUP * size.groups)
+    return size is not None and size.rows >= max(MIN_ROWS, MIN_ROWS_PER_GROUP * size.groups)
 
 
-def _steps(star: Star, uses: Uses, binder: Binder) -> list[TwoPhaseAggregate] | None:
+def _split_aggregates(star: Star, uses: Uses, binder: Binder) -> list[TwoPhaseAggregate] | None:
     """Split each aggregate into partial and merge steps. Return None if any needs an exported aggregate state."""
     if not uses.aggregates:
         return []
@@ -115,7 +123,7 @@ def _steps(star: Star, uses: Uses, binder: Binder) -> list[TwoPhaseAggregate] | 
     kinds = iter([column.type for column in described[len(calls) :]])
     steps = [
         two_phase_aggregate(
-            call, calls, uses.is_grouped, Kinds(result.type, tuple(next(kinds) for _ in given))
+            call, calls, uses.is_grouped, AggregateTypes(result.type, tuple(next(kinds) for _ in given))
         )
         for call, given, result in zip(calls, arguments, described, strict=False)
     ]
@@ -131,7 +139,7 @@ def _name_results(select: exp.Select, columns: Sequence[Column]) -> None:
             named.set("this", item)
 
 
-class _Parts:
+class _PreAggregation:
     """This class builds the derived table `alias`, which has the keys and the partial aggregates."""
 
     def __init__(self, alias: str, keys: Keys) -> None:
@@ -144,7 +152,7 @@ class _Parts:
         named = (ref, column.name.lower())
         return self._column(list(self._keys).index(named)) if named in self._keys else None
 
-    def read_instead(self, uses: Uses, steps: Sequence[TwoPhaseAggregate]) -> None:
+    def redirect_references(self, uses: Uses, steps: Sequence[TwoPhaseAggregate]) -> None:
         """Rewrite the SELECT to read the derived table's columns and merge its partial aggregates."""
         for column, ref in uses.columns:
             if (key := self.key(ref, column)) is not None:
@@ -180,7 +188,9 @@ class _Parts:
         return exp.Paren(this=merged)
 
 
-def _join(select: exp.Select, star: Star, late: Sequence[Dimension], parts: _Parts) -> None:
+def _join_late_dimensions(
+    select: exp.Select, star: Star, late: Sequence[Dimension], parts: _PreAggregation
+) -> None:
     """Replace a SELECT's FROM and WHERE by a join of the pre-aggregated facts with the remaining dimensions."""
     conditions = [
         exp.EQ(this=parts.key(star.facts, one.foreign_key), expression=one.key.copy()) for one in late

@@ -18,11 +18,11 @@ from ..binder import Binder
 from ..block import SELECT_PARTS
 from ..conditions import has_column
 from ..mergeable import plain_call
-from .join import touched
-from .names import owner, set_args
+from .join import tables_used
+from .names import owning_table, present_args
 from .star import Star
 
-_ABOVE = ("expressions", "group", "having", "qualify", "order")
+_POST_JOIN_CLAUSES = ("expressions", "group", "having", "qualify", "order")
 """These clauses see the joined rows."""
 _UNCERTAIN = (exp.Query, exp.Lambda, exp.Comprehension, exp.Columns, exp.Star)
 _MERGEABLE = (exp.Sum, exp.Count, exp.Min, exp.Max, exp.Avg)
@@ -70,12 +70,12 @@ def uses_of(analysis: Analysis, select: exp.Select, star: Star, binder: Binder) 
     Return None if it cannot be pre-aggregated, because it needs individual rows or a name or aggregate is uncertain.
     """
     names = [name for item in select.expressions if (name := _result_name(item))]
-    if set_args(select) - SELECT_PARTS - {"qualify"} or len(set(names)) < len(names):
+    if present_args(select) - SELECT_PARTS - {"qualify"} or len(set(names)) < len(names):
         return None
     columns: list[tuple[exp.Column, TableRef]] = []
     aggregates: list[Aggregate] = []
     for clause in select.iter_expressions():
-        for node in _leaves(clause, binder) if clause.arg_key in _ABOVE else ():
+        for node in _leaves(clause, binder) if clause.arg_key in _POST_JOIN_CLAUSES else ():
             if not isinstance(node, exp.Column):
                 aggregate = _aggregate(analysis, select, star, node)
                 if aggregate is None:
@@ -84,14 +84,14 @@ def uses_of(analysis: Analysis, select: exp.Select, star: Star, binder: Binder) 
                 if (gate := aggregate.gate) is not None:
                     columns += [(column, gate.ref) for column in gate.condition.find_all(exp.Column)]
             elif not _is_result(analysis, select, node, names):
-                ref = owner(analysis, select, node)
+                ref = owning_table(analysis, select, node)
                 if ref is None or (clause.arg_key != "expressions" and _is_also_alias(select, node)):
                     return None
                 columns.append((node, ref))
     is_grouped = select.args.get("group") is not None
     distinct = select.args.get("distinct")
     if (distinct is not None and distinct.args.get("on")) or not (
-        is_grouped or aggregates or _is_set(select)
+        is_grouped or aggregates or _ignores_duplicates(select)
     ):
         return None
     return Uses(columns, aggregates, is_grouped)
@@ -100,7 +100,7 @@ def uses_of(analysis: Analysis, select: exp.Select, star: Star, binder: Binder) 
 def _leaves(node: exp.Expr, binder: Binder) -> Iterator[exp.Expr]:
     """Yield an expression's columns, aggregates, subqueries, lambdas and stars, without descending into them."""
     if isinstance(node, (exp.Column, *_UNCERTAIN)) or (
-        is_aggregate(node, binder) and not isinstance(node, exp.Grouping) and not _is_of_window(node)
+        is_aggregate(node, binder) and not isinstance(node, exp.Grouping) and not _is_window_call(node)
     ):
         yield node
     elif not isinstance(node, exp.Count) or not isinstance(node.this, exp.Star):
@@ -108,7 +108,7 @@ def _leaves(node: exp.Expr, binder: Binder) -> Iterator[exp.Expr]:
             yield from _leaves(child, binder)
 
 
-def _is_of_window(call: exp.Expr) -> bool:
+def _is_window_call(call: exp.Expr) -> bool:
     """Return whether an aggregate call has an OVER clause, and so is a window function."""
     while call.arg_key == "this" and isinstance(call.parent, (exp.Filter, exp.IgnoreNulls)):
         call = call.parent
@@ -139,7 +139,7 @@ def _is_also_alias(select: exp.Select, column: exp.Column) -> bool:
     )
 
 
-def _is_set(select: exp.Select) -> bool:
+def _ignores_duplicates(select: exp.Select) -> bool:
     """Return whether duplicate rows are irrelevant to a SELECT without aggregates."""
     if select.find(exp.Window) is not None:
         return False
@@ -151,7 +151,7 @@ def _is_set(select: exp.Select) -> bool:
         one.args.get("distinct") for one in whole.find_all(exp.SetOperation)
     )
     return select.args.get("distinct") is not None or (
-        is_operand and not set_args(select) & {"limit", "offset"}
+        is_operand and not present_args(select) & {"limit", "offset"}
     )
 
 
@@ -161,7 +161,11 @@ def _aggregate(analysis: Analysis, select: exp.Select, star: Star, node: exp.Exp
     Return None if the node cannot safely be computed before the dimensions are joined.
     """
     call = plain_call(node)
-    if not isinstance(call, _MERGEABLE) or set_args(call) - {"this", "big_int"} or node.find(exp.IgnoreNulls):
+    if (
+        not isinstance(call, _MERGEABLE)
+        or present_args(call) - {"this", "big_int"}
+        or node.find(exp.IgnoreNulls)
+    ):
         return None
     argument, condition, otherwise = call.this or exp.Star(), None, None  # `count()` is `count(*)`.
     if isinstance(node, exp.Filter):
@@ -172,14 +176,14 @@ def _aggregate(analysis: Analysis, select: exp.Select, star: Star, node: exp.Exp
         is_zero = isinstance(call, exp.Sum) and otherwise == exp.Literal.number(0)
         if otherwise is not None and not isinstance(otherwise, exp.Null) and not is_zero:
             return None
-    refs = touched(analysis, select, argument)
+    refs = tables_used(analysis, select, argument)
     if refs is None or not _is_harmless(analysis, select, argument):
         return None
     plain = call.copy()
     plain.set("this", argument.copy())
     if condition is None:
         return Aggregate(node, plain, refs, None)
-    deciding = touched(analysis, select, condition) or set()
+    deciding = tables_used(analysis, select, condition) or set()
     if len(deciding) != 1 or star.facts in deciding or condition.find(exp.Star, exp.Columns):
         return None
     return Aggregate(node, plain, refs, Gate(deciding.pop(), condition, otherwise))
@@ -191,12 +195,14 @@ def _is_harmless(analysis: Analysis, select: exp.Select, argument: exp.Expr) -> 
     Columns, literals, COALESCE and fractional arithmetic are. Integer arithmetic overflows too easily.
     """
     if isinstance(argument, exp.Star):
-        return not set_args(argument)
+        return not present_args(argument)
     if not all(isinstance(node, _HARMLESS) for node in argument.walk()):
         return False
 
     def has_fraction(node: exp.Expr) -> bool:
-        owners = ((owner(analysis, select, column), column.name) for column in node.find_all(exp.Column))
+        owners = (
+            (owning_table(analysis, select, column), column.name) for column in node.find_all(exp.Column)
+        )
         return any(ref is not None and _FRACTIONS.fullmatch(type_of(ref, name)) for ref, name in owners)
 
     return all(map(has_fraction, argument.find_all(*_ARITHMETIC)))

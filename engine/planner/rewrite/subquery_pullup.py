@@ -13,30 +13,34 @@ from ..aggregate import is_aggregate
 from ..analysis import Analysis, conjuncts
 from ..binder import Binder
 from ..block import SELECT_PARTS
-from .names import is_plain_source, set_args, sources_of
+from .names import is_plain_source, present_args, sources_of
 
-_WITHIN = frozenset({"expressions", "from_", "joins", "where"})
+_SUBQUERY_CLAUSES = frozenset({"expressions", "from_", "joins", "where"})
 _OPAQUE = (exp.Query, exp.Lambda, exp.Comprehension, exp.Star, exp.Window, exp.Columns)
 """Inside these nodes, a name need not be a subquery column, or a value may depend on several rows."""
 _SIMPLE = (exp.Column, exp.Literal, exp.Paren)
 
 
-def aggregate_without_subquery(analysis: Analysis, binder: Binder) -> bool:
+def pull_up_subquery(analysis: Analysis, binder: Binder) -> bool:
     """Flatten the FROM subquery of an aggregating SELECT into it, in place. Return whether anything changed."""
     select = analysis.root
-    if not isinstance(select, exp.Select) or set_args(select) - SELECT_PARTS or select.args.get("joins"):
+    if not isinstance(select, exp.Select) or present_args(select) - SELECT_PARTS or select.args.get("joins"):
         return False
     sources = sources_of(select)
     if len(sources) != 1 or not isinstance(sources[0], exp.Subquery) or not is_plain_source(sources[0]):
         return False
     inner, name = sources[0].this, sources[0].alias.lower()
-    if not isinstance(inner, exp.Select) or set_args(inner) - _WITHIN or not inner.args.get("from_"):
+    if (
+        not isinstance(inner, exp.Select)
+        or present_args(inner) - _SUBQUERY_CLAUSES
+        or not inner.args.get("from_")
+    ):
         return False
     if sources[0].alias_column_names:
         return False
-    given = _subquery_outputs(inner, binder)
+    outputs = _subquery_outputs(inner, binder)
     columns = binder.describe(analysis.text)
-    if given is None or columns is None or len(columns) != len(select.expressions):
+    if outputs is None or columns is None or len(columns) != len(select.expressions):
         return False
     if not select.args.get("group") and not any(is_aggregate(node, binder) for node in select.walk()):
         return False
@@ -44,14 +48,14 @@ def aggregate_without_subquery(analysis: Analysis, binder: Binder) -> bool:
         *select.expressions,
         *(select.args[part] for part in ("where", "group", "having") if select.args.get(part)),
     ]
-    if not all(_can_inline(part, name, given) for part in parts):
+    if not all(_can_inline(part, name, outputs) for part in parts):
         return False
     names = [column.name for column in columns]
     order = select.args.get("order")
     if order is not None and not _orders_by_results(order, names):
         return False
     for part in parts:
-        _inline_columns(part, given)
+        _inline_columns(part, outputs)
     select.set(
         "expressions",
         [
@@ -73,23 +77,23 @@ def aggregate_without_subquery(analysis: Analysis, binder: Binder) -> bool:
 
 def _subquery_outputs(inner: exp.Select, binder: Binder) -> dict[str, exp.Expr] | None:
     """Return the subquery's outputs by folded name, or None unless all are uniquely named per-row values."""
-    given: dict[str, exp.Expr] = {}
+    outputs: dict[str, exp.Expr] = {}
     for projection in inner.expressions:
         value, name = projection.unalias(), projection.alias_or_name.lower()
-        if not name or name in given:
+        if not name or name in outputs:
             return None
         if any(isinstance(node, _OPAQUE) or is_aggregate(node, binder) for node in value.walk()):
             return None
-        given[name] = value
-    return given
+        outputs[name] = value
+    return outputs
 
 
-def _can_inline(part: exp.Expr, name: str, given: dict[str, exp.Expr]) -> bool:
+def _can_inline(part: exp.Expr, name: str, outputs: dict[str, exp.Expr]) -> bool:
     """Return whether every column in `part` is an output of the subquery `name`."""
     if any(isinstance(node, _OPAQUE) and not isinstance(node.parent, exp.Count) for node in part.walk()):
         return False
     return all(
-        column.table.lower() in ("", name) and not column.args.get("db") and column.name.lower() in given
+        column.table.lower() in ("", name) and not column.args.get("db") and column.name.lower() in outputs
         for column in part.find_all(exp.Column)
     )
 
@@ -104,8 +108,8 @@ def _orders_by_results(order: exp.Expr, names: list[str]) -> bool:
     )
 
 
-def _inline_columns(part: exp.Expr, given: dict[str, exp.Expr]) -> None:
+def _inline_columns(part: exp.Expr, outputs: dict[str, exp.Expr]) -> None:
     """Replace each column in `part` by the subquery expression that defines it, in place."""
     for column in list(part.find_all(exp.Column)):
-        value = given[column.name.lower()].copy()
+        value = outputs[column.name.lower()].copy()
         column.replace(value if isinstance(value, _SIMPLE) else exp.Paren(this=value))

@@ -19,10 +19,10 @@ from ..analysis import Analysis, TableRef
 from ..binder import Binder
 from ..sqlglot_parser import DIALECT
 from .eager_select import select_of
-from .join import are_inner, conditions_of, tables_of, touched
-from .names import add_common_tables, fresh_name, set_args, takes_common_tables
+from .join import are_inner, conditions_of, tables_of, tables_used
+from .names import accepts_ctes, fresh_name, prepend_ctes, present_args
 
-_UNDERSTOOD = frozenset({"expressions", "from_", "joins", "where"})
+_SUPPORTED_CLAUSES = frozenset({"expressions", "from_", "joins", "where"})
 _FILTERED = (exp.Count, exp.Sum, exp.Min, exp.Max, exp.Avg)
 
 
@@ -38,7 +38,7 @@ class _Totals:
 def fuse_totals(analysis: Analysis, binder: Binder) -> bool:
     """Fuse each set of compatible aggregate subqueries into a CTE, in place. Return whether anything changed."""
     root = analysis.root
-    if not takes_common_tables(root):
+    if not accepts_ctes(root):
         return False
     alike: dict[tuple[str, ...], list[_Totals]] = {}
     for select in root.find_all(exp.Select):
@@ -46,19 +46,19 @@ def fuse_totals(analysis: Analysis, binder: Binder) -> bool:
             alike.setdefault(tuple(ref.node.sql(dialect=DIALECT) for ref in totals.refs), []).append(totals)
     fused: list[exp.CTE] = []
     for same_tables in alike.values():
-        for together in _passes(same_tables):
+        for subqueries in _fusable_sets(same_tables):
             name = fresh_name(root, f"totals_{len(fused) + 1}")
-            if len(together) > 1 and (single := _fused(together, name, binder)) is not None:
+            if len(subqueries) > 1 and (single := _fused(subqueries, name, binder)) is not None:
                 alias = exp.TableAlias(this=exp.to_identifier(name))
                 fused.append(exp.CTE(this=single, alias=alias, materialized=True))
     if fused:
-        add_common_tables(root, fused)
+        prepend_ctes(root, fused)
     return bool(fused)
 
 
 def _totals(analysis: Analysis, select: exp.Select, binder: Binder) -> _Totals | None:
     """Return the tables and conditions of an uncorrelated subquery of ungrouped aggregates, or None if not fusable."""
-    if not isinstance(select.parent, exp.Subquery) or set_args(select) - _UNDERSTOOD:
+    if not isinstance(select.parent, exp.Subquery) or present_args(select) - _SUPPORTED_CLAUSES:
         return None
     refs = tables_of(analysis, select)
     if (
@@ -71,25 +71,25 @@ def _totals(analysis: Analysis, select: exp.Select, binder: Binder) -> _Totals |
         call = item.unalias()
         if (
             not is_aggregate(call, binder)
-            or touched(analysis, select, call) is None
+            or tables_used(analysis, select, call) is None
             or call.find(exp.Columns)
         ):
             return None
     conditions: dict[str, tuple[exp.Expr, set[TableRef]]] = {}
     for condition in conditions_of(select):
-        compared = touched(analysis, select, condition)
+        compared = tables_used(analysis, select, condition)
         if compared is None:
             return None
         conditions[condition.sql(dialect=DIALECT)] = condition, compared
     return _Totals(select, refs, conditions)
 
 
-def _passes(same_tables: list[_Totals]) -> list[list[_Totals]]:
+def _fusable_sets(same_tables: list[_Totals]) -> list[list[_Totals]]:
     """Partition the subqueries into sets that one pass can answer.
 
     They form one set if they differ in only one reference table. Otherwise they are grouped by their conditions.
     """
-    common = _common(same_tables)
+    common = _common_conditions(same_tables)
     differing = {
         (ref.name, ref.table.is_reference)
         for totals in same_tables
@@ -106,35 +106,37 @@ def _passes(same_tables: list[_Totals]) -> list[list[_Totals]]:
     return list(equal.values())
 
 
-def _common(together: list[_Totals]) -> set[str]:
+def _common_conditions(subqueries: list[_Totals]) -> set[str]:
     """Return the SQL texts of the conditions that all the subqueries share."""
-    return set.intersection(*(set(totals.conditions) for totals in together))
+    return set.intersection(*(set(totals.conditions) for totals in subqueries))
 
 
 def _takes_filter(call: exp.Expr) -> bool:
     """Return whether a call can be given a FILTER: it is a plain COUNT, SUM, MIN, MAX or AVG of a column or `*`."""
-    is_plain = isinstance(call, _FILTERED) and not set_args(call) - {"this", "big_int"}
+    is_plain = isinstance(call, _FILTERED) and not present_args(call) - {"this", "big_int"}
     return is_plain and isinstance(call.this, (exp.Column, exp.Star))
 
 
-def _fused(together: list[_Totals], name: str, binder: Binder) -> exp.Select | None:
+def _fused(subqueries: list[_Totals], name: str, binder: Binder) -> exp.Select | None:
     """Return one SELECT with the aggregates of several subqueries, and rewrite those to read it as the CTE `name`.
 
     If a subquery does not bind, return None and change nothing.
     """
-    described = [binder.describe(totals.select.sql(dialect=DIALECT)) or () for totals in together]
+    described = [binder.describe(totals.select.sql(dialect=DIALECT)) or () for totals in subqueries]
     if any(
         len(bound_columns) != len(one.select.expressions)
-        for bound_columns, one in zip(described, together, strict=True)
+        for bound_columns, one in zip(described, subqueries, strict=True)
     ):
         return None
-    first, common = together[0], _common(together)
-    own = [[one for text, (one, _) in totals.conditions.items() if text not in common] for totals in together]
+    first, common = subqueries[0], _common_conditions(subqueries)
+    own = [
+        [one for text, (one, _) in totals.conditions.items() if text not in common] for totals in subqueries
+    ]
     conditions = [condition for text, (condition, _) in first.conditions.items() if text in common]
     if all(own):
         conditions.append(exp.or_(*(exp.and_(*some) for some in own)))
     listed: list[exp.Expr] = []
-    for totals, some, columns in zip(together, own, described, strict=True):
+    for totals, some, columns in zip(subqueries, own, described, strict=True):
         read: list[exp.Expr] = []
         for item, column in zip(totals.select.expressions, columns, strict=True):
             call, called = item.unalias().copy(), f"{name}_{len(listed) + 1}"

@@ -24,11 +24,11 @@ from ..block import SELECT_PARTS
 from ..conditions import has_column
 from ..sqlglot_parser import DIALECT
 from .eager_select import select_of
-from .join import OPAQUE, are_inner, conditions_of, joins_two_tables, tables_of, touched
-from .names import fresh_name, is_relation, owner, set_args
+from .join import OPAQUE, are_inner, conditions_of, joins_two_tables, tables_of, tables_used
+from .names import fresh_name, is_relation, owning_table, present_args
 
 _COMPARISONS = (exp.EQ, exp.NEQ, exp.LT, exp.LTE, exp.GT, exp.GTE)
-_WITHIN = frozenset({"expressions", "from_", "joins", "where"})
+_SUBQUERY_CLAUSES = frozenset({"expressions", "from_", "joins", "where"})
 _EXACT_MEAN = re.compile(r"U?(?:TINY|SMALL)INT|U?INTEGER|DECIMAL\((?:\d|1[0-8]),\d+\)")
 """The mean of these types is a quotient of two integers, however often each row is repeated."""
 
@@ -65,7 +65,7 @@ def _is_eligible_outer_query(select: exp.Select) -> bool:
     """Return whether a SELECT is used as a relation, with only inner joins, ordinary clauses and no DISTINCT ON."""
     if (
         not is_relation(select)
-        or set_args(select) - SELECT_PARTS
+        or present_args(select) - SELECT_PARTS
         or not are_inner(select.args.get("joins") or [])
     ):
         return False
@@ -80,13 +80,13 @@ def _candidate(analysis: Analysis, select: exp.Select, binder: Binder) -> _Candi
     compared = [condition for condition in conditions if condition.find(exp.Query) is not None]
     if not tables or len(compared) != 1:
         return None
-    subquery = _compared_with(compared[0])
+    subquery = _compared_subquery(compared[0])
     others = [condition for condition in conditions if condition is not compared[0]]
-    known = {id(condition): touched(analysis, select, condition) for condition in others}
-    if subquery is None or not all(known.values()) or not _is_of_aggregates(subquery, binder):
+    known = {id(condition): tables_used(analysis, select, condition) for condition in others}
+    if subquery is None or not all(known.values()) or not _is_windowable_aggregate(subquery, binder):
         return None
     moved = _same_tables(analysis, subquery, tables)
-    keys = None if moved is None else _keys(analysis, select, subquery, moved, others)
+    keys = None if moved is None else _correlation_keys(analysis, select, subquery, moved, others)
     if moved is None or keys is None:
         return None
     inside = set(moved.values())
@@ -96,13 +96,13 @@ def _candidate(analysis: Analysis, select: exp.Select, binder: Binder) -> _Candi
     return _Candidate(compared[0], subquery, others, moved, keys)
 
 
-def _compared_with(condition: exp.Expr) -> exp.Select | None:
+def _compared_subquery(condition: exp.Expr) -> exp.Select | None:
     """Return the subquery that a condition compares with a plain expression, or None."""
     if not isinstance(condition, _COMPARISONS):
         return None
     sides = [condition.left, condition.right]
     queries = [
-        side.this for side in sides if isinstance(side, exp.Subquery) and not set_args(side) - {"this"}
+        side.this for side in sides if isinstance(side, exp.Subquery) and not present_args(side) - {"this"}
     ]
     if len(queries) != 1 or not isinstance(queries[0], exp.Select):
         return None
@@ -110,14 +110,14 @@ def _compared_with(condition: exp.Expr) -> exp.Select | None:
     return None if other.find(*OPAQUE) is not None else queries[0]
 
 
-def _is_of_aggregates(subquery: exp.Select, binder: Binder) -> bool:
+def _is_windowable_aggregate(subquery: exp.Select, binder: Binder) -> bool:
     """Return whether a SELECT yields one row with a single expression over `min`, `max` and `avg`."""
-    if set_args(subquery) - _WITHIN or len(subquery.expressions) != 1:
+    if present_args(subquery) - _SUBQUERY_CLAUSES or len(subquery.expressions) != 1:
         return False
     item = subquery.expressions[0].unalias()
     found = [node for node in item.walk() if is_aggregate(node, binder)]
     plain = all(
-        isinstance(node, (exp.Min, exp.Max, exp.Avg)) and not set_args(node) - {"this"} for node in found
+        isinstance(node, (exp.Min, exp.Max, exp.Avg)) and not present_args(node) - {"this"} for node in found
     )
     apart = [column for column in item.find_all(exp.Column) if column.find_ancestor(exp.AggFunc) is None]
     opaque = item.find(*OPAQUE, exp.Distinct, exp.Filter, exp.Order) is not None
@@ -140,7 +140,7 @@ def _same_tables(
     return moved
 
 
-def _keys(
+def _correlation_keys(
     analysis: Analysis,
     select: exp.Select,
     subquery: exp.Select,
@@ -155,15 +155,15 @@ def _keys(
         around = _outer_columns(analysis, select, subquery, condition, inside)
         if around is None:
             return None
-        needed.append(_located(analysis, select, subquery, condition, moved))
+        needed.append(_qualify_columns(analysis, select, subquery, condition, moved))
         if around:
             if len(around) != 1 or not joins_two_tables(condition, None):
                 return None
             keys.append(around[0])
     there = [
-        _located(analysis, select, select, condition, {})
+        _qualify_columns(analysis, select, select, condition, {})
         for condition in others
-        if (touched(analysis, select, condition) or set()) & inside
+        if (tables_used(analysis, select, condition) or set()) & inside
     ]
     if not keys or not all(_is_among(one, there) for one in needed):
         return None
@@ -178,21 +178,21 @@ def _outer_columns(
         return None
     found: list[exp.Column] = []
     for column in condition.find_all(exp.Column):
-        if owner(analysis, subquery, column) is not None:
+        if owning_table(analysis, subquery, column) is not None:
             continue
         # A table or column of the subquery would shadow the outer name.
         if any(has_column(ref, column.name) for ref in analysis.refs_of(subquery)) and not column.table:
             return None
         if any(ref.name.lower() == column.table.lower() for ref in analysis.refs_of(subquery)):
             return None
-        ref = owner(analysis, select, column)
+        ref = owning_table(analysis, select, column)
         if ref is None or ref in inside:
             return None
         found.append(column)
     return found
 
 
-def _located(
+def _qualify_columns(
     analysis: Analysis,
     select: exp.Select,
     scope: exp.Select,
@@ -204,7 +204,7 @@ def _located(
     def located(node: exp.Expr) -> exp.Expr:
         if not isinstance(node, exp.Column):
             return node
-        ref = owner(analysis, scope, node) or owner(analysis, select, node)
+        ref = owning_table(analysis, scope, node) or owning_table(analysis, select, node)
         if ref is None:
             return node
         return exp.column(node.name.lower(), table=moved.get(ref, ref).name, quoted=True)
@@ -242,7 +242,7 @@ def _rewrite_with_window(
             return node
         return exp.Window(this=node, partition_by=[key.copy() for key in candidate.keys])
 
-    value = _located(analysis, select, candidate.subquery, item, candidate.moved).transform(windowed)
+    value = _qualify_columns(analysis, select, candidate.subquery, item, candidate.moved).transform(windowed)
     bound = exp.column("bound", table=derived.alias)
     query = candidate.subquery.parent
     comparison = candidate.condition.copy()
@@ -307,7 +307,7 @@ class _Derived:
                 return node
             if not node.table and node.name.lower() in aliases:
                 return node
-            ref = owner(self.analysis, self.select, node)
+            ref = owning_table(self.analysis, self.select, node)
             if ref is None or self.columns is None:
                 self.columns = None
                 return node

@@ -25,15 +25,15 @@ from ...parser.classify import StatementKind, classify
 from ...parser.declared_types import types_of_postgresql, written_types
 from ...parser.edits import Edit
 from ...parser.lexer import Kind
-from ...parser.names import after_condition, folded, name_at
+from ...parser.names import folded, name_at, skip_if_exists
 from ...parser.reader import Reader
 from ...types import Column, Parameters, quote_identifier, quote_string
 from ..client import PostgresClient, engine_name_of
 from ..column_bounds import Bound, bound_of, translate_guard_error
 from ..dialect.additions.tables import table_named
 from ..statement import Statement, refuse_parameters
-from .identity_actions import IdentityAction, drop_unused, identity_action, own_sequence
-from .serial_columns import Numbering, identity_at, make_sequence, serial_at, set_sequence_owner
+from .identity_actions import IdentityAction, drop_unused, identity_action, owned_sequence
+from .serial_columns import SerialSpec, identity_at, make_sequence, serial_at, set_sequence_owner
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +49,7 @@ class _Action:
     statement: ComposedSql
     column: str = ""
     adds: bool = False
-    numbering: Numbering | None = None
+    numbering: SerialSpec | None = None
     after: tuple[str, ...] = ()
     longest: Bound | None = None
     of_identity: IdentityAction | None = None
@@ -83,7 +83,9 @@ class AlterTable(Statement):
             action.of_identity.run(self._state, self._name, action.column)
             return
         owned = (
-            own_sequence(self._state, self._name, action.column) if action.drops or action.numbering else None
+            owned_sequence(self._state, self._name, action.column)
+            if action.drops or action.numbering
+            else None
         )
         if action.numbering is not None and not action.adds and owned is not None and owned.identity:
             raise ProgrammingError(
@@ -96,10 +98,10 @@ class AlterTable(Statement):
             with in_statement(action.statement):
                 self._state.run(action.statement.sql)
         if action.longest is not None and action.longest.length:
-            with self._seeing_all_rows():
+            with self._without_forced_row_security():
                 self._fit_lengths(action.longest)
         if default and action.adds:
-            with self._seeing_all_rows():
+            with self._without_forced_row_security():
                 self._state.run(f"UPDATE {self._table} SET {column} = {default}")
         for after in action.after:
             self._state.run(f"ALTER TABLE {self._table} {after}")
@@ -111,11 +113,11 @@ class AlterTable(Statement):
             drop_unused(self._state, owned)
 
     @contextmanager
-    def _seeing_all_rows(self) -> Iterator[None]:
+    def _without_forced_row_security(self) -> Iterator[None]:
         """Lift the table's FORCE ROW LEVEL SECURITY inside the block. After an error, the rollback restores it."""
         context = self._state.session.context
         table, access = table_named(context, self._name), context.gateway.catalog.access
-        is_forced = table is not None and access.is_subject(
+        is_forced = table is not None and access.policies_apply(
             context.client.current_user, (RELATION, *table.key)
         )
         if is_forced:
@@ -145,7 +147,7 @@ def find_alter_table(state: PostgresClient, sql: str) -> Statement | None:
     reader = Reader(sql)
     if (reader.word(0), reader.word(1)) != ("ALTER", "TABLE") or classify(sql).kind is StatementKind.ADMIN:
         return None
-    found = name_at(reader.lexemes, after_condition(reader.lexemes, 2))
+    found = name_at(reader.lexemes, skip_if_exists(reader.lexemes, 2))
     if found is None:
         return None
     name, start = found
@@ -161,7 +163,7 @@ def find_alter_table(state: PostgresClient, sql: str) -> Statement | None:
         # Pad with blanks, so that error positions match the user's statement.
         text = sql[:head] + " " * (begin - head) + sql[begin:end]
         if not _adds_existing_column(state, name, parse_alter(text)):
-            actions.append(_action(text, start))
+            actions.append(_parse_action(text, start))
     is_plain = len(spans) == len(actions) == 1 and len(actions[0].statement.pieces) == 1
     if is_plain and not _needs_emulation(state, name, actions[0]):
         return None
@@ -171,7 +173,7 @@ def find_alter_table(state: PostgresClient, sql: str) -> Statement | None:
 def _needs_emulation(state: PostgresClient, name: tuple[str, ...], action: _Action) -> bool:
     """Return whether an ALTER TABLE action involves a SERIAL or identity column, or sets a length or scale limit."""
     if action.drops:
-        return own_sequence(state, name, action.column) is not None
+        return owned_sequence(state, name, action.column) is not None
     return (action.numbering or action.longest or action.of_identity) is not None
 
 
@@ -184,7 +186,7 @@ def _adds_existing_column(state: PostgresClient, name: tuple[str, ...], alterati
     return any(folded(known.name) == column for known in table.columns)
 
 
-def _action(text: str, start: int) -> _Action:
+def _parse_action(text: str, start: int) -> _Action:
     """Parse one ALTER TABLE action into SQL for the engine, plus any identity change or new column limit.
 
     The action begins at the lexeme `start`. Raises errors.Error.
@@ -209,10 +211,10 @@ def _action(text: str, start: int) -> _Action:
         return _Action(composed_of(text, []), alteration.path[-1], drops=not alteration.is_field)
     if reader.word(start) != "ADD" or not column:
         return _Action(composed_of(text, edits), column, longest=longest)
-    return _added(text, reader, start, column, edits)
+    return _parse_add_column(text, reader, start, column, edits)
 
 
-def _added(text: str, reader: Reader, start: int, column: str, edits: list[Edit]) -> _Action:
+def _parse_add_column(text: str, reader: Reader, start: int, column: str, edits: list[Edit]) -> _Action:
     """Parse an ADD COLUMN, separating its SERIAL or IDENTITY and the constraints that must follow the backfill."""
     lexemes = reader.lexemes
     after = next(at for at in range(start + 1, reader.end) if lexemes[at].identifier == column) + 1

@@ -25,7 +25,7 @@ from ...types import Parameters, quote_identifier, quote_string
 from ..client import PostgresClient, engine_name_of
 from ..dialect.additions.tables import table_named
 from ..statement import Statement, refuse_parameters
-from .serial_columns import Numbering, identity_at, make_sequence, serial_at, set_sequence_owner
+from .serial_columns import SerialSpec, identity_at, make_sequence, serial_at, set_sequence_owner
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +39,7 @@ class _Part:
     start: int
     end: int
     type: str
-    numbering: Numbering | None = None
+    numbering: SerialSpec | None = None
 
 
 class CreateTable(Statement):
@@ -54,13 +54,13 @@ class CreateTable(Statement):
         self._sql = sql
         self._name = name
         self._parts = parts
-        self._is_there = is_there
+        self._exists = is_there
 
     def run(self, parameters: Parameters = None) -> Result:
         """Create the sequences and then the table, and make the table their owner."""
         refuse_parameters(parameters)
         numbered = {part: part.numbering for part in self._parts if part.numbering is not None}
-        if self._is_there or not numbered:
+        if self._exists or not numbered:
             return self._make({})
         is_temporary = classify(self._sql).temporary
         table = ".".join(map(quote_identifier, engine_name_of(self._state, self._name)))
@@ -108,15 +108,15 @@ def find_create_table(state: PostgresClient, sql: str) -> Statement | None:
     types = [
         _Part(column, known.start, known.end, known.postgresql) for column, known in types_of_postgresql(sql)
     ]
-    parts = sorted([*types, *_own_parts(words.lexemes, opening)], key=lambda part: part.start)
+    parts = sorted([*types, *_generated_column_parts(words.lexemes, opening)], key=lambda part: part.start)
     if not parts and not is_unlogged:
         return None
     gateway, full = state.session.context.gateway, engine_name_of(state, name)
-    is_there = may_exist and gateway.find_listed(full) is not None
-    return CreateTable(state, sql, name, parts, is_there=is_there)
+    exists = may_exist and gateway.find_listed(full) is not None
+    return CreateTable(state, sql, name, parts, is_there=exists)
 
 
-def _own_parts(lexemes: list[Lexeme], opening: int) -> Iterator[_Part]:
+def _generated_column_parts(lexemes: list[Lexeme], opening: int) -> Iterator[_Part]:
     """Yield the SERIAL, IDENTITY and STORED parts of the column list that starts at index `opening`."""
     for first, end in arguments(lexemes, opening):
         for index in outermost(lexemes, first + 1, end):

@@ -44,7 +44,7 @@ _CONDITIONS = {
 }
 """This maps conditions to SQLSTATEs. All duplicates share one set, as DuckDB does not always distinguish them."""
 _OTHERS = frozenset({""})
-_OF_PLPGSQL = frozenset(
+_PLPGSQL_KEYWORDS = frozenset(
     {
         "DECLARE",
         "PERFORM",
@@ -102,9 +102,9 @@ class DoBlock(Statement):
         refuse_parameters(parameters)
         texts = _texts(self._steps + tuple(step for _, steps in self._handlers for step in steps))
         # Statements on roles are not transactional.
-        is_apart = any(classify(text).kind is StatementKind.ACCESS for text in texts)
+        is_non_transactional = any(classify(text).kind is StatementKind.ACCESS for text in texts)
         try:
-            with nullcontext() if is_apart else self._state.atomic():
+            with nullcontext() if is_non_transactional else self._state.atomic():
                 self._run_with_handlers()
         except Error as error:
             error.position = None  # The position refers to a step, not to the client's text.
@@ -188,10 +188,10 @@ def _steps(words: Words, body: str) -> Iterator[_Step]:
         elif words.take("IF"):
             yield _branch(words, body)
             words.expect("END", "IF", ";")
-        elif words.next.upper in _OF_PLPGSQL or words.next.text == "<<":
+        elif words.next.upper in _PLPGSQL_KEYWORDS or words.next.text == "<<":
             _refuse(words)
         else:
-            yield _checked(_text_until(words, body, ";"))
+            yield _reject_assignment(_text_until(words, body, ";"))
 
 
 def _branch(words: Words, body: str) -> _Branch:
@@ -203,7 +203,7 @@ def _branch(words: Words, body: str) -> _Branch:
     return _Branch(condition, steps, tuple(_steps(words, body)) if words.take("ELSE") else ())
 
 
-def _checked(step: str) -> str:
+def _reject_assignment(step: str) -> str:
     """Return an SQL statement unchanged. Raises NotSupportedError if it assigns to a variable."""
     reader = Reader(step)
     if reader.symbol(1) in (":=", "=", ":"):

@@ -33,7 +33,7 @@ class IdentityAction:
 
     def run(self, state: PostgresClient, name: tuple[str, ...], column: str) -> None:
         """Drop a column's identity, or change its GENERATED mode or sequence options. Raises errors.Error."""
-        table, sequence = table_named(state.session.context, name), own_sequence(state, name, column)
+        table, sequence = table_named(state.session.context, name), owned_sequence(state, name, column)
         if table is None or sequence is None or not sequence.identity:
             # This query raises the proper error if the table or column does not exist.
             state.run(
@@ -42,7 +42,7 @@ class IdentityAction:
             message = f'column "{column}" of relation "{name[-1]}" is not an identity column'
             if not self.if_exists:
                 raise ProgrammingError(message, sqlstate="55000")
-            state.tell(Notice(f"{message}, skipping"))
+            state.add_notice(Notice(f"{message}, skipping"))
             return
         if self.drops:
             state.run(f"ALTER TABLE {name_of(table)} ALTER {quote_identifier(column)} DROP DEFAULT")
@@ -67,7 +67,7 @@ def identity_action(reader: Reader, start: int) -> IdentityAction | None:
     return IdentityAction(generated=generated, options=options.strip())
 
 
-def own_sequence(state: PostgresClient, name: tuple[str, ...], column: str) -> Sequence | None:
+def owned_sequence(state: PostgresClient, name: tuple[str, ...], column: str) -> Sequence | None:
     """Return the sequence of a column's default if its table owns it, or else None. Raises errors.Error."""
     context = state.session.context
     state.session.catch_up()

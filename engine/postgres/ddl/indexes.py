@@ -27,7 +27,7 @@ from ..client import PostgresClient
 from ..statement import Statement, refuse_parameters
 
 _MISSING_METHODS = frozenset({"GIN", "GIST", "SPGIST", "BRIN", "BLOOM", "IVFFLAT"})
-_OF_JSON = re.compile(r"(?:->>?|#>>?|@>|<@|\?)\(?|jsonb?_\w+\(", re.IGNORECASE)
+_JSON_OPERATION = re.compile(r"(?:->>?|#>>?|@>|<@|\?)\(?|jsonb?_\w+\(", re.IGNORECASE)
 _RENAME_USAGE = "ALTER INDEX [IF EXISTS] name RENAME TO new_name"
 
 
@@ -65,7 +65,7 @@ class CreateIndex(Statement):
             self._state.run(f"SELECT 1 FROM {index.table} LIMIT 0").close()
             message = f"skipping an index on {index.table}: {index.skipped}"
             detail = "Queries give the same results without it."
-            self._state.tell(Notice(message, sqlstate="01000", severity="WARNING", detail=detail))
+            self._state.add_notice(Notice(message, sqlstate="01000", severity="WARNING", detail=detail))
             return Result((), "CREATE INDEX")
         name = f"{quote_identifier(self._free_name())} " if index.name_at else ""
         sql, first, second = index.sql, index.name_at, index.options_at
@@ -126,10 +126,10 @@ def find_create_index(state: PostgresClient, sql: str) -> Statement | None:
     condition = None if where is None or is_unique else reader.piece(where + 1, reader.end)
     if where is not None and condition is not None and _has_json(reader, where, reader.end):
         unused.append((where, reader.end))  # DuckDB could not check the predicate, which is only shown.
-    kept = IndexOptions.of(sql)
+    stored = IndexOptions.of(sql)
     options = IndexOptions(
-        kept.orders or IndexOptions.orders_of([_order(reader, *key) for key in keys]),
-        kept.condition if condition is None else condition.text,
+        stored.orders or IndexOptions.orders_of([_order(reader, *key) for key in keys]),
+        stored.condition if condition is None else condition.text,
     )
     is_named = reader.word(on - 1) not in ("INDEX", "CONCURRENTLY")
     skipped = "" if is_unique else _why_skipped(reader, method, opening, closing)
@@ -159,7 +159,7 @@ def _why_skipped(reader: Reader, method: str, opening: int, closing: int) -> str
 def _has_json(reader: Reader, first: int, last: int) -> bool:
     """Return whether a span of lexemes contains a JSON operator or a call of a JSON function."""
     texts = (reader.lexemes[at].text + "(" * (reader.symbol(at + 1) == "(") for at in range(first, last))
-    return any(map(_OF_JSON.fullmatch, texts))
+    return any(map(_JSON_OPERATION.fullmatch, texts))
 
 
 def _operator_class(reader: Reader, first: int, last: int) -> tuple[int, int] | None:
@@ -192,7 +192,7 @@ class RenameIndex(Statement):
     def run(self, parameters: Parameters = None) -> Result:
         """Rebuild the index under its new name. Raises NotSupportedError if it belongs to a constraint."""
         refuse_parameters(parameters)
-        found = self._described(self._name)
+        found = self._look_up_index(self._name)
         if found is None:
             self._handle_missing()
         elif found[2]:
@@ -204,12 +204,12 @@ class RenameIndex(Statement):
             self._rebuild(str(found[0]), None if found[1] is None else str(found[1]))
         return Result((), "ALTER INDEX")
 
-    def _described(self, name: tuple[str, ...]) -> tuple[object, ...] | None:
+    def _look_up_index(self, name: tuple[str, ...]) -> tuple[object, ...] | None:
         """Return an index's definition, its comment and whether it backs a constraint, or None if it is missing."""
         query = (
             "SELECT pg_get_indexdef(oid), obj_description(oid),"
             " oid IN (SELECT conindid FROM pg_constraint WHERE contype <> 'f')"
-            f" FROM pg_class WHERE relkind = 'i' AND oid = to_regclass({quote_string(_written(name))})"
+            f" FROM pg_class WHERE relkind = 'i' AND oid = to_regclass({quote_string(_quoted_name(name))})"
         )
         return next(iter(self._state.run(query).fetchall()), None)
 
@@ -220,10 +220,12 @@ class RenameIndex(Statement):
         """
         # A primary key without a name of its own follows its table's name. Rails renames it after the table.
         renamed = (
-            self._described((*self._name[:-1], self._new_name)) if self._name[-1].endswith("_pkey") else None
+            self._look_up_index((*self._name[:-1], self._new_name))
+            if self._name[-1].endswith("_pkey")
+            else None
         )
         if self._if_exists:
-            self._state.tell(Notice(f'relation "{self._name[-1]}" does not exist, skipping'))
+            self._state.add_notice(Notice(f'relation "{self._name[-1]}" does not exist, skipping'))
         elif renamed is None or not renamed[2]:
             raise ProgrammingError(f'relation "{self._name[-1]}" does not exist', sqlstate="42P01")
 
@@ -235,14 +237,14 @@ class RenameIndex(Statement):
         create = find_create_index(self._state, sql)
         with self._state.atomic():
             self._state.run(sql) if create is None else create.run()
-            self._state.run(f"DROP INDEX {_written(self._name)}")
+            self._state.run(f"DROP INDEX {_quoted_name(self._name)}")
             if comment is not None:
                 self._state.run(
-                    f"COMMENT ON INDEX {_written((*self._name[:-1], self._new_name))} IS {quote_string(comment)}"
+                    f"COMMENT ON INDEX {_quoted_name((*self._name[:-1], self._new_name))} IS {quote_string(comment)}"
                 )
 
 
-def _written(name: tuple[str, ...]) -> str:
+def _quoted_name(name: tuple[str, ...]) -> str:
     """Return a qualified name as SQL, with each part quoted."""
     return ".".join(map(quote_identifier, name))
 

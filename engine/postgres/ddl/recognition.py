@@ -61,7 +61,7 @@ _CONCURRENTLY = re.compile(r"(\s*drop\s+index\s+)concurrently(?=\s)", re.IGNOREC
 _SEQUENCE = re.compile(r"\s*create\s+sequence\s", re.IGNORECASE)
 
 
-_OF_SEQUENCE = re.compile(r"\bas\s+(?:smallint|integer|bigint)\b|\bcache\s+\d+\b", re.IGNORECASE)
+_IGNORED_SEQUENCE_OPTIONS = re.compile(r"\bas\s+(?:smallint|integer|bigint)\b|\bcache\s+\d+\b", re.IGNORECASE)
 
 
 _ONLY = re.compile(r"(\s*alter\s+table\s+(?:if\s+exists\s+)?)only(?=\s)", re.IGNORECASE)
@@ -71,7 +71,7 @@ _ONLY = re.compile(r"(\s*alter\s+table\s+(?:if\s+exists\s+)?)only(?=\s)", re.IGN
 def without_noise_words(sql: str) -> str:
     """Return DDL without the words that have no effect, such as LOCAL for a temporary table."""
     if _SEQUENCE.match(sql):
-        return _OF_SEQUENCE.sub(lambda found: " " * len(found[0]), sql)
+        return _IGNORED_SEQUENCE_OPTIONS.sub(lambda found: " " * len(found[0]), sql)
     if found := _ONLY.match(sql) or _CONCURRENTLY.match(sql):
         return found[1].ljust(found.end()) + sql[found.end() :]
     found = _TEMPORARY.match(sql)

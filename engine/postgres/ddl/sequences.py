@@ -46,18 +46,18 @@ class DropSequence(Statement):
             sequence.owner is None and self._state.session.context.dialect is Dialect.DUCKDB
         ):
             return self._state.run(self._sql)
-        steps = self._without_defaults(sequence)
+        steps = self._drop_default_statements(sequence)
         with self._state.atomic():
             for step in steps:
                 self._state.run(step)
             drop_sequence(self._state, sequence)
         return Result((), "DROP SEQUENCE")
 
-    def _without_defaults(self, sequence: Sequence) -> list[str]:
+    def _drop_default_statements(self, sequence: Sequence) -> list[str]:
         """Return statements that drop the defaults using a sequence. Raises ProgrammingError if they must stay."""
-        drawing = _dependent_columns(self._state, sequence)
-        if drawing and (sequence.identity or not self._cascades):
-            table, column = drawing[0]
+        dependents = _dependent_columns(self._state, sequence)
+        if dependents and (sequence.identity or not self._cascades):
+            table, column = dependents[0]
             raise ProgrammingError(
                 f'cannot drop sequence "{sequence.name}" because column "{column}" of table "{table.name}" '
                 "requires it",
@@ -68,7 +68,7 @@ class DropSequence(Statement):
             )
         return [
             f"ALTER TABLE {name_of(table)} ALTER {quote_identifier(column)} DROP DEFAULT"
-            for table, column in drawing
+            for table, column in dependents
         ]
 
 

@@ -19,7 +19,7 @@ from ...types import quote_identifier
 from ..client import PostgresClient, engine_name_of
 from ..dialect.additions.tables import sequence_named, table_named
 
-_NUMBERS = {
+_SERIAL_TYPES = {
     "SMALLSERIAL": "SMALLINT",
     "SERIAL2": "SMALLINT",
     "SERIAL": "INTEGER",
@@ -32,7 +32,7 @@ _CACHE = re.compile(r"\bcache\s+\d+|\bas\s+(?:smallint|integer|bigint)\b", re.IG
 
 
 @dataclass(frozen=True, slots=True)
-class Numbering:
+class SerialSpec:
     """This is a SERIAL type or an IDENTITY clause, from `start` to `end` of the text.
 
     `type` is the integer type that replaces a SERIAL. `options` and `sequence` are the sequence's options and name, if
@@ -47,13 +47,13 @@ class Numbering:
     identity: str = ""
 
 
-def serial_at(lexemes: list[Lexeme], index: int) -> Numbering | None:
+def serial_at(lexemes: list[Lexeme], index: int) -> SerialSpec | None:
     """Parse the SERIAL type at `index`, or return None."""
-    kind = _NUMBERS.get(lexemes[index].upper) if index < len(lexemes) else None
-    return None if kind is None else Numbering(lexemes[index].start, lexemes[index].end, kind)
+    kind = _SERIAL_TYPES.get(lexemes[index].upper) if index < len(lexemes) else None
+    return None if kind is None else SerialSpec(lexemes[index].start, lexemes[index].end, kind)
 
 
-def identity_at(lexemes: list[Lexeme], index: int) -> Numbering | None:
+def identity_at(lexemes: list[Lexeme], index: int) -> SerialSpec | None:
     """Parse the GENERATED … AS IDENTITY clause at `index`, or return None."""
     for identity in _IDENTITIES:
         after = index + len(identity)
@@ -62,11 +62,11 @@ def identity_at(lexemes: list[Lexeme], index: int) -> Numbering | None:
     return None
 
 
-def _identity(lexemes: list[Lexeme], start: int, after: int) -> Numbering:
+def _identity(lexemes: list[Lexeme], start: int, after: int) -> SerialSpec:
     """Parse an identity clause, including the sequence options in parentheses that may follow its keywords."""
     closing = matching_parenthesis(lexemes, after) if lexemes[after : after + 1] else None
     if closing is None or lexemes[after].text != "(":
-        return Numbering(lexemes[start].start, lexemes[after - 1].end)
+        return SerialSpec(lexemes[start].start, lexemes[after - 1].end)
     sequence: tuple[str, ...] = ()
     first = after + 1
     if [lexeme.upper for lexeme in lexemes[first : first + 2]] == ["SEQUENCE", "NAME"]:
@@ -74,14 +74,14 @@ def _identity(lexemes: list[Lexeme], start: int, after: int) -> Numbering:
         if named is not None:
             sequence, first = named
     options = _CACHE.sub("", " ".join(lexeme.text for lexeme in lexemes[first:closing]))
-    return Numbering(lexemes[start].start, lexemes[closing].end, "", options, sequence)
+    return SerialSpec(lexemes[start].start, lexemes[closing].end, "", options, sequence)
 
 
 def make_sequence(
     state: PostgresClient,
     table: tuple[str, ...],
     column: str,
-    numbering: Numbering,
+    numbering: SerialSpec,
     *,
     is_temporary: bool = False,
 ) -> str:

@@ -13,7 +13,14 @@ from collections.abc import Iterator
 from ...errors import Notice, NotSupportedError
 from ...gateway.results.result import Result
 from ...parser.classify import classify
-from ...parser.declared_types import DECIMALS, DIGITS, NUMERIC, WrittenType, type_at, typed_columns
+from ...parser.declared_types import (
+    DEFAULT_SCALE,
+    MAX_PRECISION,
+    NUMERIC,
+    WrittenType,
+    type_at,
+    typed_columns,
+)
 from ...parser.edits import Edit, edited
 from ...parser.names import name_at
 from ...parser.reader import Reader
@@ -43,7 +50,7 @@ class Substitute(Statement):
         refuse_parameters(parameters)
         self._state.run(self._sql).close()
         if self._warning is not None:
-            self._state.tell(self._warning)
+            self._state.add_notice(self._warning)
         return Result((), self._tag)
 
 
@@ -115,7 +122,7 @@ def with_substitute_types(state: PostgresClient, sql: str) -> str:
 def _edits(state: PostgresClient, reader: Reader, column: str, start: int) -> Iterator[Edit]:
     """Yield the edits that replace one column's unsupported type by text or a numeric, warning of what is lost."""
     known = type_at(reader.lexemes, start)
-    if known is not None and known.name == "numeric" and known.modifiers[:1] > (DIGITS,):
+    if known is not None and known.name == "numeric" and known.modifiers[:1] > (MAX_PRECISION,):
         yield _narrowed(state, column, known)
     found = name_at(reader.lexemes, start)
     if found is None:
@@ -136,7 +143,7 @@ def _edits(state: PostgresClient, reader: Reader, column: str, start: int) -> It
         stored = reader.lexemes[min((reader.closing(after + 3) or after) + 1, reader.end - 1)]
         yield Edit(last, stored.end, " " * (stored.end - last))
         detail = "It is not generated, and is NULL unless it is given a value."
-    state.tell(_warning(f'column "{column}" of type {name} is stored as text', detail))
+    state.add_notice(_warning(f'column "{column}" of type {name} is stored as text', detail))
 
 
 def _narrowed(state: PostgresClient, column: str, known: WrittenType) -> Edit:
@@ -145,12 +152,14 @@ def _narrowed(state: PostgresClient, column: str, known: WrittenType) -> Edit:
     The new type rejects the values that it cannot store.
     """
     scale = (*known.modifiers, 0)[1]
-    kind = f"numeric({DIGITS},{scale})" if scale <= DECIMALS else "numeric"
-    kept = min(scale, DECIMALS)
-    detail = f"Values with more than {DIGITS - kept} digits before the decimal point"
+    kind = f"numeric({MAX_PRECISION},{scale})" if scale <= DEFAULT_SCALE else "numeric"
+    kept = min(scale, DEFAULT_SCALE)
+    detail = f"Values with more than {MAX_PRECISION - kept} digits before the decimal point"
     detail += f" or {kept} after it are rejected." if kept < scale else " are rejected."
-    state.tell(
-        _warning(f'column "{column}" is stored as {kind}, because {DIGITS} is the maximum precision', detail)
+    state.add_notice(
+        _warning(
+            f'column "{column}" is stored as {kind}, because {MAX_PRECISION} is the maximum precision', detail
+        )
     )
     return Edit(known.start, known.end, kind.ljust(known.end - known.start))
 

@@ -32,7 +32,7 @@ _LIST_TERMINATORS = frozenset(
     | {"INTO", "FOR", "RETURNING"}
 )
 _VALUES = frozenset({"CURRENT_USER", "SESSION_USER", "CURRENT_ROLE", "CURRENT_CATALOG", "CURRENT_SCHEMA"})
-_MORE_OF_TYPES = {"PRECISION": 1, "VARYING": 1, "WITH": 3, "WITHOUT": 3}
+_TYPE_CONTINUATIONS = {"PRECISION": 1, "VARYING": 1, "WITH": 3, "WITHOUT": 3}
 """This maps a word that continues a type name to the number of words in that continuation."""
 _NO_FUNCTIONS = frozenset(
     {"CASE", "EXISTS", "CAST", "TRY_CAST", "ROW", "ARRAY", "NOT", "IN", "ANY", "ALL", "DISTINCT"}
@@ -187,8 +187,8 @@ def _end_of_type(lexemes: list[Lexeme], end: int, last: int) -> int:
     while end < last:
         if lexemes[end].text == "(":
             end = closing(lexemes, end) + 1
-        elif lexemes[end].upper in _MORE_OF_TYPES:
-            end += _MORE_OF_TYPES[lexemes[end].upper]
+        elif lexemes[end].upper in _TYPE_CONTINUATIONS:
+            end += _TYPE_CONTINUATIONS[lexemes[end].upper]
         else:
             break
     return end

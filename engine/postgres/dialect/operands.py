@@ -11,12 +11,12 @@ from ...parser.lexer import Kind, Lexeme
 
 _SIGNS = frozenset({"+", "-", "~", "@"})
 _COMPARISONS = frozenset({"=", "<>", "!=", "<", ">", "<=", ">="})
-_NEVER = frozenset({",", ";", ")", "]", ".", ":", "::"})
+_NON_OPERATORS = frozenset({",", ";", ")", "]", ".", ":", "::"})
 _TYPED = frozenset(
     {"DATE", "TIME", "TIMESTAMP", "TIMESTAMPTZ", "INTERVAL", "BIT", "BYTEA", "JSON", "JSONB", "UUID"}
 )
 """These type names can precede a string to form a typed literal."""
-_MORE_OF_TYPES = (
+_TYPE_CONTINUATIONS = (
     ("PRECISION",),
     ("VARYING",),
     ("WITH", "TIME", "ZONE"),
@@ -41,7 +41,9 @@ def end_of_operand(lexemes: list[Lexeme], start: int) -> int:
     index = end_of_primary(lexemes, start)
     while index < len(lexemes):
         lexeme = lexemes[index]
-        is_operator = lexeme.kind is Kind.SYMBOL and lexeme.text not in _COMPARISONS | _NEVER | _OPENING
+        is_operator = (
+            lexeme.kind is Kind.SYMBOL and lexeme.text not in _COMPARISONS | _NON_OPERATORS | _OPENING
+        )
         if not is_operator:
             return index
         index = end_of_primary(lexemes, index + 1)
@@ -85,7 +87,7 @@ def end_of_type(lexemes: list[Lexeme], start: int) -> int:
         words = next(
             (
                 more
-                for more in _MORE_OF_TYPES
+                for more in _TYPE_CONTINUATIONS
                 if tuple(one.upper for one in lexemes[index : index + len(more)]) == more
             ),
             (),

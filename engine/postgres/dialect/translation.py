@@ -15,7 +15,7 @@ from ...parser.dialect import Dialect
 from ...parser.edits import Edit, in_order
 from . import differences
 
-_REMEMBERED_TEXTS = 1024
+_CACHE_SIZE = 1024
 _LONG = 16_384
 
 
@@ -33,8 +33,8 @@ class Translation:
 
     def user_position(self, position: int) -> int:
         """Map a 1-based position in `text` to the user's statement. Inserted text maps to its insertion point."""
-        start, offset, is_ours = next(piece for piece in reversed(self.pieces) if piece[0] < position)
-        found = offset + 1 if is_ours else position - start + offset
+        start, offset, is_inserted = next(piece for piece in reversed(self.pieces) if piece[0] < position)
+        found = offset + 1 if is_inserted else position - start + offset
         return found if self.before is None else self.before.user_position(found)
 
     def relocate(self, error: Error) -> None:
@@ -71,7 +71,7 @@ def in_duckdb(sql: str, dialect: Dialect) -> Translation | None:
     return _translate_cached(sql) if len(sql) <= _LONG else _translate(sql)
 
 
-@lru_cache(maxsize=_REMEMBERED_TEXTS)
+@lru_cache(maxsize=_CACHE_SIZE)
 def _translate_cached(sql: str) -> Translation | None:
     """Return the cached translation of a statement from PostgreSQL's dialect to DuckDB's, or None if it needs none."""
     return _translate(sql)

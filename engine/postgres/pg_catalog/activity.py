@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 
 from ...gateway.gateway import Gateway
-from ...gateway.services.sessions import Member, session_state
+from ...gateway.services.sessions import SessionHandle, session_state
 from ...transactions.distributed.names import public_name
 from ...types import Row
 from .contents import DATABASE, Contents
@@ -21,7 +21,7 @@ _STATES = {"queued": "active", "waiting": "active", "failed in transaction": "id
 _OID = f"(SELECT oid FROM {S}.pg_database WHERE datname = {DATABASE})"
 
 
-def process(session: str) -> int:
+def backend_pid(session: str) -> int:
     """Return the PID for a session name, such as 12 for `s12`, or 0 if it has no number."""
     return int(session[1:]) if session[1:].isdigit() else 0
 
@@ -51,31 +51,31 @@ def _session_rows(gateway: Gateway, session: str, sql: str) -> Iterator[Row]:
     """Yield a row per session for `pg_stat_activity`, showing the calling `session` as running `sql`."""
     waiting = {line.session for line in gateway.transactions.locks.snapshot() if not line.granted}
     for member in gateway.sessions.members():
-        asks = member.name == session
-        state = "active" if asks else session_state(member, waits=member.name in waiting)
+        is_caller = member.name == session
+        state = "active" if is_caller else session_state(member, waits=member.name in waiting)
         client = member.client
         user = client.user or SYSTEM_ROLE
         host, _, port = client.address.rpartition(":")
         yield (
-            process(member.name),
+            backend_pid(member.name),
             role_oid(user),
             user,
             client.application,
             host or None,
             int(port) if port.isdigit() else None,
-            _time(member.opened_at),
+            _utc_datetime(member.opened_at),
             _begun_at(member),
-            datetime.now(UTC) if asks else _time(member.since),
+            datetime.now(UTC) if is_caller else _utc_datetime(member.since),
             member.name in waiting,
             _STATES.get(state, state),
-            sql if asks else member.statement,
+            sql if is_caller else member.statement,
         )
 
 
-def _begun_at(member: Member) -> datetime | None:
+def _begun_at(member: SessionHandle) -> datetime | None:
     """Return when a session's open transaction began, or None if it has none."""
     transaction = member.transaction
-    return None if transaction is None else _time(transaction.started_at)
+    return None if transaction is None else _utc_datetime(transaction.started_at)
 
 
 def _lock_rows(gateway: Gateway) -> Iterator[Row]:
@@ -83,7 +83,7 @@ def _lock_rows(gateway: Gateway) -> Iterator[Row]:
     for line in gateway.transactions.locks.snapshot():
         kind = line.resource[0] if isinstance(line.resource[0], str) else "tuple"
         known = {"rows": "relation", "catalog": "object"}.get(kind, kind)
-        yield known, process(line.session), str(line.mode), line.granted, _time(line.since)
+        yield known, backend_pid(line.session), str(line.mode), line.granted, _utc_datetime(line.since)
 
 
 def _prepared_rows(gateway: Gateway) -> Iterator[Row]:
@@ -93,12 +93,12 @@ def _prepared_rows(gateway: Gateway) -> Iterator[Row]:
             yield (
                 int(one.transaction[:16], 16),
                 public_name(one.name),
-                _time(one.at),
+                _utc_datetime(one.at),
                 one.owner.user or SYSTEM_ROLE,
             )
 
 
-def _time(seconds: float) -> datetime | None:
+def _utc_datetime(seconds: float) -> datetime | None:
     """Convert Unix time to a UTC datetime, or 0 to None."""
     return datetime.fromtimestamp(seconds, UTC) if seconds else None
 

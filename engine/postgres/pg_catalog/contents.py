@@ -48,7 +48,7 @@ cast them to `integer`.
 _OID_RANGE = 200_000_000
 """OIDs that are composed of several numbers wrap around at this many per kind."""
 
-_MINE = "database_name = 'memory' AND NOT internal"
+_IS_USER_OBJECT = "database_name = 'memory' AND NOT internal"
 
 
 def sources(shards: Iterable[str]) -> Contents:
@@ -60,17 +60,17 @@ def sources(shards: Iterable[str]) -> Contents:
         f"{S}.source_homes", f"database_name IN ({', '.join(map(quote_string, ['', *shards]))})"
     )
     return {
-        "source_tables": f"SELECT * EXCLUDE (sql) FROM ({lists['duckdb_tables']}) WHERE {_MINE}",
+        "source_tables": f"SELECT * EXCLUDE (sql) FROM ({lists['duckdb_tables']}) WHERE {_IS_USER_OBJECT}",
         "source_columns": f"""
             SELECT c.*, coalesce(d.declared, c.data_type) AS told, q.sequence_schema, q.sequence_name,
                 coalesce(q.identity, '') AS identity
-            FROM (FROM ({lists["duckdb_columns"]}) WHERE {_MINE}) AS c LEFT JOIN {S}.source_declared AS d
+            FROM (FROM ({lists["duckdb_columns"]}) WHERE {_IS_USER_OBJECT}) AS c LEFT JOIN {S}.source_declared AS d
                 ON d.schema_name = lower(c.schema_name) AND d.table_name = lower(c.table_name)
                 AND d.column_name = lower(c.column_name)
             LEFT JOIN {S}.source_numbered AS q ON q.schema_name = lower(c.schema_name)
                 AND q.table_name = lower(c.table_name) AND q.column_name = lower(c.column_name)
         """,
-        "source_views": f"FROM ({lists['duckdb_views']}) WHERE {_MINE}",
+        "source_views": f"FROM ({lists['duckdb_views']}) WHERE {_IS_USER_OBJECT}",
         "source_indexes": f"FROM ({lists['duckdb_indexes']}) WHERE database_name = 'memory'",
         "source_sequences": f"FROM {LISTS}.duckdb_sequences() WHERE database_name = 'memory'",
         "source_schemas": f"""
@@ -79,7 +79,7 @@ def sources(shards: Iterable[str]) -> Contents:
                     ELSE schema_name END AS shown
             FROM {LISTS}.duckdb_schemas() WHERE database_name = 'memory'
         """,
-        "source_enums": f"FROM {LISTS}.duckdb_types() WHERE {_MINE} AND logical_type = 'ENUM'",
+        "source_enums": f"FROM {LISTS}.duckdb_types() WHERE {_IS_USER_OBJECT} AND logical_type = 'ENUM'",
         "source_constraints": f"""
             SELECT c.* EXCLUDE (number, of_type) REPLACE (coalesce(n.constraint_name, CASE c.constraint_type
                     WHEN 'PRIMARY KEY' THEN c.table_name || '_pkey' ELSE c.constraint_name END) AS constraint_name),
@@ -107,7 +107,7 @@ _KEYS = f"FROM {S}.source_constraints WHERE constraint_type IN ('PRIMARY KEY', '
 _INDEX_OF_KEY = f"oid + {_KEY_INDEXES - _CONSTRAINTS}"
 
 
-def _class(query: str) -> str:
+def _pg_class_query(query: str) -> str:
     """Extend a query for `pg_class` with the columns that all its rows have, such as the owner and grants."""
     return f"""
         SELECT c.*, coalesce(o.owner, {OWNER}) AS relowner, g.acl AS relacl, 'p' AS relpersistence,
@@ -124,7 +124,7 @@ def _class(query: str) -> str:
 
 
 _CLASSES = (
-    _class(f"""
+    _pg_class_query(f"""
         SELECT table_oid AS oid, table_name AS relname, schema_oid AS relnamespace, table_oid + {_ROW_TYPES}
             AS reltype, {_TABLE_METHOD} AS relam, table_oid AS relfilenode, ceil(estimated_size / 100) AS relpages,
             estimated_size AS reltuples, has_primary_key OR index_count > 0 AS relhasindex,
@@ -137,24 +137,24 @@ _CLASSES = (
         FROM {S}.source_tables
         LEFT JOIN {S}.source_materialized ON view_schema = lower(schema_name) AND view_name = lower(table_name)
     """),
-    _class(f"""
+    _pg_class_query(f"""
         SELECT view_oid AS oid, view_name AS relname, schema_oid AS relnamespace, view_oid + {_ROW_TYPES} AS reltype,
             CASE WHEN (lower(schema_name), lower(view_name)) IN (
                 SELECT (view_schema, view_name) FROM {S}.source_materialized) THEN 'm' ELSE 'v' END AS relkind,
             column_count AS relnatts, true AS relhasrules, -1 AS reltuples, 'n' AS relreplident
         FROM {S}.source_views
     """),
-    _class(f"""
+    _pg_class_query(f"""
         SELECT sequence_oid AS oid, sequence_name AS relname, schema_oid AS relnamespace, 'S' AS relkind,
             3 AS relnatts, 1 AS reltuples, 'n' AS relreplident
         FROM {S}.source_sequences
     """),
-    _class(f"""
+    _pg_class_query(f"""
         SELECT index_oid AS oid, index_name AS relname, schema_oid AS relnamespace, {_INDEX_METHOD} AS relam,
             'i' AS relkind, len(keys) AS relnatts, 'n' AS relreplident
         FROM {S}.source_index_keys
     """),
-    _class(f"""
+    _pg_class_query(f"""
         SELECT oid, name AS relname, namespace AS relnamespace, kind AS relkind, columns AS relnatts,
             'n' AS relreplident
         FROM {S}.system_relations

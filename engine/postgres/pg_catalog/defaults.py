@@ -17,7 +17,7 @@ _NEEDS_QUOTES = re.compile(r'(?i)^null$|^$|[{},"\\\s]')
 _NUMBERS = re.compile(r"smallint|integer|bigint|numeric|real|double precision")
 
 
-def shown_default(default: str, type_name: str) -> str:
+def format_default(default: str, type_name: str) -> str:
     """Return a column default as PostgreSQL shows it, such as `'a'::text`, given DuckDB's text of it.
 
     `type_name` is the column's PostgreSQL type, without modifiers.

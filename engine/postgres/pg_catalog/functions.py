@@ -7,7 +7,7 @@ same name and behavior are omitted. `dialect/additions` redirects calls to the m
 from __future__ import annotations
 
 from ...gateway.user_catalog import EMULATED_SETTINGS_VARIABLE, SEARCHED
-from ...parser.full_names import with_full_names
+from ...parser.full_names import qualify_builtin_calls
 from .contents import DATABASE
 from .layout import INFORMATION
 from .layout import SCHEMA as S
@@ -16,32 +16,34 @@ from .lookups import quoted
 Macro = tuple[tuple[str, str], ...]
 """A macro is a tuple of overloads, each of the form (parameters, expression)."""
 
-_NOTHING = "CAST(NULL AS VARCHAR)"
+_NULL_TEXT = "CAST(NULL AS VARCHAR)"
 _NO_OIDS = "unnest(CAST([] AS UINTEGER[]))"
 
 
-def _looked_up(column: str, table: str, condition: str) -> str:
+def _lookup_sql(column: str, table: str, condition: str) -> str:
     """Return a scalar subquery that reads one column of the catalog lookup table row that meets `condition`."""
     return f"(SELECT any_value(duckraft_{column}) FROM {S}.look_{table} WHERE {condition})"
 
 
 def _definition(part: str = "0") -> str:
     """Return a subquery for the definition of the object `the_oid`, or of its index column number `part`."""
-    return _looked_up("definition", "definitions", f"duckraft_oid = the_oid AND duckraft_part = {part}")
+    return _lookup_sql("definition", "definitions", f"duckraft_oid = the_oid AND duckraft_part = {part}")
 
 
 def _comment(condition: str) -> str:
     """Return a subquery for the comment on the object `the_oid` that meets `condition`."""
-    return _looked_up("comment", "comments", f"duckraft_oid = the_oid AND {condition}")
+    return _lookup_sql("comment", "comments", f"duckraft_oid = the_oid AND {condition}")
 
 
-def _of_function(column: str) -> str:
+def _function_property(column: str) -> str:
     """Return a subquery for one property of the function `the_oid`, such as its arguments or result type."""
-    return _looked_up(column, "functions", "duckraft_oid = the_oid")
+    return _lookup_sql(column, "functions", "duckraft_oid = the_oid")
 
 
 _PLAIN = "replace(regexp_replace(lower(CAST(the_name AS VARCHAR)), '\\s*[.]\\s*', '.', 'g'), '\"', '')"
-_OF_DATABASE = f"regexp_replace({_PLAIN}, '^' || regexp_escape(lower({DATABASE})) || '[.]([^.]+[.])', '\\1')"
+_NAME_WITHOUT_DATABASE = (
+    f"regexp_replace({_PLAIN}, '^' || regexp_escape(lower({DATABASE})) || '[.]([^.]+[.])', '\\1')"
+)
 _SEARCHED = (
     f"string_split(CAST(getvariable('{EMULATED_SETTINGS_VARIABLE}') AS MAP(VARCHAR, VARCHAR))"
     f"['{SEARCHED}'], ',')"
@@ -53,8 +55,8 @@ _IS_VISIBLE = (
 )
 """This SQL tests whether a relation's schema is on the session's search path."""
 _IS_RELATION = (
-    f"(CAST(duckraft_oid AS VARCHAR) = CAST(the_name AS VARCHAR) OR {_OF_DATABASE} ="
-    f" lower(duckraft_space || '.' || duckraft_plain) OR {_OF_DATABASE} = duckraft_other"
+    f"(CAST(duckraft_oid AS VARCHAR) = CAST(the_name AS VARCHAR) OR {_NAME_WITHOUT_DATABASE} ="
+    f" lower(duckraft_space || '.' || duckraft_plain) OR {_NAME_WITHOUT_DATABASE} = duckraft_other"
     f" OR ({_IS_VISIBLE} AND {_PLAIN} = lower(duckraft_plain)))"
 )
 _RELATION = (
@@ -115,14 +117,14 @@ _PRIVILEGES = (
 )
 
 
-def _exploded(columns: str) -> str:
+def _aclexplode_query(columns: str) -> str:
     """Return a query that expands an ACL such as `['ann=r*w/bob']` to one row per role and privilege."""
-    whom, privileges, by = (
+    grantee, privileges, by = (
         f"regexp_extract(duckraft_item, '^(.*)=([^=/]*)/(.*)$', {part})" for part in (1, 2, 3)
     )
     return f"""
         SELECT {columns} FROM (
-            SELECT {whom} AS duckraft_whom, {by} AS duckraft_by,
+            SELECT {grantee} AS duckraft_whom, {by} AS duckraft_by,
                 unnest(regexp_extract_all({privileges}, '[A-Za-z][*]?')) AS duckraft_right
             FROM (SELECT unnest(a) AS duckraft_item)) AS i
         LEFT JOIN {S}.look_roles AS r ON r.duckraft_name = i.duckraft_whom
@@ -167,7 +169,7 @@ def _formatted(count: int) -> tuple[str, str]:
 
 _SETTING = (
     "CASE WHEN contains(the_name, '.') THEN error('the name of a custom setting must be a constant here')"
-    f" ELSE {_looked_up('value', 'settings', 'duckraft_setting = lower(the_name)')} END"
+    f" ELSE {_lookup_sql('value', 'settings', 'duckraft_setting = lower(the_name)')} END"
 )
 
 PURE_MACROS = frozenset(
@@ -181,7 +183,7 @@ MACROS: dict[str, Macro] = {
     "pg_get_userbyid": (
         (
             "the_oid",
-            f"coalesce({_looked_up('name', 'roles', 'duckraft_oid = the_oid')}, 'unknown (OID=' || the_oid || ')')",
+            f"coalesce({_lookup_sql('name', 'roles', 'duckraft_oid = the_oid')}, 'unknown (OID=' || the_oid || ')')",
         ),
     ),
     "pg_get_expr": (("a, b", "a"), ("a, b, c", "a")),
@@ -193,19 +195,19 @@ MACROS: dict[str, Macro] = {
     "pg_get_viewdef": (
         (
             "the_name",
-            _looked_up("definition", "definitions", f"duckraft_oid = {_RELATION} AND duckraft_part = 0"),
+            _lookup_sql("definition", "definitions", f"duckraft_oid = {_RELATION} AND duckraft_part = 0"),
         ),
         (
             "the_name, pretty",
-            _looked_up("definition", "definitions", f"duckraft_oid = {_RELATION} AND duckraft_part = 0"),
+            _lookup_sql("definition", "definitions", f"duckraft_oid = {_RELATION} AND duckraft_part = 0"),
         ),
     ),
     "pg_get_ruledef": (("the_oid", _definition()), ("the_oid, pretty", _definition())),
-    "pg_get_functiondef": (("the_oid", _of_function("definition")),),
-    "pg_get_function_arguments": (("the_oid", _of_function("arguments")),),
-    "pg_get_function_identity_arguments": (("the_oid", _of_function("arguments")),),
-    "pg_get_function_result": (("the_oid", _of_function("result")),),
-    "pg_get_function_sqlbody": (("the_oid", _NOTHING),),
+    "pg_get_functiondef": (("the_oid", _function_property("definition")),),
+    "pg_get_function_arguments": (("the_oid", _function_property("arguments")),),
+    "pg_get_function_identity_arguments": (("the_oid", _function_property("arguments")),),
+    "pg_get_function_result": (("the_oid", _function_property("result")),),
+    "pg_get_function_sqlbody": (("the_oid", _NULL_TEXT),),
     "obj_description": (
         ("the_oid", _comment("duckraft_part = 0")),
         (
@@ -223,7 +225,7 @@ MACROS: dict[str, Macro] = {
     "pg_get_serial_sequence": (
         (
             "the_name, the_column",
-            _looked_up(
+            _lookup_sql(
                 "sequence", "serials", f"duckraft_relation = {_RELATION} AND duckraft_column = the_column"
             ),
         ),
@@ -339,14 +341,14 @@ MACROS: dict[str, Macro] = {
     "pg_relation_is_updatable": (
         (
             "the_name, triggers",
-            f"CASE WHEN {_looked_up('kind', 'relations', _IS_RELATION)} = 'r' THEN 28 ELSE 0 END",
+            f"CASE WHEN {_lookup_sql('kind', 'relations', _IS_RELATION)} = 'r' THEN 28 ELSE 0 END",
         ),
     ),
-    "pg_column_is_updatable": (("a, b, c", f"{_looked_up('kind', 'relations', 'duckraft_oid = a')} = 'r'"),),
+    "pg_column_is_updatable": (("a, b, c", f"{_lookup_sql('kind', 'relations', 'duckraft_oid = a')} = 'r'"),),
     "pg_postmaster_start_time": (("", f"(SELECT duckraft_started FROM {S}.look_versions)"),),
     "pg_conf_load_time": (("", f"(SELECT duckraft_started FROM {S}.look_versions)"),),
     "pg_relation_is_publishable": (("a", "false"),),
-    "pg_get_multixact_members": (("a", _NOTHING),),
+    "pg_get_multixact_members": (("a", _NULL_TEXT),),
     "pg_tablespace_location": (("a", "''"),),
     "pg_stat_get_numscans": (("a", "CAST(0 AS BIGINT)"),),
     "pg_partition_ancestors": (("a", _NO_OIDS),),
@@ -359,7 +361,7 @@ MACROS: dict[str, Macro] = {
         (
             "a",
             "unnest(("
-            + _exploded(
+            + _aclexplode_query(
                 f"list(struct_pack({', '.join(f'{name} := {value}' for name, value in _EXPLODED.items())}))"
             )
             + "))",
@@ -385,7 +387,7 @@ MACROS: dict[str, Macro] = {
 }
 """This maps the names of scalar functions to their macros."""
 
-_SEEN_BY_ALL = [
+_ALWAYS_VISIBLE_KINDS = [
     "operator",
     "opclass",
     "opfamily",
@@ -397,8 +399,8 @@ _SEEN_BY_ALL = [
     "ts_template",
     "statistics_obj",
 ]
-_SEEN_IN_PATH = {"type": "types", "function": "functions"}
-_OF_PRIVILEGES = [
+_PATH_VISIBLE_KINDS = {"type": "types", "function": "functions"}
+_PRIVILEGE_OBJECT_KINDS = [
     "column",
     "schema",
     "database",
@@ -417,7 +419,7 @@ RELATION_CHECKS = frozenset({"has_table_privilege", "has_any_column_privilege"})
 SEARCH_PATH_MACROS = frozenset({"current_schema", "current_schemas"})
 """These macros take the search path as an implicit first argument."""
 
-_NULL_OF_SOME = [
+_NULL_STUBS = [
     "pg_get_triggerdef",
     "pg_get_partkeydef",
     "pg_get_statisticsobjdef",
@@ -430,7 +432,7 @@ _NULL_OF_SOME = [
     "pg_relation_filepath",
     "pg_get_replica_identity_index",
 ]
-_NULL_OF_NONE = [
+_NO_ARGUMENT_NULL_STUBS = [
     "inet_server_addr",
     "inet_server_port",
     "inet_client_addr",
@@ -441,7 +443,7 @@ _NULL_OF_NONE = [
     "pg_last_xact_replay_timestamp",
 ]
 
-MACROS |= {f"pg_{kind}_is_visible": (("a", "true"),) for kind in _SEEN_BY_ALL}
+MACROS |= {f"pg_{kind}_is_visible": (("a", "true"),) for kind in _ALWAYS_VISIBLE_KINDS}
 MACROS["pg_table_is_visible"] = (
     (
         "the_oid",
@@ -450,13 +452,13 @@ MACROS["pg_table_is_visible"] = (
 )
 MACROS |= {
     f"pg_{kind}_is_visible": (
-        ("the_oid", f"coalesce({_looked_up('visible', table, 'duckraft_oid = the_oid')}, false)"),
+        ("the_oid", f"coalesce({_lookup_sql('visible', table, 'duckraft_oid = the_oid')}, false)"),
     )
-    for kind, table in _SEEN_IN_PATH.items()
+    for kind, table in _PATH_VISIBLE_KINDS.items()
 }
 MACROS |= {
     f"has_{kind}_privilege": (("a, b", "true"), ("a, b, c", "true"), ("a, b, c, d", "true"))
-    for kind in (*_OF_PRIVILEGES, "table", "foreign_data_wrapper")
+    for kind in (*_PRIVILEGE_OBJECT_KINDS, "table", "foreign_data_wrapper")
 }
 MACROS |= {
     "has_table_privilege": (("the_user, the_name, the_privilege", _HAS_PRIVILEGE),),
@@ -469,8 +471,8 @@ MACROS |= {
     ),
 }
 MACROS |= {"pg_has_role": (("a, b", "true"), ("a, b, c", "true"))}
-MACROS |= dict.fromkeys(_NULL_OF_SOME, (("a", _NOTHING), ("a, b", _NOTHING), ("a, b, c", _NOTHING)))
-MACROS |= dict.fromkeys(_NULL_OF_NONE, (("", _NOTHING),))
+MACROS |= dict.fromkeys(_NULL_STUBS, (("a", _NULL_TEXT), ("a, b", _NULL_TEXT), ("a, b, c", _NULL_TEXT)))
+MACROS |= dict.fromkeys(_NO_ARGUMENT_NULL_STUBS, (("", _NULL_TEXT),))
 
 TABLE_MACROS: dict[str, Macro] = {
     "pg_partition_ancestors": (
@@ -484,7 +486,9 @@ TABLE_MACROS: dict[str, Macro] = {
         ),
     ),
     "pg_options_to_table": (("a", "SELECT '' AS option_name, '' AS option_value WHERE false"),),
-    "aclexplode": (("a", _exploded(", ".join(f"{value} AS {name}" for name, value in _EXPLODED.items()))),),
+    "aclexplode": (
+        ("a", _aclexplode_query(", ".join(f"{value} AS {name}" for name, value in _EXPLODED.items()))),
+    ),
     "pg_get_keywords": (
         (
             "",
@@ -528,7 +532,9 @@ def statements() -> list[str]:
     """Return the CREATE MACRO statements for all emulated PostgreSQL system functions."""
     return [
         f"CREATE OR REPLACE MACRO {schema}.{name}"
-        + ", ".join(f"({parameters}) AS {table}{with_full_names(body)}" for parameters, body in overloads)
+        + ", ".join(
+            f"({parameters}) AS {table}{qualify_builtin_calls(body)}" for parameters, body in overloads
+        )
         for schema, macros, table in (
             (S, MACROS, ""),
             (INFORMATION, INFORMATION_MACROS, ""),

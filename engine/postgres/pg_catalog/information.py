@@ -10,9 +10,9 @@ from .contents import Contents
 from .layout import INFORMATION
 from .layout import SCHEMA as S
 
-_SPACE = f"JOIN {S}.pg_namespace AS n ON n.oid ="
+_JOIN_NS = f"JOIN {S}.pg_namespace AS n ON n.oid ="
 _OWNER = f"(SELECT any_value(r.rolname) FROM {S}.pg_authid AS r WHERE r.oid = {{}})"
-_IS_USERS = "n.nspname NOT IN ('pg_catalog', 'information_schema')"
+_IS_USER_SCHEMA = "n.nspname NOT IN ('pg_catalog', 'information_schema')"
 _DATA_TYPE = """CASE WHEN t.typcategory = 'A' THEN 'ARRAY' WHEN t.typtype <> 'b' THEN 'USER-DEFINED' ELSE s.shown END"""
 _NUMBERS = "t.typname = 'numeric' AND a.atttypmod <> -1"
 _LENGTH = """CASE WHEN a.atttypmod <> -1 THEN CASE WHEN t.typname IN ('varchar', 'bpchar') THEN a.atttypmod - 4
@@ -23,28 +23,28 @@ _RULE = (
 )
 _KEYS = "c.contype IN ('p', 'u', 'f')"
 _CONSTRAINT = f"{_DB} AS constraint_catalog, n.nspname AS constraint_schema, c.conname AS constraint_name"
-_OF_TABLE = f"{_DB} AS table_catalog, n.nspname AS table_schema, r.relname AS table_name"
+_TABLE_COLUMNS = f"{_DB} AS table_catalog, n.nspname AS table_schema, r.relname AS table_name"
 _CONSTRAINTS = f"""
-    FROM {S}.pg_constraint AS c {_SPACE} c.connamespace JOIN {S}.pg_class AS r ON r.oid = c.conrelid
+    FROM {S}.pg_constraint AS c {_JOIN_NS} c.connamespace JOIN {S}.pg_class AS r ON r.oid = c.conrelid
 """
 
 DEFINITIONS: Contents = {
     "pg_tables": f"""
         SELECT n.nspname AS schemaname, c.relname AS tablename, {_OWNER.format("c.relowner")} AS tableowner,
             c.relhasindex AS hasindexes, c.relrowsecurity AS rowsecurity
-        FROM {S}.pg_class AS c {_SPACE} c.relnamespace WHERE c.relkind = 'r'
+        FROM {S}.pg_class AS c {_JOIN_NS} c.relnamespace WHERE c.relkind = 'r'
     """,
     "pg_views": f"""
         SELECT n.nspname AS schemaname, c.relname AS viewname, {_OWNER.format("c.relowner")} AS viewowner,
             d.duckraft_definition AS definition
-        FROM {S}.pg_class AS c {_SPACE} c.relnamespace
+        FROM {S}.pg_class AS c {_JOIN_NS} c.relnamespace
         LEFT JOIN {S}.look_definitions AS d ON d.duckraft_oid = c.oid AND d.duckraft_part = 0
         WHERE c.relkind = 'v'
     """,
     "pg_matviews": f"""
         SELECT n.nspname AS schemaname, c.relname AS matviewname, {_OWNER.format("c.relowner")} AS matviewowner,
             c.relhasindex AS hasindexes, c.relispopulated AS ispopulated, d.duckraft_definition AS definition
-        FROM {S}.pg_class AS c {_SPACE} c.relnamespace
+        FROM {S}.pg_class AS c {_JOIN_NS} c.relnamespace
         LEFT JOIN {S}.look_definitions AS d ON d.duckraft_oid = c.oid AND d.duckraft_part = 0
         WHERE c.relkind = 'm'
     """,
@@ -52,18 +52,18 @@ DEFINITIONS: Contents = {
         SELECT n.nspname AS schemaname, t.relname AS tablename, c.relname AS indexname,
             d.duckraft_definition AS indexdef
         FROM {S}.pg_index AS i JOIN {S}.pg_class AS c ON c.oid = i.indexrelid
-        JOIN {S}.pg_class AS t ON t.oid = i.indrelid {_SPACE} c.relnamespace
+        JOIN {S}.pg_class AS t ON t.oid = i.indrelid {_JOIN_NS} c.relnamespace
         LEFT JOIN {S}.look_definitions AS d ON d.duckraft_oid = c.oid AND d.duckraft_part = 0
     """,
     "pg_sequences": f"""
         SELECT n.nspname AS schemaname, q.sequence_name AS sequencename, {_OWNER.format("c.relowner")}
             AS sequenceowner, 'bigint' AS data_type, q.start_value, q.min_value, q.max_value, q.increment_by, q.cycle,
             1 AS cache_size, q.last_value
-        FROM {S}.source_sequences AS q JOIN {S}.pg_class AS c ON c.oid = q.sequence_oid {_SPACE} c.relnamespace
+        FROM {S}.source_sequences AS q JOIN {S}.pg_class AS c ON c.oid = q.sequence_oid {_JOIN_NS} c.relnamespace
     """,
     "pg_stat_user_tables": f"""
         SELECT c.oid AS relid, n.nspname AS schemaname, c.relname, c.reltuples AS n_live_tup
-        FROM {S}.pg_class AS c {_SPACE} c.relnamespace WHERE c.relkind = 'r' AND {_IS_USERS}
+        FROM {S}.pg_class AS c {_JOIN_NS} c.relnamespace WHERE c.relkind = 'r' AND {_IS_USER_SCHEMA}
     """,
     "pg_stat_all_tables": f"FROM {S}.pg_stat_user_tables",
     "pg_statio_user_tables": f"SELECT relid, schemaname, relname FROM {S}.pg_stat_user_tables",
@@ -71,13 +71,13 @@ DEFINITIONS: Contents = {
     "pg_stat_user_indexes": f"""
         SELECT i.indrelid AS relid, i.indexrelid, n.nspname AS schemaname, t.relname, c.relname AS indexrelname
         FROM {S}.pg_index AS i JOIN {S}.pg_class AS c ON c.oid = i.indexrelid
-        JOIN {S}.pg_class AS t ON t.oid = i.indrelid {_SPACE} c.relnamespace
+        JOIN {S}.pg_class AS t ON t.oid = i.indrelid {_JOIN_NS} c.relnamespace
     """,
     "pg_stat_all_indexes": f"FROM {S}.pg_stat_user_indexes",
     "pg_statio_user_indexes": f"SELECT * EXCLUDE (idx_scan, idx_tup_read, idx_tup_fetch) FROM {S}.pg_stat_user_indexes",
     "pg_statio_all_indexes": f"FROM {S}.pg_statio_user_indexes",
     "pg_statio_user_sequences": f"""
-        SELECT c.oid AS relid, n.nspname AS schemaname, c.relname FROM {S}.pg_class AS c {_SPACE} c.relnamespace
+        SELECT c.oid AS relid, n.nspname AS schemaname, c.relname FROM {S}.pg_class AS c {_JOIN_NS} c.relnamespace
         WHERE c.relkind = 'S'
     """,
     "pg_statio_all_sequences": f"FROM {S}.pg_statio_user_sequences",
@@ -90,7 +90,7 @@ DEFINITIONS: Contents = {
         SELECT {_DB} AS table_catalog, n.nspname AS table_schema, c.relname AS table_name,
             CASE c.relkind WHEN 'r' THEN 'BASE TABLE' ELSE 'VIEW' END AS table_type,
             CASE c.relkind WHEN 'r' THEN 'YES' ELSE 'NO' END AS is_insertable_into, 'NO' AS is_typed
-        FROM {S}.pg_class AS c {_SPACE} c.relnamespace WHERE c.relkind IN ('r', 'v')
+        FROM {S}.pg_class AS c {_JOIN_NS} c.relnamespace WHERE c.relkind IN ('r', 'v')
     """,
     "information_schema.columns": f"""
         SELECT {_DB} AS table_catalog, n.nspname AS table_schema, c.relname AS table_name, a.attname AS column_name,
@@ -114,7 +114,7 @@ DEFINITIONS: Contents = {
             CASE WHEN a.attgenerated = '' THEN 'NEVER' ELSE 'ALWAYS' END AS is_generated,
             CASE WHEN a.attgenerated <> '' THEN d.adbin END AS generation_expression,
             CASE WHEN c.relkind = 'r' AND a.attgenerated = '' THEN 'YES' ELSE 'NO' END AS is_updatable
-        FROM {S}.pg_attribute AS a JOIN {S}.pg_class AS c ON c.oid = a.attrelid {_SPACE} c.relnamespace
+        FROM {S}.pg_attribute AS a JOIN {S}.pg_class AS c ON c.oid = a.attrelid {_JOIN_NS} c.relnamespace
         JOIN {S}.pg_type AS t ON t.oid = a.atttypid JOIN {S}.pg_namespace AS u ON u.oid = t.typnamespace
         LEFT JOIN {S}.system_type_names AS s ON s.oid = t.oid
         LEFT JOIN {S}.pg_attrdef AS d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
@@ -127,14 +127,14 @@ DEFINITIONS: Contents = {
         FROM {S}.pg_views
     """,
     "information_schema.table_constraints": f"""
-        SELECT {_CONSTRAINT}, {_OF_TABLE}, CASE c.contype WHEN 'p' THEN 'PRIMARY KEY' WHEN 'u' THEN 'UNIQUE'
+        SELECT {_CONSTRAINT}, {_TABLE_COLUMNS}, CASE c.contype WHEN 'p' THEN 'PRIMARY KEY' WHEN 'u' THEN 'UNIQUE'
             WHEN 'c' THEN 'CHECK' ELSE 'FOREIGN KEY' END AS constraint_type,
             CASE WHEN c.condeferrable THEN 'YES' ELSE 'NO' END AS is_deferrable,
             CASE WHEN c.condeferred THEN 'YES' ELSE 'NO' END AS initially_deferred, 'YES' AS enforced
         {_CONSTRAINTS}
     """,
     "information_schema.key_column_usage": f"""
-        SELECT {_CONSTRAINT}, {_OF_TABLE}, a.attname AS column_name, k.ordinal AS ordinal_position,
+        SELECT {_CONSTRAINT}, {_TABLE_COLUMNS}, a.attname AS column_name, k.ordinal AS ordinal_position,
             CASE WHEN c.contype = 'f' THEN k.ordinal END AS position_in_unique_constraint
         {_CONSTRAINTS} JOIN (SELECT oid, unnest(conkey) AS number, unnest(range(1, len(conkey) + 1)) AS ordinal
               FROM {S}.pg_constraint) AS k ON k.oid = c.oid
@@ -142,10 +142,10 @@ DEFINITIONS: Contents = {
         WHERE {_KEYS}
     """,
     "information_schema.constraint_column_usage": f"""
-        SELECT {_OF_TABLE}, a.attname AS column_name, {_CONSTRAINT}
+        SELECT {_TABLE_COLUMNS}, a.attname AS column_name, {_CONSTRAINT}
         FROM (SELECT oid, contype, conname, connamespace, unnest(CASE contype WHEN 'f' THEN confkey ELSE conkey END)
                   AS number, CASE contype WHEN 'f' THEN confrelid ELSE conrelid END AS relation
-              FROM {S}.pg_constraint) AS c {_SPACE} c.connamespace
+              FROM {S}.pg_constraint) AS c {_JOIN_NS} c.connamespace
         JOIN {S}.pg_class AS r ON r.oid = c.relation
         JOIN {S}.pg_attribute AS a ON a.attrelid = c.relation AND a.attnum = c.number
     """,
@@ -172,7 +172,7 @@ DEFINITIONS: Contents = {
         SELECT 'duckraft' AS grantor, p.duckraft_role AS grantee, {_DB} AS table_catalog, n.nspname AS table_schema,
             c.relname AS table_name, p.duckraft_privilege AS privilege_type, 'NO' AS is_grantable,
             CASE p.duckraft_privilege WHEN 'SELECT' THEN 'YES' ELSE 'NO' END AS with_hierarchy
-        FROM {S}.look_privileges AS p JOIN {S}.pg_class AS c ON c.oid = p.duckraft_relation {_SPACE} c.relnamespace
+        FROM {S}.look_privileges AS p JOIN {S}.pg_class AS c ON c.oid = p.duckraft_relation {_JOIN_NS} c.relnamespace
     """,
     "information_schema.role_table_grants": f"FROM {INFORMATION}.table_privileges",
     "information_schema.enabled_roles": f"SELECT rolname AS role_name FROM {S}.pg_roles",
@@ -190,14 +190,14 @@ FUNCTIONS: Contents = {
             'FUNCTION' AS routine_type, f.duckraft_result AS data_type, 'SQL' AS routine_body,
             p.prosrc AS routine_definition, 'SQL' AS external_language,
             CASE p.provolatile WHEN 'i' THEN 'YES' ELSE 'NO' END AS is_deterministic
-        FROM {S}.pg_proc AS p {_SPACE} p.pronamespace JOIN {S}.look_functions AS f ON f.duckraft_oid = p.oid
+        FROM {S}.pg_proc AS p {_JOIN_NS} p.pronamespace JOIN {S}.look_functions AS f ON f.duckraft_oid = p.oid
     """,
     "information_schema.parameters": f"""
         SELECT {_DB} AS specific_catalog, n.nspname AS specific_schema, p.proname || '_' || p.oid AS specific_name,
             p.number AS ordinal_position, 'IN' AS parameter_mode, 'NO' AS is_result, 'NO' AS as_locator,
             p.name AS parameter_name
         FROM (SELECT oid, proname, pronamespace, unnest(proargnames) AS name,
-                  unnest(range(1, len(proargnames) + 1)) AS number FROM {S}.pg_proc) AS p {_SPACE} p.pronamespace
+                  unnest(range(1, len(proargnames) + 1)) AS number FROM {S}.pg_proc) AS p {_JOIN_NS} p.pronamespace
     """,
 }
 """These relations are filled together with `pg_proc`."""

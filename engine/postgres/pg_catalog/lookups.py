@@ -31,7 +31,7 @@ def _listed(names: str) -> str:
 _PART = f"CASE WHEN k.key = 0 THEN k.name ELSE {quoted('k.name')} END"
 """This SQL formats an index key, which is a column or an expression."""
 
-_EVERYTHING = "['SELECT', 'INSERT', 'UPDATE', 'DELETE', 'TRUNCATE', 'REFERENCES', 'TRIGGER']"
+_ALL_PRIVILEGES = "['SELECT', 'INSERT', 'UPDATE', 'DELETE', 'TRUNCATE', 'REFERENCES', 'TRIGGER']"
 
 LOOKUPS: Contents = {
     "look_namespaces": f"""
@@ -115,7 +115,7 @@ LOOKUPS: Contents = {
         FROM {S}.source_grants AS g JOIN {S}.pg_class AS c ON lower(c.relname) = g.name
         JOIN {S}.source_schemas AS n ON n.oid = c.relnamespace AND lower(n.schema_name) = g.schema_name
         UNION
-        SELECT r.rolname, c.oid, unnest({_EVERYTHING})
+        SELECT r.rolname, c.oid, unnest({_ALL_PRIVILEGES})
         FROM {S}.pg_class AS c JOIN {S}.pg_authid AS r ON r.oid = c.relowner OR r.rolsuper
         WHERE c.relkind IN ('r', 'm', 'v', 'S') AND c.oid >= {FIRST_USER_OID}
     """,
@@ -125,7 +125,7 @@ LOOKUPS: Contents = {
         FROM {S}.source_rights AS g JOIN {S}.pg_class AS c ON lower(c.relname) = g.name
         JOIN {S}.source_schemas AS n ON n.oid = c.relnamespace AND lower(n.schema_name) = g.schema_name
         UNION
-        SELECT r.role, r.oid, c.oid, unnest({_EVERYTHING}) FROM {S}.pg_class AS c, (
+        SELECT r.role, r.oid, c.oid, unnest({_ALL_PRIVILEGES}) FROM {S}.pg_class AS c, (
             SELECT rolname AS role, oid FROM {S}.pg_authid WHERE rolsuper
             UNION ALL SELECT role, 0 FROM {S}.source_anybody) AS r
         UNION

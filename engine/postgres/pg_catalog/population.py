@@ -19,7 +19,7 @@ from ...gateway.gateway import Gateway
 from ...gateway.shards.declarations import local_constraints
 from ...gateway.user_catalog import HOMES
 from ...lazy import dataclass
-from ...parser.full_names import with_full_names
+from ...parser.full_names import qualify_builtin_calls
 from ...storage import duck
 from ...types import quote_string
 from . import activity, contents, databases, functions, information, roles, static
@@ -48,7 +48,7 @@ class _FilledVersions:
     """This is not the lock of the system tables, which an alert holds while it counts all tables' rows."""
 
 
-_shown: WeakKeyDictionary[duck.Connection, _FilledVersions] = WeakKeyDictionary()
+_filled_versions: WeakKeyDictionary[duck.Connection, _FilledVersions] = WeakKeyDictionary()
 """The key is the DuckDB instance, because a restart loses the tables."""
 
 
@@ -66,28 +66,28 @@ def refresh(gateway: Gateway, sql: str, session: str = "") -> None:
 
 def _refresh(gateway: Gateway, sql: str, session: str) -> None:
     """Refill, in one transaction, the catalog tables that are stale for `sql`. The first call creates them all."""
-    shown = _shown.setdefault(gateway.instance, _FilledVersions())
-    with shown.lock:
+    versions = _filled_versions.setdefault(gateway.instance, _FilledVersions())
+    with versions.lock:
         version = gateway.catalog.version
         measures = _BYTES.search(sql) is not None
-        resized = measures or _COUNTS.search(sql) is not None
-        lacks_views = (shown.views != version or resized) and _VIEWS.search(sql) is not None
-        lacks_functions = shown.functions != version and _FUNCTIONS.search(sql) is not None
+        needs_sizes = measures or _COUNTS.search(sql) is not None
+        lacks_views = (versions.views != version or needs_sizes) and _VIEWS.search(sql) is not None
+        lacks_functions = versions.functions != version and _FUNCTIONS.search(sql) is not None
         is_active = _ACTIVITY.search(sql) is not None
         names = databases.names(gateway)
-        is_shown = shown.definitions == version and shown.databases == names
-        if is_shown and not (resized or lacks_views or lacks_functions or is_active):
+        is_current = versions.definitions == version and versions.databases == names
+        if is_current and not (needs_sizes or lacks_views or lacks_functions or is_active):
             return
         with gateway.statistics_connection() as connection:
             duck.begin(connection)
-            if shown.definitions < 0:
+            if versions.definitions < 0:
                 _install(connection, gateway.name)
-            if shown.databases != names:
+            if versions.databases != names:
                 _put(connection, "source_databases", databases.table(names))
                 _fill(connection, databases.CONTENTS)
-            if shown.definitions != version:
+            if versions.definitions != version:
                 _fill_definitions(connection, gateway, measures=measures)
-            elif resized:
+            elif needs_sizes:
                 _fill_sizes(connection, gateway, measures=measures)
             if lacks_views:
                 _fill(connection, information.DEFINITIONS)
@@ -98,15 +98,15 @@ def _refresh(gateway: Gateway, sql: str, session: str) -> None:
                 for name, rows in activity.tables(gateway, session, sql).items():
                     _put(connection, name, rows)
                 _fill(connection, activity.CONTENTS)
-            if shown.definitions < 0:
+            if versions.definitions < 0:
                 for macro in functions.statements():
                     duck.execute(connection, macro)
             duck.execute(connection, "COMMIT")
-        shown.definitions, shown.databases = version, names
+        versions.definitions, versions.databases = version, names
         if lacks_views:
-            shown.views = version
+            versions.views = version
         if lacks_functions:
-            shown.functions = version
+            versions.functions = version
 
 
 def _install(connection: duck.Connection, database: str) -> None:
@@ -126,21 +126,21 @@ def _fill_definitions(connection: duck.Connection, gateway: Gateway, *, measures
 
     They count as the catalog version at which the refresh began.
     """
-    _put(connection, "source_declared", _declared(gateway))
+    _put(connection, "source_declared", _declared_types(gateway))
     _put(connection, "source_materialized", _materialized(gateway))
-    _put(connection, "source_named", _named(gateway))
+    _put(connection, "source_named", _constraint_names(gateway))
     _put(connection, "source_foreign_keys", _foreign_keys(gateway))
-    _put(connection, "source_partial", _partial(gateway))
-    _put(connection, "source_numbered", _numbered(gateway))
+    _put(connection, "source_partial", _partial_indexes(gateway))
+    _put(connection, "source_numbered", _serial_columns(gateway))
     _fill(connection, _sources(connection))
     used, enums = (duck.rows(connection, query) for query in (contents.TYPES_USED, contents.ENUMS))
     _put(connection, "source_types", static.types_of(used, enums))
     _put(connection, "source_defaults", static.defaults(duck.rows(connection, contents.DEFAULTS)))
     _put(connection, "source_index_parts", static.index_parts(duck.rows(connection, contents.INDEXES)))
-    _put(connection, "source_bytes", _bytes(connection, gateway, measures=measures))
+    _put(connection, "source_bytes", _table_sizes(connection, gateway, measures=measures))
     for name, rows in roles.tables(gateway.catalog.access).items():
         _put(connection, name, rows)
-    for filled in (roles.CONTENTS, contents.DEFINITIONS, roles.OF_TABLES, LOOKUPS):
+    for filled in (roles.CONTENTS, contents.DEFINITIONS, roles.TABLE_SECURITY_CONTENTS, LOOKUPS):
         _fill(connection, filled)
 
 
@@ -148,7 +148,7 @@ def _fill_sizes(connection: duck.Connection, gateway: Gateway, *, measures: bool
     """Refresh the row counts, table sizes and sequence values in the emulated `pg_catalog`. They change without DDL."""
     sources = _sources(connection)
     _fill(connection, {name: sources[name] for name in ("source_tables", "source_sequences")})
-    _put(connection, "source_bytes", _bytes(connection, gateway, measures=measures))
+    _put(connection, "source_bytes", _table_sizes(connection, gateway, measures=measures))
     _fill(connection, {"pg_class": contents.DEFINITIONS["pg_class"]})
     _fill(connection, {"look_relations": LOOKUPS["look_relations"]})
 
@@ -163,7 +163,7 @@ def _sources(connection: duck.Connection) -> contents.Contents:
     return contents.sources(name for (name,) in shards)
 
 
-def _declared(gateway: Gateway) -> static.Columns:
+def _declared_types(gateway: Gateway) -> static.Columns:
     """Return the declared column types that are more specific than DuckDB's."""
     return static.columns(
         "schema_name:VARCHAR table_name:VARCHAR column_name:VARCHAR declared:VARCHAR",
@@ -188,7 +188,7 @@ def _materialized(gateway: Gateway) -> static.Columns:
     )
 
 
-def _numbered(gateway: Gateway) -> static.Columns:
+def _serial_columns(gateway: Gateway) -> static.Columns:
     """Return the columns that use a sequence owned by their table, with their `attidentity`."""
     owners = {sequence.owner for sequence in gateway.catalog.sequences}
     return static.columns(
@@ -209,7 +209,7 @@ def _numbered(gateway: Gateway) -> static.Columns:
     )
 
 
-def _named(gateway: Gateway) -> static.Columns:
+def _constraint_names(gateway: Gateway) -> static.Columns:
     """Return the user-given constraint names, each with its position within its type or among all."""
     rows = []
     for table in gateway.catalog.listed_tables():
@@ -241,7 +241,7 @@ def _foreign_keys(gateway: Gateway) -> static.Columns:
     )
 
 
-def _partial(gateway: Gateway) -> static.Columns:
+def _partial_indexes(gateway: Gateway) -> static.Columns:
     """Return the predicates of partial unique indexes."""
     return static.columns(
         "schema_name:VARCHAR index_name:VARCHAR predicate:VARCHAR",
@@ -254,7 +254,7 @@ def _partial(gateway: Gateway) -> static.Columns:
     )
 
 
-def _bytes(connection: duck.Connection, gateway: Gateway, *, measures: bool) -> static.Columns:
+def _table_sizes(connection: duck.Connection, gateway: Gateway, *, measures: bool) -> static.Columns:
     """Return each table's estimated size in bytes. `measures` allows a query per table for a better estimate."""
     size_of = gateway.statistics.bytes_of if measures else gateway.statistics.rough_bytes
     query = f"SELECT table_oid, schema_name, table_name, estimated_size FROM {SCHEMA}.source_tables"
@@ -273,12 +273,12 @@ def _fill(connection: duck.Connection, queries: contents.Contents) -> None:
         relation = known.get(name)
         if relation is None:
             duck.execute(
-                connection, f"CREATE OR REPLACE TABLE {SCHEMA}.{name} AS {with_full_names(str(query))}"
+                connection, f"CREATE OR REPLACE TABLE {SCHEMA}.{name} AS {qualify_builtin_calls(str(query))}"
             )
             continue
         duck.execute(connection, relation.create_sql())
         for part in (query,) if isinstance(query, str) else query:
-            duck.execute(connection, f"INSERT INTO {relation.place} BY NAME {with_full_names(part)}")
+            duck.execute(connection, f"INSERT INTO {relation.place} BY NAME {qualify_builtin_calls(part)}")
 
 
 def _put(connection: duck.Connection, name: str, columns: static.Columns) -> None:

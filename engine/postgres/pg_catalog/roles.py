@@ -79,12 +79,12 @@ def tables(access: Access) -> dict[str, Columns]:
             "role:VARCHAR oid:UINTEGER schema_name:VARCHAR name:VARCHAR privileges:VARCHAR[]",
             _effective_privileges(access),
         ),
-        **_of_rows_and_columns(access),
+        **_row_and_column_security(access),
         "source_anybody": columns("role:VARCHAR", [] if access.roles else [(ANY_ROLE,)]),
     }
 
 
-def _of_rows_and_columns(access: Access) -> dict[str, Columns]:
+def _row_and_column_security(access: Access) -> dict[str, Columns]:
     """Return the catalog's source tables for row-level security flags, policies and column grants, by name."""
     table, secured = "schema_name:VARCHAR name:VARCHAR", access.row_security.items()
     return {
@@ -127,14 +127,14 @@ def _column_grants(access: Access) -> Iterator[Row]:
     """Yield a row per column and grantee, with its privileges, its ACL item and the roles that can use them."""
     for (kind, schema, name), granted in access.grants.items():
         for role, privileges in granted.items() if kind.startswith(COLUMN) else ():
-            members = [one for one in access.roles if role in access.acting_as(one)]
+            members = [one for one in access.roles if role in access.effective_roles(one)]
             item = _acl_item(access, (RELATION, schema, name), role, privileges)
             yield schema, name, kind.removeprefix(COLUMN), role, sorted(map(str, privileges)), item, members
 
 
 def _acl_item(access: Access, table: Object, role: str, privileges: frozenset[TablePrivilege]) -> str:
     """Format a role's privileges as a PostgreSQL ACL item such as `ann=rw/bob`, with the owner as grantor."""
-    letters = "".join(letter for right, letter in _LETTERS.items() if right in privileges)
+    letters = "".join(letter for privilege, letter in _LETTERS.items() if privilege in privileges)
     return f"{'' if role == PUBLIC else role}={letters}/{access.owners.get(table, SYSTEM_ROLE)}"
 
 
@@ -144,7 +144,9 @@ def _effective_privileges(access: Access) -> Iterator[Row]:
     for role in access.roles.values():
         for target in targets:
             privileges = sorted(
-                right.value for right in TablePrivilege if access.may_on(role.name, target, right)
+                privilege.value
+                for privilege in TablePrivilege
+                if access.has_table_privilege(role.name, target, privilege)
             )
             if privileges:
                 yield role.name, role_oid(role.name), target[1], target[2], privileges
@@ -203,26 +205,26 @@ CONTENTS: Contents = {
 }
 """These relations are filled in this order."""
 
-_OF_TABLE = f"""
+_JOIN_RELATION = f"""
     JOIN {S}.pg_class AS c ON lower(c.relname) = s.name JOIN {S}.pg_namespace AS n ON n.oid = c.relnamespace
     JOIN {S}.source_schemas AS o ON o.oid = n.oid AND lower(o.schema_name) = s.schema_name
 """
 
-OF_TABLES: Contents = {
+TABLE_SECURITY_CONTENTS: Contents = {
     "pg_policy": f"""
         SELECT s.oid, policy AS polname, c.oid AS polrelid, letter AS polcmd, is_permissive AS polpermissive,
             role_oids AS polroles, qual AS polqual, with_check AS polwithcheck, 3256 AS tableoid
-        FROM {S}.source_policies AS s {_OF_TABLE}
+        FROM {S}.source_policies AS s {_JOIN_RELATION}
     """,
     "pg_policies": f"""
         SELECT nspname AS schemaname, relname AS tablename, policy AS policyname, roles, command AS cmd, qual,
             with_check, CASE WHEN is_permissive THEN 'PERMISSIVE' ELSE 'RESTRICTIVE' END AS permissive
-        FROM {S}.source_policies AS s {_OF_TABLE}
+        FROM {S}.source_policies AS s {_JOIN_RELATION}
     """,
     "look_column_rights": f"""
         SELECT c.oid AS duckraft_relation, [column_name, CAST(attnum AS VARCHAR)] AS duckraft_column,
             members AS duckraft_roles, privileges AS duckraft_privileges
-        FROM {S}.source_column_grants AS s {_OF_TABLE}
+        FROM {S}.source_column_grants AS s {_JOIN_RELATION}
         JOIN {S}.pg_attribute ON attrelid = c.oid AND lower(attname) = column_name
     """,
 }

@@ -12,10 +12,10 @@ from ...parser.reader import Reader
 from ...types import Row, quote_string
 from ...version import __version__
 from .contents import ENUM_ARRAYS, INFORMATION_NAMESPACE, OWNER, PUBLIC_SCHEMA, SYSTEM_NAMESPACE, Contents
-from .defaults import shown_default
+from .defaults import format_default
 from .layout import SCHEMA as S
 from .layout import BuiltinType, builtin_types, relations
-from .types import array_of, pg_type_and_modifier
+from .types import pg_type_and_modifier, split_array_type
 
 Columns = dict[str, tuple[str, list[Any]]]
 """This maps each column name of a table to its type and values."""
@@ -123,7 +123,7 @@ def types_of(used: Iterable[Row], enums: Iterable[Row]) -> Columns:
     by_labels = {f"ENUM({', '.join(map(quote_string, labels))})": oid for oid, labels in enums}
 
     def row(type_name: str) -> Row:
-        element, dimensions = array_of(type_name)
+        element, dimensions = split_array_type(type_name)
         enum = by_labels.get(element)
         if enum is not None and not dimensions:
             return type_name, enum, 4, True, "i", "p", 0, -1, 0
@@ -157,11 +157,14 @@ def index_parts(indexes: Iterable[Row]) -> Columns:
         "index_oid:UINTEGER index_name:VARCHAR table_oid:UINTEGER table_name:VARCHAR schema_name:VARCHAR"
         " schema_oid:UINTEGER is_unique:BOOLEAN is_primary:BOOLEAN comment:VARCHAR parts:VARCHAR[]"
         " orders:VARCHAR[] condition:VARCHAR",
-        [(*row[:-2], parts(str(row[-2])), *_declared(str(row[-1] or ""))) for row in indexes],
+        [
+            (*row[:-2], split_index_keys(str(row[-2])), *_orders_and_predicate(str(row[-1] or "")))
+            for row in indexes
+        ],
     )
 
 
-def _declared(definition: str) -> tuple[list[str], str | None]:
+def _orders_and_predicate(definition: str) -> tuple[list[str], str | None]:
     """Return the key sort orders that a CREATE INDEX records, and its predicate in parentheses or None."""
     options = IndexOptions.of(definition)
     reader = Reader(options.condition)
@@ -172,19 +175,21 @@ def _declared(definition: str) -> tuple[list[str], str | None]:
 
 def defaults(found: Iterable[Row]) -> Columns:
     """Return column defaults as PostgreSQL shows them, given the rows of `contents.DEFAULTS`."""
-    rows = [(table, column, shown_default(default, kind)) for table, column, default, kind in found]
+    rows = [(table, column, format_default(default, kind)) for table, column, default, kind in found]
     return columns("table_oid:BIGINT column_index:INTEGER shown:VARCHAR", rows)
 
 
-def parts(listed: str) -> list[str]:
+def split_index_keys(listed: str) -> list[str]:
     """Split a key list such as `[a, "b c", lower(d)]`, and unquote the names."""
     text = listed.strip().removeprefix("[").removesuffix("]")
     lexemes = significant(text)
     spans = comma_spans(lexemes, 0, len(lexemes))
-    return [_plain(text[lexemes[first].start : lexemes[end - 1].end]) for first, end in spans if first < end]
+    return [
+        _unquote_key(text[lexemes[first].start : lexemes[end - 1].end]) for first, end in spans if first < end
+    ]
 
 
-def _plain(part: str) -> str:
+def _unquote_key(part: str) -> str:
     """Unquote one index key from DuckDB's list, giving a column name or an expression.
 
     DuckDB lists all but plain names as strings.
@@ -193,7 +198,7 @@ def _plain(part: str) -> str:
     if len(lexemes) != 1:
         return part
     if lexemes[0].kind is Kind.STRING:
-        return _plain(part[1:-1].replace("''", "'"))
+        return _unquote_key(part[1:-1].replace("''", "'"))
     return lexemes[0].identifier
 
 

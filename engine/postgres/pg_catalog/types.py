@@ -12,7 +12,7 @@ from dataclasses import replace
 from functools import lru_cache
 
 from ...lazy import dataclass
-from ...parser.declared_types import DECIMALS, DIGITS
+from ...parser.declared_types import DEFAULT_SCALE, MAX_PRECISION
 from ...types import Column, quote_string
 
 
@@ -70,7 +70,7 @@ _VECTORS = (PgType(INT2VECTOR, "int2vector", 1006, -1, "A"), PgType(OIDVECTOR, "
 _ARRAYS = tuple(PgType(one.array_oid, f"_{one.name}", 0, -1, "A", one.oid) for one in _SCALARS)
 _BY_OID = {one.oid: one for one in _SCALARS + _ARRAYS + _VECTORS}
 
-_OF_DUCKDB = {
+_FROM_DUCKDB = {
     "BOOLEAN": BOOL,
     "TINYINT": INT2,
     "UTINYINT": INT2,
@@ -108,7 +108,7 @@ _OF_DUCKDB = {
 
 CATALOG_CHAR = "ENUM('', " + ", ".join(quote_string(chr(code)) for code in range(32, 127)) + ")"
 """This enum represents PostgreSQL's "char" in `pg_catalog`. No user table has this type."""
-_OF_DUCKDB |= {
+_FROM_DUCKDB |= {
     CATALOG_CHAR: CHAR,
     "JSONB": JSONB,
     "OID": OID,
@@ -116,7 +116,7 @@ _OF_DUCKDB |= {
     "OIDVECTOR": OIDVECTOR,
 }
 
-_OF_DUCKDB["STRUCT(ctid_block UINTEGER, ctid_offset USMALLINT)"] = TID
+_FROM_DUCKDB["STRUCT(ctid_block UINTEGER, ctid_offset USMALLINT)"] = TID
 """See `dialect/additions/ctids.py`."""
 
 _IN_CATALOG = {
@@ -170,7 +170,7 @@ def pg_type(duckdb_type: str) -> PgType:
     A list of scalars is an array, and so is a fixed-size ARRAY of any depth. Lists of lists need not be rectangular, so
     they are JSON, like structs, maps and unions.
     """
-    element, dimensions = array_of(duckdb_type)
+    element, dimensions = split_array_type(duckdb_type)
     scalar = _BY_OID[_scalar_oid(element)]
     if not dimensions:
         return scalar
@@ -205,10 +205,10 @@ def _numeric_modifier(duckdb_type: str) -> int:
 def is_unbounded(duckdb_type: str) -> bool:
     """Return whether a type represents a NUMERIC without a precision, or results from arithmetic on one."""
     found = _DECIMAL.fullmatch(duckdb_type)
-    return found is not None and int(found[1]) == DIGITS and int(found[2]) >= DECIMALS
+    return found is not None and int(found[1]) == MAX_PRECISION and int(found[2]) >= DEFAULT_SCALE
 
 
-def array_of(duckdb_type: str) -> tuple[str, tuple[int | None, ...]]:
+def split_array_type(duckdb_type: str) -> tuple[str, tuple[int | None, ...]]:
     """Return a nested type's element type and dimension lengths, outermost first. A list's length is None."""
     dimensions: list[int | None] = []
     while (found := _LAST_DIMENSION.match(duckdb_type)) is not None:
@@ -222,7 +222,7 @@ def by_oid(oid: int) -> PgType | None:
     return _BY_OID.get(oid)
 
 
-def in_catalog(duckdb_type: str) -> str:
+def catalog_type_name(duckdb_type: str) -> str:
     """Return OID, INT2VECTOR or the like for the unsigned DuckDB type that stands for it in `pg_catalog`.
 
     Other type names are returned unchanged. Use this only for catalog queries: in user tables these types are plain
@@ -231,9 +231,9 @@ def in_catalog(duckdb_type: str) -> str:
     return _IN_CATALOG.get(duckdb_type, duckdb_type)
 
 
-def as_in_catalog(columns: Sequence[Column]) -> tuple[Column, ...]:
+def with_catalog_types(columns: Sequence[Column]) -> tuple[Column, ...]:
     """Return a catalog query's result columns, with unsigned types retyped as `oid`, `int2vector` or `oidvector`."""
-    return tuple(replace(column, type=in_catalog(column.type)) for column in columns)
+    return tuple(replace(column, type=catalog_type_name(column.type)) for column in columns)
 
 
 def duckdb_type(oid: int) -> str | None:
@@ -248,8 +248,8 @@ def duckdb_type(oid: int) -> str | None:
 
 def _scalar_oid(kind: str) -> int:
     """Return the PostgreSQL OID for a non-array DuckDB type: JSON for a nested type, and text for an unlisted one."""
-    known = _OF_DUCKDB.get(kind)
+    known = _FROM_DUCKDB.get(kind)
     if known is not None:
         return known
     word = kind.partition("(")[0]
-    return JSON if word in _NESTED else _OF_DUCKDB.get(word, TEXT)
+    return JSON if word in _NESTED else _FROM_DUCKDB.get(word, TEXT)

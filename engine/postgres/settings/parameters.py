@@ -9,8 +9,8 @@ from __future__ import annotations
 import re
 
 from ...errors import NotSupportedError
-from ...parser.setting_values import Values, boolean, is_on, matching, one_of
-from ...settings import SESSION_SETTINGS, Setting, by_name, invalid
+from ...parser.setting_values import SettingType, boolean, is_on, matching, one_of
+from ...settings import SESSION_SETTINGS, Setting, by_name, invalid_value_error
 
 VERSION = "15.0"
 """Clients may rely on the protocol and dialect of this PostgreSQL version."""
@@ -20,7 +20,7 @@ ROUND_NUMERIC = "round_numeric"
 
 
 _NUMBER = r"[+-]?\d+(?:\.\d*)?"
-_TEXT = Values("any text", lambda value, _: value)
+_TEXT = SettingType("any text", lambda value, _: value)
 _NUMBERS = matching(_NUMBER, "a number")
 _SIZES = matching(rf"{_NUMBER}\s*(?-i:[kMGT]?B)?", "a number of B, kB, MB, GB or TB", str)
 _TIMES = matching(rf"{_NUMBER}\s*(?-i:us|ms|s|min|h|d)?", "a number of us, ms, s, min, h or d")
@@ -65,11 +65,11 @@ def _date_style(value: str, _name: str) -> str:
             case "sql" | "postgres" | "german":
                 raise NotSupportedError(f'the date style "{word}" is not supported', hint="Use ISO.")
             case _:
-                raise invalid("DateStyle", value)
+                raise invalid_value_error("DateStyle", value)
     return f"ISO, {order}"
 
 
-def _strings(value: str, _name: str) -> str:
+def _conforming_strings(value: str, _name: str) -> str:
     """Validate `standard_conforming_strings` and return "on". Raises NotSupportedError if it is turned off."""
     if not is_on("standard_conforming_strings", value):
         raise NotSupportedError(
@@ -79,9 +79,9 @@ def _strings(value: str, _name: str) -> str:
 
 
 _EFFECTIVE = (
-    Setting("client_encoding", "UTF8", Values("UTF8", _client_encoding), is_reported=True),
-    Setting("DateStyle", "ISO, MDY", Values("ISO, MDY", _date_style), is_reported=True),
-    Setting("standard_conforming_strings", "on", Values("on", _strings), is_reported=True),
+    Setting("client_encoding", "UTF8", SettingType("UTF8", _client_encoding), is_reported=True),
+    Setting("DateStyle", "ISO, MDY", SettingType("ISO, MDY", _date_style), is_reported=True),
+    Setting("standard_conforming_strings", "on", SettingType("on", _conforming_strings), is_reported=True),
     _one_of(
         "IntervalStyle",
         "postgres",

@@ -9,14 +9,14 @@ from ...parser.search_path import MAIN, PathEntry, SearchPath, names_in_path
 from ..client import ClientSession
 
 _PUBLIC, _USER = "public", "$user"
-_ALWAYS = frozenset({"pg_catalog", "information_schema", "pg_temp"})
+_IMPLICIT_SCHEMAS = frozenset({"pg_catalog", "information_schema", "pg_temp"})
 """These schemas are always searched, regardless of the path."""
 
 
 def names_of(value: str) -> list[tuple[str, ...]]:
     """Return the schemas in a `search_path`, except those that are always searched. Raises ProgrammingError."""
     listed = ",".join(element for element in value.split(",") if element.strip() != '""')
-    return [name for name in names_in_path(listed) if name[-1].lower() not in _ALWAYS]
+    return [name for name in names_in_path(listed) if name[-1].lower() not in _IMPLICIT_SCHEMAS]
 
 
 def apply_search_path(session: ClientSession, value: str) -> SearchPath | None:

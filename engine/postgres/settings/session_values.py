@@ -18,7 +18,7 @@ from ...access.builtin import LOCAL_SETTINGS
 from ...errors import ProgrammingError
 from ...executor.settings.security_settings import ROLE, is_security_setting
 from ...lazy import dataclass
-from ...settings import SESSION_SETTINGS, invalid
+from ...settings import SESSION_SETTINGS, invalid_value_error
 from ...storage import duck
 from ...types import quote_string
 from ..client import ClientSession, PostgresClient
@@ -74,13 +74,13 @@ def time_zone(gateway: Gateway, value: str) -> str:
         name = f"Etc/GMT{'+' if is_west else '-'}{int(hours['hours'])}"
         if name.lower() in _zones:
             return name
-    raise invalid(
+    raise invalid_value_error(
         TIME_ZONE, value, "Use a time zone name such as 'Europe/Berlin', or a UTC offset in whole hours."
     )
 
 
 @dataclass(frozen=True, slots=True)
-class Saved:
+class SettingsSnapshot:
     """This holds a transaction's settings at a savepoint: their values `now`, and their values `after` commit."""
 
     now: dict[str, str]
@@ -138,7 +138,7 @@ class SessionSettings:
         if folded in (_IN_STANDBY, "transaction_read_only") and self._is_standby:
             return "on"  # Drivers read these settings to find the primary among several hosts.
         if folded in TRANSACTION_SETTINGS:
-            return self._of_transaction(folded)
+            return self._transaction_setting(folded)
         if is_security_setting(folded) and folded not in self._waiting:
             return self._session().context.security.get(folded)
         if folded in SESSION_SETTINGS and folded not in self._waiting:
@@ -180,7 +180,7 @@ class SessionSettings:
                 self.reset(name)
 
     @property
-    def is_settled(self) -> bool:
+    def is_unchanged_in_transaction(self) -> bool:
         """Return whether the open transaction has left all settings alone."""
         return not self._before
 
@@ -193,18 +193,18 @@ class SessionSettings:
         self._before, self._after = {}, {}
         for name, old in before.items():
             value = after.get(name, old) if committed else old
-            if self._own(name) != value:
+            if self._session_value(name) != value:
                 self._put(name, value)
 
-    def saved(self) -> Saved:
+    def saved(self) -> SettingsSnapshot:
         """Return a snapshot of the settings that the open transaction has changed, for ROLLBACK TO SAVEPOINT."""
-        return Saved({name: self._own(name) for name in self._before}, dict(self._after))
+        return SettingsSnapshot({name: self._session_value(name) for name in self._before}, dict(self._after))
 
-    def restore(self, saved: Saved) -> None:
+    def restore(self, saved: SettingsSnapshot) -> None:
         """Undo the settings changed since `saved` was taken. Raises errors.Error."""
         for name, old in self._before.items():
             value = saved.now.get(name, old)
-            if self._own(name) != value:
+            if self._session_value(name) != value:
                 self._put(name, value)
         self._after = dict(saved.after)
 
@@ -247,7 +247,7 @@ class SessionSettings:
                 f"SET {'SESSION ' if folded in DUCKDB_SETTINGS else ''}{folded} = {quote_string(value)}"
             )
 
-    def _own(self, folded: str) -> str:
+    def _session_value(self, folded: str) -> str:
         """Return the value that the session itself gave a setting, or "", ignoring any value locked for its role."""
         values = self._session().context.security.values
         return (values.get(folded) if "." in folded else self.get(folded)) or ""
@@ -262,7 +262,7 @@ class SessionSettings:
                 return str(duck.rows(connection, asked, [folded])[0][0])
         return _DEFAULT_PATH if folded == SEARCH_PATH else ""
 
-    def _of_transaction(self, folded: str) -> str:
+    def _transaction_setting(self, folded: str) -> str:
         """Return the isolation level or read-only mode of the open transaction, or else of the next one."""
         context = self._session().context
         transactions = context.connections.transactions
@@ -296,7 +296,7 @@ class SessionSettings:
         transactions = self._session().context.connections.transactions
         transactions.check_usable()
         if transactions.explicit is not None:
-            old = self._own(folded)
+            old = self._session_value(folded)
             self._before.setdefault(folded, old)
             if not local:
                 self._after[folded] = value

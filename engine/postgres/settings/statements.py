@@ -20,7 +20,7 @@ _ENGINES_SCOPES = ("GLOBAL", "VARIABLE")
 _SET_USAGE = "SET [SESSION | LOCAL] name = value"
 
 
-class Change(Statement):
+class SettingChange(Statement):
     """This is a SET or RESET, which the callback `do` applies."""
 
     def __init__(self, tag: str, do: Callable[[], None]) -> None:
@@ -127,15 +127,15 @@ def find_reset(state: ConfiguredClient, sql: str) -> Statement | None:
     words.expect("RESET")
     if words.take("ALL"):
         words.finish()
-        return Change("RESET", state.settings.reset_all)
+        return SettingChange("RESET", state.settings.reset_all)
     if words.take("SESSION", "AUTHORIZATION"):
         words.finish()
-        return Change("RESET", lambda: state.settings.reset("role"))
+        return SettingChange("RESET", lambda: state.settings.reset("role"))
     name = TIME_ZONE if words.take("TIME", "ZONE") else _name(words)
     name = SEARCH_PATH if name.lower() == "schema" else name
     if not words.at_end or not state.settings.knows(name):
         return None  # For example, RESET CLUSTER name.
-    return Change("RESET", lambda: state.settings.reset(name))
+    return SettingChange("RESET", lambda: state.settings.reset(name))
 
 
 def find_show(state: ConfiguredClient, sql: str) -> Statement | None:
@@ -194,9 +194,9 @@ def _name(words: Words) -> str:
 def _set(state: ConfiguredClient, name: str, values: list[str] | None, *, local: bool) -> Statement:
     """Return a statement that assigns `values` to a setting, or that resets the setting if `values` is None."""
     if values is None:
-        return Change("SET", lambda: state.settings.reset(name, local=local))
+        return SettingChange("SET", lambda: state.settings.reset(name, local=local))
     text = ", ".join(values)
-    return Change("SET", lambda: state.settings.set(name, text, local=local))
+    return SettingChange("SET", lambda: state.settings.set(name, text, local=local))
 
 
 def _set_path(state: ConfiguredClient, values: list[str] | None, *, local: bool) -> Statement:
@@ -211,7 +211,7 @@ def _set_user(state: ConfiguredClient, words: Words) -> Statement:
     if not words.take("="):
         words.take("TO")
     _check_user(state, _values(words))
-    return Change("SET", lambda: state.settings.reset("role"))
+    return SettingChange("SET", lambda: state.settings.reset("role"))
 
 
 def _check_user(state: ConfiguredClient, values: list[str] | None) -> None:
@@ -229,7 +229,7 @@ def _set_transaction(state: ConfiguredClient, name: str, values: list[str] | Non
     if name == "transaction_read_only":
         value = "READ ONLY" if values and is_on(name, value) else "READ WRITE"
     text = TRANSACTION_SETTINGS[name].format(value)
-    return Change("SET", lambda: state.session.execute(text).close())
+    return SettingChange("SET", lambda: state.session.execute(text).close())
 
 
 def _values(words: Words) -> list[str] | None:

@@ -37,7 +37,7 @@ class Move:
     @property
     def statement(self) -> str:
         """Return the ALTER REPLICATION GROUP … ON NODES statement that starts or resumes moving the replicas."""
-        return f"ALTER REPLICATION GROUP {named(self.group)} ON NODES ({', '.join(map(named, self.after))})"
+        return f"ALTER REPLICATION GROUP {quoted_name(self.group)} ON NODES ({', '.join(map(quoted_name, self.after))})"
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,12 +58,12 @@ class Advice:
     move: Move | None = None
 
 
-def named(name: str) -> str:
+def quoted_name(name: str) -> str:
     """Return a node or group name for a statement, quoted if necessary."""
     return name if _WORD.fullmatch(name) else quote_identifier(name)
 
 
-def counted(count: int, what: str) -> str:
+def count_text(count: int, what: str) -> str:
     """Format a count with its noun, such as `1 group` or `2 groups`."""
     return f"{count} {what}" if count == 1 else f"{count} {what}s"
 

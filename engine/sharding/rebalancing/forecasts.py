@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from .advice import Advice, Kind, load_text, size_text, time_text
-from .shards import about
+from .shards import shard_label
 from .state import Node, State
 
 HOUR_S, DAY_S = 3600, 86_400
@@ -25,10 +25,13 @@ def full_in_s(node: Node) -> float | None:
 
 def forecasts(state: State) -> list[Advice]:
     """Return warnings of disks that will fill up and shards that will exceed a limit, the most urgent first."""
-    return [advice for _, advice in sorted((*_of_disks(state), *_of_shards(state)), key=lambda one: one[0])]
+    return [
+        advice
+        for _, advice in sorted((*_disk_forecasts(state), *_shard_forecasts(state)), key=lambda one: one[0])
+    ]
 
 
-def _of_disks(state: State) -> Iterator[tuple[float, Advice]]:
+def _disk_forecasts(state: State) -> Iterator[tuple[float, Advice]]:
     """Yield (seconds left, advice) for each node whose disk is projected to be full within a week."""
     for node in state.nodes:
         left_s = full_in_s(node)
@@ -39,7 +42,7 @@ def _of_disks(state: State) -> Iterator[tuple[float, Advice]]:
             yield left_s, Advice(Kind.FORECAST, f"node {node.name}", what, why)
 
 
-def _of_shards(state: State) -> Iterator[tuple[float, Advice]]:
+def _shard_forecasts(state: State) -> Iterator[tuple[float, Advice]]:
     """Yield (seconds left, advice) for each shard projected to be too large in a week, or too busy in a day."""
     limits = state.limits
     for table in (table for table in state.tables if table.kind != "reference"):
@@ -50,13 +53,13 @@ def _of_shards(state: State) -> Iterator[tuple[float, Advice]]:
                 what = f"expected to exceed the size limit in {time_text(left_s)}"
                 why = f"{size_text(shard.bytes)}, growing by {size_text(growth * DAY_S)} per day"
                 why += f"; the limit is {size_text(limits.shard_bytes)}"
-                yield left_s, Advice(Kind.FORECAST, about(table, shard), what, why)
+                yield left_s, Advice(Kind.FORECAST, shard_label(table, shard), what, why)
             left_s = _reached_in_s(limits.shard_load - shard.load, rise)
             if left_s is not None and left_s < DAY_S:
                 what = f"expected to exceed the load limit in {time_text(left_s)}"
                 why = f"{load_text(shard.load)}, growing by {rise * HOUR_S:,.0f} per hour"
                 why += f"; the limit is {limits.shard_load:,.0f}"
-                yield left_s, Advice(Kind.FORECAST, about(table, shard), what, why)
+                yield left_s, Advice(Kind.FORECAST, shard_label(table, shard), what, why)
 
 
 def _reached_in_s(left: float, growth: float) -> float | None:

@@ -12,9 +12,9 @@ from itertools import groupby
 from ...lazy import dataclass
 from .state import Key
 
-_KEYS_LEAST = 8
+_MIN_KEYS = 8
 """A sample with fewer distinct keys may be accidental, unless each was accessed in both halves."""
-_SIDE_LEAST = 0.15
+_MIN_SIDE_SHARE = 0.15
 """Each side of a split must get at least this share of the load, in both halves of the period."""
 
 
@@ -29,11 +29,11 @@ class SplitPoint:
 def best_split(keys: Sequence[Key], wanted: float) -> SplitPoint | None:
     """Return the split of a shard's sorted keys that moves closest to the `wanted` load, or None if none helps."""
     earlier, later = sum(key.earlier for key in keys), sum(key.later for key in keys)
-    if len(keys) < _KEYS_LEAST and not all(key.earlier and key.later for key in keys):
+    if len(keys) < _MIN_KEYS and not all(key.earlier and key.later for key in keys):
         return None
     cuts = [
         SplitPoint(values, above_earlier + above_later)
-        for values, above_earlier, above_later in _above_each(keys)
+        for values, above_earlier, above_later in _split_candidates(keys)
         if _divides_load(above_earlier, earlier) and _divides_load(above_later, later)
     ]
     return min(cuts, key=lambda cut: abs(cut.load - wanted), default=None)
@@ -54,7 +54,7 @@ def hot_key(keys: Sequence[Key], load: float) -> Key | None:
     return next((key for key in keys if key.load > load / 2), None)
 
 
-def _above_each(keys: Sequence[Key]) -> Iterator[tuple[str, float, float]]:
+def _split_candidates(keys: Sequence[Key]) -> Iterator[tuple[str, float, float]]:
     """Yield each candidate split key, with the load at or above it in each half of the measurement period.
 
     Loads are summed within the key's own range, whose lowest key is skipped.
@@ -68,4 +68,4 @@ def _above_each(keys: Sequence[Key]) -> Iterator[tuple[str, float, float]]:
 
 def _divides_load(above: float, whole: float) -> bool:
     """Return whether a split leaves each side at least 15 % of a nonzero load."""
-    return whole > 0 and _SIDE_LEAST <= above / whole <= 1 - _SIDE_LEAST
+    return whole > 0 and _MIN_SIDE_SHARE <= above / whole <= 1 - _MIN_SIDE_SHARE

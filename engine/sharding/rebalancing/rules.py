@@ -10,9 +10,9 @@ from dataclasses import replace
 
 from .advice import Advice
 from .forecasts import forecasts
-from .replicas import can_be_replaced, for_evenness, for_leaving_nodes, for_zones
-from .shards import for_shards
-from .shares import for_shares, for_spare_groups, spare_groups
+from .replicas import advise_leaving_nodes, advise_replica_balance, advise_zone_diversity, can_be_replaced
+from .shards import advise_shards
+from .shares import advise_spare_groups, advise_table_expansion, spare_groups
 from .state import Group, State
 
 
@@ -23,17 +23,17 @@ def advise(state: State) -> list[Advice]:
     """
     emptied = {name for name, twin in spare_groups(state).items() if twin is None}
     return [
-        *for_leaving_nodes(state, emptied),
-        *for_zones(state),
-        *for_evenness(state),
-        *for_spare_groups(state),
-        *for_shares(state),
-        *for_shards(state),
+        *advise_leaving_nodes(state, emptied),
+        *advise_zone_diversity(state),
+        *advise_replica_balance(state),
+        *advise_spare_groups(state),
+        *advise_table_expansion(state),
+        *advise_shards(state),
         *forecasts(state),
     ]
 
 
-def frees(state: State, node: str, group: Group) -> bool:
+def drain_would_move(state: State, node: str, group: Group) -> bool:
     """Return whether the advice would move a group off a node if that node were drained."""
     nodes = tuple(replace(one, is_drained=True) if one.name == node else one for one in state.nodes)
     state = replace(state, nodes=nodes)

@@ -15,8 +15,8 @@ from .advice import Advice, Kind
 
 _BUSY_INTERVALS, _COOLDOWN_INTERVALS = 2, 5
 """A load must persist for the first number of intervals, and a moved table cools down for the second."""
-_AGAIN_S, _AGAIN_MOST_S = 2.0, 3600.0
-_OF_SHARDS = frozenset({Kind.BUSY, Kind.LARGE})
+_MIN_BACKOFF_S, _MAX_BACKOFF_S = 2.0, 3600.0
+_SHARD_KINDS = frozenset({Kind.BUSY, Kind.LARGE})
 
 
 class AdviceScheduler:
@@ -47,14 +47,14 @@ class AdviceScheduler:
     def followed(self, advice: Advice, now_s: float) -> None:
         """Record that the advice was tried, successfully or not: double its backoff, and start its table's cooldown."""
         _, waited_s = self._tried.get(_identity(advice), (now_s, 0.0))
-        self._tried[_identity(advice)] = now_s, min(max(_AGAIN_S, 2 * waited_s), _AGAIN_MOST_S)
+        self._tried[_identity(advice)] = now_s, min(max(_MIN_BACKOFF_S, 2 * waited_s), _MAX_BACKOFF_S)
         if advice.table:
             self._moved_at_s[advice.table] = now_s
 
     def _is_due(self, advice: Advice, now_s: float, interval_s: float) -> bool:
         """Return whether advice may run now: its backoff and cooldown are over, and a high load has persisted."""
         ended_s, wait_s = self._tried.get(_identity(advice), (now_s, 0.0))
-        if now_s < ended_s + wait_s or (advice.kind in _OF_SHARDS and advice.table in self._moved_at_s):
+        if now_s < ended_s + wait_s or (advice.kind in _SHARD_KINDS and advice.table in self._moved_at_s):
             return False
         return (
             advice.kind is not Kind.BUSY

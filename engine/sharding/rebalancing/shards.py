@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ...lazy import dataclass
-from .advice import Advice, Kind, load_text, named, size_text
+from .advice import Advice, Kind, load_text, quoted_name, size_text
 from .keys import best_split, hot_key
 from .shares import spare_groups
 from .state import HOME, Group, Shard, State, Table
@@ -21,13 +21,13 @@ _GAIN = 0.8
 """After a move, the fuller of the two groups may have at most this share of what the source has now."""
 _SKEW_FACTOR = 1.5
 """A shard is skewed if it exceeds its table's mean by this factor."""
-_FOR_LOAD_MOST, _FOR_SIZE_MOST = 16, 1024
+_MAX_SHARDS_FOR_LOAD, _MAX_SHARDS_FOR_SIZE = 16, 1024
 """These limit the shards of a table that is not distributed. They share a process, so more take no more load."""
 _HASHED = frozenset({"hash", "consistent hash", "spread"})
 
 
 @dataclass(frozen=True, slots=True)
-class _Step:
+class _Remedy:
     """A step is a remedy. Its `statement` is empty if it cannot be applied by one."""
 
     what: str
@@ -44,7 +44,7 @@ class _Piece:
     load: float
 
 
-def for_shards(state: State) -> Iterator[Advice]:
+def advise_shards(state: State) -> Iterator[Advice]:
     """Yield advice for each shard that exceeds a limit: the busiest first, then the largest."""
     limits = state.limits
     shards = [(table, shard) for table in state.tables if table.kind != "reference" for shard in table.shards]
@@ -58,7 +58,7 @@ def for_shards(state: State) -> Iterator[Advice]:
             yield _advice(state, Kind.LARGE, table, shard, why)
 
 
-def about(table: Table, shard: Shard) -> str:
+def shard_label(table: Table, shard: Shard) -> str:
     """Return a human-readable name for a shard."""
     return f"shard {shard.number} of {table.name}" + (f" in {shard.group}" if shard.group != HOME else "")
 
@@ -66,82 +66,86 @@ def about(table: Table, shard: Shard) -> str:
 def _advice(state: State, kind: Kind, table: Table, shard: Shard, why: str) -> Advice:
     """Return advice for a busy or large shard. It is automatic if SQL can fix it and the table is not resharding."""
     step = (
-        _for_local_table(kind, table, shard)
+        _local_table_remedy(kind, table, shard)
         if shard.group == HOME
-        else _for_distributed_table(state, kind, table, shard)
+        else _distributed_table_remedy(state, kind, table, shard)
     )
-    if table.beside:
-        why = f"with {', '.join(table.beside)}: {why}"
+    if table.colocated:
+        why = f"with {', '.join(table.colocated)}: {why}"
     is_automatic = bool(step.statement) and not table.is_changing
-    return Advice(kind, about(table, shard), step.what, why, step.statement, is_automatic, table.name)
+    return Advice(kind, shard_label(table, shard), step.what, why, step.statement, is_automatic, table.name)
 
 
-def _for_local_table(kind: Kind, table: Table, shard: Shard) -> _Step:
+def _local_table_remedy(kind: Kind, table: Table, shard: Shard) -> _Remedy:
     """Return advice for a busy or large shard of a non-distributed table: split it, reshard, or a manual remedy."""
     count, is_busy = len(table.shards), kind is Kind.BUSY
     amounts = [one.load if is_busy else one.bytes for one in table.shards]
-    stands_out = amounts[shard.number] > _SKEW_FACTOR * sum(amounts) / count
+    is_skewed = amounts[shard.number] > _SKEW_FACTOR * sum(amounts) / count
     after = count + 1 if table.kind == "range" else 2 * count
-    if is_busy and (step := _for_keys(table, shard)) is not None:
+    if is_busy and (step := _hotspot_remedy(table, shard)) is not None:
         return step
-    if after > (_FOR_LOAD_MOST if is_busy else _FOR_SIZE_MOST):
-        return _Step("distribute the table over replication groups: it already has enough shards")
+    if after > (_MAX_SHARDS_FOR_LOAD if is_busy else _MAX_SHARDS_FOR_SIZE):
+        return _Remedy("distribute the table over replication groups: it already has enough shards")
     if table.kind == "range":
         if not is_busy:
-            return _Step("split it in the middle", f"SPLIT SHARD {shard.number} OF {table.name}")
+            return _Remedy("split it in the middle", f"SPLIT SHARD {shard.number} OF {table.name}")
         if (cut := best_split(shard.keys, shard.load / 2)) is not None:
-            return _Step(
+            return _Remedy(
                 f"split it at {cut.values}", f"SPLIT SHARD {shard.number} OF {table.name} AT ({cut.values})"
             )
-        return _Step("filter on the full shard key: few of its statements do")
+        return _Remedy("filter on the full shard key: few of its statements do")
     if table.kind not in _HASHED:
-        return _Step("move some of its values to another shard")
-    if stands_out:
-        return _Step("choose a shard key with more distinct values: the shards are skewed")
-    cascade = " CASCADE" if table.beside else ""
-    return _Step(f"reshard the table to {after} shards", f"ALTER TABLE {table.name} SHARDS {after}{cascade}")
+        return _Remedy("move some of its values to another shard")
+    if is_skewed:
+        return _Remedy("choose a shard key with more distinct values: the shards are skewed")
+    cascade = " CASCADE" if table.colocated else ""
+    return _Remedy(
+        f"reshard the table to {after} shards", f"ALTER TABLE {table.name} SHARDS {after}{cascade}"
+    )
 
 
-def _for_keys(table: Table, shard: Shard) -> _Step | None:
+def _hotspot_remedy(table: Table, shard: Shard) -> _Remedy | None:
     """Return manual advice if a shard has one hot key or a moving hot range, so that a split cannot help, or None."""
     if (key := hot_key(shard.keys, shard.load)) is not None:
-        return _Step(
+        return _Remedy(
             f"reduce traffic to the hot key {key.values}: it has {key.load / shard.load:.0%} of the load and "
             "cannot be split"
         )
     is_keyed = sum(key.load for key in shard.keys) > shard.load / 2
     if table.kind == "range" and is_keyed and best_split(shard.keys, shard.load / 2) is None:
-        return _Step("shard the table by hash: the hot range keeps moving, so a split would not help")
+        return _Remedy("shard the table by hash: the hot range keeps moving, so a split would not help")
     return None
 
 
-def _for_distributed_table(state: State, kind: Kind, table: Table, shard: Shard) -> _Step:
+def _distributed_table_remedy(state: State, kind: Kind, table: Table, shard: Shard) -> _Remedy:
     """Return a split or move of a shard to the least loaded group where that helps, or else a manual remedy."""
-    figure_of = state.load_in if kind is Kind.BUSY else state.bytes_in
-    here = figure_of(shard.group)
-    for taker in sorted(
-        _target_groups(state, table, shard), key=lambda one: _burden(state, one, figure_of(one.name))
+    metric_of = state.load_in if kind is Kind.BUSY else state.bytes_in
+    here = metric_of(shard.group)
+    for target in sorted(
+        _target_groups(state, table, shard), key=lambda one: _target_rank(state, one, metric_of(one.name))
     ):
-        there = figure_of(taker.name)
+        there = metric_of(target.name)
         options = [
             (max(here - moved, there + moved), piece)
             for piece in _pieces(kind, table, shard, (here - there) / 2)
             for moved in [piece.load if kind is Kind.BUSY else piece.bytes]
-            if _can_take(state, kind, table, taker, piece)
+            if _can_take(state, kind, table, target, piece)
         ]
         fuller, piece = min(options, key=lambda option: option[0], default=(here, None))
         if piece is not None and fuller <= _GAIN * here:
-            return _Step(f"{piece.what} to {taker.name}", f"{piece.begin} TO GROUP {named(taker.name)}")
-    step = _for_keys(table, shard) if kind is Kind.BUSY else None
+            return _Remedy(
+                f"{piece.what} to {target.name}", f"{piece.begin} TO GROUP {quoted_name(target.name)}"
+            )
+    step = _hotspot_remedy(table, shard) if kind is Kind.BUSY else None
     if step is None and table.is_pinned:
-        return _Step("add groups to the table's ON clause: none of its groups is much less loaded")
-    return step or _Step("add nodes for another group: no group is much less loaded")
+        return _Remedy("add groups to the table's ON clause: none of its groups is much less loaded")
+    return step or _Remedy("add nodes for another group: no group is much less loaded")
 
 
-def _burden(state: State, group: Group, figure: float) -> tuple[float, float]:
+def _target_rank(state: State, group: Group, metric: float) -> tuple[float, float]:
     """Return the sort key for target groups: their own size or load, then the load on their primary's node."""
     primary = state.node(group.primary or "")
-    return figure, 0.0 if primary is None else primary.load
+    return metric, 0.0 if primary is None else primary.load
 
 
 def _target_groups(state: State, table: Table, shard: Shard) -> list[Group]:
@@ -182,15 +186,15 @@ def _pieces(kind: Kind, table: Table, shard: Shard, wanted: float) -> Iterator[_
         yield _Piece("move it", f"MOVE {of}", shard.bytes, shard.load)
 
 
-def _can_take(state: State, kind: Kind, table: Table, taker: Group, piece: _Piece) -> bool:
+def _can_take(state: State, kind: Kind, table: Table, target: Group, piece: _Piece) -> bool:
     """Return whether a replication group can receive part of a shard without running out of disk space.
 
     A move for load must also keep the group's existing shard within the size limit, and a move for size within the load
     limit.
     """
-    has = next((shard for shard in table.shards if shard.group == taker.name), Shard(0))
+    existing = next((shard for shard in table.shards if shard.group == target.name), Shard(0))
     if kind is Kind.BUSY:
-        is_within = has.bytes + piece.bytes <= state.limits.shard_bytes or not has.bytes
+        is_within = existing.bytes + piece.bytes <= state.limits.shard_bytes or not existing.bytes
     else:
-        is_within = has.load + piece.load <= state.limits.shard_load or not has.load
-    return is_within and state.has_disk_space(taker, piece.bytes)
+        is_within = existing.load + piece.load <= state.limits.shard_load or not existing.load
+    return is_within and state.has_disk_space(target, piece.bytes)

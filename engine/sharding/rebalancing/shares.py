@@ -11,12 +11,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from .advice import Advice, Kind, named, size_text
+from .advice import Advice, Kind, quoted_name, size_text
 from .state import Group, State, Table
 
 _DIVISIBLE = frozenset({"spread", "reference"})
 """These strategies can use any number of groups."""
-_WORTH_A_CUT_BYTES = 1_000_000
+_MIN_SPLIT_BYTES = 1_000_000
 
 
 def spare_groups(state: State) -> dict[str, Group | None]:
@@ -24,7 +24,7 @@ def spare_groups(state: State) -> dict[str, Group | None]:
 
     Each maps to a group on the same nodes that takes its rows, or to None if all its nodes are leaving.
     """
-    may_end = {
+    droppable = {
         group.name
         for group in state.groups
         if group.is_formed and not any(table.is_pinned for table in state.tables_in(group))
@@ -33,41 +33,41 @@ def spare_groups(state: State) -> dict[str, Group | None]:
     spare: dict[str, Group | None] = {
         group.name: None
         for group in state.groups
-        if staying and group not in staying and group.name in may_end
+        if staying and group not in staying and group.name in droppable
     }
     first: dict[frozenset[str], Group] = {}
-    for group in sorted(staying, key=lambda group: (group.name in may_end, group.name)):
+    for group in sorted(staying, key=lambda group: (group.name in droppable, group.name)):
         twin = first.setdefault(frozenset(group.nodes), group)
-        if twin is not group and group.name in may_end:
+        if twin is not group and group.name in droppable:
             spare[group.name] = twin
     return spare
 
 
-def for_spare_groups(state: State) -> Iterator[Advice]:
+def advise_spare_groups(state: State) -> Iterator[Advice]:
     """Advise emptying and then dropping each replication group that duplicates another or whose nodes all leave."""
     spare = spare_groups(state)
     for group in (group for group in state.groups if group.name in spare):
         twin, about = spare[group.name], f"group {group.name}"
         why = "all its nodes are leaving" if twin is None else f"{twin.name} is on the same nodes"
-        takers = [other for other in state.groups if other.name not in spare] if twin is None else [twin]
-        can_move = all(one.primary is not None for one in (group, *takers))
+        targets = [other for other in state.groups if other.name not in spare] if twin is None else [twin]
+        can_move = all(one.primary is not None for one in (group, *targets))
         for table in state.tables_in(group):
             shard = table.shards[table.groups.index(group.name)]
             statement = f"REBALANCE {table.name}"
             if twin is not None:
-                statement = f"MOVE SHARD {shard.number} OF {table.name} TO GROUP {named(twin.name)}"
-            what = f"move its {size_text(shard.bytes)} of {table.name} to {', '.join(one.name for one in takers)}"
-            fits = all(state.has_disk_space(one, shard.bytes // len(takers)) for one in takers)
+                statement = f"MOVE SHARD {shard.number} OF {table.name} TO GROUP {quoted_name(twin.name)}"
+            what = f"move its {size_text(shard.bytes)} of {table.name} to {', '.join(one.name for one in targets)}"
+            fits = all(state.has_disk_space(one, shard.bytes // len(targets)) for one in targets)
             reason = why if fits else f"{why}; the target disks do not have enough space yet"
             is_automatic = can_move and fits and not table.is_changing
             yield Advice(Kind.SPARE, about, what, reason, statement, is_automatic, table.name)
         if not state.tables_in(group):
-            is_calm = not any(table.is_changing for table in state.tables)  # Rows may be on their way there.
-            statement = f"DROP REPLICATION GROUP {named(group.name)}"
-            yield Advice(Kind.SPARE, about, "drop it", f"{why}, and it has no rows", statement, is_calm)
+            is_idle = not any(table.is_changing for table in state.tables)  # Rows may be on their way there.
+            statement = f"DROP REPLICATION GROUP {quoted_name(group.name)}"
+            yield Advice(Kind.SPARE, about, "drop it", f"{why}, and it has no rows", statement, is_idle)
 
 
-def for_shares(state: State) -> Iterator[Advice]:
+def advise_table_expansion(state: State) -> Iterator[Advice]:
     """Advise extending tables to the groups that have none of their rows."""
     if spare_groups(state):
         return
@@ -91,7 +91,7 @@ def _can_spread(state: State, table: Table) -> bool:
         return False
     if not table.groups:
         return state.limits.replicas is not None
-    if table.kind == "range" and any(shard.bytes >= _WORTH_A_CUT_BYTES for shard in table.shards):
+    if table.kind == "range" and any(shard.bytes >= _MIN_SPLIT_BYTES for shard in table.shards):
         return True
     # Hash partitions are distributed by count, and others by their rows.
     has_parts = any(shard.parts > 1 and (shard.bytes or "hash" in table.kind) for shard in table.shards)

@@ -44,7 +44,7 @@ class Node:
         return self.reads + self.writes
 
     @property
-    def can_take(self) -> bool:
+    def accepts_replicas(self) -> bool:
         """Return whether the node may receive more replicas."""
         return self.is_present and not self.is_drained
 
@@ -118,7 +118,7 @@ class Shard:
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """This is a table together with the co-located tables named in `beside`, since they move together.
+    """This is a table together with the co-located tables named in `colocated`, since they move together.
 
     `name` is SQL, and `kind` names the strategy. `is_pinned` means that its placement is explicit or cannot change, and
     `is_changing` that it has an unfinished task.
@@ -129,7 +129,7 @@ class Table:
     shards: tuple[Shard, ...]
     is_pinned: bool = False
     is_changing: bool = False
-    beside: tuple[str, ...] = ()
+    colocated: tuple[str, ...] = ()
 
     @property
     def groups(self) -> tuple[str, ...]:

@@ -13,10 +13,10 @@ from statistics import correlation, linear_regression
 Point = tuple[float, float]
 """A point is a time in seconds and the value at that time."""
 
-SPAN_LEAST_S = 600.0
-_SPAN_MOST_S = 86_400.0
-_APART_S = 60.0
-_POINTS_LEAST, _POINTS_MOST = 3, 48
+MIN_SPAN_S = 600.0
+_MAX_SPAN_S = 86_400.0
+_SAMPLE_INTERVAL_S = 60.0
+_MIN_POINTS, _MAX_POINTS = 3, 48
 _MIN_CORRELATION = 0.9
 """A trend needs at least this correlation. A single step in the middle gives 0.87."""
 
@@ -35,13 +35,13 @@ class History:
         self._points = {name: self._points.get(name, []) for name in values}
         for name, value in values.items():
             points = self._points[name]
-            if value is not None and (not points or at_s - points[-1][0] >= _APART_S):
-                points[:] = [point for point in points if at_s - point[0] <= _SPAN_MOST_S]
+            if value is not None and (not points or at_s - points[-1][0] >= _SAMPLE_INTERVAL_S):
+                points[:] = [point for point in points if at_s - point[0] <= _MAX_SPAN_S]
                 points.append((at_s, value))
-                if len(points) > _POINTS_MOST:
+                if len(points) > _MAX_POINTS:
                     # Drop the point whose neighbors are closest, so that the rest stay evenly spaced.
                     del points[
-                        min(range(1, _POINTS_MOST), key=lambda at: points[at + 1][0] - points[at - 1][0])
+                        min(range(1, _MAX_POINTS), key=lambda at: points[at + 1][0] - points[at - 1][0])
                     ]
 
     def trends(self) -> dict[str, float]:
@@ -52,7 +52,7 @@ class History:
 
 def trend(points: Sequence[Point]) -> float | None:
     """Return the slope of the points, or None if they are too few or not nearly linear."""
-    if len(points) < _POINTS_LEAST or points[-1][0] - points[0][0] < SPAN_LEAST_S:
+    if len(points) < _MIN_POINTS or points[-1][0] - points[0][0] < MIN_SPAN_S:
         return None
     times, values = [at_s for at_s, _ in points], [value for _, value in points]
     if min(values) == max(values):

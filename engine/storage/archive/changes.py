@@ -26,8 +26,9 @@ _MEMORY_BYTES = 4 << 20
 """At most this much of a transaction is buffered in memory."""
 
 
-class Parts:
-    """A `Parts` buffers the encoded operations of one transaction, whose first record follows position `after`."""
+class TransactionBuffer:
+    """A `TransactionBuffer` buffers the encoded operations of one transaction, whose first record follows position
+    `after`."""
 
     def __init__(self, after: int, scratch: Path | None) -> None:
         self.after = after
@@ -105,7 +106,7 @@ class Commit:
     time_us: int
     resume: int
     transaction: str
-    parts: Parts
+    parts: TransactionBuffer
 
     @property
     def shards(self) -> set[int]:
@@ -148,11 +149,11 @@ class Changes:
         self._timeline = timeline
         self._scratch = scratch
         self._time_us = 0
-        self._open: dict[str, Parts] = {}
+        self._open: dict[str, TransactionBuffer] = {}
         """These transactions have not ended yet. The oldest is first."""
-        self._ahead: deque[Segment] = deque()
+        self._unread_segments: deque[Segment] = deque()
         self._records: deque[Record] = deque()
-        """These are the unread records of the first segment in `_ahead`."""
+        """These are the unread records of the first segment in `_unread_segments`."""
         self._newest: Segment | None = None
 
     @property
@@ -165,13 +166,15 @@ class Changes:
 
         `until` is called before each segment, and ends the iteration by returning true.
         """
-        if not self._ahead:
-            self._list(from_scratch=self._newest is None)
-        while self._ahead and not (until is not None and until()):
+        if not self._unread_segments:
+            self._list_segments(from_scratch=self._newest is None)
+        while self._unread_segments and not (until is not None and until()):
             interruption.check()
-            segment = self._ahead[0]
+            segment = self._unread_segments[0]
             if segment.after > self.position:
-                self._list(from_scratch=True)  # The missing segment may have arrived during the last listing.
+                self._list_segments(
+                    from_scratch=True
+                )  # The missing segment may have arrived during the last listing.
                 self._check_no_gap()
                 continue
             if segment.last > self.position and not self._records:
@@ -182,7 +185,7 @@ class Changes:
                 self._records.popleft()
                 if change is not None:
                     yield change
-            self._ahead.popleft()
+            self._unread_segments.popleft()
             self.position = max(self.position, segment.last)
             self.until_us = max(self.until_us, segment.until_us)
 
@@ -196,17 +199,17 @@ class Changes:
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _list(self, *, from_scratch: bool) -> None:
+    def _list_segments(self, *, from_scratch: bool) -> None:
         """Refill the queue of segments to read: all from `position` on, or only the newly archived ones."""
         if from_scratch or self._newest is None:
-            self._ahead = deque(self._timeline.segments(self.position))
+            self._unread_segments = deque(self._timeline.segments(self.position))
         else:
-            self._ahead = deque(self._timeline.newer_than(self._newest))
-        self._newest = max(self._ahead, key=lambda one: one.name, default=self._newest)
+            self._unread_segments = deque(self._timeline.newer_than(self._newest))
+        self._newest = max(self._unread_segments, key=lambda one: one.name, default=self._newest)
 
     def _check_no_gap(self) -> None:
         """Raise LogDamagedError if WAL is missing between `position` and the next listed segment."""
-        following = next((one for one in self._ahead if one.last > self.position), None)
+        following = next((one for one in self._unread_segments if one.last > self.position), None)
         if following is None or following.after <= self.position:
             return
         time_us = max(self.until_us, self._time_us)
@@ -229,7 +232,7 @@ class Changes:
             return None
         if kind is Kind.OPERATIONS or kind is Kind.COMMIT:
             if transaction not in self._open:
-                self._open[transaction] = Parts(self.position, self._scratch)
+                self._open[transaction] = TransactionBuffer(self.position, self._scratch)
             self._open[transaction].add(parts)
         self.position, self._time_us = position, max(self._time_us, time_us)
         if kind is Kind.COMMIT:

@@ -41,7 +41,7 @@ def check(packed: bytes, what: str = "a part of the archive") -> None:
     if magic != _MAGIC or crc32(memoryview(packed)[_HEAD.size :]) != checksum:
         raise damaged(what, "its checksum is wrong")
     if (number := _FIELDS.unpack_from(packed, _HEAD.size)[0]) != FORMAT:
-        raise too_new(what, number)
+        raise unsupported_format(what, number)
 
 
 def unpack(packed: bytes, what: str = "a part of the archive") -> bytes:
@@ -68,7 +68,7 @@ def damaged(what: str, why: str) -> OperationalError:
     )
 
 
-def too_new(what: str, number: int) -> OperationalError:
+def unsupported_format(what: str, number: int) -> OperationalError:
     """Return the error for intact data in a format that this version does not support."""
     return OperationalError(
         f"{what} has format {number}, which this version of duckraft does not support",

@@ -19,7 +19,7 @@ from pathlib import Path
 from ...errors import OperationalError
 from ..directory import file_error, sync_directory, write_durably
 
-MARK = "duckraft-archive"
+MARKER_FILE = "duckraft-archive"
 _INCOMING = ".incoming"
 """Files stay in this folder until they are complete."""
 _ABANDONED_S = 3600
@@ -32,7 +32,7 @@ class DirectoryStore:
     def __init__(self, root: Path) -> None:
         self.location = str(root)
         self._root = root
-        self._folders = threading.Lock()
+        self._folders_lock = threading.Lock()
         """This lock keeps a new folder from being pruned as empty before its file is moved in."""
         self._sweep_at = 0.0
 
@@ -40,7 +40,7 @@ class DirectoryStore:
         """Durably create the archive's directory and its marker file."""
         with self._translate_errors("cannot create", ""):
             _make_folder(self._root, Path(self._root.anchor))
-            write_durably(self._root / MARK, b"", 0o600)
+            write_durably(self._root / MARKER_FILE, b"", 0o600)
             sync_directory(self._root)
 
     def write(self, key: str, content: bytes) -> None:
@@ -52,7 +52,7 @@ class DirectoryStore:
             self._sweep()
             try:
                 write_durably(new, content, 0o600)
-                with self._folders:
+                with self._folders_lock:
                     _make_folder(path.parent, self._root)
                     new.replace(path)
             except BaseException:
@@ -77,7 +77,7 @@ class DirectoryStore:
                 names = [entry.name for entry in entries]
             if not names:
                 self._check_marker()
-        return [name for name in names if name > after and (folder or name != MARK)]
+        return [name for name in names if name > after and (folder or name != MARKER_FILE)]
 
     def delete(self, keys: Sequence[str]) -> None:
         """Durably delete objects and the folders that become empty, ignoring missing objects."""
@@ -94,7 +94,7 @@ class DirectoryStore:
                 folders.add(path if is_folder else path.parent)
                 if not is_folder:
                     path.unlink()
-        with self._translate_errors("cannot delete in", ""), self._folders:
+        with self._translate_errors("cannot delete in", ""), self._folders_lock:
             for folder in folders:
                 sync_directory(self._prune(folder))
 
@@ -121,8 +121,10 @@ class DirectoryStore:
 
     def _check_marker(self) -> None:
         """Raise OperationalError if the archive's marker file is missing, as on an unmounted disk."""
-        if not (self._root / MARK).exists():
-            problem = f'it has no file "{MARK}"' if self._root.is_dir() else "the directory does not exist"
+        if not (self._root / MARKER_FILE).exists():
+            problem = (
+                f'it has no file "{MARKER_FILE}"' if self._root.is_dir() else "the directory does not exist"
+            )
             raise OperationalError(
                 f'there is no archive in "{self._root}": {problem}',
                 sqlstate="58030",

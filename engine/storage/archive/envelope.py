@@ -20,7 +20,7 @@ from zlib import crc32
 
 from ...errors import NotSupportedError, OperationalError
 from ...lazy import dataclass
-from .compression import damaged, too_new
+from .compression import damaged, unsupported_format
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.ciphers import Cipher, modes
@@ -129,7 +129,7 @@ def unseal(key: str, stored: bytes, secret: Secret | None, what: str) -> bytes:
     if magic != _MAGIC or header[checked:] != _CHECKSUM.pack(crc32(header[:checked])):
         raise damaged(what, "its header is invalid")
     if number != FORMAT:
-        raise too_new(what, number)
+        raise unsupported_format(what, number)
     if (name := header[_HEAD.size : checked].decode(errors="replace")) != key:
         raise damaged(what, f'it was written as "{name}"')
     _check_secret(fingerprint, secret, what)

@@ -3,7 +3,7 @@
 `get` returns what `put` stored under the key, or raises an error that names the object. `Objects` is thread-safe and
 raises only the errors of `errors.py`. An unreachable store never appears to be empty.
 
-Callers define the keys and contents. They also retry failed requests, unless they use `patient`.
+Callers define the keys and contents. They also retry failed requests, unless they use `with_retries`.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from .s3_store import Address, S3Store
 __all__ = ["Objects", "Store", "pack", "unpack"]
 
 RETRY_S = 120.0
-"""The client returned by `Objects.patient` retries a request for this long."""
+"""The client returned by `Objects.with_retries` retries a request for this long."""
 _FIRST_PAUSE_S, _LONGEST_PAUSE_S = 0.1, 5.0
 _CHECK_S = 0.05
 
@@ -75,7 +75,7 @@ class Objects:
         """Create a client for `location`. This reads the key file, but does not access the store yet."""
         return cls(_store_at(location), Secret.read(key_file) if key_file else None)
 
-    def patient(self, check: Callable[[], None]) -> Objects:
+    def with_retries(self, check: Callable[[], None]) -> Objects:
         """Return a client that retries reads, writes and listings, for long jobs that one failure would waste.
 
         `check` is called while waiting between attempts, and raises to give up.
@@ -83,7 +83,7 @@ class Objects:
         return Objects(self._store, self._secret, check)
 
     def _retrying(self, request: Callable[[], _T]) -> _T:
-        """Run a store request. A `patient` client retries transient errors with backoff for `RETRY_S`."""
+        """Run a store request. A `with_retries` client retries transient errors with backoff for `RETRY_S`."""
         ends_at, pause_s = time.monotonic() + RETRY_S, _FIRST_PAUSE_S
         while True:
             try:
@@ -116,7 +116,7 @@ class Objects:
 
     def _write(self, key: str, packed: bytes) -> None:
         """Store compressed data under `key` with an identifying header, encrypted if there is a secret."""
-        self._retrying(partial(self._store.write, _checked(key), seal(key, packed, self._secret)))
+        self._retrying(partial(self._store.write, _validate_key(key), seal(key, packed, self._secret)))
 
     def get(self, key: str) -> bytes:
         """Return the data of an object.
@@ -125,7 +125,7 @@ class Objects:
         is in cold storage.
         """
         what = f'"{key}" in the archive "{self.location}"'
-        stored = self._retrying(partial(self._store.read, _checked(key)))
+        stored = self._retrying(partial(self._store.read, _validate_key(key)))
         if stored is None:
             raise OperationalError(
                 f"{what} is missing",
@@ -141,7 +141,7 @@ class Objects:
         such files. With `readable`, objects in cold storage are omitted too.
         """
         names = self._retrying(
-            partial(self._store.names, folder and _checked(folder), after, readable=readable)
+            partial(self._store.names, folder and _validate_key(folder), after, readable=readable)
         )
         return sorted({name for name in names if name and not name.startswith(".")})
 
@@ -150,7 +150,7 @@ class Objects:
 
         Empty folders disappear, in some stores only after a delay.
         """
-        if checked := [_checked(key) for key in keys]:
+        if checked := [_validate_key(key) for key in keys]:
             self._store.delete(checked)
 
 
@@ -168,7 +168,7 @@ def _store_at(location: str) -> Store:
     return DirectoryStore(Path(location).absolute())
 
 
-def _checked(key: str) -> str:
+def _validate_key(key: str) -> str:
     """Validate and return a key. Keys are also read from the archive itself, and must not point outside it."""
     is_key = all(name and not name.startswith(".") and "\0" not in name for name in key.split("/"))
     invariant(is_key, f"{key!r} is no key of an archive")

@@ -21,7 +21,7 @@ HOUR_US = 3600 * 10**6
 OVERLAP_US = HOUR_US
 """A former primary may still be taking a base backup for this long after its successor has started the next."""
 
-SILENCE_MIN_US = 24 * HOUR_US
+MIN_INACTIVE_US = 24 * HOUR_US
 """Another timeline expires only after being inactive for at least this long.
 
 A restored copy with a short retention must not delete the timeline of its original.
@@ -39,7 +39,7 @@ def expire(timeline: Timeline, retention_s: float, now_us: int) -> None:
     Earlier timelines of the same database are deleted once all their recovery points are too old. Raises errors.Error.
     """
     horizon_us = max(now_us - int(retention_s * 1e6), 0)
-    bases = {id_: _readable(timeline, id_) for id_ in timeline.base_ids()}
+    bases = {id_: _try_read_manifest(timeline, id_) for id_ in timeline.base_ids()}
     newest_first = [base for base in reversed(bases.values()) if base is not None]
     oldest = next(
         (base for base in newest_first if base.end_us <= horizon_us and _is_complete(timeline, base)), None
@@ -54,10 +54,10 @@ def expire(timeline: Timeline, retention_s: float, now_us: int) -> None:
         if oldest is not None:
             _expire_log(timeline, min(base.start for base in kept), oldest.end_us)
     if kept:
-        _expire_timelines(timeline, kept[-1], min(horizon_us, now_us - SILENCE_MIN_US))
+        _expire_timelines(timeline, kept[-1], min(horizon_us, now_us - MIN_INACTIVE_US))
 
 
-def _readable(timeline: Timeline, id_: str) -> BaseBackup | None:
+def _try_read_manifest(timeline: Timeline, id_: str) -> BaseBackup | None:
     """Return a base backup's manifest, or None if it is unreadable."""
     try:
         return timeline.base(id_)
@@ -112,7 +112,7 @@ def _expire_timelines(current: Timeline, base: BaseBackup, before_us: int) -> No
     """Delete the database's earlier timelines that end before `before_us`, if `base` is complete."""
     objects = current.objects
     for other in timelines(objects):
-        if other.name >= current.name or _owner(other, before_us) != base.database_id:
+        if other.name >= current.name or _database_id_if_expired(other, before_us) != base.database_id:
             continue
         if not _is_complete(current, base):
             return
@@ -125,7 +125,7 @@ def _expire_timelines(current: Timeline, base: BaseBackup, before_us: int) -> No
         objects.delete([mark])
 
 
-def _owner(timeline: Timeline, before_us: int) -> str | None:
+def _database_id_if_expired(timeline: Timeline, before_us: int) -> str | None:
     """Return the database ID of a timeline that ends before `before_us`; None if it is newer or unidentifiable."""
     try:
         if _EXPIRED in timeline.objects.names(timeline.name):

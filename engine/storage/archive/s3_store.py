@@ -21,7 +21,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 from ...errors import DataError, NotSupportedError, OperationalError
 from ...lazy import dataclass
-from .directory_store import MARK
+from .directory_store import MARKER_FILE
 
 CONNECT_TIMEOUT_S = 5.0
 READ_TIMEOUT_S = 20.0
@@ -33,7 +33,7 @@ _COLD = {"GLACIER", "DEEP_ARCHIVE"}
 """Objects in these storage classes are listed, but cannot be read until they are restored."""
 _TRANSIENT_STATUSES = {408, 429, 500, 502, 503, 504}
 _ADDRESSING_STYLES = ("path", "virtual")
-_DELETED_AT_ONCE = 1000
+_DELETE_BATCH_SIZE = 1000
 _FULL = {"QuotaExceeded", "XMinioStorageFull", "XMinioAdminBucketQuotaExceeded"}
 _CREDENTIALS_HINT = (
     "The process needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, ~/.aws/credentials or a role, with "
@@ -127,7 +127,7 @@ class S3Store:
 
     def create(self) -> None:
         """Write the archive's marker object. The bucket must already exist."""
-        self.write(MARK, b"")
+        self.write(MARKER_FILE, b"")
 
     def write(self, key: str, content: bytes) -> None:
         """Upload an object atomically, in parts if it exceeds `PART_BYTES`."""
@@ -164,13 +164,13 @@ class S3Store:
                 ]
                 keys += [each["Prefix"] for each in page.get("CommonPrefixes", ())]
         names = (key.removeprefix(prefix).rstrip("/") for key in keys)
-        return [name for name in names if name > after and (folder or name != MARK)]
+        return [name for name in names if name > after and (folder or name != MARKER_FILE)]
 
     def delete(self, keys: Sequence[str]) -> None:
         """Delete objects in bulk, and then one by one where the bulk request failed."""
         with self._request("delete in") as client:
-            for start in range(0, len(keys), _DELETED_AT_ONCE):
-                batch = [self._prefix + key for key in keys[start : start + _DELETED_AT_ONCE]]
+            for start in range(0, len(keys), _DELETE_BATCH_SIZE):
+                batch = [self._prefix + key for key in keys[start : start + _DELETE_BATCH_SIZE]]
                 for key in self._bulk_delete(client, batch):
                     client.delete_object(Bucket=self._address.bucket, Key=key)
 
@@ -267,7 +267,7 @@ def _explain(error: Exception) -> tuple[str, str, str]:
     reachable = "Check the endpoint, the network, and that the store is running."
     match error:
         case exceptions.ClientError():
-            return _explain_answer(error.response)
+            return _explain_response(error.response)
         case exceptions.NoCredentialsError() | exceptions.PartialCredentialsError():
             return "42501", "no credentials found", _CREDENTIALS_HINT
         case (
@@ -289,7 +289,7 @@ def _explain(error: Exception) -> tuple[str, str, str]:
     return "58030", f"the request failed ({type(error).__name__})", reachable
 
 
-def _explain_answer(response: dict[str, Any]) -> tuple[str, str, str]:
+def _explain_response(response: dict[str, Any]) -> tuple[str, str, str]:
     """Return the SQLSTATE, reason and hint for an error response from the store."""
     status = response.get("ResponseMetadata", {}).get("HTTPStatusCode")
     code = response.get("Error", {}).get("Code")

@@ -146,9 +146,9 @@ class Timeline:
     objects: Objects
     name: str
 
-    def patient(self, check: Callable[[], None]) -> Timeline:
-        """Return a copy that retries failed requests (see `Objects.patient`)."""
-        return Timeline(self.objects.patient(check), self.name)
+    def with_retries(self, check: Callable[[], None]) -> Timeline:
+        """Return a copy that retries failed requests (see `Objects.with_retries`)."""
+        return Timeline(self.objects.with_retries(check), self.name)
 
     def key(self, segment: Segment) -> str:
         """Return the object key of a segment."""
@@ -166,11 +166,11 @@ class Timeline:
     def bases(self) -> list[BaseBackup]:
         """Return the base backups, oldest first. Skip damaged manifests, but raise if all are damaged."""
         ids = self.base_ids()
-        return list(self._undamaged(ids)) or [self.base(id_) for id_ in ids[-1:]]
+        return list(self._intact_manifests(ids)) or [self.base(id_) for id_ in ids[-1:]]
 
     def newest_base(self) -> BaseBackup | None:
         """Return the newest base backup with an intact manifest, or None."""
-        return next(self._undamaged(reversed(self.base_ids())), None)
+        return next(self._intact_manifests(reversed(self.base_ids())), None)
 
     def available_pieces(self, base: BaseBackup) -> set[Piece]:
         """Return the backup's file chunks that the store lists outside cold storage, without reading them."""
@@ -211,7 +211,7 @@ class Timeline:
                 reached, position = segment, segment.last
         return reached
 
-    def _undamaged(self, ids: Iterable[str]) -> Iterator[BaseBackup]:
+    def _intact_manifests(self, ids: Iterable[str]) -> Iterator[BaseBackup]:
         """Yield the manifests of these backups, logging and skipping corrupt, missing or cold-stored ones."""
         for id_ in ids:
             try:

@@ -73,13 +73,13 @@ def notices(sample: Sample, reading: FileRead) -> list[Notice]:
     except Error:
         return []  # The statement itself will report the error.
     if reading.is_json:
-        places = {column.name: at for at, column in enumerate(columns)}
-        if not places.keys() >= set(grid.rows[0]):
+        positions = {column.name: at for at, column in enumerate(columns)}
+        if not positions.keys() >= set(grid.rows[0]):
             return []
-        order = [places[name] for name in grid.rows[0]]
+        order = [positions[name] for name in grid.rows[0]]
         columns, rows = [columns[at] for at in order], [tuple(row[at] for at in order) for row in rows]
     if len(columns) == 1 < grid.width and reading.delimiter is None:
-        return [_one_column(file, grid)]
+        return [_single_column_notice(file, grid)]
     if len(columns) != grid.width:
         return []
     return [notice for check in checks if (notice := check(columns, rows)) is not None]
@@ -95,9 +95,9 @@ def _ambiguity_checks(grid: Grid, file: str, reading: FileRead) -> Iterator[_Che
         if any(line.strip() and not _IGNORABLE_LINE.match(line) for line in grid.above):
             yield partial(_skipped_title_notice, file, grid.above)
         elif _has_title_for_header(grid):
-            yield partial(_title_for_header, file, grid)
+            yield partial(_title_as_header_notice, file, grid)
     filled = [column.name for column in reading.filled]
-    if is_other_order(grid.rows[0], filled):
+    if column_order_differs(grid.rows[0], filled):
         hint = "Use COPY … (BY NAME) or INSERT … BY NAME to match columns by name."
         yield lambda _, __: column_order_notice(file, grid.rows[0], filled, hint)
     types = [column.type for column in reading.filled] if reading.has_types else []
@@ -105,28 +105,30 @@ def _ambiguity_checks(grid: Grid, file: str, reading: FileRead) -> Iterator[_Che
         types
         and set(types) == {"VARCHAR"}
         and not options & {"header"}
-        and not _is_named(grid.rows[0], reading.filled)
+        and not _names_any_column(grid.rows[0], reading.filled)
     ):
-        yield partial(_first_row_lost, file, grid.rows[0])
+        yield partial(_row_as_header_notice, file, grid.rows[0])
     # DuckDB infers nothing for VARCHAR columns.
     values = [[] if types[at : at + 1] == ["VARCHAR"] else _values(grid, at) for at in range(grid.width)]
     if not options & _FORMATS:
         for at, texts in enumerate(values):
-            if _common_readings(texts):
-                yield partial(_day_or_month, at, texts)
-    pointed = [] if options & {"decimal_separator", "thousands"} else _with_three_digits(grid, values)
+            if _ambiguous_date_orders(texts):
+                yield partial(_date_order_notice, at, texts)
+    pointed = [] if options & {"decimal_separator", "thousands"} else _ambiguous_point_columns(grid, values)
     for at in pointed:
         yield partial(_decimal_point_notice, at, next(filter(_THREE_DIGITS.fullmatch, values[at])))
     for at, texts in enumerate(values):
         if not reading.has_types and (long := next(filter(_loses_digits, texts), None)) is not None:
             yield partial(_lossy_float_notice, at, long.strip())
-        for pattern in () if at in pointed else _losses(grid, at, texts, reading):
+        for pattern in () if at in pointed else _lossy_value_patterns(grid, at, texts, reading):
             lost = next(filter(pattern.fullmatch, texts), None)
             if lost is not None:
                 yield partial(_lossy_integer_notice, at, lost.strip())
 
 
-def _losses(grid: Grid, at: int, texts: Sequence[str], reading: FileRead) -> tuple[re.Pattern[str], ...]:
+def _lossy_value_patterns(
+    grid: Grid, at: int, texts: Sequence[str], reading: FileRead
+) -> tuple[re.Pattern[str], ...]:
     """Return regexes for values that an integer column would alter, such as fractions; () for other columns."""
     if reading.has_types:
         is_integer = at < len(reading.filled) and reading.filled[at].type in _INTEGERS
@@ -171,7 +173,9 @@ def _has_title_for_header(grid: Grid) -> bool:
     )
 
 
-def _title_for_header(file: str, grid: Grid, columns: Sequence[Column], _: Sequence[Row]) -> Notice | None:
+def _title_as_header_notice(
+    file: str, grid: Grid, columns: Sequence[Column], _: Sequence[Row]
+) -> Notice | None:
     """Return a warning if DuckDB read the file's title line as its header, or else None."""
     title = grid.rows[0][0]
     if columns[0].name != title:
@@ -185,7 +189,7 @@ def _title_for_header(file: str, grid: Grid, columns: Sequence[Column], _: Seque
     )
 
 
-def _one_column(file: str, grid: Grid) -> Notice:
+def _single_column_notice(file: str, grid: Grid) -> Notice:
     """Return the warning that one irregular line makes DuckDB read the file as a single column."""
     return Notice(
         f"{file}: each line is read as one value, although most have {grid.width} fields separated by "
@@ -198,12 +202,12 @@ def _one_column(file: str, grid: Grid) -> Notice:
 # A first row that may not be a header.
 
 
-def _is_named(header: Sequence[str], columns: Sequence[Column]) -> bool:
+def _names_any_column(header: Sequence[str], columns: Sequence[Column]) -> bool:
     """Return whether any header field names one of the columns."""
     return not {name.strip().lower() for name in header}.isdisjoint(column.name.lower() for column in columns)
 
 
-def _first_row_lost(
+def _row_as_header_notice(
     file: str, first: Sequence[str], _: Sequence[Column], rows: Sequence[Row]
 ) -> Notice | None:
     """Return a notice if DuckDB took a first line that names no column for a header, or else None."""
@@ -219,10 +223,10 @@ def _first_row_lost(
 # Columns in another order.
 
 
-def is_other_order(header: Sequence[str], filled: Sequence[str]) -> bool:
+def column_order_differs(header: Sequence[str], filled: Sequence[str]) -> bool:
     """Return whether the header names a column at a different position than the load fills it from."""
-    places = {name.lower(): at for at, name in enumerate(filled)}
-    return any(places.get(name.strip().lower(), at) != at for at, name in enumerate(header))
+    positions = {name.lower(): at for at, name in enumerate(filled)}
+    return any(positions.get(name.strip().lower(), at) != at for at, name in enumerate(header))
 
 
 def column_order_notice(what: str, header: Sequence[str], filled: Sequence[str], hint: str) -> Notice:
@@ -238,7 +242,7 @@ def column_order_notice(what: str, header: Sequence[str], filled: Sequence[str],
 # Day or month first.
 
 
-def _readings(text: str) -> dict[str, tuple[int, int, int]]:
+def _date_interpretations(text: str) -> dict[str, tuple[int, int, int]]:
     """Return each valid (year, month, day) interpretation of a text, keyed by the field that comes first."""
     found = _DATE.fullmatch(text)
     if found is None:
@@ -255,22 +259,22 @@ def _readings(text: str) -> dict[str, tuple[int, int, int]]:
     return readings
 
 
-def _common_readings(texts: Sequence[str]) -> list[str]:
+def _ambiguous_date_orders(texts: Sequence[str]) -> list[str]:
     """Return which of "day", "month" and "year" could come first in all these dates, or [] if unambiguous."""
-    readings = [_readings(text) for text in texts]
+    readings = [_date_interpretations(text) for text in texts]
     common = [first for first in _ORDERS if readings and all(first in one for one in readings)]
     matters = any(len({one[first] for first in common}) > 1 for one in readings)
     return common if matters else []
 
 
-def _day_or_month(
+def _date_order_notice(
     at: int, texts: Sequence[str], columns: Sequence[Column], rows: Sequence[Row]
 ) -> Notice | None:
     """Return a notice of the field order that DuckDB chose for a column's ambiguous dates, or None."""
-    common = _common_readings(texts)
+    common = _ambiguous_date_orders(texts)
     values = [value for row in rows if isinstance(value := row[at], date)]
     for text, value in zip(texts, values, strict=False):
-        found, readings = _DATE.fullmatch(text), _readings(text)
+        found, readings = _DATE.fullmatch(text), _date_interpretations(text)
         if found is None or len({readings[first] for first in common}) == 1:
             continue
         read = (value.year % 100, value.month, value.day)
@@ -299,7 +303,7 @@ def _format(found: re.Match[str], first: str) -> str:
 # A point that may be a thousands separator.
 
 
-def _with_three_digits(grid: Grid, values: Sequence[Sequence[str]]) -> list[int]:
+def _ambiguous_point_columns(grid: Grid, values: Sequence[Sequence[str]]) -> list[int]:
     """Return the columns whose points may be thousands separators, if the file seems to use decimal commas."""
     if grid.delimiter == ",":
         return []

@@ -20,7 +20,7 @@ from .sample import HEAD_BYTES
 OPTION = "skip_blank_lines"
 
 _PIECE_BYTES = 1 << 18
-_SEARCHED_BYTES = 1 << 30
+_MAX_SEARCH_BYTES = 1 << 30
 """A larger file may not fit into the page cache, so only its beginning and end are searched unless the user asks."""
 
 _Bytes = bytes | mmap.mmap
@@ -44,7 +44,7 @@ class BlankLines:
         quote = re.escape(self.quote)
         return rb"(?>[ \t]|%b|%b%b(?!%b))++" % (re.escape(self.delimiter), quote, quote, quote)
 
-    def are_in(self, path: Path) -> bool:
+    def found_in(self, path: Path) -> bool:
         """Return whether a file has blank lines. Raises OSError."""
         with _mapped(path) as data:
             return bool(self._spans(data))
@@ -66,7 +66,7 @@ class BlankLines:
                         target.write(piece)
                     position = end
         cleaned.replace(path)
-        return skipped(name, len(spans), line)
+        return skipped_lines_notice(name, len(spans), line)
 
     def _spans(self, data: _Bytes) -> list[_Span]:
         """Return the (start, end) byte offsets of the blank lines outside quoted values, in order."""
@@ -90,7 +90,7 @@ class BlankLines:
         newline, spaces = _newline(data), b" \t".replace(self.delimiter, b"")
         blank = self.separators if self.is_everywhere else b"[" + spaces + b"]++"
         pattern = re.compile(newline + b"(" + blank + rb")(?=[\r\n])")
-        for start in range(0, end if self.is_everywhere else min(end, _SEARCHED_BYTES), _PIECE_BYTES):
+        for start in range(0, end if self.is_everywhere else min(end, _MAX_SEARCH_BYTES), _PIECE_BYTES):
             stop = min(start + _PIECE_BYTES, end)
             if self.is_everywhere or not start or _has_indented_line(data, start, stop, newline):
                 found = pattern.finditer(data, start, min(stop + HEAD_BYTES, end))
@@ -108,7 +108,7 @@ class BlankLines:
         return spans[::-1]
 
 
-def skipped(name: str, count: int, first_line: int) -> Notice:
+def skipped_lines_notice(name: str, count: int, first_line: int) -> Notice:
     """Return the notice that blank lines of a file were skipped."""
     what = f"{count:,} blank lines were skipped, starting at" if count > 1 else "skipped blank"
     return Notice(

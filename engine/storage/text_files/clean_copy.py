@@ -13,7 +13,7 @@ from functools import partial
 from pathlib import Path
 
 from ...errors import DataError
-from .encoding import UTF_8, decoder_of, detect_encoding, not_utf8_error, shown
+from .encoding import UTF_8, decoder_of, detect_encoding, display_name, not_utf8_error
 from .sample import HEAD_BYTES, Sample
 
 _PIECE_BYTES = 1 << 20
@@ -106,7 +106,7 @@ def write_copy(
         if not has_one_line_end:
             pieces = (line.replace(b"\r\n", b"\n") if is_end else line for line, is_end in _lines(source))
         for piece in pieces:
-            data = piece if decoder is None else _recoded(decoder, piece, path)
+            data = piece if decoder is None else _transcode(decoder, piece, path)
             if at_start and data:
                 at_start = False
                 data = (data if skips else _DELIMITER_LINE.sub(b"", data, count=1)).removeprefix(
@@ -114,21 +114,23 @@ def write_copy(
                 )
             target.write(data)
         if decoder is not None:
-            target.write(_recoded(decoder, b"", path))
+            target.write(_transcode(decoder, b"", path))
         size = target.tell()
-    _cut_end(copy, size)
+    _truncate_padding(copy, size)
 
 
-def _recoded(decoder: codecs.IncrementalDecoder, piece: bytes, path: Path) -> bytes:
+def _transcode(decoder: codecs.IncrementalDecoder, piece: bytes, path: Path) -> bytes:
     """Transcode the next piece of a file to UTF-8. An empty piece marks the end of the file."""
     try:
         return decoder.decode(piece, final=not piece).encode()
     except UnicodeDecodeError as error:
-        message = f"{path.name} is not in the specified encoding {shown(error.encoding)}: {error.reason}"
+        message = (
+            f"{path.name} is not in the specified encoding {display_name(error.encoding)}: {error.reason}"
+        )
         raise DataError(message, sqlstate="22021") from None
 
 
-def _cut_end(path: Path, size: int) -> None:
+def _truncate_padding(path: Path, size: int) -> None:
     """Truncate the file's trailing Ctrl-Z and NUL bytes."""
     with path.open("r+b") as file:
         while size:

@@ -10,7 +10,7 @@ from ...errors import DataError, ProgrammingError
 UTF_8 = "utf-8"
 FALLBACK_ENCODING = "cp1252"
 """This is the most likely encoding of text that is not valid UTF-8."""
-_MARKS = (
+_BYTE_ORDER_MARKS = (
     (codecs.BOM_UTF8, UTF_8),
     (codecs.BOM_UTF32_LE, "utf-32"),
     (codecs.BOM_UTF32_BE, "utf-32"),
@@ -18,7 +18,7 @@ _MARKS = (
     (codecs.BOM_UTF16_BE, "utf-16"),
 )
 """These byte order marks identify an encoding. UTF-32 precedes UTF-16, whose mark is a prefix of its own."""
-_OF_POSTGRESQL = {
+_POSTGRESQL_ENCODINGS = {
     "sql_ascii": UTF_8,
     "unicode": UTF_8,
     "koi8r": "koi8-r",
@@ -27,13 +27,13 @@ _OF_POSTGRESQL = {
     "alt": "cp866",
 }
 _WINDOWS = re.compile(r"win-?(\d{3,4})")
-_SHOWN = {"cp1252": "Windows-1252", "utf-16-le": "UTF-16LE", "utf-16-be": "UTF-16BE"}
+_DISPLAY_NAMES = {"cp1252": "Windows-1252", "utf-16-le": "UTF-16LE", "utf-16-be": "UTF-16BE"}
 
 
 def codec_of(name: str) -> str:
     """Return the Python codec name for an encoding name of PostgreSQL, DuckDB or Python. Raises ProgrammingError."""
     folded = name.strip().lower()
-    found = _OF_POSTGRESQL.get(folded, _WINDOWS.sub(r"cp\1", folded))
+    found = _POSTGRESQL_ENCODINGS.get(folded, _WINDOWS.sub(r"cp\1", folded))
     try:
         "".encode(found)  # This rejects codecs that are not text encodings.
         return codecs.lookup(found).name
@@ -47,7 +47,7 @@ def codec_of(name: str) -> str:
 
 def detect_encoding(data: bytes) -> str:
     """Guess the encoding of a text from its first bytes, defaulting to UTF-8."""
-    for mark, encoding in _MARKS:
+    for mark, encoding in _BYTE_ORDER_MARKS:
         if data.startswith(mark):
             return encoding
     if b"\0" in data:
@@ -65,17 +65,19 @@ def detect_encoding(data: bytes) -> str:
 
 def decoder_of(encoding: str, head: bytes) -> codecs.IncrementalDecoder:
     """Return a decoder for a text that begins with `head`. Without a byte order mark, little-endian is the default."""
-    if encoding in ("utf-16", "utf-32") and not any(head.startswith(mark) for mark, _ in _MARKS):
+    if encoding in ("utf-16", "utf-32") and not any(head.startswith(mark) for mark, _ in _BYTE_ORDER_MARKS):
         found = detect_encoding(head)
         encoding = found if found.startswith(f"{encoding}-") else f"{encoding}-le"
     return codecs.getincrementaldecoder(encoding)()
 
 
-def shown(encoding: str) -> str:
+def display_name(encoding: str) -> str:
     """Return the display name of an encoding."""
-    return _SHOWN.get(encoding, encoding.upper())
+    return _DISPLAY_NAMES.get(encoding, encoding.upper())
 
 
 def not_utf8_error(what: str, encoding: str, hint: str) -> DataError:
     """Return the error for a text that is not UTF-8 but appears to be in `encoding`."""
-    return DataError(f"{what} is not UTF-8: it looks like {shown(encoding)}", sqlstate="22021", hint=hint)
+    return DataError(
+        f"{what} is not UTF-8: it looks like {display_name(encoding)}", sqlstate="22021", hint=hint
+    )

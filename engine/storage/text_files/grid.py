@@ -13,7 +13,7 @@ from ...lazy import dataclass
 from .sample import Sample
 
 _DELIMITERS = ",;\t|"
-_ROWS_TO_JUDGE = 20
+_ROWS_TO_SNIFF = 20
 _DATE = re.compile(r"\d\d?-\d\d?-\d\d")
 """This matches the start of JSON strings that DuckDB reads as dates although their field order is ambiguous."""
 NUMBER = re.compile(r"\s*[+-]?\d[\d.,/:-]*\s*")
@@ -51,7 +51,7 @@ def parse_csv_grid(sample: Sample, delimiter: str | None = None) -> Grid | None:
         return None
     best: tuple[int, int, str] = (0, 1, ",")
     for candidate in delimiter or _DELIMITERS:
-        widths = Counter(map(len, _rows(lines[:_ROWS_TO_JUDGE], candidate)))
+        widths = Counter(map(len, _rows(lines[:_ROWS_TO_SNIFF], candidate)))
         width, count = max(widths.items(), key=lambda found: (found[0] > 1, found[1]), default=(1, 0))
         if width > 1 and (count, width) > best[:2]:
             best = (count, width, candidate)

@@ -37,14 +37,16 @@ class Header:
 
 def find_header(sample: Sample, columns: Sequence[str], delimiter: str | None = None) -> Header | None:
     """Return the first row in which most fields name one of these columns, if only a title is above it."""
-    by_name = {_bare(column): column for column in columns} | {column.lower(): column for column in columns}
+    by_name = {_normalize_name(column): column for column in columns} | {
+        column.lower(): column for column in columns
+    }
     fullest = 0
     for skip, names in _first_rows(sample, delimiter):
         width = len(names)
         while len(names) > len(columns) and not names[-1]:
             names.pop()
-        named = [by_name.get(name.strip().lower(), by_name.get(_bare(name))) for name in names]
-        count = _count(names)
+        named = [by_name.get(name.strip().lower(), by_name.get(_normalize_name(name))) for name in names]
+        count = _count_nonblank(names)
         if 2 * len(set(named) - {None}) > count > fullest:
             return Header(skip, names, named, width - len(names))
         fullest = max(fullest, count)
@@ -62,18 +64,20 @@ def manual_format_options(sample: Sample, delimiter: str | None = None) -> str:
 def lines_above_header(sample: Sample) -> int:
     """Return how many lines of a title there are above the header of a file whose columns are not known."""
     rows = _first_rows(sample, None)
-    at = max(range(len(rows)), key=lambda at: _count(rows[at][1]), default=0)
+    at = max(range(len(rows)), key=lambda at: _count_nonblank(rows[at][1]), default=0)
     if not at:
         return 0
     above, (skip, names), below = [row for _, row in rows[:at]], rows[at], [row for _, row in rows[at + 1 :]]
-    if any(map(NUMBER.fullmatch, names)) or any(2 * _count(row) > _count(names) for row in above):
+    if any(map(NUMBER.fullmatch, names)) or any(
+        2 * _count_nonblank(row) > _count_nonblank(names) for row in above
+    ):
         return 0
     # A header with empty names looks like a title too, but then the next row is like the others.
     has_numbers = any(all(map(NUMBER.fullmatch, values)) for values in zip(*below, strict=False))
     return skip if has_numbers or all(len(row) < len(names) for row in above) else 0
 
 
-def _count(row: Sequence[str]) -> int:
+def _count_nonblank(row: Sequence[str]) -> int:
     """Return the number of non-blank cells in a row."""
     return sum(bool(cell.strip()) for cell in row)
 
@@ -84,9 +88,9 @@ def _first_rows(sample: Sample, delimiter: str | None) -> list[tuple[int, list[s
         return []
     lines = StringIO(next(sample.whole_lines()).decode("utf-8-sig", "replace"), newline="")
     rows = zip(range(_ROWS_TO_SEARCH), numbered_rows(lines, grid.delimiter), strict=False)
-    return [(line - 1, row) for _, (line, row) in rows if row is not None and _count(row)]
+    return [(line - 1, row) for _, (line, row) in rows if row is not None and _count_nonblank(row)]
 
 
-def _bare(name: str) -> str:
+def _normalize_name(name: str) -> str:
     """Return a name without its case and punctuation, so that `Order ID` matches `order_id`."""
     return _NO_LETTERS.sub("", name).lower() or name

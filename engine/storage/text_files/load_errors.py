@@ -26,7 +26,7 @@ _ROWS_TO_READ = 1_000_000
 _SHOWN_CHARACTERS = 60
 _IGNORE = "correct the line, or specify IGNORE_ERRORS to skip such lines"
 
-_ABOUT_CSV = re.compile(r"CSV Error on Line: (\d+)|Error when sniffing file|The CSV Parser state machine")
+_CSV_ERROR = re.compile(r"CSV Error on Line: (\d+)|Error when sniffing file|The CSV Parser state machine")
 _FILE = re.compile(r'^\s*file = (.*)$|sniffing file "(.*)"\.$', re.MULTILINE)
 _CONVERSION = re.compile(
     r"""Error when converting column "(.*?)"\. Could not convert string "(.*)" to '(.*?)'""", re.DOTALL
@@ -68,7 +68,7 @@ def explain_load_error(error: Error, files: Mapping[str, str], load: Load) -> Er
     An error that the file did not cause is returned unchanged. `files` maps the paths that DuckDB read to the names
     that the user knows.
     """
-    about_csv, named = _ABOUT_CSV.search(error.message), _FILE.search(error.message)
+    about_csv, named = _CSV_ERROR.search(error.message), _FILE.search(error.message)
     path = next(iter(files)) if len(files) == 1 else "" if named is None else named[1] or named[2]
     if path not in files or not (about_csv or error.sqlstate == "23502"):
         return error
@@ -82,7 +82,7 @@ def explain_load_error(error: Error, files: Mapping[str, str], load: Load) -> Er
         elif not sample.head.strip():
             fault = Fault(1, "the file is empty", "check the program that wrote it")
         elif fault is None and about_csv[1]:
-            fault = _in_line(error, int(about_csv[1]), rows, sample, load)
+            fault = _diagnose_record(error, int(about_csv[1]), rows, sample, load)
         elif fault is None:
             fault = _irregular_row(rows, sample, load, 0 if grid is None else len(grid.above))
     if fault is None:
@@ -164,13 +164,15 @@ def _irregular_row(rows: Iterator[NumberedRow], sample: Sample, load: Load, titl
         if row is None:
             return _bad_quotes(line)
         if len(row) != len(load.columns):
-            return _wrong_count(line, row, len(row), sample, load)
+            return _wrong_field_count(line, row, len(row), sample, load)
     if title_lines and not skip:
         return Fault(1, "the line is a title, not a row", f"specify SKIP {title_lines}")
     return Fault(1, "the format could not be detected", "specify DELIMITER, QUOTE and ESCAPE")
 
 
-def _in_line(error: Error, record: int, rows: Iterator[NumberedRow], sample: Sample, load: Load) -> Fault:
+def _diagnose_record(
+    error: Error, record: int, rows: Iterator[NumberedRow], sample: Sample, load: Load
+) -> Fault:
     """Translate DuckDB's error about a CSV record into a line number, a cause and a remedy.
 
     Record and line numbers differ if values have line breaks.
@@ -183,16 +185,16 @@ def _in_line(error: Error, record: int, rows: Iterator[NumberedRow], sample: Sam
         shown = " ".join(value[:_SHOWN_CHARACTERS].splitlines())
         return Fault(line, f'"{shown}" is not a valid {kind} for column "{column}"', _remedy(value, kind), "")
     if found := _COUNT.search(error.message):
-        return _wrong_count(line, row or [], int(found[1]) if row is None else len(row), sample, load)
+        return _wrong_field_count(line, row or [], int(found[1]) if row is None else len(row), sample, load)
     if found := _LONG_LINE.search(error.message):
         return Fault(line, f"the line is longer than {found[1]} bytes", f"specify MAX_LINE_SIZE {found[2]}")
     if "quote" in error.message.partition("Possible fixes")[0].lower():
         return _bad_quotes(line)
-    said = error.message.partition("\nPossible")[0].strip().splitlines()
-    return Fault(line, said[-1].rstrip("."), _IGNORE, "")
+    message_lines = error.message.partition("\nPossible")[0].strip().splitlines()
+    return Fault(line, message_lines[-1].rstrip("."), _IGNORE, "")
 
 
-def _wrong_count(line: int, row: Sequence[str], count: int, sample: Sample, load: Load) -> Fault:
+def _wrong_field_count(line: int, row: Sequence[str], count: int, sample: Sample, load: Load) -> Fault:
     """Describe a CSV line with too few or too many fields, and suggest the options that would load it."""
     expected = len(load.columns)
     if row and not any(map(str.strip, row)):

@@ -75,7 +75,7 @@ def take_sample(path: Path) -> Sample | None:
         with path.open("rb") as file:
             head = file.read(HEAD_BYTES)
             if head.startswith(_COMPRESSED):
-                return _decompressed(path) if head.startswith(_GZIP) else None
+                return _sample_gzip(path) if head.startswith(_GZIP) else None
             later: list[bytes] = []
             remaining = status.st_size - len(head)
             count = min(_BLOCKS, remaining // _BLOCK_BYTES + 1) if remaining > 0 else 0
@@ -89,7 +89,7 @@ def take_sample(path: Path) -> Sample | None:
     return Sample(str(path), status.st_size, head, tuple(later))
 
 
-def _decompressed(path: Path) -> Sample | None:
+def _sample_gzip(path: Path) -> Sample | None:
     """Sample the decompressed beginning of a gzip file. Return None if it is truncated or corrupt."""
     try:
         with gzip.open(path) as file:

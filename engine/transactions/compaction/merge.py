@@ -16,7 +16,7 @@ from ...storage import duck
 from . import policy
 from .policy import RowGroup, Step
 from .row_groups import ShardTable, live_rows, rowid_condition
-from .sorted_runs import Zone, joined, rows_in, runs_of
+from .sorted_runs import Zone, combine_zones, rows_in, runs_of
 
 BLOCK_ROWS = 2048
 _STEP_BYTES, _MEMORY_SHARE = 64 << 20, 16
@@ -39,7 +39,7 @@ def blocks_by_group(
     starts, found = [group.start for group in groups], dict[int, list[Zone]]()
     key = ", ".join(f"{value}, '{direction}'" for value, direction in terms)
     # Row groups begin at any rowid, so a block that has rows of several is divided.
-    group = _position_among(starts, 0, len(starts))
+    group = _row_group_index_sql(starts, 0, len(starts))
     listed = duck.rows(
         connection,
         "SELECT system.main.min(id), system.main.max(id), system.main.count(*), system.main.min(key),"
@@ -52,23 +52,23 @@ def blocks_by_group(
         # A block includes the deleted rows before it, so that neighbors form one range.
         blocks.append(Zone(range(end if blocks else first, last + 1), *rest))
         end = last + 1
-    return {joined(blocks): _coarsened(blocks) for blocks in found.values()}
+    return {combine_zones(blocks): _merge_if_unsorted(blocks) for blocks in found.values()}
 
 
-def _coarsened(blocks: list[Zone]) -> list[Zone]:
+def _merge_if_unsorted(blocks: list[Zone]) -> list[Zone]:
     """Return a row group's rowid blocks, merged into one if their key ranges show it to be unsorted.
 
     Its parts would otherwise be merged in random order, and many ranges are slow to scan.
     """
-    return [joined(blocks)] if len(runs_of(blocks)) > _SORTED_RUNS else blocks
+    return [combine_zones(blocks)] if len(runs_of(blocks)) > _SORTED_RUNS else blocks
 
 
-def _position_among(starts: Sequence[int], first: int, end: int) -> str:
+def _row_group_index_sql(starts: Sequence[int], first: int, end: int) -> str:
     """Return SQL for the index of the row group that contains `rowid`, by binary search of `starts`."""
     if end - first <= 1:
         return str(first)
     middle = (first + end) // 2
-    below, above = _position_among(starts, first, middle), _position_among(starts, middle, end)
+    below, above = _row_group_index_sql(starts, first, middle), _row_group_index_sql(starts, middle, end)
     return f"CASE WHEN rowid < {starts[middle]} THEN {below} ELSE {above} END"
 
 
@@ -78,8 +78,8 @@ def step_rows(connection: duck.Connection, table: ShardTable, step: Step, limit_
     (widths,) = duck.rows(
         connection, f"SELECT system.main.avg(system.main.strlen(CAST(COLUMNS(*) AS VARCHAR))) FROM {sample}"
     )
-    most_bytes = _STEP_BYTES if limit_bytes is None else min(_STEP_BYTES, limit_bytes // _MEMORY_SHARE)
-    return min(policy.FULL_ROWS, 1 + int(most_bytes / sum(width or 1 for width in widths)))
+    max_bytes = _STEP_BYTES if limit_bytes is None else min(_STEP_BYTES, limit_bytes // _MEMORY_SHARE)
+    return min(policy.FULL_ROWS, 1 + int(max_bytes / sum(width or 1 for width in widths)))
 
 
 class Merge:

@@ -74,7 +74,7 @@ class Policy:
         if chosen and sum(group.weight for group in groups) <= 1:
             # All later rows move too, also those that are appended before the step.
             return [[range(chosen[0].start, groups[-1].start + groups[-1].rows + FULL_ROWS)]]
-        return list(_packed(chosen))
+        return list(_pack_steps(chosen))
 
     def _is_sparse(self, groups: Sequence[RowGroup]) -> bool:
         """Return whether the share of deleted rows in these row groups exceeds twice `dead_share`."""
@@ -94,7 +94,7 @@ COMPLETE = replace(EAGER, sorts_all=True)
 """OPTIMIZE TABLE uses this policy."""
 
 
-def _packed(groups: Sequence[RowGroup]) -> Iterator[Step]:
+def _pack_steps(groups: Sequence[RowGroup]) -> Iterator[Step]:
     """Pack row groups into steps of rowid ranges that each move at most one full row group's weight."""
     step: Step = []
     total = 0.0

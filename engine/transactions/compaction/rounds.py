@@ -17,8 +17,8 @@ from . import policy
 from .merge import Merge, blocks_by_group, step_rows
 from .policy import FULL_ROWS, Policy, RowGroup, Step
 from .row_groups import ShardTable, count_live, last_rowid_of, locate_row_groups, row_groups, tables_on
-from .sorted_runs import Zone, partitioned, to_merge
-from .steps import Lowest, ShardSteps, Wait, hides_rowid
+from .sorted_runs import Zone, partition_merges, to_merge
+from .steps import ShardSteps, TopN, Wait, hides_rowid
 
 _STEPS_PER_CHECKPOINT = 16
 _UNBOUNDED_ROWS = 8 * FULL_ROWS
@@ -60,7 +60,7 @@ class Round:
         self._policy = policy
         self._history = history
 
-    def wasteful_tables(self, is_wanted: Callable[[ShardTable], bool]) -> list[ShardTable]:
+    def tables_to_compact(self, is_wanted: Callable[[ShardTable], bool]) -> list[ShardTable]:
         """Return the wanted tables that need compaction: those with dead rows, small row groups or bad order."""
         with self._store.key_maps.connect() as connection:
             tables = tables_on(connection, self._store.number)
@@ -76,11 +76,11 @@ class Round:
         unfreed: list[int] = []
         for table in tables:
             # A checkpoint ends a row group, and the small steps of a merge must not leave small ones to merge again.
-            least_rows = policy.FULL_ROWS // 2 if self._sort_terms(table) else 0
+            min_rows = policy.FULL_ROWS // 2 if self._sort_terms(table) else 0
             for moved in self._move(table, wait):
                 yield moved
                 unfreed.append(moved)
-                if len(unfreed) >= _STEPS_PER_CHECKPOINT and sum(unfreed) >= least_rows:
+                if len(unfreed) >= _STEPS_PER_CHECKPOINT and sum(unfreed) >= min_rows:
                     unfreed.clear()
                     self._steps.free(wait)
                     yield 0
@@ -94,7 +94,7 @@ class Round:
             if terms := self._sort_terms(table):
                 yield from self._sort(table, terms, wait)
                 return
-            for step in self._plan(table, self._located(table)):
+            for step in self._plan(table, self._row_groups(table)):
                 yield self._steps.move(table.name, step, wait)
         except ProgrammingError:  # DDL has changed the table.
             return
@@ -109,7 +109,7 @@ class Round:
             last_rowid, blocks = self._last_rowid(table), self._blocks_to_merge(table, terms)
             merges = [
                 Merge(table, [block for group in groups for block in blocks[group]])
-                for groups in partitioned(blocks, _FAN_IN)
+                for groups in partition_merges(blocks, _FAN_IN)
             ]
             before, done, total = self.progress, 0, sum(merge.rows for merge in merges)
             for merge in merges:
@@ -129,7 +129,7 @@ class Round:
         while done < merge.rows and (step := self._next_step(merge)):
             with self._store.key_maps.connect() as connection:
                 rows = step_rows(connection, table, step, self._store.memory.limit_bytes)
-            done += (moved := self._steps.move(table.name, step, wait, Lowest(rows, order_by(terms))))
+            done += (moved := self._steps.move(table.name, step, wait, TopN(rows, order_by(terms))))
             yield moved
 
     def _next_step(self, merge: Merge) -> Step:
@@ -148,7 +148,7 @@ class Round:
 
     def _blocks_to_merge(self, table: ShardTable, terms: _Terms) -> dict[Zone, list[Zone]]:
         """Return the row groups to re-sort, as overlapping, sparse or small, each with its rowid blocks."""
-        groups = self._located(table)
+        groups = self._row_groups(table)
         with self._store.key_maps.connect() as connection:
             blocks = blocks_by_group(connection, table, groups, terms)
         chosen = set(
@@ -158,7 +158,7 @@ class Round:
             chosen.update(group for group in blocks if any(group.rowids.start in rowids for rowids in step))
         return {group: own for group, own in blocks.items() if group in chosen}
 
-    def _located(self, table: ShardTable) -> list[RowGroup]:
+    def _row_groups(self, table: ShardTable) -> list[RowGroup]:
         """Return a table's row groups with their first rowids and live row counts."""
         with self._store.key_maps.connect() as connection:
             return locate_row_groups(connection, table, row_groups(connection, table.name))
@@ -171,7 +171,7 @@ class Round:
     def _needs_work(self, table: ShardTable) -> bool:
         """Return whether a table wastes space or is out of order; False if DDL has just changed it."""
         try:
-            return self._is_wasteful(table) or self._is_unsorted(table)
+            return self._is_bloated(table) or self._is_unsorted(table)
         except ProgrammingError:  # DDL has changed the table.
             return False
 
@@ -194,12 +194,12 @@ class Round:
         self._history.ordered[table.name] = terms, last_rowid
         return False
 
-    def _is_wasteful(self, table: ShardTable) -> bool:
+    def _is_bloated(self, table: ShardTable) -> bool:
         """Return whether a table has row groups to free or rewrite. If not, record that it needs no compaction."""
         checkpoints = self._store.checkpoints
         with self._store.key_maps.connect() as connection:
             dead = max(table.stored_rows - count_live(connection, table), 0)
-            if self._is_still_tidy(table, dead):
+            if self._is_still_compact(table, dead):
                 return False
             groups = row_groups(connection, table.name)
             is_due = self._policy.is_due(groups, dead / table.stored_rows)
@@ -209,7 +209,7 @@ class Round:
         self._history.tidy[table.name] = table.stored_rows, dead, checkpoints
         return False
 
-    def _is_still_tidy(self, table: ShardTable, dead: int) -> bool:
+    def _is_still_compact(self, table: ShardTable, dead: int) -> bool:
         """Return whether a table that needed no work last time still needs none.
 
         Only deletes make row groups sparse, and only checkpoints after appends make many small ones.

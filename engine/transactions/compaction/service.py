@@ -29,12 +29,12 @@ log = logger("duckraft.compaction")
 
 PERIOD_S = 5.0
 """The time from a write to the first pass over the shards, and at least between two passes."""
-LONGEST_WAIT_S = 5.0
+MAX_WAIT_S = 5.0
 """A round yields to a snapshot that stays open for this long."""
-_SHORTEST_WAIT_S = 0.25
-_STEP_REST, _SURVEY_REST = 3, 9
+_MIN_WAIT_S = 0.25
+_STEP_SLEEP_FACTOR, _SURVEY_SLEEP_FACTOR = 3, 9
 """After a step, and after measuring the tables in a pass, the thread sleeps for these multiples of the time taken."""
-_LONGEST_REST_S = 60.0
+_MAX_SLEEP_S = 60.0
 """This is also the pause after an error or a restart of DuckDB, which a checkpoint may have caused."""
 _POLL_S, _POLL_SHARE = 0.002, 0.2
 
@@ -53,8 +53,8 @@ class Request:
 
 
 @dataclass(slots=True)
-class _Turn:
-    """A `_Turn` lets a request end a shard's automatic round.
+class _VacuumLock:
+    """A `_VacuumLock` lets a request end a shard's automatic round.
 
     Two concurrent merges would take each other's rows and leave two runs. The request that compacts the shard holds
     `lock`. `changes` counts the starts and ends of requests, so it is odd while one runs.
@@ -86,7 +86,7 @@ class Compactor:
         self._transactions = transactions
         self._lock = threading.Lock()
         self._stepping = CancellableLock()
-        self._turns: dict[int, _Turn] = {}
+        self._vacuum_locks: dict[int, _VacuumLock] = {}
         self._closing = threading.Event()
         self._thread: threading.Thread | None = None
         self._changed: set[int] = set()
@@ -106,7 +106,7 @@ class Compactor:
     def wake_for_sorted(self) -> None:
         """Queue the shards with sorted tables for compaction, as they may be unsorted without a new write."""
         for table in self._catalog().tables.values():
-            for number in table.homes if table.sort_key else ():
+            for number in table.shard_numbers if table.sort_key else ():
                 self.wake(number)
 
     def close(self) -> None:
@@ -122,25 +122,29 @@ class Compactor:
         from .rounds import ShardHistory
 
         catalog, reasons = self._catalog(), list[str]()
-        homes = {home for key in catalog.tables.keys() & request.tables for home in catalog.tables[key].homes}
+        homes = {
+            home
+            for key in catalog.tables.keys() & request.tables
+            for home in catalog.tables[key].shard_numbers
+        }
         for index, number in enumerate(sorted(homes)):
             store, history = self._transactions.stores[number], ShardHistory()
-            with self._turn(number).requested():
+            with self._vacuum_lock(number).requested():
                 store.memtable.flush()
                 is_done = self._compact(store, history, request.part(index, len(homes)))
             if not is_done:
                 return [*reasons, "An open transaction or result, a backup or resharding is using a shard."]
-            reasons += [_refusal(name, error) for name, error in history.refused.items()]
+            reasons += [_skip_reason(name, error) for name, error in history.refused.items()]
         return reasons
 
-    def _turn(self, number: int) -> _Turn:
+    def _vacuum_lock(self, number: int) -> _VacuumLock:
         """Return the per-shard lock with which VACUUM preempts background compaction, creating it if needed."""
-        return self._turns.setdefault(number, _Turn(CancellableLock()))
+        return self._vacuum_locks.setdefault(number, _VacuumLock(CancellableLock()))
 
     def _run(self) -> None:
         """Compact the changed shards in throttled passes, until none has changed or the database closes."""
-        rest_s = 0.0
-        while not self._closing.wait(max(PERIOD_S, min(rest_s, _LONGEST_REST_S))):
+        sleep_s = 0.0
+        while not self._closing.wait(max(PERIOD_S, min(sleep_s, _MAX_SLEEP_S))):
             with self._lock:
                 changed, self._changed = self._changed, set()
                 if not changed:
@@ -150,7 +154,9 @@ class Compactor:
             for number in sorted(changed):
                 if not self._visit(number):
                     self.wake(number)
-            rest_s = _SURVEY_REST * self._survey_s if failed == self.rounds["failed"] else _LONGEST_REST_S
+            sleep_s = (
+                _SURVEY_SLEEP_FACTOR * self._survey_s if failed == self.rounds["failed"] else _MAX_SLEEP_S
+            )
 
     def _visit(self, number: int) -> bool:
         """Run background compaction on a shard, logging errors. Return False if it must be retried later."""
@@ -160,7 +166,7 @@ class Compactor:
         store = self._transactions.stores.get(number)
         if store is None or self._transactions.failure is not None or self._closing.is_set():
             return True
-        if supervisor.is_down or time.monotonic() - supervisor.restarted_at_s < _LONGEST_REST_S:
+        if supervisor.is_down or time.monotonic() - supervisor.restarted_at_s < _MAX_SLEEP_S:
             return False
         history = self._histories.setdefault(number, ShardHistory())
         known = set(history.refused)
@@ -175,7 +181,7 @@ class Compactor:
             return False
         finally:
             for name in history.refused.keys() - known:
-                log.warning("%s", _refusal(name, history.refused[name]))
+                log.warning("%s", _skip_reason(name, history.refused[name]))
 
     def _compact(self, store: ShardStore, history: ShardHistory, request: Request | None) -> bool:
         """Compact a shard's wasteful tables, and return False if the round gave way to other work.
@@ -193,43 +199,43 @@ class Compactor:
             is_tiny = table.stored_rows < AUTOMATIC.small_groups
             return not (is_tiny or steps.is_resharded(table.name) or self._closing.is_set())
 
-        turn = self._turn(store.number)
-        changes = turn.changes
+        vacuum_lock = self._vacuum_lock(store.number)
+        changes = vacuum_lock.changes
         if request is None and changes % 2:
             return False
         steps = ShardSteps(self._transactions, store)
         policy = AUTOMATIC if request is None else COMPLETE if request.sorts_all else EAGER
         round_ = Round(store, steps, policy, history)
         began_s = time.monotonic()
-        tables = round_.wasteful_tables(is_wanted)
+        tables = round_.tables_to_compact(is_wanted)
         self._survey_s += time.monotonic() - began_s
         if not tables:
             return True
         try:
-            steps.outwait_snapshots(partial(self._wait, LONGEST_WAIT_S))
+            steps.wait_for_old_snapshots(partial(self._wait, MAX_WAIT_S))
             # Statements wait while a step does, so only a shard whose rounds keep yielding gets more patience.
-            limit_s = LONGEST_WAIT_S if request else min(_SHORTEST_WAIT_S * history.patience, LONGEST_WAIT_S)
-            history.patience = 2 * limit_s / _SHORTEST_WAIT_S
+            limit_s = MAX_WAIT_S if request else min(_MIN_WAIT_S * history.patience, MAX_WAIT_S)
+            history.patience = 2 * limit_s / _MIN_WAIT_S
             moves = round_.compact(tables, partial(self._wait, limit_s))
-            while (took_s := self._step(moves, lambda: turn.changes == changes)) is not None:
+            while (took_s := self._step(moves, lambda: vacuum_lock.changes == changes)) is not None:
                 if request is None:
-                    self._closing.wait(_STEP_REST * took_s)
+                    self._closing.wait(_STEP_SLEEP_FACTOR * took_s)
                 else:
                     request.report(round_.progress)
         except ShardBusyError:
             self.rounds["yielded"] += 1
             return False
         history.patience = 1
-        is_done = turn.changes == changes
+        is_done = vacuum_lock.changes == changes
         self.rounds["done" if is_done else "yielded"] += 1
         return is_done
 
-    def _step(self, moves: Iterator[int], has_turn: Callable[[], bool]) -> float | None:
+    def _step(self, moves: Iterator[int], may_continue: Callable[[], bool]) -> float | None:
         """Run the next compaction step, and return its seconds, or None if the round is finished or preempted."""
         with self._stepping:
             began_s = time.monotonic()
             try:
-                moved = next(moves, None) if has_turn() else None
+                moved = next(moves, None) if may_continue() else None
             finally:
                 self.busy_s += (took_s := time.monotonic() - began_s)
             self.moved_rows += moved or 0
@@ -244,10 +250,10 @@ class Compactor:
                 return True
             if (waited_s := time.monotonic() - began_s) >= limit_s:
                 break
-            self._closing.wait(min(_POLL_S + _POLL_SHARE * waited_s, _SHORTEST_WAIT_S))
+            self._closing.wait(min(_POLL_S + _POLL_SHARE * waited_s, _MIN_WAIT_S))
         return False
 
 
-def _refusal(table: str, error: Error) -> str:
+def _skip_reason(table: str, error: Error) -> str:
     """Describe why a table was skipped, without DuckDB's message, which may quote values."""
     return f"A constraint keeps the rows of {table} from being rewritten ({error.sqlstate})."

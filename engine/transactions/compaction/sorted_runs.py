@@ -29,7 +29,7 @@ def rows_in(zones: Iterable[Zone]) -> int:
     return sum(zone.rows for zone in zones)
 
 
-def joined(zones: Sequence[Zone]) -> Zone:
+def combine_zones(zones: Sequence[Zone]) -> Zone:
     """Combine rowid ranges into one that spans their rowids and key bounds, and sums their row counts."""
     rowids = range(min(zone.rowids.start for zone in zones), max(zone.rowids.stop for zone in zones))
     return Zone(rowids, rows_in(zones), min(zone.low for zone in zones), max(zone.high for zone in zones))
@@ -47,24 +47,24 @@ def runs_of(groups: Iterable[Zone]) -> list[list[Zone]]:
     return sorted(runs, key=rows_in)
 
 
-def to_merge(groups: Iterable[Zone], ratio: float, least_rows: int) -> list[Zone]:
+def to_merge(groups: Iterable[Zone], ratio: float, min_rows: int) -> list[Zone]:
     """Return the row groups that should become one run, if any.
 
-    The part of a run that smaller runs overlap is merged with them if they have at least `least_rows` rows, and it has
+    The part of a run that smaller runs overlap is merged with them if they have at least `min_rows` rows, and it has
     at most `ratio` times as many.
     """
     smaller, *others = runs_of(groups) or [[]]
     due = 0
     for run in others:
-        hull = joined(smaller)
+        hull = combine_zones(smaller)
         overlapped = [group for group in run if group.low < hull.high and hull.low < group.high]
         smaller += overlapped
-        if overlapped and hull.rows >= least_rows and rows_in(overlapped) <= ratio * hull.rows:
+        if overlapped and hull.rows >= min_rows and rows_in(overlapped) <= ratio * hull.rows:
             due = len(smaller)
     return smaller[:due]
 
 
-def partitioned(groups: Iterable[Zone], fan_in: int) -> list[list[Zone]]:
+def partition_merges(groups: Iterable[Zone], fan_in: int) -> list[list[Zone]]:
     """Divide row groups among the merges of one pass, each of at most `fan_in` runs.
 
     If that takes several merges, another pass has to follow, and a run that has most of the rows is left for it.

@@ -36,8 +36,8 @@ class ShardBusyError(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class Lowest:
-    """A `Lowest` restricts a step to its first `rows` rows by an ORDER BY clause, appended in that order."""
+class TopN:
+    """A `TopN` restricts a step to its first `rows` rows by an ORDER BY clause, appended in that order."""
 
     rows: int
     order: str
@@ -54,7 +54,7 @@ class ShardSteps:
         self._store = store
         self._identity = shard.qualified(store.number, "duckraft", "identity")
 
-    def move(self, table: str, step: Step, wait: Wait, lowest: Lowest | None = None) -> int:
+    def move(self, table: str, step: Step, wait: Wait, lowest: TopN | None = None) -> int:
         """Delete a table's rows in the given rowid ranges, append them again, commit, and return their count."""
         store, shared = self._store, self._transactions
         with self._without_writers(wait), store.mutex:
@@ -89,34 +89,34 @@ class ShardSteps:
         """
 
         def drain() -> None:
-            self._mark()
-            _require(wait(self._is_mark_passed))
+            self._rewrite_marker()
+            _require(wait(self._have_old_snapshots_ended))
 
         with self._without_writers(wait):
             self._store.checkpoint()  # This leaves little to write while scans wait.
             self._transactions.pins.pause_scans()
             attempts = (self._store.checkpoint(before_writing=drain) for _ in range(_ATTEMPTS))
-            _require(any(is_written and self._is_mark_freed() for is_written in attempts))
+            _require(any(is_written and self._is_marker_freed() for is_written in attempts))
 
-    def outwait_snapshots(self, wait: Wait) -> None:
+    def wait_for_old_snapshots(self, wait: Wait) -> None:
         """Wait until the snapshots that are open now have ended. Unlike a step, this delays no session for long."""
 
         def is_passed() -> bool:
             with self._store.mutex:
                 self._check()
-                return self._is_mark_passed()
+                return self._have_old_snapshots_ended()
 
         with self._store.mutex:
             self._check()
             self._transactions.staged.discard()
-            self._mark()
+            self._rewrite_marker()
         _require(wait(is_passed))
 
     @contextmanager
     def _without_writers(self, wait: Wait) -> Iterator[None]:
         """Keep DuckDB writers off the shard during the block. Raises ShardBusyError if open ones do not end."""
         pins, number = self._transactions.pins, self._store.number
-        with pins.refusing(number):
+        with pins.blocking_new_pins(number):
             _require(wait(lambda: not pins.is_pinned(number)))
             self._check()
             self._transactions.staged.discard()
@@ -128,18 +128,18 @@ class ShardSteps:
         self._store.check()
         _require(not (self._store.is_being_copied or shared.staged.defers_checkpoint()))
 
-    def _mark(self) -> None:
+    def _rewrite_marker(self) -> None:
         """Replace the shard's identity row. DuckDB keeps the old version for as long as an older snapshot is open."""
         with self._store.key_maps.connect() as connection, self._store.memory.reserve():
             _begin_move(connection, self._identity, _ALL_ROWS)
             duck.clean_up(connection, "COMMIT")
 
-    def _is_mark_freed(self) -> bool:
+    def _is_marker_freed(self) -> bool:
         """Return whether a checkpoint freed empty row groups, judging by a marker row rewritten before it."""
         with self._store.key_maps.connect() as connection:
             return len(row_groups(connection, self._identity)) == 1
 
-    def _is_mark_passed(self) -> bool:
+    def _have_old_snapshots_ended(self) -> bool:
         """Return whether all DuckDB snapshots from before the last rewrite of the shard's marker row have ended.
 
         DuckDB does not list its snapshots, but a new unique index treats a retained row version as a duplicate.
@@ -160,7 +160,7 @@ def hides_rowid(connection: duck.Connection, table: str) -> bool:
     return any(name.lower() == "rowid" for name, *_ in duck.rows(connection, f"DESCRIBE {table}"))
 
 
-def _begin_move(connection: duck.Connection, table: str, step: Step, lowest: Lowest | None = None) -> int:
+def _begin_move(connection: duck.Connection, table: str, step: Step, lowest: TopN | None = None) -> int:
     """Delete and append a step's rows in a new transaction that stays open, and return their count.
 
     They are deleted first, as a DuckDB index requires.
@@ -195,7 +195,7 @@ def _begin_move(connection: duck.Connection, table: str, step: Step, lowest: Low
     return int(inserted)
 
 
-def _require(may_go_on: bool) -> None:
+def _require(condition: bool) -> None:
     """Raise ShardBusyError, which ends the compaction round, unless the condition holds."""
-    if not may_go_on:
+    if not condition:
         raise ShardBusyError

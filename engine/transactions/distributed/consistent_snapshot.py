@@ -56,10 +56,10 @@ def take_consistent_snapshot(
 
 def _take_snapshots(groups: Sequence[str], attempt: int) -> Steps[Sequence[tuple[str, str]]]:
     """Take a snapshot in every group, and return the prepared transactions as (name, group) pairs."""
-    holds = [PauseCommits(group, attempt) for group in groups]
-    answers: list[Sequence[str]] = [] if attempt else (yield Parallel(holds))
-    for hold in holds if attempt else ():
-        answers += [(yield hold)]
+    pauses = [PauseCommits(group, attempt) for group in groups]
+    answers: list[Sequence[str]] = [] if attempt else (yield Parallel(pauses))
+    for pause in pauses if attempt else ():
+        answers += [(yield pause)]
     return [
         (name, group)
         for group, names in zip(groups, answers, strict=True)

@@ -32,7 +32,7 @@ def commit(transaction: str, changed: Sequence[str], voters: Sequence[str] = ())
             yield RollBack(group)
         raise _not_committed(error) from None
     if len(changed) > 1:
-        return (yield from _in_two_phases(transaction, changed))
+        return (yield from _commit_two_phase(transaction, changed))
     for group in changed:
         yield Commit(group)
     return ()
@@ -79,7 +79,7 @@ def _first_phase(
     return name, decider, others
 
 
-def _in_two_phases(transaction: str, groups: Sequence[str]) -> Steps[Sequence[str]]:
+def _commit_two_phase(transaction: str, groups: Sequence[str]) -> Steps[Sequence[str]]:
     """Prepare the other groups, commit the deciding one, then the rest. Return those left prepared.
 
     If the reply to the deciding commit is lost, that group is asked for the outcome. Raises errors.Error.
@@ -98,14 +98,14 @@ def _in_two_phases(transaction: str, groups: Sequence[str]) -> Steps[Sequence[st
         if not is_decided:
             yield from _undo(name, decider, others)
             raise _not_committed(error) from None
-        left = yield from _finish(name, others)
+        unfinished = yield from _finish(name, others)
         if error.outcome_known:  # The deciding group has committed, but cannot make that visible.
             raise
-        return left
+        return unfinished
     return (yield from _finish(name, others))
 
 
-def settle(group: str, name: str) -> Steps[None]:
+def resolve_in_doubt(group: str, name: str) -> Steps[None]:
     """Commit a group's leftover prepared transaction if the deciding group committed, or else abort it.
 
     Raises errors.Error if the deciding group is unreachable.
@@ -134,12 +134,12 @@ def _undo(name: str, decider: str, others: Sequence[str]) -> Steps[None]:
 
 def _finish(name: str, others: Sequence[str], *, commits: bool = True) -> Steps[Sequence[str]]:
     """Commit or roll back the prepared parts, and return the groups in which that failed."""
-    left: list[str] = []
+    unfinished: list[str] = []
     for group in sorted(
         others, key=lambda one: one == HOME
     ):  # The metadata group is last, because readers wait there for DDL.
         try:
             yield End(group, name, commits)
         except Error:
-            left.append(group)
-    return left
+            unfinished.append(group)
+    return unfinished

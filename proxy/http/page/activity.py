@@ -14,9 +14,9 @@ from .formats import duration, since
 if TYPE_CHECKING:
     from duckraft.engine.admin.activity import SessionInfo, TransactionInfo
 
-_MOST = 50
+_MAX_ENTRIES = 50
 """At most this many statements are listed, the oldest first."""
-_DEEPEST = 10
+_MAX_DEPTH = 10
 
 
 def running(snapshot: Snapshot, *, may_operate: bool = True) -> Html:
@@ -43,7 +43,7 @@ def running(snapshot: Snapshot, *, may_operate: bool = True) -> Html:
     }
     entries = [
         _session(snapshot, node, one, waits.get((node, one.session)), may_operate=may_operate)
-        for node, one in busy[:_MOST]
+        for node, one in busy[:_MAX_ENTRIES]
     ]
     queue = _queue([one for _, one in busy], snapshot.taken_at)
     return join((queue, element("ul", *entries, class_="entries"), _more(len(busy))))
@@ -73,8 +73,8 @@ def _distinct_clients(sessions: Mapping[str, Sequence[SessionInfo]]) -> Iterator
 
 
 def _more(count: int) -> Html | None:
-    """Render "and N more" for a list that was cut at `_MOST` entries, or return None if it was not."""
-    return element("p", f"and {count - _MOST:,} more", class_="none") if count > _MOST else None
+    """Render "and N more" for a list that was cut at `_MAX_ENTRIES` entries, or return None if it was not."""
+    return element("p", f"and {count - _MAX_ENTRIES:,} more", class_="none") if count > _MAX_ENTRIES else None
 
 
 def _session(
@@ -83,7 +83,7 @@ def _session(
     """Render a session's duration, state, user and SQL, with its plan and buttons if it is on this node."""
     who = " from ".join(part for part in (one.user_name or one.application, one.address) if part)
     state = one.state if wait is None else f"waiting for {wait.waits_for}"
-    is_odd = wait is not None or one.state == "queued" or one.state.endswith("in transaction")
+    is_warning = wait is not None or one.state == "queued" or one.state.endswith("in transaction")
     is_here = node == snapshot.node
     ran_s = 0.0 if one.statement_at is None else since(one.statement_at, snapshot.taken_at)
     return element(
@@ -91,8 +91,8 @@ def _session(
         element(
             "p",
             element("b", duration(ran_s)),
-            element("span", state, class_="warning" if is_odd else "fine"),
-            element("small", f"{named(one.session, node)} · {who or one.protocol}"),
+            element("span", state, class_="warning" if is_warning else "fine"),
+            element("small", f"{session_label(one.session, node)} · {who or one.protocol}"),
             _buttons(one.session) if is_here and may_operate else None,
             class_="about",
         ),
@@ -102,7 +102,7 @@ def _session(
     )
 
 
-def named(session: str, node: str) -> str:
+def session_label(session: str, node: str) -> str:
     """Return a session's display name, which includes its node in a cluster."""
     return f"{session} on {node}" if node else session
 
@@ -143,22 +143,22 @@ def _trees(node: str, found: Sequence[TransactionInfo], now: float) -> list[Html
             waiting[one.blocked_by[0]].append(name)  # A waiter is listed only under its first blocker.
 
     def branch(name: str, depth: int) -> Html:
-        below = waiting.get(name, []) if depth < _DEEPEST else []
-        branches = [branch(one, depth + 1) for one in below[:_MOST]]
+        below = waiting.get(name, []) if depth < _MAX_DEPTH else []
+        branches = [branch(one, depth + 1) for one in below[:_MAX_ENTRIES]]
         about = _owner(name, node, transactions.get(name), now)
         return element("li", about, element("ul", *branches) if branches else None, _more(len(below)))
 
     roots = [name for name in waiting if name not in transactions or not transactions[name].blocked_by]
-    return [branch(name, 0) for name in roots[:_MOST]]
+    return [branch(name, 0) for name in roots[:_MAX_ENTRIES]]
 
 
 def _owner(name: str, node: str, known: TransactionInfo | None, now: float) -> Html:
     """Render one transaction of a lock wait tree: whether it waits or blocks, its age and its SQL."""
     if known is None:
-        return element("p", element("b", named(name, node)), " is blocking others")
+        return element("p", element("b", session_label(name, node)), " is blocking others")
     for_ = duration(since(known.begun_at, now))
     what = f" is waiting for {known.waits_for}" if known.waits_for else f" is {known.state}, blocking others"
     about = element(
-        "p", element("b", named(known.session, node)), what, element("small", f" started {for_} ago")
+        "p", element("b", session_label(known.session, node)), what, element("small", f" started {for_} ago")
     )
     return join((about, element("pre", known.statement)))

@@ -12,10 +12,10 @@ from duckraft.engine.lazy import dataclass
 from ..history import STEP_S, Point
 from ..html import Html, element, join
 from ..snapshot import Snapshot
-from .formats import short, time_element
+from .formats import compact_number, time_element
 
 _WIDTH, _HEIGHT = 360, 90
-_FEWEST = 24
+_MIN_POINTS = 24
 """The time axis spans at least this many points."""
 
 Scale = Callable[[float], float]
@@ -74,10 +74,10 @@ def _chart(
 ) -> Html:
     """Render data series as an SVG line chart, with a title, the latest values and axis labels."""
     known = [value for line in lines for value in line.values if value is not None]
-    least, most, scale = logarithmic(known) if is_logarithmic else linear(known)
-    slots = max(len(points), _FEWEST)
+    low, high, scale = logarithmic(known) if is_logarithmic else linear(known)
+    slots = max(len(points), _MIN_POINTS)
     latest = [
-        element("span", element("b", _shown(line.values[-1]), class_=line.colour), f" {line.name} ")
+        element("span", element("b", _format_value(line.values[-1]), class_=line.colour), f" {line.name} ")
         for line in lines
     ]
     paths = [
@@ -91,23 +91,33 @@ def _chart(
         "slots": slots,
         "ends": round(points[-1].at * 1000),
         "step": STEP_S * 1000,
-        "lines": {line.name: list(map(_shown, line.values)) for line in lines},
+        "lines": {line.name: list(map(_format_value, line.values)) for line in lines},
     }
     begins = datetime.fromtimestamp(points[-1].at - (slots - 1) * STEP_S, UTC)
     return element(
         "figure",
         element("figcaption", element("h3", title, element("small", f" {unit}")), element("p", *latest)),
-        element("div", drawing, element("span", short(most)), class_="drawing", data_chart=json.dumps(data)),
         element(
-            "p", element("span", short(least)), time_element(begins), element("span", "now"), class_="axis"
+            "div",
+            drawing,
+            element("span", compact_number(high)),
+            class_="drawing",
+            data_chart=json.dumps(data),
+        ),
+        element(
+            "p",
+            element("span", compact_number(low)),
+            time_element(begins),
+            element("span", "now"),
+            class_="axis",
         ),
         data_key=title,
     )
 
 
-def _shown(value: float | None) -> str:
+def _format_value(value: float | None) -> str:
     """Format a chart value compactly, or as a dash if it is missing."""
-    return "–" if value is None else short(value)
+    return "–" if value is None else compact_number(value)
 
 
 def path(values: Sequence[float | None], slots: int, scale: Scale) -> str:
@@ -132,17 +142,17 @@ def linear(values: Sequence[float]) -> tuple[float, float, Scale]:
     if greatest <= 0:
         return 0.0, 1.0, lambda value: value
     unit = 10.0 ** math.floor(math.log10(greatest))
-    most = next(unit * step for step in (1, 2, 5, 10) if greatest <= unit * step * 1.0001)
-    return 0.0, most, lambda value: value / most
+    high = next(unit * step for step in (1, 2, 5, 10) if greatest <= unit * step * 1.0001)
+    return 0.0, high, lambda value: value / high
 
 
 def logarithmic(values: Sequence[float]) -> tuple[float, float, Scale]:
     """Return the bounds and scale of an axis between powers of ten, on which an outlier does not flatten the rest."""
     found = [value for value in values if value > 0] or [1.0]
-    least = math.floor(math.log10(min(found)))
-    most = max(least + 1, math.ceil(math.log10(max(found))))
+    low = math.floor(math.log10(min(found)))
+    high = max(low + 1, math.ceil(math.log10(max(found))))
     return (
-        10.0**least,
-        10.0**most,
-        lambda value: (math.log10(max(value, 10.0**least)) - least) / (most - least),
+        10.0**low,
+        10.0**high,
+        lambda value: (math.log10(max(value, 10.0**low)) - low) / (high - low),
     )

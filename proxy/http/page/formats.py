@@ -32,12 +32,12 @@ def time_element(when: datetime) -> Html:
     return element("time", when.strftime("%H:%M:%S"), datetime=when.isoformat())
 
 
-def for_since(when: datetime, now: float) -> tuple[str, Html]:
+def duration_since(when: datetime, now: float) -> tuple[str, Html]:
     """Render how long a condition has lasted, such as `for 3 min, since 12:40:11`."""
     return f"for {duration(since(when, now))}, since ", time_element(when)
 
 
-def short(value: float) -> str:
+def compact_number(value: float) -> str:
     """Format a number compactly, such as `12,346`, `12.3` or `0.012`."""
     if value == 0:
         return "0"

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from duckraft.engine.gateway.services.subscriptions import SubscriptionStatus
 
 _EVENTS, _TABLES = 30, 30
-_WIDEST = 320
+_MAX_BARS_WIDTH_PX = 320
 """The bars for all shards of a table take at most this many pixels."""
 
 
@@ -41,14 +41,14 @@ def events(snapshot: Snapshot) -> Html:
 def alerts(snapshot: Snapshot) -> Html:
     """Render the alert rules, with the inactive ones collapsed."""
     order = ("firing", "failing", "pending")
-    quiet = [rule for rule in snapshot.alerts if rule["state"] not in order]
-    loud = [rule for state in order for rule in snapshot.alerts if rule["state"] == state]
-    title = count(len(quiet), "inactive rule")
+    inactive = [rule for rule in snapshot.alerts if rule["state"] not in order]
+    active = [rule for state in order for rule in snapshot.alerts if rule["state"] == state]
+    title = count(len(inactive), "inactive rule")
     return join(
         (
-            table((), list(map(_alert, loud)), "alerts") if loud else None,
-            element("details", element("summary", title), table((), list(map(_alert, quiet)), "alerts"))
-            if quiet
+            table((), list(map(_alert, active)), "alerts") if active else None,
+            element("details", element("summary", title), table((), list(map(_alert, inactive)), "alerts"))
+            if inactive
             else None,
         )
     )
@@ -125,7 +125,7 @@ def _bars(shards: Sequence[ShardInfo]) -> Html | str:
     caption = element("small", f" {count(len(shards), 'shard')}{f' of {spread} rows' if most else ''}")
     if not most:
         return caption
-    step = min(_WIDEST / len(shards), 10)
+    step = min(_MAX_BARS_WIDTH_PX / len(shards), 10)
     bars = [
         f"M{index * step:.1f} 20v-{1 + 19 * rows / most:.1f}h{step * 0.8:.1f}V20"
         for index, rows in enumerate(counts)

@@ -29,12 +29,14 @@ def nodes(snapshot: Snapshot) -> Html:
 
 def _members(group: Record, replicas: Sequence[Record]) -> str:
     """Return a group's nodes as comma-separated text, each with any problems in parentheses."""
-    troubles = {one["node"]: _trouble(one) for one in replicas if one["group_name"] == group["group_name"]}
-    troubles |= {node: "unreachable" for node in group["nodes"] if node not in group["present_nodes"]}
-    return ", ".join(f"{node} ({troubles[node]})" if troubles.get(node) else node for node in group["nodes"])
+    problems = {
+        one["node"]: _replica_problems(one) for one in replicas if one["group_name"] == group["group_name"]
+    }
+    problems |= {node: "unreachable" for node in group["nodes"] if node not in group["present_nodes"]}
+    return ", ".join(f"{node} ({problems[node]})" if problems.get(node) else node for node in group["nodes"])
 
 
-def _trouble(replica: Record) -> str:
+def _replica_problems(replica: Record) -> str:
     """Describe a replica's excessive lag and health problems, or return "" if it has none."""
     lag_s = replica["lag_s"] or 0.0
     behind = f"lagging by {lag_s:.0f} s" if lag_s > MAX_LAG_S else None
@@ -79,5 +81,5 @@ def _lag(replica: Record) -> str:
         return "unknown"
     if not replica["lag_entries"]:
         return "none"
-    lacks = replica["lag_entries"]
-    return f"{replica['lag_s']:.1f} s, {lacks:,} {'entry' if lacks == 1 else 'entries'}"
+    lag_entries = replica["lag_entries"]
+    return f"{replica['lag_s']:.1f} s, {lag_entries:,} {'entry' if lag_entries == 1 else 'entries'}"

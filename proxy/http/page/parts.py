@@ -9,7 +9,7 @@ from ..html import Html, element, join
 from ..snapshot import Snapshot
 from .activity import locks, running
 from .charts import charts
-from .formats import count, duration, for_since
+from .formats import count, duration, duration_since
 from .lists import alerts, configuration, events, subscriptions, tables
 from .nodes import nodes
 from .statements import costly, slow
@@ -72,7 +72,7 @@ def _finding(one: Finding, now: float) -> Html:
         "li",
         element("span", _LEVELS[one.level], class_="level"),
         element("strong", one.what),
-        None if one.since is None else element("span", *for_since(one.since, now), class_="since"),
+        None if one.since is None else element("span", *duration_since(one.since, now), class_="since"),
         element("span", one.advice, class_="advice") if one.advice else None,
         class_=_LEVELS[one.level],
     )

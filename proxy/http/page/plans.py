@@ -25,10 +25,10 @@ def plan_of(database: Database, session: str) -> Html:
         return element("p", "The statement has finished.", class_="none")
     try:
         # Use the privileges of the session's user, so that planning reads nothing that this user may not read.
-        with database.session(member.client) as asking:
-            asking.execute(f"SET statement_timeout = {quote_string(_TIMEOUT)}").close()
-            asking.execute(f"SET dialect = {quote_string(member.dialect)}").close()
-            ((text,),) = asking.execute(f"EXPLAIN (FORMAT json) {member.statement}").fetchall()
+        with database.session(member.client) as explain_session:
+            explain_session.execute(f"SET statement_timeout = {quote_string(_TIMEOUT)}").close()
+            explain_session.execute(f"SET dialect = {quote_string(member.dialect)}").close()
+            ((text,),) = explain_session.execute(f"EXPLAIN (FORMAT json) {member.statement}").fetchall()
     except Error as error:
         return element("p", f"No plan is available: {error.message}", class_="none")
     return element("ul", *_branches(json.loads(text)), class_="tree")

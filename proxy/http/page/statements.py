@@ -6,13 +6,13 @@ from typing import TYPE_CHECKING
 
 from ..html import Html, element, join
 from ..snapshot import Snapshot
-from .formats import count, duration, short, time_element
+from .formats import compact_number, count, duration, time_element
 from .table import table
 
 if TYPE_CHECKING:
     from duckraft.engine.monitoring.slow_queries import SlowQuery
 
-_LONGEST = 300
+_MAX_SQL_LENGTH = 300
 """Statements in a table are truncated to this many characters."""
 
 
@@ -48,10 +48,10 @@ def costly(snapshot: Snapshot) -> Html:
         return element("p", "No statements in the last hour.", class_="none")
     rows = [
         (
-            element("code", stats.shape.statement[:_LONGEST]),
+            element("code", stats.shape.statement[:_MAX_SQL_LENGTH]),
             duration(stats.total_s),
             f"{stats.calls:,}",
-            join((short(stats.percentile_s(95) * 1000), element("small", " ms"))),
+            join((compact_number(stats.percentile_s(95) * 1000), element("small", " ms"))),
             element("span", f"{stats.errors:,}", class_="bad" if stats.errors else None),
         )
         for stats in snapshot.costly

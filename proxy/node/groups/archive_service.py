@@ -28,13 +28,13 @@ from duckraft.engine.replication.failures import not_primary
 from ..clock_propagation import CLOCK
 from ..links.links import Links
 from ..links.services import Peer
-from .group_client import Guest
+from .group_client import GroupClient
 
 if TYPE_CHECKING:
     from duckraft.engine.backup.archiver import Archiver, Status
 
 _SERVICE = "archive"
-_ANSWER_S, _ALIVE_S = 2.0, 0.25
+_REQUEST_TIMEOUT_S, _KEEPALIVE_S = 2.0, 0.25
 """While a group works on a request, it sends a keepalive several times a second."""
 
 
@@ -61,32 +61,32 @@ def archiver_of(gateway: Gateway) -> Archiver:
     return gateway.shared(Archiver)
 
 
-def request_archive(guest: Guest, archive_request: ArchiveRequest) -> Status:
+def request_archive(group_client: GroupClient, archive_request: ArchiveRequest) -> Status:
     """Send a request to a group's primary, and return the resulting archive status. Raises errors.Error."""
     from duckraft.engine.backup.archiver import Status
 
-    return Status(**_ask(guest, archive_request))
+    return Status(**_ask(group_client, archive_request))
 
 
-def turn_off(guest: Guest) -> None:
+def turn_off(group_client: GroupClient) -> None:
     """Turn off a group's archiving, if it is on. Raises errors.Error."""
     with suppress(ProgrammingError):  # The group runs an earlier version, which never archives.
-        _ask(guest, ArchiveRequest(ArchiveSettings()))
+        _ask(group_client, ArchiveRequest(ArchiveSettings()))
 
 
-def _ask(guest: Guest, archive_request: ArchiveRequest) -> Any:
+def _ask(group_client: GroupClient, archive_request: ArchiveRequest) -> Any:
     """Send an archive request to a group's primary, adopt its clock, and return its status fields or None.
 
     Raises errors.Error, also if a request other than a backup takes too long.
     """
     ends_at = time.monotonic() + (
-        math.inf if archive_request.backs_up else archive_request.flush_s + _ANSWER_S
+        math.inf if archive_request.backs_up else archive_request.flush_s + _REQUEST_TIMEOUT_S
     )
-    fields = {**asdict(archive_request), "id": guest.group.id}
+    fields = {**asdict(archive_request), "id": group_client.group.id}
     if not archive_request.settings.capture:
         del fields["settings"]["capture"]  # Earlier releases do not know this field.
     request = json.dumps(fields).encode()
-    with closing(guest.ask(_SERVICE, request, _ANSWER_S)) as pieces:
+    with closing(group_client.ask(_SERVICE, request, _REQUEST_TIMEOUT_S)) as pieces:
         while not (answer := next(pieces)):
             interruption.check()
             if time.monotonic() > ends_at:
@@ -137,12 +137,14 @@ class ArchiveService:
             ArchiveRequest(**payload | {"settings": ArchiveSettings(**payload["settings"])}),
         )
         with ThreadPoolExecutor(1, "duckraft-archive") as pool:
-            done = pool.submit(self._fulfil, self._gateway, id_, archive_request)
-            while not wait([done], _ALIVE_S).done:
+            done = pool.submit(self._execute_request, self._gateway, id_, archive_request)
+            while not wait([done], _KEEPALIVE_S).done:
                 yield b""
             yield json.dumps({"status": done.result(), "time_us": CLOCK.last_us}).encode()
 
-    def _fulfil(self, gateway: Gateway, id_: str, archive_request: ArchiveRequest) -> dict[str, Any] | None:
+    def _execute_request(
+        self, gateway: Gateway, id_: str, archive_request: ArchiveRequest
+    ) -> dict[str, Any] | None:
         """Apply a request's archive settings, back up and flush as asked, and return the status fields.
 
         A request without a location turns archiving off, and returns None.

@@ -24,14 +24,14 @@ from duckraft.engine.threads import start_thread
 from ..options import NodeOptions
 from .fork_server import Forked, ForkServer
 
-_LEAVE_S = 10.0
+_EXIT_TIMEOUT_S = 10.0
 """A stopping process gets this long in addition to the time for draining its statements."""
 
 
 class Child:
     """A `Child` starts and controls a group's process, which `name` identifies in logs.
 
-    The process is forked by `forks` if possible, and runs `program` otherwise. See `tell` for `processes`.
+    The process is forked by `forks` if possible, and runs `program` otherwise. See `send_update` for `processes`.
     """
 
     def __init__(
@@ -56,7 +56,7 @@ class Child:
         """Return the exit code, or None while the process runs."""
         return self._process.poll()
 
-    def tell(self, others: Sequence[str], processes: int) -> None:
+    def send_update(self, others: Sequence[str], processes: int) -> None:
         """Send the child process any change in its peers' addresses or in the number of this node's processes.
 
         The number determines its share of the node's memory.
@@ -65,13 +65,13 @@ class Child:
             self._last_update = (others, processes)
             self._send(self._last_update)
 
-    def ask_to_stop(self) -> None:
+    def request_stop(self) -> None:
         """Ask the process to stop gracefully."""
         self._process.send_signal(signal.SIGTERM)
 
     def wait(self, drain_s: float) -> None:
         """Wait for the process to exit, and kill it if it takes too long. Its statements get `drain_s`."""
-        if not until(lambda: self.exit_code() is not None, drain_s + _LEAVE_S):
+        if not until(lambda: self.exit_code() is not None, drain_s + _EXIT_TIMEOUT_S):
             self._process.send_signal(signal.SIGKILL)
             self._process.wait()
 

@@ -15,10 +15,10 @@ from duckraft.engine.executor.remote.failover_wait import no_primary_error
 from duckraft.engine.gateway.gateway import Gateway
 
 from ..links.links import Links
-from .group_client import Guest
+from .group_client import GroupClient
 
 _SERVICE = "condition"
-_ANSWER_S = 1.0
+_REQUEST_TIMEOUT_S = 1.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,10 +52,10 @@ def serve_condition(links: Links, gateway: Gateway) -> None:
     links.serve(_SERVICE, answer)
 
 
-def ask_condition(guest: Guest) -> Condition:
+def ask_condition(group_client: GroupClient) -> Condition:
     """Ask a group's primary for its health and prepared transactions. Raises errors.Error if it has none."""
     try:
-        payload = json.loads(b"".join(guest.ask(_SERVICE, b"", _ANSWER_S)))
+        payload = json.loads(b"".join(group_client.ask(_SERVICE, b"", _REQUEST_TIMEOUT_S)))
     except ProgrammingError:  # The group runs an earlier version.
         return Condition()
     return Condition(*payload[: len(fields(Condition))])

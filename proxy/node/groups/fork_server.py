@@ -26,7 +26,7 @@ SERVER_NAME, GROUP_NAME = "duckraft-fork", "duckraft-group"
 _SET_CHILD_SUBREAPER = 36
 """An option of `prctl`."""
 _PROCESS_ID = struct.Struct("i")
-_ANSWER_S = 30.0
+_REQUEST_TIMEOUT_S = 30.0
 
 
 class Forked:
@@ -70,7 +70,7 @@ class ForkServer:
                 self._socket.close()
                 _exit_after(lambda: _serve(theirs, main))
         self._server = Forked(process_id)
-        self._socket.settimeout(_ANSWER_S)
+        self._socket.settimeout(_REQUEST_TIMEOUT_S)
 
     def start(self, standard_input: int) -> Forked | None:
         """Fork a process with this descriptor as its standard input. Return None if the server is gone."""
@@ -89,14 +89,14 @@ class ForkServer:
 
 def _serve(requests: socket.socket, main: Callable[[], int]) -> int:
     """Fork a process that runs `main` for each request, and reply with its ID, until the node disconnects."""
-    _become(SERVER_NAME)
+    _set_name_and_group(SERVER_NAME)
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, signal.SIG_DFL)
     with Path(os.devnull).open("wb") as nowhere:
         os.dup2(nowhere.fileno(), 1)
     while descriptors := socket.recv_fds(requests, 1, 1)[1]:
         reading, writing = os.pipe()
-        if not (between := os.fork()):
+        if not (intermediate_id := os.fork()):
             if process_id := os.fork():
                 os.write(writing, _PROCESS_ID.pack(process_id))
                 os._exit(0)
@@ -104,17 +104,17 @@ def _serve(requests: socket.socket, main: Callable[[], int]) -> int:
             os.dup2(descriptors[0], 0)
             for descriptor in (reading, writing, *descriptors):
                 os.close(descriptor)
-            _become(GROUP_NAME)
+            _set_name_and_group(GROUP_NAME)
             _exit_after(main)
         os.close(writing)
-        os.waitpid(between, 0)  # Only then is the new process the node's child.
+        os.waitpid(intermediate_id, 0)  # Only then is the new process the node's child.
         requests.send(os.read(reading, _PROCESS_ID.size))
         for descriptor in (reading, *descriptors):
             os.close(descriptor)
     return 0
 
 
-def _become(name: str) -> None:
+def _set_name_and_group(name: str) -> None:
     """Set the process name and start a new process group, so that Ctrl-C reaches only the node's main process."""
     os.setpgid(0, 0)
     with suppress(OSError):

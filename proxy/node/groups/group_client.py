@@ -22,22 +22,22 @@ from ..links.links import Links
 from ..sessions import NodeSession, NodeSessions
 from .member_status import MemberStatus, fetch_member_status
 
-_GUESTS = 1 << 30
+_FIRST_CLIENT_NUMBER = 1 << 30
 """The node numbers of a group's clients start here, above the numbers of all members."""
 _ASK_S, _RUN_S = 0.5, 1.0
 _LAST = 2
 _SILENT_S = 1.25
 """Quiet nodes are pinged at least once a second."""
-_NEEDED_S = 10.0
+_IDLE_PING_S = 10.0
 """A client without sessions keeps pinging for this long after its last use."""
-_KNOWN_S = 0.2
+_PRIMARY_TTL_S = 0.2
 """The identity of the primary is cached for this long."""
-_HEARD_S = 5.0
+_MEMBERS_TTL_S = 5.0
 """The list of live members is cached for this long. Members that fall silent are left out sooner."""
 
 
-class Guest:
-    """A `Guest` is this node's thread-safe client of one replication group.
+class GroupClient:
+    """A `GroupClient` is this node's thread-safe client of one replication group.
 
     `me` is the node's identity in its own cluster. The addresses in `group` may change. `on_loss` is passed to `Links`.
     """
@@ -50,19 +50,19 @@ class Guest:
         on_loss: Callable[[], None] = lambda: None,
     ) -> None:
         # Node numbers are never reused, whereas names can be.
-        itself = NodeIdentity(group.id, _GUESTS + me.number, f"guest {me.number}", me.id)
+        itself = NodeIdentity(group.id, _FIRST_CLIENT_NUMBER + me.number, f"guest {me.number}", me.id)
         self.group = group
         """This is the latest known record of the group."""
         self._links = Links(itself, credentials, cluster=f'the group "{group.name}"', shown=node_of_member)
         self._links.on_loss = on_loss
         self._sessions = NodeSessions(self._links)
-        self._asking = threading.Lock()
+        self._status_lock = threading.Lock()
         self._known: dict[str, MemberStatus] = {}
         """This maps each member's address to its status."""
         self._primary: MemberStatus | None = None
-        self._known_until_s = 0.0
-        self._heard_until_s = 0.0
-        self._needed_s = time.monotonic()
+        self._primary_expires_s = 0.0
+        self._members_expire_s = 0.0
+        self._last_used_s = time.monotonic()
 
     def close(self) -> None:
         """End all sessions in the group. This is idempotent."""
@@ -73,13 +73,13 @@ class Guest:
 
         `timeout_s` limits the wait for an unresponsive node.
         """
-        with self._asking:
+        with self._status_lock:
             if (
                 self._primary is None
-                or time.monotonic() > self._known_until_s
+                or time.monotonic() > self._primary_expires_s
                 or self._is_silent(self._primary)
             ):
-                self.standing()
+                self.fetch_status()
             primary = self._primary
         return None if primary is None else self.open_at(primary, client, timeout_s)
 
@@ -87,26 +87,26 @@ class Guest:
         """Open a session on `member`, or return None if it is unreachable."""
         self._mark_used()
         try:
-            session = self._sessions.open_as_its_own(member.number, client, timeout_s)
+            session = self._sessions.open_as_local_client(member.number, client, timeout_s)
         except OperationalError:
-            self._known_until_s = self._heard_until_s = 0.0
+            self._primary_expires_s = self._members_expire_s = 0.0
             return None
         session.whose, session.place = f'the group "{self.group.name}"', member.address
         return session
 
     def present(self) -> Sequence[MemberStatus]:
         """Return the live members according to the cached status, with the primary first."""
-        with self._asking:
-            if time.monotonic() > self._heard_until_s:
-                self.standing()
-                self._heard_until_s = time.monotonic() + _HEARD_S
+        with self._status_lock:
+            if time.monotonic() > self._members_expire_s:
+                self.fetch_status()
+                self._members_expire_s = time.monotonic() + _MEMBERS_TTL_S
         found = (one for one in self._known.values() if one.is_present and not self._is_silent(one))
         return sorted(found, key=lambda one: not one.is_primary)
 
     def is_complete(self) -> bool:
         """Return whether every node of the group has a live voting member, refreshing a cached negative answer."""
         if not self._has_all(self._known.values()):
-            self.standing()
+            self.fetch_status()
         return self._has_all(self._known.values())
 
     def _has_all(self, members: Iterable[MemberStatus]) -> bool:
@@ -129,9 +129,9 @@ class Guest:
 
         Raises errors.Error, after looking up the current primary for the next call.
         """
-        with self._asking:
+        with self._status_lock:
             if self._primary is None or self._is_silent(self._primary):
-                self.standing()
+                self.fetch_status()
             primary = self._primary
         if primary is None:
             raise self._no_primary()
@@ -139,8 +139,8 @@ class Guest:
             with closing(self._links.ask(primary.number, service, request, timeout_s)) as pieces:
                 yield from pieces
         except Error:
-            with self._asking:
-                self.standing()
+            with self._status_lock:
+                self.fetch_status()
             raise
 
     def _no_primary(self) -> OperationalError:
@@ -153,10 +153,10 @@ class Guest:
         """Drain members and remove them from the group, whether or not they are live. Raises errors.Error."""
         for member in members:
             self.execute(f"DRAIN NODE {quote_identifier(member)}")
-            self._known_until_s = 0.0  # The drained member may have been the primary.
+            self._primary_expires_s = 0.0  # The drained member may have been the primary.
             self.execute(f"REMOVE NODE {quote_identifier(member)}")
 
-    def standing(self) -> Sequence[MemberStatus]:
+    def fetch_status(self) -> Sequence[MemberStatus]:
         """Fetch the status of the group's members from the first node that knows a primary, or else from any."""
         self._mark_used()
         statuses: Sequence[MemberStatus] = ()
@@ -172,7 +172,7 @@ class Guest:
             self._known = {one.address: one for one in statuses}
             self._primary = next((one for one in statuses if one.is_primary), None)
             if self._primary is not None:
-                self._known_until_s = time.monotonic() + _KNOWN_S
+                self._primary_expires_s = time.monotonic() + _PRIMARY_TTL_S
                 return statuses
         self._primary = None
         return statuses
@@ -191,21 +191,21 @@ class Guest:
         last_s = heard_s[len(heard_s) // 2] if heard_s else 0.0
         return time.monotonic() - last_s if last_s else 0.0
 
-    def look(self) -> None:
+    def tick(self) -> None:
         """Abort the sessions on a silent node once another node is the primary, so that they stop waiting."""
         used = [one for one in self._known.values() if self._sessions.has_open_sessions(one.number)]
-        self._links.watch(bool(used) or time.monotonic() < self._needed_s + _NEEDED_S)
+        self._links.watch(bool(used) or time.monotonic() < self._last_used_s + _IDLE_PING_S)
         silent = list(filter(self._is_silent, used))
         if not silent:
             return
-        self.standing()
+        self.fetch_status()
         for one in silent:
             if self._primary is not None and self._primary.number != one.number:
                 self._sessions.give_up(one.number)
 
     def _mark_used(self) -> None:
-        """Record that the group is in use, so that its members are pinged for at least `_NEEDED_S`."""
-        self._needed_s = time.monotonic()
+        """Record that the group is in use, so that its members are pinged for at least `_IDLE_PING_S`."""
+        self._last_used_s = time.monotonic()
         self._links.watch(True)
 
     def _is_silent(self, node: MemberStatus) -> bool:

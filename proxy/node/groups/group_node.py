@@ -18,7 +18,7 @@ from duckraft.engine.errors import Error
 
 from ...address import Address
 from ...lifecycle import ClientOptions
-from ..directory import is_of_member, make_directory
+from ..directory import is_member_directory, make_directory
 from ..links.identity import NodeIdentity
 from ..options import NodeOptions
 from ..ports import free_ports, is_free
@@ -33,7 +33,7 @@ log = logging.getLogger("duckraft.groups")
 
 
 class GroupNode:
-    """A `GroupNode` keeps one group's process running, from the first `look` until `wait`. One thread uses it.
+    """A `GroupNode` keeps one group's process running, from the first `tick` until `wait`. One thread uses it.
 
     `me` and `options` belong to the parent node, and `folder` is the process's data directory.
     """
@@ -53,7 +53,7 @@ class GroupNode:
         """Return whether the process was running at the last check."""
         return self._child is not None
 
-    def look(self, group: Group, processes: int) -> None:
+    def tick(self, group: Group, processes: int) -> None:
         """Start this node's process for a replication group, restarting it with backoff if it has exited.
 
         A running one is sent the peers' addresses from `group`, the current record, and the node's number of
@@ -62,8 +62,8 @@ class GroupNode:
         if self._child is not None:
             code = self._child.exit_code()
             if code is None:
-                self._child.tell(_others(group, self._me.name), processes)
-                if not group.is_founded and is_of_member(self._folder):
+                self._child.send_update(_peer_addresses(group, self._me.name), processes)
+                if not group.is_founded and is_member_directory(self._folder):
                     self._records.record_founded(group)
                 return
             self._child = None
@@ -85,10 +85,10 @@ class GroupNode:
         self._pause_s = 0.0 if was_steady else min(max(_PAUSE_S, 2 * self._pause_s), _PAUSE_MAX_S)
         log.warning('process for group "%s" %s; retrying in %g s', group.name, what, self._pause_s)
 
-    def ask_to_stop(self) -> None:
+    def request_stop(self) -> None:
         """Ask the process to stop gracefully."""
         if self._child is not None:
-            self._child.ask_to_stop()
+            self._child.request_stop()
 
     def wait(self) -> None:
         """Wait until the group's process has exited, and kill it if it takes too long."""
@@ -98,11 +98,11 @@ class GroupNode:
 
     def _may_start(self, group: Group) -> bool:
         """Return whether the process already belongs to the group's cluster, can join it, or should bootstrap it."""
-        if is_of_member(self._folder):
+        if is_member_directory(self._folder):
             return True
         if not group.is_founded:
             return group.nodes[0] == self._me.name and self._needs_bootstrap(group)
-        if _others(group, self._me.name):
+        if _peer_addresses(group, self._me.name):
             return True
         if not self._has_logged_loss:
             log.error('the files of group "%s" are lost: no other node has a copy', group.name)
@@ -118,12 +118,12 @@ class GroupNode:
         """Return a group process's startup options, choosing a free port and registering its address if new."""
         member, clients = self._options.member, self._options.clients
         listen = Address.parse(member.listen)
-        reached = Address.parse(member.advertise or member.listen)
+        advertised = Address.parse(member.advertise or member.listen)
         recorded = group.addresses.get(self._me.name)
         port = None if recorded is None else Address.parse(recorded).port
         if port is None or not is_free(port, listen.host):
             port = free_ports(1, listen.host)[0]
-        address = str(Address(reached.host, port))
+        address = str(Address(advertised.host, port))
         if address != recorded:
             self._records.record_address(group, self._me.name, address)
         make_directory(self._folder.parent)
@@ -134,7 +134,7 @@ class GroupNode:
                 data=self._folder,
                 listen=str(Address(listen.host, port)),
                 advertise=address,
-                join=_others(group, self._me.name) if group.is_founded else (),
+                join=_peer_addresses(group, self._me.name) if group.is_founded else (),
                 secret_file=member.secret_file or member.data / SECRET_NAME,
                 etcd=None,
                 cluster=group.id,
@@ -144,6 +144,6 @@ class GroupNode:
         )
 
 
-def _others(group: Group, node: str) -> Sequence[str]:
+def _peer_addresses(group: Group, node: str) -> Sequence[str]:
     """Return the addresses of the group's other nodes."""
     return tuple(address for name, address in group.addresses.items() if name != node)

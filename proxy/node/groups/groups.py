@@ -32,14 +32,14 @@ from ..links.identity import Credentials, NodeIdentity
 from ..options import NodeOptions
 from ..periodic_task import PeriodicTask
 from .condition import Condition, ask_condition
-from .group_client import Guest
+from .group_client import GroupClient
 from .maintenance import GroupMaintenance, MetadataGroupView
 from .supervisor import Supervisor
 
 _STEP_S = 0.05
 _POLL_S = 0.3
 _CONDITION_S = 3.0
-_ANSWER_S = 1.0
+_REQUEST_TIMEOUT_S = 1.0
 """A node has this long to respond before another node is asked for the primary."""
 _LOST_S, _SILENT_S = 10.0, 5.0
 """Callers stop waiting once a group has had no primary, or no responding quorum, for this long.
@@ -51,7 +51,7 @@ A failed process restarts sooner than that.
 class NodeGroups:
     """A `NodeGroups` gives one node access to the replication groups until `close`. It is thread-safe.
 
-    `me` and `options` describe this node, and `home` the metadata group. `may_everything` returns whether this
+    `me` and `options` describe this node, and `home` the metadata group. `is_unrestricted` returns whether this
     database's roles exempt a client from all checks. Groups have no roles of their own.
     """
 
@@ -61,31 +61,31 @@ class NodeGroups:
         credentials: Credentials,
         options: NodeOptions,
         records: GroupRecords,
-        may_everything: Callable[[Client], bool],
+        is_unrestricted: Callable[[Client], bool],
         home: MetadataGroupView,
     ) -> None:
         self._me = me
         self._credentials = credentials
         self._records = records
-        self._may_everything = may_everything
-        self._guests: dict[str, Guest] = {}
-        self._without_since_s: dict[str, float] = {}
+        self._is_unrestricted = is_unrestricted
+        self._clients: dict[str, GroupClient] = {}
+        self._no_primary_since_s: dict[str, float] = {}
         """This maps a group's ID to the time since which it has had no primary."""
         self._lock = threading.Lock()
         self._is_closed = False
-        self._untroubled = (False, 0.0)
-        """This caches the result of `are_untroubled`, with its expiry time."""
+        self._health_cache = (False, 0.0)
+        """This caches the result of `are_healthy`, with its expiry time."""
         self.on_loss: Callable[[], None] = lambda: None
         """Called when the link to a process of a group fails."""
         self._known = records.read(serializable=True)
         self._supervisor = Supervisor(me, options, records, self._known)
         self._looking = PeriodicTask("groups' primaries", self._tick, _POLL_S)
-        self._upkeep = GroupMaintenance(home, records, self.guests)
+        self._maintenance = GroupMaintenance(home, records, self.guests)
         self._following = MirrorThread("groups", records.follow, self._take)
 
     def close(self) -> None:
         """Close the sessions in the groups, and stop the local group processes gracefully. This is idempotent."""
-        self._upkeep.close()
+        self._maintenance.close()
         self._looking.close()
         self._following.close()
         self._is_closed = True
@@ -108,54 +108,60 @@ class NodeGroups:
         """Return the state of each group as its nodes report it, ordered by name."""
         return [self._state(group) for group in self._known.groups]
 
-    def are_untroubled(self) -> bool:
+    def are_healthy(self) -> bool:
         """Return whether all replication groups are complete and healthy, so that no built-in alert can apply.
 
         The result is cached briefly.
         """
-        if time.monotonic() > self._untroubled[1]:
-            self._untroubled = (
-                all(map(self._is_untroubled, self._known.groups)),
+        if time.monotonic() > self._health_cache[1]:
+            self._health_cache = (
+                all(map(self._is_healthy, self._known.groups)),
                 time.monotonic() + _CONDITION_S,
             )
-        return self._untroubled[0]
+        return self._health_cache[0]
 
-    def _is_untroubled(self, group: Group) -> bool:
+    def _is_healthy(self, group: Group) -> bool:
         """Return whether a group is bootstrapped, complete and reports no problem. Errors count as False."""
         with suppress(Error):
-            guest = self._guest(group)
-            return group.is_founded and ask_condition(guest).is_untroubled and guest.is_complete()
+            group_client = self._client_for(group)
+            return (
+                group.is_founded and ask_condition(group_client).is_untroubled and group_client.is_complete()
+            )
         return False
 
     def condition(self, group: str) -> Condition:
         """Ask a group's primary for its health and its prepared transactions. Raises errors.Error."""
-        return ask_condition(self._guest(self._find(group)))
+        return ask_condition(self._client_for(self._find(group)))
 
     def release(self, group: str, nodes: Collection[str]) -> None:
         """Drain these nodes' members of a replication group, and remove them from it. Raises errors.Error."""
-        guest = self._guest(self._find(group))
-        guest.release([one.name for one in guest.standing() if node_of_member(one.name) in nodes])
+        group_client = self._client_for(self._find(group))
+        group_client.release(
+            [one.name for one in group_client.fetch_status() if node_of_member(one.name) in nodes]
+        )
 
     def open_session(self, group: str, client: Client, timeout_s: float) -> GroupSession:
         """Open a session on a group's primary. Raises ProgrammingError (42704) or OperationalError (57P03, 53100)."""
         known = self._find(group)
-        guest, vouched = self._guest(known), self._vouched(client)
+        group_client, trusted = self._client_for(known), self._trusted_identity(client)
         ends_at = time.monotonic() + timeout_s
         while True:
-            session = guest.open_session(vouched, max(_STEP_S, min(_ANSWER_S, ends_at - time.monotonic())))
+            session = group_client.open_session(
+                trusted, max(_STEP_S, min(_REQUEST_TIMEOUT_S, ends_at - time.monotonic()))
+            )
             now = time.monotonic()
             if session is not None:
-                self._without_since_s.pop(known.id, None)
+                self._no_primary_since_s.pop(known.id, None)
                 return session
-            if full := guest.stopped_by_disks():
+            if full := group_client.stopped_by_disks():
                 raise OperationalError(
                     f'too few nodes of the group "{known.name}" can accept writes: the disk is full on '
                     + ", ".join(sorted(map(node_of_member, full))),
                     sqlstate="53100",
                     hint="Free disk space on those nodes. The group then resumes automatically.",
                 )
-            without_s = now - self._without_since_s.setdefault(known.id, now)
-            if now > ends_at or without_s > _LOST_S or guest.without_quorum_s() > _SILENT_S:
+            without_s = now - self._no_primary_since_s.setdefault(known.id, now)
+            if now > ends_at or without_s > _LOST_S or group_client.without_quorum_s() > _SILENT_S:
                 raise OperationalError(
                     f'the group "{known.name}" has no primary at the moment',
                     sqlstate="57P03",
@@ -168,13 +174,18 @@ class NodeGroups:
 
     def replicas(self, group: str) -> Sequence[str]:
         """Return the nodes that can serve a group's reads, its primary first. Raises ProgrammingError (42704)."""
-        return [node_of_member(one.name) for one in self._guest(self._find(group)).present()]
+        return [node_of_member(one.name) for one in self._client_for(self._find(group)).present()]
 
     def open_reader(self, group: str, node: str, client: Client) -> GroupSession:
         """Open a read session on a group's replica. Raises ProgrammingError (42704) or OperationalError (57P03)."""
-        guest, reader = self._guest(self._find(group)), replace(self._vouched(client), is_reader=True)
-        for member in guest.present():
-            if node_of_member(member.name) == node and (session := guest.open_at(member, reader, _ANSWER_S)):
+        group_client, reader = (
+            self._client_for(self._find(group)),
+            replace(self._trusted_identity(client), is_reader=True),
+        )
+        for member in group_client.present():
+            if node_of_member(member.name) == node and (
+                session := group_client.open_at(member, reader, _REQUEST_TIMEOUT_S)
+            ):
                 return session
         raise OperationalError(
             f'the group "{group}" cannot currently be read on {node}', sqlstate="57P03", retryable=True
@@ -187,28 +198,30 @@ class NodeGroups:
             raise no_such_group(name)
         return found
 
-    def _guest(self, group: Group) -> Guest:
+    def _client_for(self, group: Group) -> GroupClient:
         """Return this node's client for a group's cluster. Raises OperationalError (57P03) after `close`."""
         with self._lock:
             # A new client would never be closed, and its threads would keep the process alive.
             if self._is_closed:
                 raise OperationalError("this node is shutting down", sqlstate="57P03", retryable=True)
-            if group.id not in self._guests:
+            if group.id not in self._clients:
                 # The caller's record may be older than the addresses that `_take` has given the other clients.
                 latest = next((one for one in self._known.groups if one.id == group.id), group)
-                self._guests[group.id] = Guest(self._me, self._credentials, latest, lambda: self.on_loss())
-            return self._guests[group.id]
+                self._clients[group.id] = GroupClient(
+                    self._me, self._credentials, latest, lambda: self.on_loss()
+                )
+            return self._clients[group.id]
 
-    def guests(self) -> Sequence[Guest]:
+    def guests(self) -> Sequence[GroupClient]:
         """Return this node's clients for all groups that have been bootstrapped."""
-        return [self._guest(group) for group in self._known.groups if group.is_founded]
+        return [self._client_for(group) for group in self._known.groups if group.is_founded]
 
     def _tick(self) -> None:
         """In each group, abort the sessions that wait on a silent node which is no longer the primary."""
         with self._lock:
-            guests = list(self._guests.values())
-        for guest in guests:
-            guest.look()
+            clients = list(self._clients.values())
+        for group_client in clients:
+            group_client.tick()
 
     def _take(self, known: KnownGroups) -> None:
         """Apply a change of the groups or their addresses from the coordination store."""
@@ -216,24 +229,24 @@ class NodeGroups:
         self._supervisor.wake()
         by_id = {group.id: group for group in known.groups}
         with self._lock:
-            gone = [self._guests.pop(id_) for id_ in self._guests.keys() - by_id.keys()]
-            for id_, guest in self._guests.items():
-                guest.group = by_id[id_]
-        for guest in gone:
-            guest.close()
+            gone = [self._clients.pop(id_) for id_ in self._clients.keys() - by_id.keys()]
+            for id_, group_client in self._clients.items():
+                group_client.group = by_id[id_]
+        for group_client in gone:
+            group_client.close()
 
-    def _vouched(self, client: Client) -> Client:
+    def _trusted_identity(self, client: Client) -> Client:
         """Return a client's identity for a group, without user or role, since this node checks its privileges.
 
         Its `node` field signals that this node locates the primary itself, so any other member rejects its statements.
         """
-        protocol = EMBEDDED if self._may_everything(replace(client, role="")) else client.protocol
+        protocol = EMBEDDED if self._is_unrestricted(replace(client, role="")) else client.protocol
         return replace(client, user="", identity="", role="", node=self._me.name, protocol=protocol)
 
     def _state(self, group: Group) -> GroupState:
         """Return a group's nodes, its primary and its live nodes, as its members report them."""
-        members = self._guest(group).standing() if group.is_founded else ()
+        members = self._client_for(group).fetch_status() if group.is_founded else ()
         present = {node_of_member(one.name) for one in members if one.is_present}
         primary = next((node_of_member(one.name) for one in members if one.is_primary), None)
-        there = tuple(node for node in group.nodes if node in present)
-        return GroupState(group.name, group.nodes, primary, there, group.is_formed)
+        live_nodes = tuple(node for node in group.nodes if node in present)
+        return GroupState(group.name, group.nodes, primary, live_nodes, group.is_formed)

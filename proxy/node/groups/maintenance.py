@@ -25,7 +25,7 @@ from duckraft.engine.settings import ALL_NODES
 from duckraft.engine.types import quote_identifier, quote_string
 
 from ..periodic_task import PeriodicTask
-from .group_client import Guest
+from .group_client import GroupClient
 
 _POLL_S = 1.0
 _BALANCE_PRIMARIES_S = 20.0
@@ -62,7 +62,7 @@ class GroupMaintenance:
     groups."""
 
     def __init__(
-        self, home: MetadataGroupView, records: GroupRecords, guests: Callable[[], Sequence[Guest]]
+        self, home: MetadataGroupView, records: GroupRecords, guests: Callable[[], Sequence[GroupClient]]
     ) -> None:
         self._home = home
         self._records = records
@@ -74,19 +74,19 @@ class GroupMaintenance:
         self._settled: dict[str, object] = {}
         """This maps a group's ID to the cluster members and group nodes for which it has no replaced member."""
         self._balance_at_s = 0.0
-        self._standings: object = None
+        self._last_statuses: object = None
         """This is the member status of all groups when the primaries were last checked."""
         self._formed: object = None
         """Groups have already been formed for these nodes and this replica count."""
-        self._calm: tuple[object, int] = None, 0
+        self._stable_nodes: tuple[object, int] = None, 0
         """This holds the nodes at the last poll, and the number of polls for which they were unchanged."""
-        self._repeating = PeriodicTask("groups' upkeep", self.look, _POLL_S)
+        self._repeating = PeriodicTask("groups' upkeep", self.tick, _POLL_S)
 
     def close(self) -> None:
         """Stop the maintenance thread. This is idempotent."""
         self._repeating.close()
 
-    def look(self) -> None:
+    def tick(self) -> None:
         """Run one round of maintenance on all replication groups, if this node is the metadata group's primary.
 
         The round forms new groups, balances their primaries, propagates cluster settings and drain states, and removes
@@ -101,10 +101,10 @@ class GroupMaintenance:
         with suppress(Error):
             self._balance_primaries()
         for guest in self._guests():
-            self._share_drained(guest)
+            self._propagate_drain_state(guest)
             with suppress(Error):  # The next round retries.
-                self._share_settings(guest)
-                self._release_replaced(guest)
+                self._propagate_settings(guest)
+                self._remove_replaced_members(guest)
 
     def _form_groups(self) -> None:
         """Form new groups if the cluster has more active nodes than replicas. Raises errors.Error."""
@@ -112,8 +112,8 @@ class GroupMaintenance:
         zones = {one.name: one.zone for one in self._home.members() if one.state is MemberState.ACTIVE}
         if replicas is None or len(zones) <= replicas or self._formed == (zones, replicas):
             return
-        self._calm = zones, self._calm[1] + 1 if self._calm[0] == zones else 0
-        if self._home.settings().get("balancing") == "on" and self._calm[1] < _STABLE_POLLS:
+        self._stable_nodes = zones, self._stable_nodes[1] + 1 if self._stable_nodes[0] == zones else 0
+        if self._home.settings().get("balancing") == "on" and self._stable_nodes[1] < _STABLE_POLLS:
             return
         if self._home.is_spreading():
             return
@@ -129,23 +129,27 @@ class GroupMaintenance:
         if time.monotonic() < self._balance_at_s:
             return
         self._balance_at_s = time.monotonic() + _BALANCE_PRIMARIES_S
-        statuses = [(guest, guest.standing()) for guest in self._guests()]
-        before, self._standings = self._standings, [members for _, members in statuses]
-        if before != self._standings:
+        statuses = [(guest, guest.fetch_status()) for guest in self._guests()]
+        before, self._last_statuses = self._last_statuses, [members for _, members in statuses]
+        if before != self._last_statuses:
             return
-        leads = Counter(
+        primary_counts = Counter(
             node_of_member(one.name) for _, members in statuses for one in members if one.is_primary
         )
         drained = {one.name for one in self._home.members() if one.state is MemberState.DRAINING}
         for guest, members in statuses:
-            most = max((leads[node_of_member(one.name)] for one in members if one.is_primary), default=0)
-            able = [one.name for one in members if one.is_present and node_of_member(one.name) not in drained]
-            idlest = min(able, key=lambda name: leads[node_of_member(name)], default="")
-            if able and most > leads[node_of_member(idlest)] + 1:
+            most = max(
+                (primary_counts[node_of_member(one.name)] for one in members if one.is_primary), default=0
+            )
+            candidates = [
+                one.name for one in members if one.is_present and node_of_member(one.name) not in drained
+            ]
+            idlest = min(candidates, key=lambda name: primary_counts[node_of_member(name)], default="")
+            if candidates and most > primary_counts[node_of_member(idlest)] + 1:
                 guest.execute(f"FAILOVER TO {quote_identifier(idlest)}")
                 return
 
-    def _share_drained(self, guest: Guest) -> None:
+    def _propagate_drain_state(self, guest: GroupClient) -> None:
         """Run DRAIN NODE or RESUME NODE in a replication group, so that it matches the cluster's drained nodes.
 
         A group without an active node is not drained. Failures, as for a member yet to join, are retried next round.
@@ -161,7 +165,7 @@ class GroupMaintenance:
                     guest.execute(f"{'DRAIN' if is_drained else 'RESUME'} NODE {quote_identifier(name)}")
                     self._drained[guest.group.id, name] = is_drained
 
-    def _share_settings(self, guest: Guest) -> None:
+    def _propagate_settings(self, guest: GroupClient) -> None:
         """Propagate changed cluster settings to a group. Raises errors.Error."""
         known = self._settings.setdefault(guest.group.id, {})
         changed = {
@@ -179,13 +183,13 @@ class GroupMaintenance:
         if failure is not None:
             raise failure
 
-    def _release_replaced(self, guest: Guest) -> None:
+    def _remove_replaced_members(self, guest: GroupClient) -> None:
         """Remove a group's members whose replacements of the same name are live. Raises errors.Error."""
         members, group = self._home.members(), guest.group
         state = [(one.name, one.number) for one in members], group.nodes
         if self._settled.get(group.id) == state:
             return
-        statuses = guest.standing()
+        statuses = guest.fetch_status()
         present = {one.name for one in statuses if one.is_present}
         names = {one.name: member_name(one.name, one.number) for one in members if one.name in group.nodes}
         replaced = [one.name for one in statuses if names.get(node_of_member(one.name), one.name) != one.name]

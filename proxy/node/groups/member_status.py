@@ -59,7 +59,7 @@ class StatusService:
                 member.number,
                 member.name,
                 member.address,
-                detector.is_there(member.number) and member.number in status.membership.voters,
+                detector.is_present(member.number) and member.number in status.membership.voters,
                 member.number == status.leader,
                 detector.is_full(member.number),
             )

@@ -14,8 +14,8 @@ from functools import partial
 
 from duckraft.engine.cluster.distributed.connections.metadata_group import is_primary
 from duckraft.engine.cluster.distributed.ddl.schema_changes import finish
-from duckraft.engine.cluster.distributed.transactions.commit_driver import forget_decisions, settle_group
-from duckraft.engine.cluster.distributed.transactions.deadlocks import RECOVERY, end_deadlocks
+from duckraft.engine.cluster.distributed.transactions.commit_driver import forget_decisions, resolve_abandoned
+from duckraft.engine.cluster.distributed.transactions.deadlocks import RECOVERY, break_deadlocks
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.executor.context import Context
@@ -28,7 +28,7 @@ from .condition import Condition, condition_of
 
 INTERVAL_S = 5.0
 DEADLOCKS_S = 1.0
-_REPLICA_INTERVAL_S, _FORGETS_S = 20.0, 60.0
+_REPLICA_INTERVAL_S, _PURGE_INTERVAL_S = 20.0, 60.0
 _EAGER_S, _EAGER_INTERVAL_S = 10.0, 0.25
 """After a failure, the primary polls for this long at this shorter interval, because writers may be waiting."""
 
@@ -44,7 +44,7 @@ class GroupRecovery:
     ) -> None:
         self._condition = condition
         self._eager_until_s = 0.0
-        self._looked_s = self._forgot_s = time.monotonic()
+        self._polled_at_s = self._purged_at_s = time.monotonic()
         self._decisions: Mapping[str, Collection[str]] = {}
         self._sessions = [database.session(Client(application=name)) for name in ("", RECOVERY, "")]
         for session in self._sessions:
@@ -53,10 +53,12 @@ class GroupRecovery:
         # Each task has its own thread, because DDL waits for the locks of prepared transactions.
         self._recovering: list[PeriodicTask] = []
         self._recovering += [
-            PeriodicTask("groups' prepared transactions", partial(self._settle, settling), INTERVAL_S),
-            PeriodicTask("groups' definitions", partial(self._finish, finishing), INTERVAL_S),
+            PeriodicTask(
+                "groups' prepared transactions", partial(self._resolve_prepared, settling), INTERVAL_S
+            ),
+            PeriodicTask("groups' definitions", partial(self._finish_ddl, finishing), INTERVAL_S),
         ]
-        self._deadlocks = PeriodicTask("groups' deadlocks", partial(end_deadlocks, waiting), DEADLOCKS_S)
+        self._deadlocks = PeriodicTask("groups' deadlocks", partial(break_deadlocks, waiting), DEADLOCKS_S)
 
     def hurry(self) -> None:
         """Wake the threads that resolve prepared transactions and interrupted DDL, without blocking.
@@ -74,26 +76,26 @@ class GroupRecovery:
         for session in self._sessions:
             session.close()
 
-    def _settle(self, context: Context) -> None:
+    def _resolve_prepared(self, context: Context) -> None:
         """Resolve abandoned prepared transactions in all groups, and periodically purge old commit decisions."""
         now_s = time.monotonic()
         is_eager = is_primary(context) and now_s < self._eager_until_s
         for one in self._recovering:
             one.interval_s = _EAGER_INTERVAL_S if is_eager else INTERVAL_S
-        if now_s < self._looked_s + _REPLICA_INTERVAL_S and not is_primary(context):
+        if now_s < self._polled_at_s + _REPLICA_INTERVAL_S and not is_primary(context):
             return
-        self._looked_s, groups = now_s, groups_of(context)
+        self._polled_at_s, groups = now_s, groups_of(context)
         for group in [HOME, *groups] if groups else ():
             with suppress(Error):  # The group has no primary, or another node is resolving it.
                 found = condition_of(context.gateway) if group == HOME else self._condition(group)
                 if found.has_prepared:
-                    settle_group(sessions_of(context), group, orphans=found.orphans)
-        if groups and now_s > self._forgot_s + _FORGETS_S and is_primary(context):
-            self._forgot_s = now_s
+                    resolve_abandoned(sessions_of(context), group, orphans=found.orphans)
+        if groups and now_s > self._purged_at_s + _PURGE_INTERVAL_S and is_primary(context):
+            self._purged_at_s = now_s
             with suppress(Error):
                 self._decisions = forget_decisions(sessions_of(context), groups, self._decisions)
 
-    def _finish(self, context: Context) -> None:
+    def _finish_ddl(self, context: Context) -> None:
         """Finish interrupted DDL in the groups. Errors are ignored, since the next round retries."""
         with suppress(Error):  # A group that the DDL needs has no primary.
             finish(context)

@@ -24,7 +24,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.lazy import dataclass
 
-OPEN_S = 3600.0
+PLACEMENT_WINDOW_S = 3600.0
 _KEY = b"restored/groups"
 _STABLE_S = 2.0
 """The set of nodes must be stable for this long, so that nodes that join together are placed together."""
@@ -60,7 +60,7 @@ def _save_progress(store: Store, progress: _Progress) -> None:
 
 
 class RestorePlacement:
-    """`RestorePlacement` places restored groups. One thread calls `look` periodically; `clock` returns Unix time."""
+    """`RestorePlacement` places restored groups. One thread calls `tick` periodically; `clock` returns Unix time."""
 
     def __init__(self, database: Database, store: Store, clock: Callable[[], float] = time.time) -> None:
         self._database = database
@@ -75,7 +75,7 @@ class RestorePlacement:
         progress = self._load_progress()
         return progress is not None and not self._zones().keys() <= set(progress.nodes)
 
-    def look(self) -> None:
+    def tick(self) -> None:
         """On the primary, spread replication groups restored from a backup to new nodes. Errors are logged."""
         try:
             if (
@@ -92,7 +92,10 @@ class RestorePlacement:
         if zones != self._seen[0]:
             self._seen = zones, now_s
         if zones.keys() <= set(progress.nodes):
-            if len(progress.nodes) >= max(progress.replicas.values()) and now_s > progress.begun_at + OPEN_S:
+            if (
+                len(progress.nodes) >= max(progress.replicas.values())
+                and now_s > progress.begun_at + PLACEMENT_WINDOW_S
+            ):
                 self._store.commit(Transaction(then=(Delete(_KEY),)))
         elif now_s - self._seen[1] >= _STABLE_S:
             now = {group.name: group.nodes for group in GroupRecords(self._store).read().groups}

@@ -40,7 +40,7 @@ class Supervisor:
         self.known = known
         """The owner replaces these group records when it learns of changes."""
         self._processes: dict[str, GroupNode] = {}
-        self._repeating = PeriodicTask("groups' processes", self.look, _POLL_S)
+        self._repeating = PeriodicTask("groups' processes", self.tick, _POLL_S)
 
     def processes(self) -> int:
         """Return the number of this node's processes, including the main one."""
@@ -55,7 +55,7 @@ class Supervisor:
         self._repeating.close()
         self._stop(list(self._processes))
 
-    def look(self) -> None:
+    def tick(self) -> None:
         """Start a child process for each replication group assigned to this node, and stop the other ones.
 
         The files of groups that have left the node are deleted.
@@ -63,7 +63,7 @@ class Supervisor:
         known, name = self.known, self._me.name
         if any(name in nodes for nodes in known.left.values()):
             with suppress(StoreUnavailableError):
-                self._leave()  # Clean up before the node can rejoin the group.
+                self._remove_departed_groups()  # Clean up before the node can rejoin the group.
         mine = {
             group.id: group
             for group in known.groups
@@ -75,7 +75,7 @@ class Supervisor:
                 folder = self._options.member.data / GROUPS_NAME / group.id
                 self._processes[group.id] = GroupNode(self._me, self._options, self._records, folder)
             with suppress(StoreUnavailableError):  # The other groups may not need the store.
-                self._processes[group.id].look(group, 1 + len(mine))
+                self._processes[group.id].tick(group, 1 + len(mine))
         is_steady = all(group.is_founded and self._processes[id_].is_running for id_, group in mine.items())
         self._repeating.interval_s = _STEADY_POLL_S if is_steady else _POLL_S
 
@@ -85,10 +85,10 @@ class Supervisor:
         They stop one at a time, because a transaction paused by one's quiesce would keep another from draining.
         """
         for process in [self._processes.pop(id_) for id_ in ids]:
-            process.ask_to_stop()
+            process.request_stop()
             process.wait()
 
-    def _leave(self) -> None:
+    def _remove_departed_groups(self) -> None:
         """Remove the processes and files of groups that were dropped or moved. Raises StoreUnavailableError."""
         latest = self._records.read()  # `known` may be stale: a group may have moved back here.
         for id_ in [id_ for id_, nodes in latest.left.items() if self._me.name in nodes]:

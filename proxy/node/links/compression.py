@@ -15,7 +15,7 @@ PACKED_BYTES_MIN = 4096
 """Smaller bodies are not worth compressing."""
 _SLOW_S = 1 / 250e6
 """LZ4 pays off when the network takes longer than this per byte."""
-_UNHINDERED_BYTES = 8 << 20
+_UNBLOCKED_BYTES = 8 << 20
 """The network counts as fast again after this many bytes were sent without blocking."""
 _MAX_RATIO = 0.9
 _SKIPPED = 31
@@ -51,7 +51,7 @@ class Compressor:
 
     def pack(self, body: bytes | memoryview) -> bytes | None:
         """Return a frame body compressed with LZ4, or None if it is small or incompressible or the network fast."""
-        is_slow = self._byte_s > _SLOW_S and self._sent_bytes < _UNHINDERED_BYTES
+        is_slow = self._byte_s > _SLOW_S and self._sent_bytes < _UNBLOCKED_BYTES
         if not is_slow or len(body) < PACKED_BYTES_MIN:
             return None
         if self._skip:
@@ -64,7 +64,7 @@ class Compressor:
         return None
 
 
-def unpack(packed: bytes | memoryview, limit: int) -> bytes:
+def decompress(packed: bytes | memoryview, limit: int) -> bytes:
     """Decompress a size-prefixed LZ4 frame body. Raises OperationalError (08P01) if corrupt or above `limit`."""
     size = _SIZE.unpack_from(packed)[0] if len(packed) >= _SIZE.size else limit + 1
     if size <= limit:

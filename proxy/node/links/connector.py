@@ -19,7 +19,7 @@ from duckraft.engine.lazy import dataclass
 from ...server import Address
 from .encryption import Encryption, tls_failed
 from .handshake import Handshake, Hello, Purpose
-from .handshake_io import initiate_handshake, welcome
+from .handshake_io import accept_handshake, initiate_handshake
 from .identity import JOINING, Credentials, NodeIdentity, PeerRegistry
 
 _KEEPALIVE_IDLE_S = 10
@@ -40,7 +40,7 @@ class Connector:
 
     def __init__(self, me: NodeIdentity, credentials: Credentials) -> None:
         self.me = me
-        self.acquaintances = PeerRegistry(me)
+        self.peer_registry = PeerRegistry(me)
         self._secret = credentials.secret
         self._encryption = None if credentials.tls is None else Encryption(credentials.tls)
 
@@ -60,14 +60,14 @@ class Connector:
                     hint="One of the two nodes has changed its address. Check the node addresses.",
                 )
             if self.me.number != JOINING:  # A joining node may meet nodes of several clusters.
-                self.acquaintances.admit(hello.identity)
+                self.peer_registry.admit(hello.identity)
 
         try:
             async with asyncio.timeout(timeout_s):
-                sock = await _reach(address)
+                sock = await _connect_tcp(address)
                 if purpose in (Purpose.MESSAGES, Purpose.BULK):
                     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _UNACKNOWLEDGED_MS)
-                return await self._greet(sock, check, purpose, service)
+                return await self._handshake(sock, check, purpose, service)
         except TimeoutError:
             raise unreachable(address, "timed out") from None
         except UnicodeError:
@@ -88,12 +88,12 @@ class Connector:
 
         def check(hello: Hello) -> None:
             admit(hello)
-            self.acquaintances.admit(hello.identity)
+            self.peer_registry.admit(hello.identity)
 
         try:
             async with asyncio.timeout(timeout_s):
-                _tune(sock)
-                return await self._greet(sock, check)
+                _configure_socket(sock)
+                return await self._handshake(sock, check)
         except TimeoutError:
             raise OperationalError("handshake timed out", sqlstate="08006") from None
         except OSError as error:
@@ -106,7 +106,7 @@ class Connector:
         if self._encryption is not None:
             await self._encryption.close()
 
-    async def _greet(
+    async def _handshake(
         self,
         sock: socket.socket,
         check: Callable[[Hello], None],
@@ -125,7 +125,7 @@ class Connector:
                 sock, binding = encrypted.plain, encrypted.binding
             handshake = Handshake(self.me, self._secret, purpose, service, binding)
             if purpose is None:
-                return Connected(sock, await welcome(sock, handshake, check))
+                return Connected(sock, await accept_handshake(sock, handshake, check))
             hello = await initiate_handshake(sock, handshake)
             check(hello)
             return Connected(sock, hello)
@@ -140,7 +140,7 @@ class Connector:
             raise
 
 
-async def _reach(address: Address) -> socket.socket:
+async def _connect_tcp(address: Address) -> socket.socket:
     """Connect to the first of the host's addresses that answers."""
     loop = asyncio.get_running_loop()
     failure = OSError("host name has no address")
@@ -149,7 +149,7 @@ async def _reach(address: Address) -> socket.socket:
     ):
         sock = socket.socket(family, kind, protocol)
         try:
-            _tune(sock)
+            _configure_socket(sock)
             await loop.sock_connect(sock, place)
             return sock
         except OSError as error:
@@ -161,7 +161,7 @@ async def _reach(address: Address) -> socket.socket:
     raise failure
 
 
-def _tune(sock: socket.socket) -> None:
+def _configure_socket(sock: socket.socket) -> None:
     """Make a socket non-blocking, disable Nagle's algorithm and enable TCP keepalive."""
     sock.setblocking(False)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

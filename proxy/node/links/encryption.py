@@ -48,7 +48,7 @@ class Encryption:
         self._dialer.load_verify_locations(tls.authority)
         for context in (self._acceptor, self._dialer):
             context.minimum_version = ssl.TLSVersion.TLSv1_3
-        self._mine = _fingerprint(_first_certificate(tls))
+        self._own_fingerprint = _fingerprint(_first_certificate(tls))
         self._open: set[BridgeEnd] = set()
 
     async def encrypt(self, sock: socket.socket, *, is_dialer: bool) -> Encrypted:
@@ -70,7 +70,9 @@ class Encryption:
         except BaseException:
             network.abort()
             raise
-        return Encrypted(plain, self._mine + theirs if is_dialer else theirs + self._mine, network)
+        return Encrypted(
+            plain, self._own_fingerprint + theirs if is_dialer else theirs + self._own_fingerprint, network
+        )
 
     async def _bridge(self, network: BridgeEnd) -> socket.socket:
         """Return a local socket whose data is relayed to and from `network`."""

@@ -17,7 +17,7 @@ from enum import IntEnum
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.lazy import dataclass
 
-from .compression import Compressor, unpack
+from .compression import Compressor, decompress
 
 PIECE_BYTES = 1 << 18
 """This is the maximum size of a frame's body."""
@@ -90,17 +90,17 @@ def frame(kind: Kind, body: bytes | memoryview = b"", channel: int = 0, flags: i
 def message_frames(payload: bytes, channel: int = 0, packer: Compressor | None = None) -> Iterator[bytes]:
     """Yield the frames of a message lazily. `packer` compresses them where that pays off."""
     if len(payload) <= PIECE_BYTES:
-        yield _piece(payload, channel, 0, packer)
+        yield _data_frame(payload, channel, 0, packer)
         return
     view = memoryview(payload)
     for begin in range(0, len(payload), PIECE_BYTES):
         end = begin + PIECE_BYTES
-        yield _piece(view[begin:end], channel, _MORE if end < len(payload) else 0, packer)
+        yield _data_frame(view[begin:end], channel, _MORE if end < len(payload) else 0, packer)
 
 
-def _piece(body: bytes | memoryview, channel: int, flags: int, packer: Compressor | None) -> bytes:
-    """Encode one DATA frame, compressed if `packer` finds that worthwhile."""
-    packed = packer.pack(body) if packer is not None else None
+def _data_frame(body: bytes | memoryview, channel: int, flags: int, compressor: Compressor | None) -> bytes:
+    """Encode one DATA frame, compressed if `compressor` finds that worthwhile."""
+    packed = compressor.pack(body) if compressor is not None else None
     if packed is not None:
         body, flags = packed, flags | _PACKED
     return frame(Kind.DATA, body, channel, flags)
@@ -121,7 +121,7 @@ class Assembler:
     def add(self, header: Header, body: bytes | memoryview) -> bytes | None:
         """Add a frame, and return the message that it completes, or None if more frames follow."""
         if header.flags & _PACKED:
-            body = unpack(body, PIECE_BYTES)
+            body = decompress(body, PIECE_BYTES)
         if not self._bytes and not header.flags & _MORE:
             return bytes(body)
         end = self._bytes + len(body)
@@ -130,9 +130,9 @@ class Assembler:
         # Beyond its end, a bytearray grows by what is assigned.
         self._buffer[self._bytes : end] = body
         self._bytes = end
-        return None if header.flags & _MORE else self._taken()
+        return None if header.flags & _MORE else self._pop_message()
 
-    def _taken(self) -> bytes:
+    def _pop_message(self) -> bytes:
         """Return the reassembled message and reset the buffer, freeing it if it has grown large."""
         with memoryview(self._buffer) as view:
             message = bytes(view[: self._bytes])

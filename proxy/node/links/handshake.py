@@ -100,8 +100,8 @@ class Handshake:
         self._purpose = purpose
         self._service = service
         self._binding = binding
-        self._said = b""
-        self._heard = b""
+        self._sent_hello = b""
+        self._received_hello = b""
 
     def hello(self) -> bytes:
         """Build, remember and return this node's JSON greeting: its identity, protocol versions and a nonce.
@@ -121,13 +121,13 @@ class Handshake:
             "service": self._service,
             "nonce": secrets.token_hex(_NONCE_BYTES),
         }
-        self._said = json.dumps(fields).encode()
-        return self._said
+        self._sent_hello = json.dumps(fields).encode()
+        return self._sent_hello
 
     def hear(self, data: bytes) -> Hello:
         """Parse and validate the peer's greeting, which is not yet authenticated."""
         hello = Hello.parse(data)
-        self._heard = data
+        self._received_hello = data
         if hello.newest < OLDEST or hello.oldest > NEWEST:
             raise OperationalError(
                 f"{hello.identity} supports node protocol versions {hello.oldest} to {hello.newest}, but "
@@ -138,7 +138,7 @@ class Handshake:
             )
         if not self._is_dialer:
             self._purpose, self._service = hello.purpose, hello.service
-        self._compare(hello.identity)
+        self._check_identity(hello.identity)
         return hello
 
     def proof(self) -> bytes:
@@ -159,7 +159,7 @@ class Handshake:
                 hint=f"All nodes of a cluster need the same secret.{between}",
             )
 
-    def _compare(self, other: NodeIdentity) -> None:
+    def _check_identity(self, other: NodeIdentity) -> None:
         """Raise OperationalError if the peer is this node, a copy of it, or a node of another cluster."""
         me = self._me
         if other.id == me.id:
@@ -178,7 +178,11 @@ class Handshake:
 
     def _proof_of(self, *, is_dialer: bool) -> bytes:
         """Return the dialer's or acceptor's HMAC of both greetings and the TLS binding, keyed by the secret."""
-        dialer, acceptor = (self._said, self._heard) if self._is_dialer else (self._heard, self._said)
+        dialer, acceptor = (
+            (self._sent_hello, self._received_hello)
+            if self._is_dialer
+            else (self._received_hello, self._sent_hello)
+        )
         proved = b"".join(
             (
                 b"duckraft node 1, the dialer\n" if is_dialer else b"duckraft node 1, the acceptor\n",

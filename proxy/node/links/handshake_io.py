@@ -32,7 +32,9 @@ async def initiate_handshake(sock: socket.socket, handshake: Handshake) -> Hello
     return hello
 
 
-async def welcome(sock: socket.socket, handshake: Handshake, admit: Callable[[Hello], None]) -> Hello:
+async def accept_handshake(
+    sock: socket.socket, handshake: Handshake, admit: Callable[[Hello], None]
+) -> Hello:
     """Perform the acceptor's side of the handshake, and return the peer's greeting. Raises errors.Error, OSError.
 
     `admit` raises errors.Error to reject a peer even though it knows the secret.

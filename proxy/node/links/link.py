@@ -20,7 +20,7 @@ from duckraft.engine.errors import Error
 from ...server import Address
 from .connector import Connector
 from .handshake import Purpose
-from .wire import SHORT_BYTES, Contact, Wire
+from .wire import SHORT_BYTES, PeerTraffic, Wire
 
 RETRY_S = 0.5
 _FIRST_RETRY_S = 0.02
@@ -41,7 +41,7 @@ class Link:
         number: int,
         address: Address,
         connector: Connector,
-        contact: Contact,
+        contact: PeerTraffic,
         waiting_bytes_max: int,
         *,
         describe: Callable[[], str],
@@ -58,7 +58,7 @@ class Link:
         self._waiting_bytes_max = waiting_bytes_max
         self._short: Wire | None = None
         self._bulk: Wire | None = None
-        self._hurry = asyncio.Event()
+        self._wakeup = asyncio.Event()
         self._lost: asyncio.Future[str]
 
     @property
@@ -89,7 +89,7 @@ class Link:
 
     def hurry(self) -> None:
         """End any reconnection backoff, because the peer is known to be up."""
-        self._hurry.set()
+        self._wakeup.set()
 
     def cut(self, reason: str) -> None:
         """Close both connections, which makes the link reconnect."""
@@ -101,7 +101,7 @@ class Link:
         """Keep the link connected until this task is canceled."""
         pause_s = _FIRST_RETRY_S
         while True:
-            self._hurry.clear()
+            self._wakeup.clear()
             self._lost = asyncio.get_running_loop().create_future()
             try:
                 self._bulk = await self._dial(Purpose.BULK)
@@ -116,7 +116,7 @@ class Link:
                 self._short = self._bulk = None
             with suppress(TimeoutError):
                 async with asyncio.timeout(pause_s * random.uniform(0.5, 1)):
-                    await self._hurry.wait()
+                    await self._wakeup.wait()
             pause_s = min(2 * pause_s, RETRY_S)
 
     async def _dial(self, purpose: Purpose) -> Wire:

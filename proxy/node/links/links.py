@@ -44,7 +44,7 @@ from .identity import JOINING, Credentials, NodeIdentity, PeerRegistry
 from .link import Link
 from .listener import Listener
 from .services import RequestHandler, Services, SocketHandler
-from .wire import Contact, Wire
+from .wire import PeerTraffic, Wire
 
 T = TypeVar("T")
 MessageHandler = Callable[[int, bytes], object]
@@ -74,7 +74,7 @@ class _PeerConnections:
     holds the incoming message connections, and `sockets` those of requests and other protocols.
     """
 
-    contact: Contact = field(default_factory=Contact)
+    contact: PeerTraffic = field(default_factory=PeerTraffic)
     link: Link | None = None
     keeping: asyncio.Task[None] | None = None
     accepted: set[Wire] = field(default_factory=set)
@@ -132,7 +132,7 @@ class Links:
         self._waiting_bytes_max = waiting_bytes_max
         self._services = Services()
         self._handlers: dict[int, MessageHandler] = {}
-        self._neighbours: dict[int, _PeerConnections] = {}
+        self._peers: dict[int, _PeerConnections] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self._closed = False
         self._lock = threading.Lock()
@@ -154,7 +154,7 @@ class Links:
         async def adopt() -> None:
             invariant(self.me.number == JOINING, "a node joins once")
             self._connector.me = me
-            self._connector.acquaintances = PeerRegistry(me)
+            self._connector.peer_registry = PeerRegistry(me)
 
         self._wait_for(adopt())
 
@@ -170,7 +170,7 @@ class Links:
         """Listen for peers and return the bound address. Port 0 picks a free port. Raises OperationalError."""
 
         async def listen() -> Address:
-            listener = Listener(address, self._greet)
+            listener = Listener(address, self._accept_peer)
             self._start(listener.run())
             return listener.address
 
@@ -185,7 +185,7 @@ class Links:
         async def learn() -> None:
             if number == self.me.number:
                 return
-            node = self._neighbour(number)
+            node = self._peer(number)
             if node.link is None:
                 node.link = Link(
                     *(number, place, self._connector, node.contact, self._waiting_bytes_max),
@@ -202,8 +202,8 @@ class Links:
         """Disconnect and forget a node that has left the cluster."""
 
         async def forget() -> None:
-            self._connector.acquaintances.forget(number)
-            node = self._neighbours.pop(number, None)
+            self._connector.peer_registry.forget(number)
+            node = self._peers.pop(number, None)
             if node is not None:
                 if node.keeping is not None:
                     node.keeping.cancel()
@@ -220,13 +220,13 @@ class Links:
 
         Messages may be reordered. With `in_order`, the message overtakes neither long messages nor other ordered ones.
         """
-        node = self._neighbours.get(to)
+        node = self._peers.get(to)
         if node is not None and node.link is not None:
             node.link.send(channel, payload, in_order=in_order)
 
     def last_heard_s(self, number: int) -> float | None:
         """Return the `time.monotonic` of the last data from a node, or None if none came. Quiet nodes are pinged."""
-        node = self._neighbours.get(number)
+        node = self._peers.get(number)
         if node is not None and not self._is_watching and node.link is not None and node.link.is_connected:
             return time.monotonic()
         return None if node is None else node.contact.heard_at
@@ -236,19 +236,19 @@ class Links:
         with self._lock:
             if self._closed or is_watching == self._is_watching:
                 return
-            for number, node in list(self._neighbours.items()):
+            for number, node in list(self._peers.items()):
                 node.contact.heard_at = self.last_heard_s(number)
             self._is_watching = is_watching
             self._loop.call_soon_threadsafe(self._tick)
 
     def is_lost(self, number: int) -> bool:
         """Return whether the connection to a node was lost or refused and has not been reestablished."""
-        node = self._neighbours.get(number)
+        node = self._peers.get(number)
         return node is not None and node.link is not None and node.link.failure is not None
 
     def describe(self, number: int) -> str:
         """Describe a node for logs: by its name, or by its address before the first handshake."""
-        node, name = self._neighbours.get(number), self._connector.acquaintances.name_of(number)
+        node, name = self._peers.get(number), self._connector.peer_registry.name_of(number)
         if name is not None:
             text = f"node {self.shown(name)}"
         else:
@@ -259,7 +259,7 @@ class Links:
 
     def states(self) -> list[LinkState]:
         """Return the link status of each node whose address is known, ordered by node number."""
-        nodes = sorted(self._neighbours.copy().items())
+        nodes = sorted(self._peers.copy().items())
         return [_state(node.link, node.contact) for _, node in nodes if node.link is not None]
 
     # Requests, and sockets for other protocols.
@@ -268,7 +268,7 @@ class Links:
         """Register the handler of peers' requests to service `name`. `joining` opens it to nodes yet to join."""
         self._services.serve(name, handler, joining=joining)
 
-    def ask(self, to: int | str, name: str, request: bytes, timeout_s: float) -> requests.Answer:
+    def ask(self, to: int | str, name: str, request: bytes, timeout_s: float) -> requests.ResponseStream:
         """Send a request to a node, given by number or address, and return its streamed response.
 
         `timeout_s` limits the wait for each piece of the response, and the node's silence while connecting. Raises the
@@ -315,7 +315,7 @@ class Links:
         async def dial() -> socket.socket:
             address, number = self._address(to)
             dialing = self._connector.dial(address, purpose, name, number, max(timeout_s, CONNECT_S))
-            connected = await self._while_heard(address, number, timeout_s, dialing)
+            connected = await self._await_unless_silent(address, number, timeout_s, dialing)
             self._track(connected)
             return connected.socket
 
@@ -332,12 +332,12 @@ class Links:
         with self._lock:
             if self._closed:
                 work.close()
-                raise _stopped()
-            doing = asyncio.run_coroutine_threadsafe(work, self._loop)
+                raise _shutdown_error()
+            future = asyncio.run_coroutine_threadsafe(work, self._loop)
         try:
-            return doing.result()
+            return future.result()
         except CancelledError:
-            raise _stopped() from None
+            raise _shutdown_error() from None
 
     # The methods below run on the event loop.
 
@@ -365,24 +365,24 @@ class Links:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
-        for node in self._neighbours.values():
+        for node in self._peers.values():
             node.cut("this node is shutting down")
         await self._connector.close()
 
-    def _neighbour(self, number: int) -> _PeerConnections:
+    def _peer(self, number: int) -> _PeerConnections:
         """Return the record of a peer's connections, creating it on first use."""
-        return self._neighbours.setdefault(number, _PeerConnections())
+        return self._peers.setdefault(number, _PeerConnections())
 
     def _address(self, to: int | str) -> tuple[Address, int | None]:
         """Resolve a node number or HOST:PORT to an address and the expected node number, None for HOST:PORT."""
         if isinstance(to, str):
             return Address.parse(to), None
-        node = self._neighbours.get(to)
+        node = self._peers.get(to)
         if node is None or node.link is None:
             raise OperationalError(f"the address of node {to} is not known", sqlstate="08001", retryable=True)
         return node.link.address, to
 
-    async def _greet(self, sock: socket.socket) -> None:
+    async def _accept_peer(self, sock: socket.socket) -> None:
         """Authenticate an incoming connection and dispatch it by its purpose."""
         connected = await self._connector.accept(sock, self._admit, _HANDSHAKE_TIMEOUT_S)
         if connected.hello.purpose in (Purpose.REQUEST, Purpose.SOCKET):
@@ -390,7 +390,7 @@ class Links:
             self._services.start(connected)
             return
         number = connected.hello.identity.number
-        node = self._neighbour(number)
+        node = self._peer(number)
         wire = Wire(
             connected.socket,
             node.contact,
@@ -402,26 +402,26 @@ class Links:
         if node.link is not None:
             node.link.hurry()
 
-    async def _while_heard(
+    async def _await_unless_silent(
         self, address: Address, number: int | None, timeout_s: float, work: Coroutine[Any, Any, T]
     ) -> T:
         """Await `work`, and give up only if the node is silent for `timeout_s`.
 
         A busy node is slow to set up TLS, and repeated attempts would only add to its load.
         """
-        doing = self._loop.create_task(work)
+        future = self._loop.create_task(work)
         try:
             began_s = time.monotonic()
-            while not (await asyncio.wait([doing], timeout=timeout_s / 2))[0]:
-                node = None if number is None else self._neighbours.get(number)
+            while not (await asyncio.wait([future], timeout=timeout_s / 2))[0]:
+                node = None if number is None else self._peers.get(number)
                 heard_s = None if node is None else node.contact.heard_at
                 if time.monotonic() - max(began_s, heard_s or began_s) >= timeout_s:
                     raise unreachable(address, "timed out")
                 if node is not None and node.link is not None:
                     node.link.ping()  # The next regular ping may come too late.
-            return doing.result()
+            return future.result()
         finally:
-            doing.cancel()
+            future.cancel()
 
     def _admit(self, hello: Hello) -> None:
         """Reject an incoming connection if this node has not joined yet, or the peer may not use the service."""
@@ -431,7 +431,7 @@ class Links:
 
     def _track(self, connected: Connected) -> None:
         """Register a connection to be shut down when the peer falls silent or this node stops."""
-        node = self._neighbour(connected.hello.identity.number)
+        node = self._peer(connected.hello.identity.number)
         node.sockets.add(connected.socket)
         if node.contact.heard_at is not None:
             node.contact.heard_at = time.monotonic()
@@ -457,7 +457,7 @@ class Links:
         if now - self._ticked_at > _STALLED * self._silence_s:
             self._awake_at = now  # Data that arrived during the stall has yet to be read.
         self._ticked_at = now
-        for node in self._neighbours.values():
+        for node in self._peers.values():
             heard_at = node.contact.heard_at
             if heard_at is None or now - heard_at < _QUIET * self._silence_s:
                 continue
@@ -467,12 +467,12 @@ class Links:
                 node.cut(f"no data received for {self._silence_s:g} s")
 
 
-def _state(link: Link, contact: Contact) -> LinkState:
+def _state(link: Link, contact: PeerTraffic) -> LinkState:
     """Return a snapshot of a link's status, with its count of dropped messages."""
     return LinkState(link.number, str(link.address), link.is_connected, link.failure, contact.dropped)
 
 
-def _stopped() -> OperationalError:
+def _shutdown_error() -> OperationalError:
     """Return the error (57P01) for using the links while the node shuts down."""
     return OperationalError(
         "connections to other nodes are closed: this node is shutting down", sqlstate="57P01"

@@ -18,7 +18,7 @@ from duckraft.engine.cache import BoundedCache
 from duckraft.engine.errors import Error, OperationalError
 
 from ...server import Address
-from ..ports import resolved
+from ..ports import resolve_host
 
 PENDING_MAX = 200
 _BACKLOG = 128
@@ -42,7 +42,7 @@ class Listener:
         self._logged: BoundedCache[tuple[str, str], float] = BoundedCache(_LOGGED_MAX)
         """This maps a rejected host and the reason to the time when they were last logged."""
         try:
-            family, host = resolved(address.host)
+            family, host = resolve_host(address.host)
             self._socket = socket.create_server((host, address.port), family=family, backlog=_BACKLOG)
         except OSError as error:
             raise OperationalError(

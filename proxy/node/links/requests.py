@@ -47,7 +47,7 @@ class Sender:
 
     def __init__(self, sock: socket.socket) -> None:
         self._socket = sock
-        self._packer = Compressor()
+        self._compressor = Compressor()
 
     def message(self, payload: bytes) -> None:
         """Send a message. Raises OperationalError (54000) for one that is too long, before anything is sent."""
@@ -57,11 +57,11 @@ class Sender:
                 sqlstate="54000",
                 hint=f"Split it into messages of at most {MESSAGE_BYTES_MAX} bytes.",
             )
-        for piece in message_frames(payload, packer=self._packer):
+        for piece in message_frames(payload, packer=self._compressor):
             begin = time.monotonic()
             self.frame(piece)
             now = time.monotonic()
-            self._packer.sent(len(piece), now, blocked=now - begin > _BLOCKED_S)
+            self._compressor.sent(len(piece), now, blocked=now - begin > _BLOCKED_S)
 
     def frame(self, data: bytes) -> None:
         """Write an already encoded frame to the socket, blocking until it is sent. Raises PeerDisconnected."""
@@ -71,8 +71,8 @@ class Sender:
             raise PeerDisconnected(error.strerror or str(error)) from None
 
 
-class Answer(Iterator[bytes]):
-    """An `Answer` iterates over the pieces of a response. It closes itself at the end or on an error.
+class ResponseStream(Iterator[bytes]):
+    """An `ResponseStream` iterates over the pieces of a response. It closes itself at the end or on an error.
 
     If `reuse` is set, it receives the connection after a complete response, for another `ask` of the same service.
     """
@@ -122,12 +122,12 @@ class Answer(Iterator[bytes]):
                     return piece
 
 
-def ask(sock: socket.socket, request: bytes, timeout_s: float) -> Answer:
+def ask(sock: socket.socket, request: bytes, timeout_s: float) -> ResponseStream:
     """Send a request to a peer over a connected socket, and return the streamed response, which owns the socket.
 
     `timeout_s` limits the wait for each piece of the response.
     """
-    answer = Answer(sock)
+    answer = ResponseStream(sock)
     sock.settimeout(timeout_s)
     with _translate_socket_errors():
         Sender(sock).message(request)

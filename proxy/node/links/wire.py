@@ -27,7 +27,7 @@ from .frames import MESSAGE_BYTES_MAX, Assembler, FrameReader, Header, Kind, fra
 
 SHORT_BYTES = 16 << 10
 """Longer messages have a connection of their own."""
-_GATHERED_BYTES = 1 << 16
+_BATCH_BYTES = 1 << 16
 """Frames are coalesced up to this size."""
 _MESSAGE_COST_BYTES = 500
 """Each queued message is charged this overhead, so that the limit also bounds many short messages."""
@@ -37,8 +37,8 @@ log = logging.getLogger("duckraft.node")
 
 
 @dataclass(slots=True)
-class Contact:
-    """A `Contact` holds the traffic statistics of one peer. `heard_at` is a `time.monotonic` value.
+class PeerTraffic:
+    """A `PeerTraffic` holds the traffic statistics of one peer. `heard_at` is a `time.monotonic` value.
 
     `dropped` counts the messages that could not be sent. Concurrent threads may lose a few increments.
     """
@@ -57,7 +57,7 @@ class Wire:
     def __init__(
         self,
         sock: socket.socket,
-        contact: Contact,
+        contact: PeerTraffic,
         waiting_bytes_max: int,
         on_message: Callable[[int, bytes], None],
         on_lost: Callable[[str], None],
@@ -70,7 +70,7 @@ class Wire:
         self._on_lost = on_lost
         self._reader = FrameReader()
         self._assembler = Assembler()
-        self._packer = Compressor()
+        self._compressor = Compressor()
         self._lock = threading.Lock()
         """This lock guards the attributes below."""
         self._waiting: deque[tuple[int, Iterator[bytes]]] = deque()
@@ -89,7 +89,7 @@ class Wire:
         if len(payload) > MESSAGE_BYTES_MAX:
             log.error("message of %d bytes exceeds the size limit", len(payload))
             return False
-        return self._send(len(payload), message_frames(payload, channel, self._packer))
+        return self._send(len(payload), message_frames(payload, channel, self._compressor))
 
     def ping(self) -> None:
         """Send a PING frame. The reply updates the time at which the peer was last heard from."""
@@ -135,7 +135,7 @@ class Wire:
     def _write(self) -> bool:
         """Send one batch without blocking, and return whether nothing is left. The caller holds the lock."""
         if not self._unsent:
-            self._unsent = self._gather()
+            self._unsent = self._next_batch()
         size = len(self._unsent)
         if not size:
             return True
@@ -148,14 +148,14 @@ class Wire:
             return True
         self._unsent = self._unsent[sent:]
         self._contact.sent_bytes += sent
-        self._packer.sent(sent, time.monotonic(), blocked=sent < size)
+        self._compressor.sent(sent, time.monotonic(), blocked=sent < size)
         return not self._unsent and not self._waiting
 
-    def _gather(self) -> memoryview:
+    def _next_batch(self) -> memoryview:
         """Dequeue the next batch: several short frames or one long frame."""
         gathered: list[bytes] = []
         size = 0
-        while self._waiting and size < _GATHERED_BYTES:
+        while self._waiting and size < _BATCH_BYTES:
             message_bytes, frames = self._waiting[0]
             piece = next(frames, None)
             if piece is None:
@@ -176,7 +176,7 @@ class Wire:
         with self._lock:
             if not self._write():
                 return
-            self._packer.idle()
+            self._compressor.idle()
             self._is_watched = False
             self._loop.remove_writer(self._socket)
 

@@ -37,9 +37,9 @@ if TYPE_CHECKING:
 SIGNATURE = b"PGCOPY\n\xff\r\n\0" + b"\0" * 8
 """This is the file header, including zero flags and an empty extension."""
 TRAILER = b"\xff\xff"
-_MARK = SIGNATURE[:11]
+_MAGIC = SIGNATURE[:11]
 _BLOCK_BYTES = 1 << 20
-_LONGEST_TUPLE_BYTES = 1 << 28
+_MAX_TUPLE_BYTES = 1 << 28
 _FIXED = {INT2: (">i2", 2), INT4: (">i4", 4), INT8: (">i8", 8), FLOAT4: (">f4", 4), FLOAT8: (">f8", 8)}
 """This maps the OID of each fixed-width type to its NumPy type and its width in bytes."""
 _HEADER = struct.Struct("!Ii")
@@ -70,39 +70,39 @@ class BinaryReader:
         if self._waiting_bytes < self._wanted_bytes and not last:
             return
         block = b"".join(self._waiting)
-        position = 0 if self._has_begun else self._begin(block)
+        position = 0 if self._has_begun else self._parse_header(block)
         rows: list[list[bytes | None]] = []
         if self._has_begun and not self._ended:
-            position = self._take_rows(block, position, rows)
+            position = self._parse_rows(block, position, rows)
         if last and not self._ended and (position < len(block) or not self._has_begun):
             raise self._format_error("unexpected EOF in COPY data")
         if self._ended and position < len(block):
             raise self._format_error("received copy data after EOF marker")
         self._waiting = [block[position:]]
         self._waiting_bytes = len(block) - position
-        if self._waiting_bytes > _LONGEST_TUPLE_BYTES:
+        if self._waiting_bytes > _MAX_TUPLE_BYTES:
             raise self._format_error("the row is too long", sqlstate="54000")
         self._wanted_bytes = max(_BLOCK_BYTES, 2 * self._waiting_bytes)
         if rows:
             yield self._batch(rows)
 
-    def _begin(self, block: bytes) -> int:
+    def _parse_header(self, block: bytes) -> int:
         """Parse the file header and return the offset after it, or 0 if it is incomplete."""
-        if block[: len(_MARK)] != _MARK[: len(block)]:
+        if block[: len(_MAGIC)] != _MAGIC[: len(block)]:
             raise self._format_error("COPY file signature not recognized")
         if len(block) < len(SIGNATURE):
             return 0
-        flags, extension = _HEADER.unpack_from(block, len(_MARK))
+        flags, extension = _HEADER.unpack_from(block, len(_MAGIC))
         if flags & 0xFFFF0000:
             raise self._format_error("unrecognized critical flags in COPY file header")
-        if extension < 0 or extension > _LONGEST_TUPLE_BYTES:
+        if extension < 0 or extension > _MAX_TUPLE_BYTES:
             raise self._format_error("invalid COPY file header (wrong length)")
         if len(block) < len(SIGNATURE) + extension:
             return 0
         self._has_begun = True
         return len(SIGNATURE) + int(extension)
 
-    def _take_rows(self, block: bytes, position: int, rows: list[list[bytes | None]]) -> int:
+    def _parse_rows(self, block: bytes, position: int, rows: list[list[bytes | None]]) -> int:
         """Append the rows from `position` on to `rows`, and return the offset after the last complete one."""
         size, columns = len(block), range(len(self._oids))
         count_of, length_of = _COUNT.unpack_from, _LENGTH.unpack_from

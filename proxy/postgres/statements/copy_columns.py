@@ -39,7 +39,7 @@ _INTEGERS = frozenset(
         "UHUGEINT",
     }
 )
-_NATURAL_NAMES = {
+_POSTGRES_TYPE_NAMES = {
     "DOUBLE": "double precision",
     "FLOAT": "real",
     "VARCHAR": "text",
@@ -48,9 +48,9 @@ _NATURAL_NAMES = {
     "HUGEINT": "numeric",
     "UHUGEINT": "numeric",
 }
-_SHOWN = 100
+_MAX_SHOWN_CHARS = 100
 _MANY_DIGITS = r"[.]\d{11}|\d{29}|[eE]"
-_WHOLE = re.compile(r"\s*[+-]?\d+\s*", re.ASCII)
+_INTEGER_TEXT = re.compile(r"\s*[+-]?\d+\s*", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +64,7 @@ class Target:
     def type_name(self) -> str:
         """Return the PostgreSQL name of the column's type."""
         kind = self.column.type
-        return _NATURAL_NAMES.get(kind, "numeric" if kind.startswith("DECIMAL") else kind.lower())
+        return _POSTGRES_TYPE_NAMES.get(kind, "numeric" if kind.startswith("DECIMAL") else kind.lower())
 
     def sql(self, index: int) -> str:
         """Return the SQL expression that casts buffered COPY column `index` to this column's type and length."""
@@ -83,9 +83,9 @@ class Target:
             return f"CAST(system.main.replace({name}, '+', '') AS INTERVAL)"
         if kind == "DATE" or kind.startswith("TIMESTAMP"):
             swapped = f"system.main.regexp_replace({name}, '^(\\S+)(.*) BC$', '\\1 (BC)\\2')"
-            is_before = f"system.main.ends_with({name}, ' BC')"
-            return f"CASE WHEN {is_before} THEN CAST({swapped} AS {kind}) ELSE CAST({name} AS {kind}) END"
-        if _is_of_bytes(kind):
+            is_bc = f"system.main.ends_with({name}, ' BC')"
+            return f"CASE WHEN {is_bc} THEN CAST({swapped} AS {kind}) ELSE CAST({name} AS {kind}) END"
+        if _is_bytea_array(kind):
             dimensions = kind.count("[")
             texts = f"CAST(CAST({name} AS JSON) AS VARCHAR{'[]' * dimensions})"
             return f"CAST({_unhexed(texts, dimensions)} AS {kind})"
@@ -104,31 +104,31 @@ class Target:
         """
         kind = self.column.type
         if kind in _INTEGERS:
-            return self._whole_numbers(texts, lines)
+            return self._check_integers(texts, lines)
         if kind == "BLOB":
             import pyarrow as pa
 
-            return self._each(texts, lines, _bytes, pa.binary())
+            return self._convert_each(texts, lines, _bytes, pa.binary())
         if kind == "BIT":
             import pyarrow as pa
 
-            return self._each(texts, lines, _checked_bits, pa.string())
+            return self._convert_each(texts, lines, _checked_bits, pa.string())
         if is_array(kind):
             import pyarrow as pa
 
-            convert = _array_of_bytes if _is_of_bytes(kind) else _array
-            return self._each(texts, lines, convert, pa.string())
+            convert = _array_of_bytes if _is_bytea_array(kind) else _array
+            return self._convert_each(texts, lines, convert, pa.string())
         return texts
 
     def wrong(self, text: str, line: int) -> DataError:
         """Return the error for text that is not a valid value of the column."""
-        shown = text if len(text) <= _SHOWN else f"{text[:_SHOWN]}..."
+        shown = text if len(text) <= _MAX_SHOWN_CHARS else f"{text[:_MAX_SHOWN_CHARS]}..."
         message, state = f'invalid input syntax for type {self.type_name}: "{shown}"', "22P02"
-        if self.column.type in _INTEGERS and _WHOLE.fullmatch(text):
+        if self.column.type in _INTEGERS and _INTEGER_TEXT.fullmatch(text):
             message, state = f'value "{shown}" is out of range for type {self.type_name}', "22003"
         return bad_line(self.table, line, message, column=self.column.name, sqlstate=state)
 
-    def _whole_numbers(self, texts: pa.Array, lines: pa.Array) -> pa.Array:
+    def _check_integers(self, texts: pa.Array, lines: pa.Array) -> pa.Array:
         """Return the texts unchanged if all are integers. Raises DataError with the line of one that is not."""
         import pyarrow as pa
         import pyarrow.compute as compute
@@ -139,11 +139,11 @@ class Target:
         except pa.ArrowInvalid:
             pass  # Some values have a sign, spaces or many digits, or are invalid.
         for text, line in zip(texts.to_pylist(), lines.to_pylist(), strict=True):
-            if text is not None and _WHOLE.fullmatch(text) is None:
+            if text is not None and _INTEGER_TEXT.fullmatch(text) is None:
                 raise self.wrong(text, line)
         return texts
 
-    def _each(
+    def _convert_each(
         self, texts: pa.Array, lines: pa.Array, convert: Callable[[str], Any], kind: pa.DataType
     ) -> pa.Array:
         """Apply `convert` to each non-NULL text and return an Arrow array. Raises DataError with the failing line."""
@@ -210,7 +210,7 @@ def _is_nested(kind: str) -> bool:
     return is_array(kind) or kind.startswith(("STRUCT", "MAP", "UNION"))
 
 
-def _is_of_bytes(kind: str) -> bool:
+def _is_bytea_array(kind: str) -> bool:
     """Return whether a type is an array of bytea, whose elements must be hex-encoded in JSON."""
     return kind.startswith("BLOB[")
 

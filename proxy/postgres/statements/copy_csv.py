@@ -51,7 +51,7 @@ class CsvReader(LineReader):
             if not self._skips_blank_lines or self._null:
                 yield batch
                 continue
-            kept, held = _without_nulls(batch, is_everywhere=True)
+            kept, held = _split_null_rows(batch, is_everywhere=True)
             lines = held.column(LINE).to_pylist()
             if self._options.skip_blank_lines == "on":
                 self.blank_lines += lines
@@ -59,7 +59,7 @@ class CsvReader(LineReader):
                 continue
             if lines:
                 self.first_row_of_nulls = self.first_row_of_nulls or lines[0]
-                kept, held = _without_nulls(batch, is_everywhere=False)
+                kept, held = _split_null_rows(batch, is_everywhere=False)
             if kept.num_rows:
                 yield from (*self._held, kept)
                 self._held.clear()
@@ -83,7 +83,7 @@ class CsvReader(LineReader):
             end = block.rfind(self._newline)
             return 0 if end < 0 else end + len(self._newline)
         if self._escape == self._quote:
-            even = self._ends(block)
+            even = self._record_ends(block)
             return int(even[-1]) + 1 if len(even) else 0
         end = 0
         position = 0
@@ -96,7 +96,7 @@ class CsvReader(LineReader):
         found = block.rfind(self._newline, position)
         return found + len(self._newline) if found >= 0 else end
 
-    def is_outside(self, block: bytes, position: int) -> bool:
+    def is_unquoted(self, block: bytes, position: int) -> bool:
         """Return whether the newline at `position` is outside quotes."""
         if self._escape == self._quote:
             return block.count(self._quote, 0, position) % 2 == 0
@@ -113,7 +113,7 @@ class CsvReader(LineReader):
         found = self._quoted.match(block, start)
         return start, len(block) if found is None else found.end()
 
-    def _ends(self, block: bytes) -> pa.Array:
+    def _record_ends(self, block: bytes) -> pa.Array:
         """Return the offset of the last byte of each unquoted newline, assuming quotes are escaped by doubling."""
         import numpy as np
 
@@ -170,7 +170,7 @@ class CsvReader(LineReader):
         )
         return (value, may_be_null and value == self._null), position, newlines
 
-    def may_be_plain(self, block: bytes) -> bool:
+    def is_arrow_parsable(self, block: bytes) -> bool:
         """Return whether Arrow's fast CSV reader may parse a block.
 
         Quotes must be where that reader expects them, and no column may have FORCE_NULL or FORCE_NOT_NULL.
@@ -179,9 +179,9 @@ class CsvReader(LineReader):
             return False
         if self._quote not in block:
             return True
-        return self._escape == self._quote and self._quotes_are_outside(block)
+        return self._escape == self._quote and self._has_regular_quoting(block)
 
-    def _quotes_are_outside(self, block: bytes) -> bool:
+    def _has_regular_quoting(self, block: bytes) -> bool:
         """Return whether quotes appear only at the ends of fields, or doubled within them."""
         import numpy as np
 
@@ -209,7 +209,7 @@ class CsvReader(LineReader):
 
         if self._quote not in block:
             return super().lines(block, count)
-        ends = self._ends(block)
+        ends = self._record_ends(block)
         if not block.endswith(self._newline):
             ends = np.append(ends, len(block))
         if len(ends) != count:
@@ -220,7 +220,7 @@ class CsvReader(LineReader):
         return lines
 
 
-def _without_nulls(batch: pa.RecordBatch, *, is_everywhere: bool) -> tuple[pa.RecordBatch, pa.RecordBatch]:
+def _split_null_rows(batch: pa.RecordBatch, *, is_everywhere: bool) -> tuple[pa.RecordBatch, pa.RecordBatch]:
     """Split a batch into the rows to keep and the all-NULL rows: trailing ones, or with `is_everywhere` all."""
     import numpy as np
 

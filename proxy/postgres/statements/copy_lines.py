@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 BLOCK_BYTES = 1 << 20
 """Input is buffered until this many bytes can be parsed at once."""
-_LONGEST_RECORD_BYTES = 1 << 28
+_MAX_RECORD_BYTES = 1 << 28
 _BOM = b"\xef\xbb\xbf"
 END = b"\\."
 """This line marks the end of the data."""
@@ -50,7 +50,7 @@ class LineReader:
         self.header: list[str] = []
         """These are the column names in the header, once it has been read."""
         self._skips_header = bool(options.header)
-        self._title_lines = options.skip
+        self._lines_to_skip = options.skip
         self._ended = False
         self._waiting: list[bytes] = []
         self._waiting_bytes = 0
@@ -61,7 +61,7 @@ class LineReader:
     def read(self, data: bytes, *, last: bool) -> Iterator[pa.RecordBatch]:
         """Buffer a chunk of text or CSV COPY data, and yield complete rows as Arrow batches. Raises DataError."""
         if self._decoder is not None:
-            data = self._recoded(data, last=last)
+            data = self._transcode(data, last=last)
         self._waiting.append(data)
         self._waiting_bytes += len(data)
         if self._ended:
@@ -83,13 +83,13 @@ class LineReader:
         cut = len(block) if last else self.cut(block) if self._newline else 0
         self._waiting = [block[cut:]]
         self._waiting_bytes = len(block) - cut
-        if self._waiting_bytes > _LONGEST_RECORD_BYTES:
+        if self._waiting_bytes > _MAX_RECORD_BYTES:
             raise self.error(self._line + 1, "the record is too long", sqlstate="54000")
         # Wait for twice the remainder, so that a long record is not rescanned for every chunk.
         self._wanted_bytes = max(BLOCK_BYTES, 2 * self._waiting_bytes)
         block = block[:cut]
-        while block and self._title_lines:
-            self._title_lines, self._line = self._title_lines - 1, self._line + 1
+        while block and self._lines_to_skip:
+            self._lines_to_skip, self._line = self._lines_to_skip - 1, self._line + 1
             block = block.partition(self._newline)[2]
         if block and self._skips_header:
             block = self._without_header(block)
@@ -109,7 +109,7 @@ class LineReader:
         """Yield the fields of each record and the number of lines that it spans. Raises DataError."""
         raise NotImplementedError
 
-    def may_be_plain(self, block: bytes) -> bool:
+    def is_arrow_parsable(self, block: bytes) -> bool:
         """Return whether Arrow would parse the block as PostgreSQL does, apart from escapes within values."""
         raise NotImplementedError
 
@@ -119,7 +119,7 @@ class LineReader:
         """Return a DataError for an invalid line of COPY data, naming the table, the line and any column."""
         return bad_line(self._table, line, message, column=column, sqlstate=sqlstate)
 
-    def _recoded(self, data: bytes, *, last: bool) -> bytes:
+    def _transcode(self, data: bytes, *, last: bool) -> bytes:
         """Transcode a chunk of input from the COPY's encoding to UTF-8. Raises DataError (22021)."""
         if self._decoder is None:
             return data
@@ -148,19 +148,19 @@ class LineReader:
     def find_newline(self, block: bytes, *, last: bool) -> bytes:
         """Return the terminator of the first line, or no bytes if more input is needed to tell."""
         for found in re.finditer(rb"\r\n|\n|\r", block):
-            if self.is_outside(block, found.start()):
+            if self.is_unquoted(block, found.start()):
                 is_cut = found.group() == b"\r" and found.end() == len(block) and not last
                 return b"" if is_cut else found.group()
         return b"\n" if last else b""
 
-    def is_outside(self, block: bytes, position: int) -> bool:
+    def is_unquoted(self, block: bytes, position: int) -> bool:
         """Return whether the newline at `position` ends a record, rather than being data."""
         return block[position - 1 : position] != b"\\" or not ends_in_escape(block[:position])
 
     def _without_header(self, block: bytes) -> bytes:
         """Return the block without its header record, which HEADER MATCH checks against the columns."""
         self._skips_header = False
-        end = self._end_of_first(block)
+        end = self._first_record_end(block)
         record, _ = next(self.records(block[:end]), ([], 1))
         self.header = [value.decode(errors="replace") for value, _ in record]
         if self._options.header == "match" and self.header != list(self._columns):
@@ -171,7 +171,7 @@ class LineReader:
         self._line += max(block.count(self._newline, 0, end), 1)
         return block[end:]
 
-    def _end_of_first(self, block: bytes) -> int:
+    def _first_record_end(self, block: bytes) -> int:
         """Return the offset after the first record."""
         end = 0
         while (found := block.find(self._newline, end)) >= 0:
@@ -192,8 +192,8 @@ class LineReader:
             or block.startswith((_BOM, self._newline))
             or self._newline == b"\r"
             or (has_backslash and END in block)
-            or not self._has_one_newline(block)
-            or not self.may_be_plain(block)
+            or not self._has_uniform_newlines(block)
+            or not self.is_arrow_parsable(block)
         ):
             return None
         names = [column_name(index) for index in range(len(self._columns))]
@@ -232,7 +232,7 @@ class LineReader:
         self._line += count
         return np.arange(first, first + count)
 
-    def _has_one_newline(self, block: bytes) -> bool:
+    def _has_uniform_newlines(self, block: bytes) -> bool:
         """Return whether all line breaks in the block are of the kind that the first line has, LF or CRLF."""
         if self._newline == b"\n":
             return b"\r" not in block

@@ -22,8 +22,8 @@ from duckraft.engine.postgres.dialect.additions import translated
 from duckraft.engine.postgres.statement import Statement
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.rows import INPUT_ROWS
-from duckraft.engine.storage.text_files.ambiguities import column_order_notice, is_other_order
-from duckraft.engine.storage.text_files.blank_lines import skipped
+from duckraft.engine.storage.text_files.ambiguities import column_order_differs, column_order_notice
+from duckraft.engine.storage.text_files.blank_lines import skipped_lines_notice
 from duckraft.engine.storage.text_files.load_errors import header_fault
 from duckraft.engine.storage.text_files.sample import HEAD_BYTES, Sample
 from duckraft.engine.types import Column, quote_identifier
@@ -36,7 +36,7 @@ from .copy_columns import Target, check_bounds, prepared_batch
 from .copy_csv import CsvReader
 from .copy_lines import LineReader
 from .copy_rows import LINE, RowReader, column_name
-from .copy_syntax import CopyText, parse_copy
+from .copy_syntax import ParsedCopy, parse_copy
 from .copy_text import TextReader
 
 if TYPE_CHECKING:
@@ -52,7 +52,7 @@ _FEW_ROWS = 256
 class CopyIn(Statement):
     """`CopyIn` runs COPY FROM STDIN. Call `begin`, `feed` for each chunk, then `finish`; or `abort` at any time."""
 
-    def __init__(self, state: ClientState, text: CopyText) -> None:
+    def __init__(self, state: ClientState, text: ParsedCopy) -> None:
         self._state = state
         self._text = text
         self.format = int(text.options.format == "binary")
@@ -97,16 +97,18 @@ class CopyIn(Statement):
         """
         self._read(b"", last=True)
         if blank := self._reader.blank_lines if isinstance(self._reader, CsvReader) else []:
-            self._state.tell(skipped(f'COPY "{self._text.name[-1]}"', len(blank), min(blank)))
+            self._state.add_notice(
+                skipped_lines_notice(f'COPY "{self._text.name[-1]}"', len(blank), min(blank))
+            )
         spool = self._spool
         if spool is None or not spool.count:
             self.abort()
             return 0
         try:
-            count = self._insert_few(spool) if spool.count <= _FEW_ROWS else None
+            count = self._insert_as_values(spool) if spool.count <= _FEW_ROWS else None
             if count is None:
-                query, rows = self._parsed(spool) or (self._query(), spool.reader())
-                count = self._state.session.execute(self._insert(query), rows=rows).rowcount
+                query, rows = self._cast_in_arrow(spool) or (self._query(), spool.reader())
+                count = self._state.session.execute(self._insert_sql(query), rows=rows).rowcount
             self._warn_of_column_order()
             return count
         except DataError as error:
@@ -124,11 +126,11 @@ class CopyIn(Statement):
         """Notify the client if the header lists the columns in a different order."""
         header = self._reader.header if isinstance(self._reader, LineReader) else []
         names = [column.name for column in self.columns]
-        if is_other_order(header, names):
+        if column_order_differs(header, names):
             hint = (
                 f"List the columns as in the header: COPY {self._text.name[-1]} ({', '.join(header)}) FROM …"
             )
-            self._state.tell(column_order_notice(f'COPY "{self._text.name[-1]}"', header, names, hint))
+            self._state.add_notice(column_order_notice(f'COPY "{self._text.name[-1]}"', header, names, hint))
 
     def abort(self) -> None:
         """Discard the buffered rows of a COPY FROM STDIN, and ignore further data. The transaction is not affected."""
@@ -160,43 +162,43 @@ class CopyIn(Statement):
             error.message += f" ({fault.cause}; {fault.remedy})"
         return error
 
-    def _insert_few(self, spool: Spool) -> int | None:
+    def _insert_as_values(self, spool: Spool) -> int | None:
         """Insert a small COPY's rows with one INSERT … VALUES, and return their count.
 
         Return None, inserting nothing, if the COPY has a WHERE, a date may be infinite, or the INSERT has no fast path.
         """
         gateway, row = self._state.session.context.gateway, f"({', '.join('?' * len(self.columns))})"
-        plans, shape = gateway.shared(PointPlans), self._insert(f"VALUES {row}")
+        plans, shape = gateway.shared(PointPlans), self._insert_sql(f"VALUES {row}")
         plans.accept(shape)
         if plans.find(shape, ()) is None or self._text.condition is not None:
             return None
         with gateway.internal_connection(about_rows=False) as connection:
             duck.register(connection, INPUT_ROWS, spool.reader())
             rows = duck.rows(connection, self._query())
-        if any(_may_be_inexact(value) for values in rows for value in values):
+        if any(_may_be_infinite(value) for values in rows for value in values):
             return None
-        text = self._insert(f"VALUES {', '.join([row] * len(rows))}")
+        text = self._insert_sql(f"VALUES {', '.join([row] * len(rows))}")
         return self._state.session.execute(text, [value for values in rows for value in values]).rowcount
 
-    def _parsed(self, spool: Spool) -> tuple[str, pa.RecordBatchReader] | None:
+    def _cast_in_arrow(self, spool: Spool) -> tuple[str, pa.RecordBatchReader] | None:
         """Convert the buffered COPY rows to their column types in Arrow, and return a SELECT and a reader of them.
 
         Return None if the rows have spilled to disk, or need DuckDB to cast or filter them.
         """
         import pyarrow as pa
 
-        from duckraft.engine.storage.arrow_types import parsed
+        from duckraft.engine.storage.arrow_types import parse_string_columns
 
         if not spool.is_in_memory or self._text.condition is not None or any(map(bound_of, self.columns)):
             return None
-        batch = parsed(pa.concat_batches(spool.reader()).columns[:-1], self.columns)
+        batch = parse_string_columns(pa.concat_batches(spool.reader()).columns[:-1], self.columns)
         if batch is None:
             return None
         names = ", ".join(quote_identifier(column.name) for column in self.columns)
         rows = pa.RecordBatchReader.from_batches(batch.schema, [batch])
         return f"SELECT {names} FROM {quote_identifier(INPUT_ROWS)}", rows
 
-    def _insert(self, rows: str) -> str:
+    def _insert_sql(self, rows: str) -> str:
         """Return the SQL that inserts `rows`, a query or VALUES list, into the COPY's table and columns."""
         names = ", ".join(quote_identifier(column.name) for column in self.columns)
         table = ".".join(map(quote_identifier, engine_name_of(self._state, self._text.name)))
@@ -238,7 +240,7 @@ class CopyIn(Statement):
 class CopyOut(Statement):
     """`CopyOut` runs COPY {table | (query)} TO STDOUT. Iterating over it yields chunks of CopyData messages."""
 
-    def __init__(self, state: ClientState, text: CopyText) -> None:
+    def __init__(self, state: ClientState, text: ParsedCopy) -> None:
         self._state = state
         self._text = text
         self.format = int(text.options.format == "binary")
@@ -250,16 +252,16 @@ class CopyOut(Statement):
     @property
     def columns(self) -> tuple[Column, ...]:
         """Return the result columns, starting the query on first use. Raises errors.Error."""
-        return self._started().columns
+        return self._ensure_result().columns
 
     def __iter__(self) -> Iterator[bytes]:
         """Yield the query's rows as encoded CopyData messages, a batch at a time. Raises errors.Error."""
         from .copy_writer import writer_for  # Imported lazily: it needs Arrow.
 
-        result = self._started()
+        result = self._ensure_result()
         context, query = self._state.session.context, self._query()
         described = client_columns(result.columns, origins(context, translated(context, query)), query)
-        writer = writer_for(self._text.options, self._state.styled(described))
+        writer = writer_for(self._text.options, self._state.with_interval_style(described))
         yield writer.start()
         try:
             if result.comes_as_arrow:
@@ -275,7 +277,7 @@ class CopyOut(Statement):
             self._result = None
         yield writer.end()
 
-    def _started(self) -> Result:
+    def _ensure_result(self) -> Result:
         """Return the result of the COPY's query, starting the query if it is not running."""
         if self._result is None:
             self._result = self._state.run(self._query(), arrow=takes_arrow)
@@ -304,7 +306,7 @@ def find_copy(state: ClientState, sql: str) -> CopyIn | CopyOut | None:
     return CopyIn(state, text) if text.is_in else CopyOut(state, text)
 
 
-def _target_columns(state: ClientState, text: CopyText) -> tuple[Column, ...]:
+def _target_columns(state: ClientState, text: ParsedCopy) -> tuple[Column, ...]:
     """Return the columns that a COPY lists, or else all insertable columns. Raises errors.Error."""
     name = engine_name_of(state, text.name)
     context = state.session.context
@@ -330,6 +332,6 @@ def _target_columns(state: ClientState, text: CopyText) -> tuple[Column, ...]:
     return tuple(known[column.lower()] for column in text.columns)
 
 
-def _may_be_inexact(value: object) -> bool:
+def _may_be_infinite(value: object) -> bool:
     """Return whether a value may stand for infinity, which DuckDB's client maps to an extreme date."""
     return isinstance(value, date) and value.year in (MINYEAR, MAXYEAR)

@@ -52,8 +52,8 @@ class CopyOptions:
 
 
 @dataclass(frozen=True, slots=True)
-class CopyText:
-    """A `CopyText` is a parsed client-side COPY. `is_in` is True for FROM STDIN.
+class ParsedCopy:
+    """A `ParsedCopy` is a parsed client-side COPY. `is_in` is True for FROM STDIN.
 
     `name` is the table's qualified name, and `target` is that name as written. `query` replaces the table in COPY
     (query) TO. `condition` is the WHERE condition of COPY FROM.
@@ -83,7 +83,7 @@ class _ParsedOptions:
         self.values[name] = value
 
 
-def parse_copy(sql: str) -> CopyText | None:
+def parse_copy(sql: str) -> ParsedCopy | None:
     """Parse a COPY, or return None if it uses neither STDIN nor STDOUT. Raises errors.Error."""
     words = Words(sql, _USAGE)
     words.expect("COPY")
@@ -115,16 +115,16 @@ def parse_copy(sql: str) -> CopyText | None:
         given.put("delimiter", _string(words), words)
     words.take("WITH")
     if words.next is not None and words.next.text == "(":
-        _new_options(words, given)
+        _parse_option_list(words, given)
     else:
-        _old_options(words, given)
+        _parse_legacy_options(words, given)
     condition = None
     if direction == "FROM" and words.take("WHERE") and words.next is not None:
         condition = sql[words.next.start : words.lexemes[-1].end]
         words.index = len(words.lexemes)
     words.finish()
     options = _options(given.values, is_in=direction == "FROM")
-    return CopyText(direction == "FROM", name, target, columns, query, options, condition)
+    return ParsedCopy(direction == "FROM", name, target, columns, query, options, condition)
 
 
 def _string(words: Words) -> str:
@@ -144,7 +144,7 @@ def _string(words: Words) -> str:
     return text_of(lexeme)
 
 
-def _new_options(words: Words, given: _ParsedOptions) -> None:
+def _parse_option_list(words: Words, given: _ParsedOptions) -> None:
     """Parse COPY's parenthesized option list, such as `(FORMAT csv, HEADER)`, into `given`."""
     words.expect("(")
     while True:
@@ -166,7 +166,7 @@ def _new_options(words: Words, given: _ParsedOptions) -> None:
     words.expect(")")
 
 
-def _old_options(words: Words, given: _ParsedOptions) -> None:
+def _parse_legacy_options(words: Words, given: _ParsedOptions) -> None:
     """Parse COPY's legacy options without parentheses, such as `CSV HEADER`, into `given`."""
     while word := words.take_one(
         "BINARY",

@@ -30,7 +30,7 @@ class TextReader(LineReader):
         """Return the offset after the last unescaped newline, or 0."""
         end = len(block)
         while (end := block.rfind(self._newline, 0, end)) >= 0:
-            if self.is_outside(block, end):
+            if self.is_unquoted(block, end):
                 return end + len(self._newline)
         return 0
 
@@ -77,7 +77,7 @@ class TextReader(LineReader):
             if position > len(line):
                 return fields
 
-    def may_be_plain(self, block: bytes) -> bool:
+    def is_arrow_parsable(self, block: bytes) -> bool:
         """Return whether Arrow's fast CSV reader may parse a block, which must have no escaped delimiter or newline."""
         escaped = (b"\\" + special for special in (self._delimiter, b"\n", b"\r"))
         return b"\\" not in block or not any(each in block for each in escaped)
@@ -106,10 +106,10 @@ class TextReader(LineReader):
 
 def unescape(raw: bytes) -> bytes:
     """Resolve the backslash escapes in a field of the text format."""
-    return _ESCAPE.sub(_resolved, raw)
+    return _ESCAPE.sub(_decode_escape, raw)
 
 
-def _resolved(found: re.Match[bytes]) -> bytes:
+def _decode_escape(found: re.Match[bytes]) -> bytes:
     """Return the byte that a matched backslash escape stands for, or no bytes for a trailing backslash."""
     in_hexadecimal, in_octal, character = found.groups()
     if character is not None:

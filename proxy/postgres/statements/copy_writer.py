@@ -53,7 +53,7 @@ class RowWriter:
         self._kinds = [kind_of(column) for column in columns]
         self._encoders = [encoder(kind_of(column), self._code, column.declared) for column in columns]
         self._codec = codec
-        self._before = self.signature
+        self._pending_signature = self.signature
 
     def start(self) -> bytes:
         """Return the CopyData message with the column names. This default has no header, and returns no bytes."""
@@ -77,7 +77,7 @@ class RowWriter:
 
     def end(self) -> bytes:
         """Return the trailer message, or no bytes if the format has none."""
-        last, self._before = self._before + self.tail, b""
+        last, self._pending_signature = self._pending_signature + self.tail, b""
         return copy_data(last) if last else b""
 
     def joined(self, columns: list[Texts]) -> Texts:
@@ -89,8 +89,8 @@ class RowWriter:
         rows = self.joined(columns)
         if self._codec != "utf-8":
             rows = _transcode(rows, self._codec)
-        if self._before and len(rows):
-            before, self._before = copy_data(self._before + rows[0].as_py()), b""
+        if self._pending_signature and len(rows):
+            before, self._pending_signature = copy_data(self._pending_signature + rows[0].as_py()), b""
             return before + _framed(rows[1:])
         return _framed(rows)
 

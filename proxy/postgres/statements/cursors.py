@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import ProgrammingError
-from duckraft.engine.gateway.results.query_start import Always, WantsArrow
+from duckraft.engine.gateway.results.query_start import AlwaysArrow, WantsArrow
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.gateway.results.row_source import BATCH_ROWS
 from duckraft.engine.lazy import dataclass
@@ -60,7 +60,7 @@ class Cursor:
         self.position += len(rows)
         return rows
 
-    def take_batch(self, count: int) -> pa.RecordBatch | None:
+    def fetch_batch(self, count: int) -> pa.RecordBatch | None:
         """Fetch up to `count` rows of an Arrow result as one batch, or None at the end. Raises errors.Error."""
         batch = next(self.result.batches(min(count, BATCH_ROWS)), None) if count else None
         self.position += 0 if batch is None else batch.num_rows
@@ -71,7 +71,7 @@ class Cursor:
         passed = 0
         while passed < count:
             if self.result.comes_as_arrow:
-                batch = self.take_batch(count - passed)
+                batch = self.fetch_batch(count - passed)
                 step = 0 if batch is None else batch.num_rows
             else:
                 step = len(self.take(count - passed))
@@ -105,7 +105,7 @@ class Cursors:
         if types and not result.comes_as_arrow:
             # The single-shard fast path ran the query without consulting `wants_arrow`.
             result.close()
-            result = run(Always(() if types is True else types))
+            result = run(AlwaysArrow(() if types is True else types))
         if result.running is not None:
             # From now on each FETCH is a statement, which the client may take its time to send.
             result.running.end()
@@ -228,7 +228,7 @@ class Fetch(Statement):
         cursor = self._state.cursors.get(self._name)
         skipped = self._skipped - cursor.position if self._absolute else self._skipped
         if skipped < 0 or self._count < 0:
-            raise _only_forward()
+            raise _forward_only_error()
         if self._verb == "MOVE":
             moved = cursor.skip(self._count) if cursor.skip(skipped) == skipped else 0
             return Result((), f"MOVE {moved}", rowcount=moved)
@@ -283,7 +283,7 @@ class _Rows:
 
 def _batches(cursor: Cursor, count: int) -> Iterator[pa.RecordBatch]:
     """Yield the next `count` rows of a cursor as Arrow batches."""
-    while (batch := cursor.take_batch(count)) is not None:
+    while (batch := cursor.fetch_batch(count)) is not None:
         count -= batch.num_rows
         yield batch
 
@@ -331,7 +331,7 @@ def find_fetch(state: ClientState, sql: str) -> Statement | None:
     verb = words.name().upper()
     if verb == "MOVE" and classify(sql).kind is StatementKind.ADMIN:
         return None
-    skipped, count, absolute = _amount(words)
+    skipped, count, absolute = _parse_direction(words)
     words.take_one("FROM", "IN")
     name = _name(words)
     words.finish()
@@ -347,7 +347,7 @@ def find_close(state: ClientState, sql: str) -> Statement:
     return Close(state, name)
 
 
-def _amount(words: Words) -> tuple[int, int, bool]:
+def _parse_direction(words: Words) -> tuple[int, int, bool]:
     """Parse a FETCH direction into rows to skip, rows to return, and whether the skip is absolute."""
     if words.take("NEXT"):
         return 0, 1, False
@@ -389,7 +389,7 @@ def _name(words: Words) -> str:
     return name.lower() if lexeme is not None and lexeme.kind is Kind.WORD else name
 
 
-def _only_forward() -> ProgrammingError:
+def _forward_only_error() -> ProgrammingError:
     """Return the error (55000) for an attempt to move a cursor backward."""
     return ProgrammingError(
         "cursor can only scan forward",

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from duckraft.engine.errors import Notice, NotSupportedError, ProgrammingError
 from duckraft.engine.parser.text_cache import cached_by_text
 from duckraft.engine.parser.words import Words
-from duckraft.engine.postgres.settings.statements import Change
+from duckraft.engine.postgres.settings.statements import SettingChange
 from duckraft.engine.postgres.statement import NoticeOnly, Statement
 from duckraft.engine.types import quote_identifier
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from ..state import ClientState
 
 
-_NOTHING_OPEN = Notice("there is no transaction in progress", sqlstate="25P01", severity="WARNING")
+_NO_TRANSACTION_WARNING = Notice("there is no transaction in progress", sqlstate="25P01", severity="WARNING")
 
 
 def find_transaction(state: ClientState, sql: str, *, is_implicit: bool) -> Statement | None:
@@ -26,17 +26,17 @@ def find_transaction(state: ClientState, sql: str, *, is_implicit: bool) -> Stat
     then makes it explicit. Raises ProgrammingError for savepoints in an implicit transaction, and OperationalError
     25P02.
     """
-    verb, goes_back, is_bare = _first_words(sql)
-    if is_implicit and (verb in ("SAVEPOINT", "RELEASE") or goes_back):
+    verb, is_rollback_to, is_bare = _first_words(sql)
+    if is_implicit and (verb in ("SAVEPOINT", "RELEASE") or is_rollback_to):
         word = "ROLLBACK TO" if verb == "ROLLBACK" else verb
         raise ProgrammingError(f"{word} can only be used in transaction blocks", sqlstate="25P01")
     if not is_bare and (verb != "PREPARE" or state.in_transaction):
         return None
     begins = verb in ("BEGIN", "START")
     if is_implicit and begins:
-        return Change("BEGIN", state.check_usable)
+        return SettingChange("BEGIN", state.check_usable)
     if is_implicit:
-        state.tell(_NOTHING_OPEN)
+        state.add_notice(_NO_TRANSACTION_WARNING)
         return None
     if state.in_transaction == begins:
         if begins:
@@ -45,7 +45,9 @@ def find_transaction(state: ClientState, sql: str, *, is_implicit: bool) -> Stat
                 "there is already a transaction in progress", sqlstate="25001", severity="WARNING"
             )
             return NoticeOnly(state, "BEGIN", already)
-        return NoticeOnly(state, "COMMIT" if verb in ("COMMIT", "END") else "ROLLBACK", _NOTHING_OPEN)
+        return NoticeOnly(
+            state, "COMMIT" if verb in ("COMMIT", "END") else "ROLLBACK", _NO_TRANSACTION_WARNING
+        )
     return None
 
 
@@ -80,7 +82,9 @@ def find_discard(state: ClientState, sql: str) -> Statement:
         "TEMP": lambda: drop_temporary(state),
         "TEMPORARY": lambda: drop_temporary(state),
     }
-    return Change(f"DISCARD {'TEMP' if what == 'TEMPORARY' else what}", do.get(what, state.check_usable))
+    return SettingChange(
+        f"DISCARD {'TEMP' if what == 'TEMPORARY' else what}", do.get(what, state.check_usable)
+    )
 
 
 def find_deallocate(state: ClientState, sql: str) -> Statement | None:
@@ -93,7 +97,7 @@ def find_deallocate(state: ClientState, sql: str) -> Statement | None:
     words.take("PREPARE")
     if words.take("ALL"):
         words.finish()
-        return Change("DEALLOCATE ALL", lambda: deallocate_all(state))
+        return SettingChange("DEALLOCATE ALL", lambda: deallocate_all(state))
     if words.at_end:
         raise words.error()
     lexeme = words.next
@@ -102,14 +106,14 @@ def find_deallocate(state: ClientState, sql: str) -> Statement | None:
     words.finish()
     if folded not in state.statements:
         return None
-    return Change("DEALLOCATE", lambda: _deallocate(state, folded))
+    return SettingChange("DEALLOCATE", lambda: _deallocate(state, folded))
 
 
 def find_listen(state: ClientState, sql: str) -> Statement:
     """Return a no-op for UNLISTEN. Raises NotSupportedError for LISTEN and NOTIFY."""
     verb = Words(sql, "").name().upper()
     if verb == "UNLISTEN":
-        return Change("UNLISTEN", state.check_usable)
+        return SettingChange("UNLISTEN", state.check_usable)
     raise NotSupportedError(
         f"{verb} is not supported", hint="Poll a table for new rows, or use a message queue."
     )

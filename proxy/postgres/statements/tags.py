@@ -21,7 +21,7 @@ def tag(result: Result, sent: int) -> str:
     return f"{name} {sent}" if name in _COUNTING else name
 
 
-def tag_of_no_rows(result: Result) -> str:
+def exhausted_portal_tag(result: Result) -> str:
     """Return the command tag for executing a portal again after all its rows were sent."""
     command_tag = tag(result, 0)
     return f"{command_tag.rstrip(digits)}0" if command_tag[-1:].isdigit() else command_tag

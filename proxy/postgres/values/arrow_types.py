@@ -13,10 +13,15 @@ from duckraft.engine.types import Column
 
 _QUOTED = r"""("(?:[^"]|"")*"|'(?:[^']|'')*')"""
 """Quoted names and strings within a type are matched first, so that their content is not mistaken for a type."""
-_CHANGED = re.compile(rf"{_QUOTED}|\b(BIT|UHUGEINT|BIGNUM|TIME WITH TIME ZONE)(?=[\[,)]|$)")
-_INSIDE = {"BIT": "VARCHAR", "UHUGEINT": "BIGNUM", "BIGNUM": "VARCHAR", "TIME WITH TIME ZONE": "VARCHAR"}
+_LOSSY_TYPE = re.compile(rf"{_QUOTED}|\b(BIT|UHUGEINT|BIGNUM|TIME WITH TIME ZONE)(?=[\[,)]|$)")
+_NESTED_CASTS = {
+    "BIT": "VARCHAR",
+    "UHUGEINT": "BIGNUM",
+    "BIGNUM": "VARCHAR",
+    "TIME WITH TIME ZONE": "VARCHAR",
+}
 _VARIANT_INSIDE = re.compile(r"\bVARIANT(?=[\[,)])")
-_OF_JSON = re.compile(r"\b(?:STRUCT|MAP|UNION|TUPLE)\(")
+_SENT_AS_JSON = re.compile(r"\b(?:STRUCT|MAP|UNION|TUPLE)\(")
 
 
 def arrow_types(columns: Sequence[Column]) -> Sequence[str] | None:
@@ -34,9 +39,9 @@ def _arrow_type(kind: str) -> str | None:
         return "JSON"
     if _VARIANT_INSIDE.search(kind):
         return None
-    if not _OF_JSON.search(
+    if not _SENT_AS_JSON.search(
         kind
     ):  # `columns.py` knows the DuckDB type of a list element, but not of a struct field.
         return re.sub(r"^TIME WITH TIME ZONE", "VARCHAR", kind) if kind.startswith("TIME WITH") else ""
-    found = _CHANGED.sub(lambda part: part[1] or _INSIDE[part[2]], kind)
+    found = _LOSSY_TYPE.sub(lambda part: part[1] or _NESTED_CASTS[part[2]], kind)
     return "" if found == kind else found

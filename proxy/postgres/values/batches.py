@@ -9,7 +9,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute
 
-from .columns import NOTHING, column_binary, column_text, fixed_width, numbers_of, valid_of
+from .columns import NOTHING, column_binary, column_text, fixed_width, numpy_view, validity_mask
 from .framing import checked_length
 from .scalars import Encoder
 
@@ -34,12 +34,12 @@ def batch_messages(
     parts: list[pa.Array] = []
     for array, kind, code, encoder in zip(batch.columns, kinds, formats, encoders, strict=True):
         data = (column_binary if code else column_text)(array, kind, encoder)
-        shown = numbers_of(pc.binary_length(data))
+        lengths = numpy_view(pc.binary_length(data))
         if data.null_count:
-            shown = np.where(valid_of(data), shown, -1)
+            lengths = np.where(validity_mask(data), lengths, -1)
             data = pc.fill_null(data, NOTHING)
-        total += 4 + np.maximum(shown, 0)
-        parts += (fixed_width(shown.astype(">i4")), data)
+        total += 4 + np.maximum(lengths, 0)
+        parts += (fixed_width(lengths.astype(">i4")), data)
     checked_length(int(total.max()))
     head = np.empty(size, _HEAD)
     head["kind"], head["length"], head["count"] = b"D", total, count

@@ -40,13 +40,13 @@ _LARGEST_PLAIN, _SMALLEST_PLAIN = {64: 1e9, 32: 1e5}, 1e-4
 def column_text(array: pa.Array, kind: str, encoder: Encoder) -> Texts:
     """Encode a column of DuckDB type `kind` in text format. `encoder` is the per-value fallback."""
     fast = _fast_text(array, kind)
-    return _one_by_one(array, kind, encoder) if fast is None else pc.cast(fast, pa.large_binary())
+    return _encode_per_value(array, kind, encoder) if fast is None else pc.cast(fast, pa.large_binary())
 
 
 def column_binary(array: pa.Array, kind: str, encoder: Encoder) -> Texts:
     """Encode a column of DuckDB type `kind` in binary format. `encoder` is the per-value fallback."""
     fast = _fast_binary(array, kind)
-    return _one_by_one(array, kind, encoder) if fast is None else fast
+    return _encode_per_value(array, kind, encoder) if fast is None else fast
 
 
 # These helpers avoid `pa.scalar`, `pa.array` and `to_numpy`, which import pandas if it is installed.
@@ -58,22 +58,22 @@ def fixed_width(data: npt.NDArray[Any]) -> Texts:
     return _of_buffers(offsets, np.ascontiguousarray(data))
 
 
-def texts_of(values: Sequence[bytes]) -> Texts:
+def binary_array(values: Sequence[bytes]) -> Texts:
     """Build a binary array from byte strings."""
     offsets = np.zeros(len(values) + 1, np.int64)
     np.cumsum(np.fromiter(map(len, values), np.int64, len(values)), out=offsets[1:])
     return _of_buffers(offsets, b"".join(values))
 
 
-def numbers_of(array: pa.Array) -> npt.NDArray[Any]:
+def numpy_view(array: pa.Array) -> npt.NDArray[Any]:
     """Return a NumPy view of a fixed-width column. The values at NULL positions are arbitrary."""
     kind = np.dtype(array.type.to_pandas_dtype())
     return np.frombuffer(array.buffers()[1] or b"", kind)[array.offset : array.offset + len(array)]
 
 
-def valid_of(array: pa.Array) -> npt.NDArray[np.bool_]:
+def validity_mask(array: pa.Array) -> npt.NDArray[np.bool_]:
     """Return the mask of the non-NULL values."""
-    return numbers_of(pc.cast(pc.is_valid(array), pa.uint8())).astype(np.bool_)
+    return numpy_view(pc.cast(pc.is_valid(array), pa.uint8())).astype(np.bool_)
 
 
 def _of_buffers(offsets: npt.NDArray[np.int64], data: Any) -> Texts:
@@ -82,54 +82,54 @@ def _of_buffers(offsets: npt.NDArray[np.int64], data: Any) -> Texts:
     return pa.LargeBinaryArray.from_buffers(pa.large_binary(), len(offsets) - 1, buffers)
 
 
-def _with_nulls(made: Texts, array: pa.Array) -> Texts:
-    """Return the Arrow array `made` with a null at each position where the source column `array` is null."""
-    return pc.if_else(pc.is_valid(array), made, _NULL) if array.null_count else made
+def _with_nulls(encoded: Texts, array: pa.Array) -> Texts:
+    """Return the Arrow array `encoded` with a null at each position where the source column `array` is null."""
+    return pc.if_else(pc.is_valid(array), encoded, _NULL) if array.null_count else encoded
 
 
-def _one_by_one(array: pa.Array, kind: str, encoder: Encoder) -> Texts:
+def _encode_per_value(array: pa.Array, kind: str, encoder: Encoder) -> Texts:
     """Encode a column by calling `encoder` on each value in Python, keeping NULLs. This is the slow path."""
     values = values_of(array, kind)
-    made = texts_of([b"" if value is None else encoder(value) for value in values])
+    encoded = binary_array([b"" if value is None else encoder(value) for value in values])
     if not kinds.is_union(array.type):
-        return _with_nulls(made, array)
+        return _with_nulls(encoded, array)
     valid = fixed_width(np.array([value is not None for value in values], np.uint8))
-    return pc.if_else(pc.equal(valid, _ONE), made, _NULL)  # Only a union's members record NULLs.
+    return pc.if_else(pc.equal(valid, _ONE), encoded, _NULL)  # Only a union's members record NULLs.
 
 
-NOTHING = texts_of([b""])[0]
-_ONE = texts_of([b"\x01"])[0]
-_TRUE, _FALSE, _NULL = texts_of([b"t"])[0], texts_of([b"f"])[0], pa.nulls(1, pa.large_binary())[0]
+NOTHING = binary_array([b""])[0]
+_ONE = binary_array([b"\x01"])[0]
+_TRUE, _FALSE, _NULL = binary_array([b"t"])[0], binary_array([b"f"])[0], pa.nulls(1, pa.large_binary())[0]
 
 
 def _fast_text(array: pa.Array, kind: str) -> pa.Array | None:
     """Encode a column as text in bulk, or return None if its values must be encoded one by one."""
-    what = array.type
+    arrow_type = array.type
     if kind == "VARIANT":
         return None
     if (
-        kinds.is_string(what)
-        or kinds.is_large_string(what)
-        or kinds.is_dictionary(what)
-        or kinds.is_string_view(what)
+        kinds.is_string(arrow_type)
+        or kinds.is_large_string(arrow_type)
+        or kinds.is_dictionary(arrow_type)
+        or kinds.is_string_view(arrow_type)
     ):
         return pc.cast(array, pa.large_string())
-    if kinds.is_boolean(what):
+    if kinds.is_boolean(arrow_type):
         return pc.if_else(array, _TRUE, _FALSE)
-    if kinds.is_integer(what) or kinds.is_null(what):
+    if kinds.is_integer(arrow_type) or kinds.is_null(arrow_type):
         return pc.cast(array, pa.large_string())
-    if kinds.is_decimal128(what) and what.scale <= 6 and kind != "UHUGEINT":
+    if kinds.is_decimal128(arrow_type) and arrow_type.scale <= 6 and kind != "UHUGEINT":
         return pc.cast(array, pa.large_string())
-    if kinds.is_floating(what) and _is_plain(array):
+    if kinds.is_floating(arrow_type) and _needs_no_exponent(array):
         return pc.cast(array, pa.large_string())
-    if kinds.is_date32(what) and _is_within(pc.cast(array, pa.int32()), _FIRST_DAY, _LAST_DAY):
+    if kinds.is_date32(arrow_type) and _is_within(pc.cast(array, pa.int32()), _FIRST_DAY, _LAST_DAY):
         return pc.cast(array, pa.large_string())
-    if kinds.is_time64(what) and _is_within(
-        pc.cast(array, pa.int64()), 0, 86_400 * _PER_SECOND[what.unit] - 1
+    if kinds.is_time64(arrow_type) and _is_within(
+        pc.cast(array, pa.int64()), 0, 86_400 * _PER_SECOND[arrow_type.unit] - 1
     ):
         return _without_zeros(_to_microseconds(pc.cast(array, pa.large_string()), array))
-    if kinds.is_timestamp(what):
-        day = 86_400 * _PER_SECOND[what.unit]
+    if kinds.is_timestamp(arrow_type):
+        day = 86_400 * _PER_SECOND[arrow_type.unit]
         # Narrow the range by a day on each side, because local time may fall in another year.
         bounds = max((_FIRST_DAY + 1) * day, -(1 << 63) + day), min(_LAST_DAY * day, (1 << 63) - day)
         if _is_within(array.view(pa.int64()), *bounds):
@@ -143,9 +143,9 @@ def _timestamp_texts(array: pa.Array) -> pa.Array:
         text = pc.cast(array, pa.large_string())
         return text if array.type.unit == "s" else _without_zeros(_to_microseconds(text, array))
     clock = pc.local_timestamp(array)
-    ahead = pc.subtract(clock.view(pa.int64()), array.view(pa.int64()))
-    known = pc.dictionary_encode(ahead)
-    suffixes = texts_of(
+    utc_offsets = pc.subtract(clock.view(pa.int64()), array.view(pa.int64()))
+    known = pc.dictionary_encode(utc_offsets)
+    suffixes = binary_array(
         [
             temporal.offset_text((one or 0) // _PER_SECOND[array.type.unit]).encode()
             for one in known.dictionary.to_pylist()
@@ -167,27 +167,29 @@ def _without_zeros(text: pa.Array) -> pa.Array:
 
 def _fast_binary(array: pa.Array, kind: str) -> Texts | None:
     """Encode a column as binary in bulk, or return None if its values must be encoded one by one."""
-    what = array.type
+    arrow_type = array.type
     width = _INTEGERS.get(kind)
     if width is not None:
-        return _with_nulls(fixed_width(numbers_of(array).astype(width)), array)
-    if kinds.is_float64(what) or kinds.is_float32(what):
+        return _with_nulls(fixed_width(numpy_view(array).astype(width)), array)
+    if kinds.is_float64(arrow_type) or kinds.is_float32(arrow_type):
         return _with_nulls(
-            fixed_width(numbers_of(array).astype(">f8" if kinds.is_float64(what) else ">f4")), array
+            fixed_width(numpy_view(array).astype(">f8" if kinds.is_float64(arrow_type) else ">f4")), array
         )
-    if kinds.is_boolean(what):
-        return _with_nulls(fixed_width(numbers_of(pc.cast(array, pa.uint8()))), array)
-    if kinds.is_date32(what) and _is_within(pc.cast(array, pa.int32()), _FIRST_DAY, _LAST_DAY):
-        days = numbers_of(pc.cast(array, pa.int32())) - _POSTGRES_EPOCH_DAYS
+    if kinds.is_boolean(arrow_type):
+        return _with_nulls(fixed_width(numpy_view(pc.cast(array, pa.uint8()))), array)
+    if kinds.is_date32(arrow_type) and _is_within(pc.cast(array, pa.int32()), _FIRST_DAY, _LAST_DAY):
+        days = numpy_view(pc.cast(array, pa.int32())) - _POSTGRES_EPOCH_DAYS
         return _with_nulls(fixed_width(days.astype(">i4")), array)
-    if kinds.is_timestamp(what) and what.unit == "us":
+    if kinds.is_timestamp(arrow_type) and arrow_type.unit == "us":
         micros = array.view(pa.int64())
         if _is_within(micros, _FIRST_DAY * temporal.DAY_US, _LAST_DAY * temporal.DAY_US):
-            shifted = numbers_of(micros) - _POSTGRES_EPOCH_DAYS * temporal.DAY_US
+            shifted = numpy_view(micros) - _POSTGRES_EPOCH_DAYS * temporal.DAY_US
             return _with_nulls(fixed_width(shifted.astype(">i8")), array)
         return None
-    is_text = kinds.is_string(what) or kinds.is_large_string(what) or kinds.is_dictionary(what)
-    if kind not in _NEEDS_BINARY_CONVERSION and (is_text or kinds.is_string_view(what)):
+    is_text = (
+        kinds.is_string(arrow_type) or kinds.is_large_string(arrow_type) or kinds.is_dictionary(arrow_type)
+    )
+    if kind not in _NEEDS_BINARY_CONVERSION and (is_text or kinds.is_string_view(arrow_type)):
         return pc.cast(pc.cast(array, pa.large_string()), pa.large_binary())
     if kind == "BLOB":
         return pc.cast(array, pa.large_binary())
@@ -214,9 +216,9 @@ def _is_within(array: pa.Array, low: int, high: int) -> bool:
     return lowest is None or (lowest >= low and highest <= high)
 
 
-def _is_plain(array: pa.Array) -> bool:
+def _needs_no_exponent(array: pa.Array) -> bool:
     """Return whether Arrow formats these floating-point numbers as PostgreSQL does."""
-    size = np.abs(numbers_of(array))
+    size = np.abs(numpy_view(array))
     plain = (size >= _SMALLEST_PLAIN) & (size < _LARGEST_PLAIN[array.type.bit_width])
     return bool(np.all(plain | (size == 0)))
 
@@ -226,33 +228,33 @@ def values_of(array: pa.Array, kind: str) -> list[Any]:
 
     The members of structs and maps become JSON-ready values.
     """
-    what = array.type
+    arrow_type = array.type
     if kind == "VARIANT":  # A VARIANT arrives as JSON text.
         return [None if one is None else json.loads(one, parse_float=Decimal) for one in array.to_pylist()]
     for fits, read in _READERS:
-        if fits(what):
+        if fits(arrow_type):
             return read(array, kind)
     # Only inside a struct, where `kind` is unknown, is a BIGNUM recognized by its Arrow type.
     stored = _STORED.get("BIGNUM" if isinstance(array, pa.ExtensionArray) and not kind else kind)
     if stored is not None:
-        return [None if one is None else stored(one) for one in _plain(array)]
+        return [None if one is None else stored(one) for one in _storage_values(array)]
     values: list[Any] = array.to_pylist()
     return values
 
 
-def _plain(array: pa.Array) -> list[Any]:
+def _storage_values(array: pa.Array) -> list[Any]:
     """Convert an Arrow column to a Python list, using the raw storage values of an extension type."""
     values: list[Any] = (array.storage if isinstance(array, pa.ExtensionArray) else array).to_pylist()
     return values
 
 
-def _of_dates(array: pa.Array, _: str) -> list[Any]:
+def _date_values(array: pa.Array, _: str) -> list[Any]:
     """Convert an Arrow date column to a list of days since 1970."""
     values: list[Any] = pc.cast(array, pa.int32()).to_pylist()
     return values
 
 
-def _of_timestamps(array: pa.Array, _: str) -> list[Any]:
+def _timestamp_values(array: pa.Array, _: str) -> list[Any]:
     """Convert an Arrow timestamp column to microseconds since 1970, or to local time text if it has a zone."""
     zone = None if array.type.tz is None else _string_to_tzinfo(array.type.tz)
     unit = array.type.unit
@@ -271,7 +273,7 @@ def _in_micros(number: int, unit: str) -> int:
     return number * 1_000_000 // _PER_SECOND[unit]
 
 
-def _of_times(array: pa.Array, _: str) -> list[Any]:
+def _time_values(array: pa.Array, _: str) -> list[Any]:
     """Convert an Arrow time column to a list of microseconds since midnight."""
     numbers: list[Any] = pc.cast(array, pa.int64()).to_pylist()
     if array.type.unit != "ns":
@@ -279,17 +281,17 @@ def _of_times(array: pa.Array, _: str) -> list[Any]:
     return [None if one is None else one // 1000 for one in numbers]
 
 
-def _of_intervals(array: pa.Array, _: str) -> list[Any]:
+def _interval_values(array: pa.Array, _: str) -> list[Any]:
     """Convert an Arrow interval column to a list of (months, days, microseconds)."""
     return [
         None if one is None else (one.months, one.days, one.nanoseconds // 1000) for one in array.to_pylist()
     ]
 
 
-def _of_hugeints(array: pa.Array, kind: str) -> list[Any]:
+def _decimal_values(array: pa.Array, kind: str) -> list[Any]:
     """Convert an Arrow decimal column to exact integers if it is HUGEINT or UHUGEINT, or else to Decimals."""
     if kind not in ("HUGEINT", "UHUGEINT"):
-        return _plain(array)
+        return _storage_values(array)
     # Arrow types these as 38-digit decimals, but they may have 39 digits.
     data, signed = array.buffers()[1].to_pybytes(), kind == "HUGEINT"
     return [
@@ -298,7 +300,7 @@ def _of_hugeints(array: pa.Array, kind: str) -> list[Any]:
     ]
 
 
-def _of_lists(array: pa.Array, kind: str) -> list[Any]:
+def _list_values(array: pa.Array, kind: str) -> list[Any]:
     """Convert an Arrow list column to Python lists, converting the elements recursively."""
     items = iter(values_of(array.flatten(), kind.rpartition("[")[0]))
     return [
@@ -307,13 +309,13 @@ def _of_lists(array: pa.Array, kind: str) -> list[Any]:
     ]
 
 
-def _of_unions(array: pa.Array, _: str) -> list[Any]:
+def _union_values(array: pa.Array, _: str) -> list[Any]:
     """Convert an Arrow union column to the JSON-ready value of each row's active member."""
     members = [_for_json(array.field(index)) for index in range(array.type.num_fields)]
     return [members[code][at] for at, code in enumerate(array.type_codes.to_pylist())]
 
 
-def _of_structs(array: pa.Array, _: str) -> list[Any]:
+def _struct_values(array: pa.Array, _: str) -> list[Any]:
     """Convert an Arrow struct column to dicts of JSON-ready field values."""
     fields = [(field.name, _for_json(array.field(index))) for index, field in enumerate(array.type)]
     return [
@@ -322,7 +324,7 @@ def _of_structs(array: pa.Array, _: str) -> list[Any]:
     ]
 
 
-def _of_maps(array: pa.Array, _: str) -> list[Any]:
+def _map_values(array: pa.Array, _: str) -> list[Any]:
     """Convert an Arrow map column to one list of JSON-ready key and value pairs per row."""
     offsets = array.offsets.to_pylist()
     first = offsets[0] if offsets else 0
@@ -339,17 +341,20 @@ def _of_maps(array: pa.Array, _: str) -> list[Any]:
 
 def _for_json(array: pa.Array) -> list[Any]:
     """Convert the values inside a struct or map for JSON, formatting temporal values as text."""
-    what = array.type
-    if kinds.is_list(what) or kinds.is_fixed_size_list(what) or kinds.is_large_list(what):
+    arrow_type = array.type
+    if kinds.is_list(arrow_type) or kinds.is_fixed_size_list(arrow_type) or kinds.is_large_list(arrow_type):
         items = iter(_for_json(array.flatten()))
         return [
             None if length is None else [next(items) for _ in range(length)]
             for length in pc.list_value_length(array).to_pylist()
         ]
     values = values_of(
-        array, "HUGEINT" if kinds.is_decimal128(what) and what.precision == 38 and not what.scale else ""
+        array,
+        "HUGEINT"
+        if kinds.is_decimal128(arrow_type) and arrow_type.precision == 38 and not arrow_type.scale
+        else "",
     )
-    oid = next((oid for fits, oid in _TEXT_OIDS if fits(what)), None)
+    oid = next((oid for fits, oid in _TEXT_OIDS if fits(arrow_type)), None)
     if oid is None:
         return values
     return [None if one is None else TEXT[oid](one).decode() for one in values]
@@ -372,15 +377,15 @@ _STORED: dict[str, Callable[[bytes], Any]] = {"BIGNUM": _bignum, "BIT": _bits}
 """This maps each DuckDB type that arrives as raw bytes to its decoder."""
 
 _READERS: tuple[tuple[Callable[[pa.DataType], bool], Callable[[pa.Array, str], list[Any]]], ...] = (
-    (kinds.is_date32, _of_dates),
-    (kinds.is_timestamp, _of_timestamps),
-    (kinds.is_time64, _of_times),
-    (kinds.is_interval, _of_intervals),
-    (kinds.is_decimal128, _of_hugeints),
-    (kinds.is_map, _of_maps),
-    (kinds.is_struct, _of_structs),
-    (kinds.is_union, _of_unions),
-    (lambda what: kinds.is_list(what) or kinds.is_fixed_size_list(what), _of_lists),
+    (kinds.is_date32, _date_values),
+    (kinds.is_timestamp, _timestamp_values),
+    (kinds.is_time64, _time_values),
+    (kinds.is_interval, _interval_values),
+    (kinds.is_decimal128, _decimal_values),
+    (kinds.is_map, _map_values),
+    (kinds.is_struct, _struct_values),
+    (kinds.is_union, _union_values),
+    (lambda what: kinds.is_list(what) or kinds.is_fixed_size_list(what), _list_values),
 )
 
 _TEXT_OIDS: tuple[tuple[Callable[[pa.DataType], bool], int], ...] = (

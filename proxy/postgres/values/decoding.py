@@ -68,8 +68,8 @@ def decode(value: bytes, oid: int, code: int) -> Any:
         raise DataError(f"unsupported format code: {code}", sqlstate="22023")
     try:
         if known is not None and known.element:
-            return _bound(_array(value, known.element, code))
-        return _bound(_scalar(value, oid, code))
+            return _to_bindable(_array(value, known.element, code))
+        return _to_bindable(_scalar(value, oid, code))
     except (ValueError, struct.error, OverflowError) as error:
         if code:
             raise DataError(
@@ -95,18 +95,18 @@ def _array(value: bytes, element: int, code: int) -> Any:
     if code:
         inner, items = parse_array_binary(value)
         # An unknown OID is an enum, with text labels.
-        is_own = element == types.TEXT and by_oid(inner) is None
-        if items and inner != element and not is_own:
+        is_enum = element == types.TEXT and by_oid(inner) is None
+        if items and inner != element and not is_enum:
             raise ValueError(f"unexpected element type OID {inner}")
     else:
         items = parse_array_text(value)
-    return _deep(items, lambda item: _scalar(item, element, code))
+    return _map_nested(items, lambda item: _scalar(item, element, code))
 
 
-def _deep(items: list[Any], read: Callable[[bytes], Any]) -> list[Any]:
+def _map_nested(items: list[Any], read: Callable[[bytes], Any]) -> list[Any]:
     """Return nested lists with `read` applied to every non-NULL element."""
     return [
-        None if item is None else _deep(item, read) if isinstance(item, list) else read(item)
+        None if item is None else _map_nested(item, read) if isinstance(item, list) else read(item)
         for item in items
     ]
 
@@ -119,7 +119,7 @@ class _Typed:
     kind: str
 
 
-def _bound(value: Any) -> Any:
+def _to_bindable(value: Any) -> Any:
     """Convert type-tagged text, or a list with some, to a typed DuckDB value. Return other values unchanged."""
     if isinstance(value, _Typed):
         return typed_value(value.text, value.kind)
@@ -312,7 +312,7 @@ def _text_date(text: str) -> Any:
     """Parse the text of a date parameter. A timestamp is accepted, and its time is dropped."""
     days = temporal.parse_date(text)
     if days is None:
-        found = _parsed(temporal.parse_timestamp(text), "date", text)
+        found = _require_parsed(temporal.parse_timestamp(text), "date", text)
         days = found[0] // temporal.DAY_US
     return _date(days)
 
@@ -322,12 +322,12 @@ def _text_timestamp(text: str) -> Any:
     if _SUB_MICROSECOND.search(text):
         return _Typed(text, "TIMESTAMP_NS")
     # The offset is ignored, as in PostgreSQL.
-    return _timestamp(_parsed(temporal.parse_timestamp(text), "timestamp", text)[0])
+    return _timestamp(_require_parsed(temporal.parse_timestamp(text), "timestamp", text)[0])
 
 
 def _text_timestamptz(text: str) -> Any:
     """Parse a timestamptz parameter to a UTC datetime, or to a naive one if it has no offset."""
-    clock, offset = _parsed(temporal.parse_timestamp(text), "timestamp with time zone", text)
+    clock, offset = _require_parsed(temporal.parse_timestamp(text), "timestamp with time zone", text)
     if offset is None:
         return _timestamp(clock)  # DuckDB interprets it in the session's time zone.
     return _timestamptz(clock - offset * temporal.SECOND_US)
@@ -337,21 +337,21 @@ def _text_time(text: str) -> Any:
     """Parse a time parameter, ignoring any UTC offset. Sub-microsecond digits make it TIME_NS."""
     if _SUB_MICROSECOND.search(text):
         return _Typed(text, "TIME_NS")
-    return _time(_parsed(temporal.parse_time(text), "time", text)[0])
+    return _time(_require_parsed(temporal.parse_time(text), "time", text)[0])
 
 
 def _text_timetz(text: str) -> Any:
     """Parse a timetz parameter. Text without a UTC offset gives a plain time."""
-    micros, offset = _parsed(temporal.parse_time(text), "time with time zone", text)
+    micros, offset = _require_parsed(temporal.parse_time(text), "time with time zone", text)
     return _time(micros) if offset is None else _timetz(micros, offset)
 
 
 def _text_interval(text: str) -> Any:
     """Parse an interval parameter in PostgreSQL's or ISO 8601 style to a typed DuckDB value."""
-    return _interval(_parsed(temporal.parse_interval(text), "interval", text))
+    return _interval(_require_parsed(temporal.parse_interval(text), "interval", text))
 
 
-def _parsed(found: _T | None, name: str, text: str) -> _T:
+def _require_parsed(found: _T | None, name: str, text: str) -> _T:
     """Return the result of a date or time parser, or raise DataError (22007) if it is None."""
     if found is None:
         raise DataError(f'invalid input syntax for type {name}: "{text}"', sqlstate="22007")
@@ -382,7 +382,7 @@ def _binary_bool(data: bytes) -> bool:
     return data != b"\0"
 
 
-def _packed(layout: str) -> Callable[[bytes], Any]:
+def _unpacker(layout: str) -> Callable[[bytes], Any]:
     """Return a function that unpacks one binary number of the `struct` format `layout`."""
     unpack = struct.Struct(layout).unpack
     return lambda data: unpack(data)[0]
@@ -462,12 +462,12 @@ _TEXT: dict[int, Callable[[str], Any]] = {
 _BINARY: dict[int, Callable[[bytes], Any]] = {
     types.BOOL: _binary_bool,
     types.BYTEA: bytes,
-    types.INT8: _packed("!q"),
-    types.INT2: _packed("!h"),
-    types.INT4: _packed("!i"),
-    types.OID: _packed("!I"),
-    types.FLOAT4: _packed("!f"),
-    types.FLOAT8: _packed("!d"),
+    types.INT8: _unpacker("!q"),
+    types.INT2: _unpacker("!h"),
+    types.INT4: _unpacker("!i"),
+    types.OID: _unpacker("!I"),
+    types.FLOAT4: _unpacker("!f"),
+    types.FLOAT8: _unpacker("!d"),
     types.NUMERIC: lambda data: _numeric(parse_numeric_binary(data)),
     types.DATE: _binary_date,
     types.TIME: lambda data: _time(struct.unpack("!q", data)[0]),
@@ -490,10 +490,10 @@ def _name(oid: int) -> str:
         return "text"
     if known.element:
         return f"{_name(known.element)}[]"
-    return _IN_SQL.get(known.name, known.name)
+    return _SQL_TYPE_NAMES.get(known.name, known.name)
 
 
-_IN_SQL = {
+_SQL_TYPE_NAMES = {
     "bool": "boolean",
     "int2": "smallint",
     "int4": "integer",

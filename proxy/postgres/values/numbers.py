@@ -25,20 +25,20 @@ def double_text(value: float) -> str:
     text = repr(value)
     if text.endswith(".0") and len(text) <= _DOUBLE_DIGITS + 2:
         return text[:-2]
-    return _shaped(value, text, _DOUBLE_DIGITS)
+    return _format_digits(value, text, _DOUBLE_DIGITS)
 
 
 def float_text(value: float) -> str:
     """Format a 32-bit float that Python has widened to 64 bits."""
     if not math.isfinite(value):
-        return _shaped(value, "", _FLOAT_DIGITS)
+        return _format_digits(value, "", _FLOAT_DIGITS)
     for digits in range(6, 9):
         text = f"{value:.{digits - 1}e}"
-        if _float4.unpack(_float4.pack(_in_range(text)))[0] == value:
+        if _float4.unpack(_float4.pack(_parse_float4(text)))[0] == value:
             break
     else:
         text = f"{value:.8e}"
-    return _shaped(value, text, _FLOAT_DIGITS)
+    return _format_digits(value, text, _FLOAT_DIGITS)
 
 
 def numeric_text(value: Decimal | int | str) -> str:
@@ -98,13 +98,13 @@ def parse_numeric_binary(data: bytes) -> Decimal:
         raise ValueError("the number is out of range") from error
 
 
-def _in_range(text: str) -> float:
+def _parse_float4(text: str) -> float:
     """Parse a float, returning infinity, which equals no finite value, if it would overflow 32 bits."""
     value = float(text)
     return value if abs(value) <= 3.4028235677973366e38 else math.inf
 
 
-def _shaped(value: float, text: str, limit: int) -> str:
+def _format_digits(value: float, text: str, limit: int) -> str:
     """Format `value` from its digits in `text`, using an exponent where PostgreSQL does."""
     if math.isnan(value):
         return "NaN"

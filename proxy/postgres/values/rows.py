@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.postgres.pg_catalog import types
-from duckraft.engine.postgres.pg_catalog.types import array_of, pg_type, pg_type_and_modifier
+from duckraft.engine.postgres.pg_catalog.types import pg_type, pg_type_and_modifier, split_array_type
 from duckraft.engine.types import Column
 
 from ..writer import MAX_COLUMNS, Field
@@ -70,7 +70,7 @@ def fields(
 def _field(column: Column, code: int, origin: Origin | None) -> Field:
     """Return a column's RowDescription field: name, PostgreSQL type, format and source column."""
     kind, modifier = pg_type_and_modifier(column.declared or column.type)
-    if types.is_unbounded(array_of(column.type)[0]):
+    if types.is_unbounded(split_array_type(column.type)[0]):
         modifier = -1
     if origin is None:
         return Field(column.name, kind.oid, kind.length, modifier, code)
@@ -137,7 +137,7 @@ def encoder(kind: str, code: int, declared: str = "") -> Encoder:
     if style and not code and known.oid == types.INTERVAL:
         return iso_interval_text
     if known.element:
-        element, dimensions = array_of(kind)
+        element, dimensions = split_array_type(kind)
         inner = encoder("JSONB" if known.element == types.JSONB else element, code, style)
         if code:
             return partial(array_binary, element=inner, element_oid=known.element, dimensions=len(dimensions))
@@ -145,7 +145,7 @@ def encoder(kind: str, code: int, declared: str = "") -> Encoder:
     if known.oid == types.JSON and kind != "JSON":
         return _json
     if types.is_unbounded(kind):
-        return _digits_binary if code else _digits_text
+        return _trimmed_numeric_binary if code else _trimmed_numeric_text
     return binary_encoder(known.oid) if code else text_encoder(known.oid)
 
 
@@ -154,12 +154,12 @@ def _json(value: Any) -> bytes:
     return json_text(value).encode()
 
 
-def _digits_text(value: Decimal) -> bytes:
+def _trimmed_numeric_text(value: Decimal) -> bytes:
     """Encode a `numeric` that has no declared scale as text, without trailing fractional zeros."""
     return numeric_text(without_padding(value)).encode()
 
 
-def _digits_binary(value: Decimal) -> bytes:
+def _trimmed_numeric_binary(value: Decimal) -> bytes:
     """Encode a `numeric` that has no declared scale as binary, without trailing fractional zeros."""
     return numeric_binary(without_padding(value))
 

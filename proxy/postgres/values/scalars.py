@@ -106,14 +106,14 @@ def _micros(value: Any) -> int:
 def _date_text(value: Any) -> bytes:
     """Encode a date as PostgreSQL's ISO text, including infinite and BC dates."""
     if isinstance(value, str):
-        return _era_last(value)
+        return _to_postgres_era(value)
     return temporal.date_text(_days(value)).encode()
 
 
 def _timestamp_text(value: Any) -> bytes:
     """Encode a timestamp as PostgreSQL's ISO text, without trailing zeros in its fraction."""
     if isinstance(value, str):
-        return _era_last(value)
+        return _to_postgres_era(value)
     if isinstance(value, datetime):
         text = value.isoformat(" ")
         return (text.rstrip("0") if value.microsecond else text).encode()
@@ -123,13 +123,13 @@ def _timestamp_text(value: Any) -> bytes:
 def _timestamptz_text(value: Any) -> bytes:
     """Encode a timestamp with time zone as its local time followed by its UTC offset."""
     if isinstance(value, str):
-        return _era_last(value)
+        return _to_postgres_era(value)
     offset = value.utcoffset() or timedelta()
     clock = value.replace(tzinfo=None)
     return _timestamp_text(clock) + temporal.offset_text(int(offset.total_seconds())).encode()
 
 
-def _era_last(text: str) -> bytes:
+def _to_postgres_era(text: str) -> bytes:
     """Convert DuckDB's text for a date or timestamp to PostgreSQL's, which differs only in the place of `BC`."""
     if " (BC)" in text:
         text = text.replace(" (BC)", "", 1) + " BC"
@@ -203,7 +203,7 @@ def _date_binary(value: Any) -> bytes:
     days = _days(value)
     if abs(days) == temporal.INFINITE_DAYS:
         return _int4(temporal.INFINITE_DAYS if days > 0 else -(1 << 31))
-    return _fitting(_int4, days - _POSTGRES_EPOCH_DAYS, "date")
+    return _pack_checked(_int4, days - _POSTGRES_EPOCH_DAYS, "date")
 
 
 def _timestamp_binary(value: Any) -> bytes:
@@ -211,10 +211,10 @@ def _timestamp_binary(value: Any) -> bytes:
     micros = _micros(value)
     if abs(micros) == temporal.INFINITE_US:
         return _int8(temporal.INFINITE_US if micros > 0 else -(1 << 63))
-    return _fitting(_int8, micros - _POSTGRES_EPOCH_US, "timestamp")
+    return _pack_checked(_int8, micros - _POSTGRES_EPOCH_US, "timestamp")
 
 
-def _fitting(pack: Callable[[int], bytes], value: int, kind: str) -> bytes:
+def _pack_checked(pack: Callable[[int], bytes], value: int, kind: str) -> bytes:
     """Pack the integer of a date or timestamp. Raises DataError (22008) if it overflows the binary format."""
     try:
         return pack(value)

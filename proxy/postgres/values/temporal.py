@@ -74,7 +74,7 @@ def offset_text(seconds: int) -> str:
 def interval_text(interval: Interval) -> str:
     """Format an interval in the `postgres` style, such as `1 year 2 mons -3 days +04:05:06.7`."""
     months, days, micros = interval
-    years, months = _divided(months, 12)
+    years, months = _truncating_divmod(months, 12)
     parts: list[str] = []
     negative = False
     for count, unit in ((years, "year"), (months, "mon"), (days, "day")):
@@ -91,19 +91,19 @@ def interval_text(interval: Interval) -> str:
 def iso_interval_text(interval: Interval) -> str:
     """Format an interval in the ISO 8601 style, such as `P1Y2M-3DT4H5M6.7S`."""
     months, days, micros = interval
-    minutes, micros = _divided(micros, 60_000_000)
+    minutes, micros = _truncating_divmod(micros, 60_000_000)
     seconds = f"{'-' * (micros < 0)}{abs(micros) // 1_000_000}.{abs(micros) % 1_000_000:06d}".rstrip(
         "0"
     ).rstrip(".")
-    dated = zip((*_divided(months, 12), days), "YMD", strict=True)
-    timed = zip((*_divided(minutes, 60), seconds if micros else 0), "HMS", strict=True)
+    dated = zip((*_truncating_divmod(months, 12), days), "YMD", strict=True)
+    timed = zip((*_truncating_divmod(minutes, 60), seconds if micros else 0), "HMS", strict=True)
     date_part, time_part = (
         "".join(f"{count}{unit}" for count, unit in part if count) for part in (dated, timed)
     )
     return f"P{date_part}{'T' * bool(time_part)}{time_part}" if date_part or time_part else "PT0S"
 
 
-def _divided(number: int, by: int) -> tuple[int, int]:
+def _truncating_divmod(number: int, by: int) -> tuple[int, int]:
     """Return the quotient and remainder, both with the sign of `number`."""
     whole, rest = divmod(abs(number), by)
     return (whole, rest) if number >= 0 else (-whole, -rest)
@@ -235,7 +235,7 @@ def parse_interval(text: str) -> Interval | None:
             return None
         at = found.end()
         if found["clock"]:
-            total[2] += _clock(found["clock"])
+            total[2] += _parse_interval_time(found["clock"])
             continue
         name = found["unit"]
         unit = _UNIT.get(name) or _UNIT.get(name.removesuffix("s"))
@@ -306,7 +306,7 @@ def _offset(found: re.Match[str]) -> int | None:
     return -seconds if found["sign"] == "-" else seconds
 
 
-def _clock(text: str) -> int:
+def _parse_interval_time(text: str) -> int:
     """Convert the signed H:MM[:SS.ffffff] part of an interval to microseconds."""
     hours, minutes, *rest = text.lstrip("+-").split(":")
     seconds, _, fraction = (rest[0] if rest else "0").partition(".")

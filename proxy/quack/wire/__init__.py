@@ -35,7 +35,7 @@ from .messages import (
 )
 from .results import ResultChunks, wants_arrow
 from .serial import Bytes
-from .types import LogicalType, known_to, logical_type
+from .types import LogicalType, logical_type, type_for_version
 from .upload_types import arrow_schema, select_list
 
 __all__ = [
@@ -73,11 +73,11 @@ __all__ = [
     "decode_request",
     "decode_response",
     "encode",
-    "known_to",
     "logical_type",
     "null_chunks",
     "pieces_of",
     "read_header",
     "select_list",
+    "type_for_version",
     "wants_arrow",
 ]

@@ -35,12 +35,12 @@ def validity(array: pa.Array) -> Valid:
     return valid
 
 
-def both(one: Valid, other: Valid) -> Valid:
+def intersect_masks(one: Valid, other: Valid) -> Valid:
     """Return the intersection of two validity masks."""
     return other if one is None else one if other is None else one & other
 
 
-def assembled(
+def build_array(
     kind: pa.DataType,
     count: int,
     valid: Valid,
@@ -49,7 +49,7 @@ def assembled(
 ) -> pa.Array:
     """Build an Arrow array from a validity mask, its other `buffers` and its children, without validating them."""
     if isinstance(kind, pa.BaseExtensionType):
-        return pa.ExtensionArray.from_storage(kind, assembled(kind.storage_type, count, valid, buffers))
+        return pa.ExtensionArray.from_storage(kind, build_array(kind.storage_type, count, valid, buffers))
     mask = None if valid is None else pa.py_buffer(np.packbits(valid, bitorder="little"))
     return pa.Array.from_buffers(
         kind, count, [mask, *map(pa.py_buffer, buffers)], children=list(children) or None

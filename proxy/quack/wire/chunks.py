@@ -16,7 +16,7 @@ from duckraft.engine.errors import invariant
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import Row
 
-from .serial import END, Bytes, Reader, field, listed, unsigned
+from .serial import END, Bytes, Reader, encode_list, field, unsigned
 from .type_bytes import read_type, type_bytes
 from .types import LogicalType
 from .upload_types import arrow_schema
@@ -47,27 +47,29 @@ class ReadChunk(Chunk):
 
 def chunks_of(batch: pa.RecordBatch, types: Sequence[LogicalType], version: int) -> list[Chunk]:
     """Serialize an Arrow batch as DuckDB data chunks of the client's column `types`. Raises errors.Error."""
-    return _cut(batch.columns, types, version)
+    return _encode_chunks(batch.columns, types, version)
 
 
 def chunks_of_rows(rows: Sequence[Row], types: Sequence[LogicalType], version: int) -> list[Chunk]:
     """Encode rows of Python values as Quack chunks of the client's `types`. Raises errors.Error."""
-    return _cut([array_of([row[at] for row in rows], kind) for at, kind in enumerate(types)], types, version)
+    return _encode_chunks(
+        [array_of([row[at] for row in rows], kind) for at, kind in enumerate(types)], types, version
+    )
 
 
 def null_chunks(kind: LogicalType, count: int) -> list[Chunk]:
     """Encode `count` rows of one NULL column. Each chunk takes only a few bytes, in every version."""
-    head, null = _before_vectors([kind]), vector(array_of([None], kind), kind, 1)(0, 1)
+    head, null = _chunk_header([kind]), vector(array_of([None], kind), kind, 1)(0, 1)
     whole, rest = divmod(count, CHUNK_ROWS)
     full, last = (_chunk(rows, [head, _CONSTANT, *null]) for rows in (CHUNK_ROWS, rest))
     return [full] * whole + [last] * (rest > 0)
 
 
-def _cut(arrays: Sequence[pa.Array], types: Sequence[LogicalType], version: int) -> list[Chunk]:
+def _encode_chunks(arrays: Sequence[pa.Array], types: Sequence[LogicalType], version: int) -> list[Chunk]:
     """Encode Arrow columns as chunks of at most `CHUNK_ROWS` rows each."""
     invariant(types, "a chunk has a column")
     vectors = [vector(array, kind, version) for array, kind in zip(arrays, types, strict=True)]
-    head, count = _before_vectors(types), len(arrays[0])
+    head, count = _chunk_header(types), len(arrays[0])
     chunks = []
     for start in range(0, count, CHUNK_ROWS):
         stop = min(start + CHUNK_ROWS, count)
@@ -75,9 +77,9 @@ def _cut(arrays: Sequence[pa.Array], types: Sequence[LogicalType], version: int)
     return chunks
 
 
-def _before_vectors(types: Sequence[LogicalType]) -> bytes:
+def _chunk_header(types: Sequence[LogicalType]) -> bytes:
     """Encode the part of a chunk that precedes its vectors: the column types and the vector count."""
-    return field(101) + listed(map(type_bytes, types)) + field(102) + unsigned(len(types))
+    return field(101) + encode_list(map(type_bytes, types)) + field(102) + unsigned(len(types))
 
 
 def _chunk(rows: int, pieces: Sequence[Bytes]) -> Chunk:

@@ -9,13 +9,13 @@ from duckraft.engine.lazy import dataclass
 
 from .chunks import Chunk, ChunkReader, ReadChunk
 from .messages import Kind, Message
-from .serial import END, PRESENT, UNSET, Bytes, Reader, field, listed, pair, signed, text, unsigned
+from .serial import END, PRESENT, UNSET, Bytes, Reader, encode_list, field, pair, signed, text, unsigned
 from .type_bytes import read_type, type_bytes
 
 
 @dataclass(frozen=True, slots=True)
-class Form:
-    """A `Form` encodes and decodes one kind of value. `default` is the value of an omitted field.
+class ValueCodec:
+    """A `ValueCodec` encodes and decodes one kind of value. `default` is the value of an omitted field.
 
     `write` returns pieces, so that rows are copied only once, when the message is assembled.
     """
@@ -31,7 +31,7 @@ class Field:
 
     number: int
     name: str
-    form: Form
+    form: ValueCodec
     is_always: bool = False
 
 
@@ -71,31 +71,33 @@ def _read_all_wrapped(reader: Reader) -> tuple[ReadChunk, ...]:
     return reader.listed(lambda: _read_wrapped(reader, chunks))
 
 
-TEXT = Form(lambda value: [text(value)], Reader.text, "")
-NUMBER = Form(lambda value: [unsigned(value)], Reader.unsigned, 0)
-BOOLEAN = Form(lambda value: [bytes([value])], Reader.boolean, False)
-INDEX = Form(lambda value: [unsigned(UNSET if value is None else value)], _read_index, None)
-HUGEINT = Form(
+TEXT = ValueCodec(lambda value: [text(value)], Reader.text, "")
+NUMBER = ValueCodec(lambda value: [unsigned(value)], Reader.unsigned, 0)
+BOOLEAN = ValueCodec(lambda value: [bytes([value])], Reader.boolean, False)
+INDEX = ValueCodec(lambda value: [unsigned(UNSET if value is None else value)], _read_index, None)
+HUGEINT = ValueCodec(
     lambda value: [signed(value >> 64), unsigned(value & (2**64 - 1))],
     lambda reader: reader.signed() << 64 | reader.unsigned(),
     0,
 )
-TEXTS = Form(lambda values: [listed(map(text, values))], lambda reader: reader.listed(reader.text), ())
-PAIRS = Form(
-    lambda values: [listed(pair(text(key), text(value)) for key, value in values)],
+TEXTS = ValueCodec(
+    lambda values: [encode_list(map(text, values))], lambda reader: reader.listed(reader.text), ()
+)
+PAIRS = ValueCodec(
+    lambda values: [encode_list(pair(text(key), text(value)) for key, value in values)],
     lambda reader: reader.listed(lambda: reader.pair(reader.text)),
     (),
 )
-TYPES = Form(
-    lambda values: [listed(map(type_bytes, values))],
+TYPES = ValueCodec(
+    lambda values: [encode_list(map(type_bytes, values))],
     lambda reader: reader.listed(lambda: read_type(reader)),
     (),
 )
-CHUNK = Form(_wrapped, lambda reader: _read_wrapped(reader, ChunkReader(reader)), None)
-CHUNKS = Form(
+CHUNK = ValueCodec(_wrapped, lambda reader: _read_wrapped(reader, ChunkReader(reader)), None)
+CHUNKS = ValueCodec(
     lambda chunks: [unsigned(len(chunks)), *(piece for chunk in chunks for piece in _wrapped(chunk))],
     _read_all_wrapped,
     (),
 )
-TRAILING_CHUNKS = Form(lambda chunks: [unsigned(len(chunks))], Reader.unsigned, ())
+TRAILING_CHUNKS = ValueCodec(lambda chunks: [unsigned(len(chunks))], Reader.unsigned, ())
 """This field holds only the number of chunks; the chunks themselves follow the body."""

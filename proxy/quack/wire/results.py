@@ -10,7 +10,7 @@ from duckraft.engine.gateway.results.lossless import lossless
 from duckraft.engine.gateway.results.result import Result
 
 from .chunks import Chunk, chunks_of, chunks_of_rows
-from .types import known_to, logical_type
+from .types import logical_type, type_for_version
 
 wants_arrow = lossless
 """Pass this as the `arrow` argument when running a statement."""
@@ -19,13 +19,14 @@ wants_arrow = lossless
 class ResultChunks:
     """`ResultChunks` encodes a result for a protocol version. Raises NotSupportedError for unsendable types.
 
-    `is_stored` means that the columns belong to a table that the client scans; see `known_to`.
+    `is_stored` means that the columns belong to a table that the client scans; see `type_for_version`.
     """
 
     def __init__(self, result: Result, version: int, *, is_stored: bool = False) -> None:
         self.names = tuple(column.name for column in result.columns)
         self.types = tuple(
-            known_to(logical_type(column.type), version, is_stored=is_stored) for column in result.columns
+            type_for_version(logical_type(column.type), version, is_stored=is_stored)
+            for column in result.columns
         )
         self._result = result
         self._version = version

@@ -9,7 +9,7 @@ from __future__ import annotations
 import numpy as np
 import pyarrow as pa
 
-from .arrays import Numbers, Valid, as_bytes, assembled, numbers, offsets_of
+from .arrays import Numbers, Valid, as_bytes, build_array, numbers, offsets_of
 from .serial import END, Reader, field
 
 _VARINT_BYTES = 5
@@ -35,9 +35,9 @@ def _varints(values: Numbers) -> tuple[Numbers, Numbers]:
     words, sizes = values & 0x7F, np.ones(len(values), np.uint64)
     for at in range(1, -(-int(values.max(initial=0)).bit_length() // 7)):
         rest = values >> np.uint64(7 * at)
-        goes_on = (rest > 0).astype(np.uint64)
-        words |= goes_on << np.uint64(8 * at - 1) | (rest & 0x7F) << np.uint64(8 * at)
-        sizes += goes_on
+        continues = (rest > 0).astype(np.uint64)
+        words |= continues << np.uint64(8 * at - 1) | (rest & 0x7F) << np.uint64(8 * at)
+        sizes += continues
     return words, sizes
 
 
@@ -119,20 +119,20 @@ def read_entries(reader: Reader, count: int) -> tuple[Numbers, Numbers]:
         offset_last, length_last = low[2::_LOW_BYTES], low[5::_LOW_BYTES]
         bounds = np.concatenate(([0], length_last + 1 + len(END)))
         marks = ((bounds[:-1], _OFFSET), (offset_last + 1, _LENGTH), (length_last + 1, END))
-        if all(_stands_at(window, places, mark) for places, mark in marks):
-            offsets = _numbers_in(window, bounds[:-1] + 2, offset_last)
-            lengths = _numbers_in(window, offset_last + 3, length_last)
+        if all(_matches_at(window, places, mark) for places, mark in marks):
+            offsets = _decode_varints(window, bounds[:-1] + 2, offset_last)
+            lengths = _decode_varints(window, offset_last + 3, length_last)
             reader.take(int(bounds[-1]))
             return offsets, lengths
     raise reader.error(f"expected {count} list entries, each with the fields 100 and 101")
 
 
-def _stands_at(window: Numbers, places: Numbers, mark: bytes) -> bool:
+def _matches_at(window: Numbers, places: Numbers, mark: bytes) -> bool:
     """Return whether the bytes `mark` occur in `window` at every one of the offsets `places`."""
     return all((window.take(places + at, mode="clip") == byte).all() for at, byte in enumerate(mark))
 
 
-def _numbers_in(window: Numbers, first: Numbers, last: Numbers) -> Numbers:
+def _decode_varints(window: Numbers, first: Numbers, last: Numbers) -> Numbers:
     """Decode the varints at `first` to `last`. One too long for a list offset becomes the largest uint64."""
     values = np.zeros(len(first), np.uint64)
     spans = last - first
@@ -152,4 +152,4 @@ def without_nulls(data: Numbers, lengths: Numbers, valid: Valid) -> tuple[Number
 
 def strings(kind: pa.DataType, data: Numbers, lengths: Numbers, valid: Valid) -> pa.Array:
     """Build an Arrow string or binary array from concatenated bytes, their lengths and a validity mask."""
-    return assembled(kind, len(lengths), valid, [offsets_of(lengths).astype(np.int32), data])
+    return build_array(kind, len(lengths), valid, [offsets_of(lengths).astype(np.int32), data])

@@ -15,7 +15,7 @@ import pyarrow.compute as pc
 
 from duckraft.engine.errors import invariant
 
-from .arrays import Numbers, Valid, assembled, numbers
+from .arrays import Numbers, Valid, build_array, numbers
 from .serial import malformed
 from .types import Id, LogicalType
 from .upload_types import arrow_type
@@ -86,21 +86,23 @@ def to_raw(array: pa.Array, kind: LogicalType, valid: Valid) -> Numbers:
     The array must not be an extension array.
     """
     dtype = dtype_of(kind)
-    values = np.zeros(len(array), dtype) if array.null_count == len(array) else _converted(array, kind, dtype)
+    values = (
+        np.zeros(len(array), dtype) if array.null_count == len(array) else _to_physical(array, kind, dtype)
+    )
     if valid is not None:
         values = values.copy()
-        values[~valid] = _for_null(dtype)
+        values[~valid] = _null_placeholder(dtype)
     return values
 
 
-def _for_null(dtype: np.dtype[Any]) -> Any:
+def _null_placeholder(dtype: np.dtype[Any]) -> Any:
     """Return the placeholder that DuckDB stores for a NULL: NaN or the smallest integer, in each field."""
     if dtype.names is not None:
-        return tuple(_for_null(dtype[name]) for name in dtype.names)
+        return tuple(_null_placeholder(dtype[name]) for name in dtype.names)
     return np.nan if dtype.kind == "f" else np.iinfo(dtype).min
 
 
-def _converted(array: pa.Array, kind: LogicalType, dtype: np.dtype[Any]) -> Numbers:
+def _to_physical(array: pa.Array, kind: LogicalType, dtype: np.dtype[Any]) -> Numbers:
     """Convert an Arrow array to DuckDB's physical representation, with arbitrary values at its NULLs."""
     given = array.type
     if pa.types.is_boolean(given):
@@ -178,7 +180,7 @@ def read(values: Numbers, kind: LogicalType, valid: Valid) -> pa.Array:
         case Id.BOOLEAN:
             values = np.packbits(values, bitorder="little")
         case Id.ENUM:
-            indexes = assembled(pa.from_numpy_dtype(values.dtype), count, valid, [values])
+            indexes = build_array(pa.from_numpy_dtype(values.dtype), count, valid, [values])
             return pa.array(kind.labels, pa.string()).take(indexes)
         case Id.INTERVAL:
             return _interval_texts(values, valid)
@@ -188,7 +190,7 @@ def read(values: Numbers, kind: LogicalType, valid: Valid) -> pa.Array:
         case Id.DECIMAL if values.dtype != _WIDE:
             narrow = values.astype(np.int64)
             values = np.stack([narrow, narrow >> 63], axis=1)
-    array = assembled(arrow_type(kind), count, valid, [values])
+    array = build_array(arrow_type(kind), count, valid, [values])
     if kind.id is Id.DECIMAL:
         try:
             array.validate(full=True)
@@ -204,8 +206,8 @@ def _check(values: Numbers, kind: LogicalType) -> None:
         values = values[np.abs(values) != _INFINITY]
     if bounds is None or not len(values):
         return
-    is_sound = bounds[0] <= int(values.min()) and int(values.max()) <= bounds[1]
-    if not is_sound or (kind.id is Id.TIMETZ and (values & 0xFFFFFF).max() > 2 * _ZONE_S_MAX):
+    is_in_range = bounds[0] <= int(values.min()) and int(values.max()) <= bounds[1]
+    if not is_in_range or (kind.id is Id.TIMETZ and (values & 0xFFFFFF).max() > 2 * _ZONE_S_MAX):
         raise malformed(f"a value of type {kind.id.name} is out of range")
 
 
@@ -213,8 +215,8 @@ def _interval_texts(values: Numbers, valid: Valid) -> pa.Array:
     """Convert raw intervals to an Arrow array of strings that DuckDB casts back exactly."""
     # Split off the seconds, because DuckDB cannot parse the most negative number of microseconds.
     seconds, micros = np.divmod(values["micros"], 1_000_000)
-    is_behind = (seconds < 0) & (micros > 0)
-    parts = (values["months"], values["days"], seconds + is_behind, micros - is_behind * 1_000_000)
+    carry = (seconds < 0) & (micros > 0)
+    parts = (values["months"], values["days"], seconds + carry, micros - carry * 1_000_000)
     nulls = None if valid is None else ~valid
     months, days, whole, rest = (pa.array(part, mask=nulls).cast(pa.string()) for part in parts)
     return pc.binary_join_element_wise(months, "months", days, "days", whole, "seconds", rest, "us", " ")

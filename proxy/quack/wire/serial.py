@@ -1,7 +1,7 @@
 """This module implements DuckDB's binary serialization: objects of numbered fields, varints, strings and lists.
 
 A `Reader` is strict, names the unexpected field, and raises only `errors.Error`. The decoded size of a message is
-bounded, however much it expands: callers must charge `Reader.spend` before they allocate.
+bounded, however much it expands: callers must charge `Reader.charge` before they allocate.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ def text(value: str) -> bytes:
     return unsigned(len(data)) + data
 
 
-def listed(elements: Iterable[bytes]) -> bytes:
+def encode_list(elements: Iterable[bytes]) -> bytes:
     """Return a varint count followed by the already encoded elements."""
     found = list(elements)
     return unsigned(len(found)) + b"".join(found)
@@ -90,7 +90,7 @@ class Reader:
     def __init__(self, data: bytes) -> None:
         self.data = data
         self.at = 0
-        self._spare_bytes = MAX_DECODED_BYTES
+        self._budget_bytes = MAX_DECODED_BYTES
 
     @property
     def left(self) -> int:
@@ -101,10 +101,10 @@ class Reader:
         """Return the error for malformed input at the current offset."""
         return malformed(f"{what} (at byte {self.at})")
 
-    def spend(self, size_bytes: int) -> None:
+    def charge(self, size_bytes: int) -> None:
         """Charge an upcoming allocation to the budget. Raises OperationalError (54000) if that is exceeded."""
-        self._spare_bytes -= size_bytes
-        if self._spare_bytes < 0:
+        self._budget_bytes -= size_bytes
+        if self._budget_bytes < 0:
             raise OperationalError(
                 f"decoded values of a chunk or Quack message exceed {MAX_DECODED_BYTES >> 20} MiB",
                 sqlstate="54000",
@@ -113,7 +113,7 @@ class Reader:
 
     def reset_budget(self) -> None:
         """Reset the allocation budget, because the values decoded so far have been released."""
-        self._spare_bytes = MAX_DECODED_BYTES
+        self._budget_bytes = MAX_DECODED_BYTES
 
     def takes(self, expected: bytes) -> bool:
         """Consume `expected` if it comes next, and return whether it did."""
@@ -142,8 +142,8 @@ class Reader:
         if self.left < len(END):
             return self.error(f"expected {expected}, but the message ends")
         number = int.from_bytes(self.data[self.at : self.at + 2], "little")
-        met = "the end of the object" if number == _END_FIELD else f"field {number}"
-        return self.error(f"expected {expected}, but found {met}")
+        actual = "the end of the object" if number == _END_FIELD else f"field {number}"
+        return self.error(f"expected {expected}, but found {actual}")
 
     def unsigned(self) -> int:
         """Read an unsigned varint of up to 64 bits."""
@@ -203,7 +203,7 @@ class Reader:
         """Read `count` elements by calling `one` for each."""
         if count > self.left:
             raise self.error(f"expected {count} elements, but {self.left} bytes are left")
-        self.spend(count * _ELEMENT_BYTES)
+        self.charge(count * _ELEMENT_BYTES)
         return tuple(one() for _ in range(count))
 
     def listed(self, one: Callable[[], _T]) -> tuple[_T, ...]:

@@ -11,7 +11,7 @@ from enum import IntEnum
 
 from duckraft.engine.errors import NotSupportedError
 
-from .serial import END, PRESENT, Reader, field, listed, pair, text, unsigned
+from .serial import END, PRESENT, Reader, encode_list, field, pair, text, unsigned
 from .types import LISTS, STRUCTS, Id, LogicalType
 
 MAX_NESTING = 48
@@ -33,20 +33,20 @@ class _Info(IntEnum):
     CRS = 13
 
 
-_NEEDED = {
+_REQUIRED_INFO = {
     Id.DECIMAL: _Info.DECIMAL,
     Id.ENUM: _Info.ENUM,
     Id.ARRAY: _Info.ARRAY,
     **dict.fromkeys(LISTS, _Info.LIST),
     **dict.fromkeys(STRUCTS, _Info.STRUCT),
 }
-_POSSIBLE = {Id.VARCHAR: _Info.COLLATION, Id.GEOMETRY: _Info.CRS}
+_OPTIONAL_INFO = {Id.VARCHAR: _Info.COLLATION, Id.GEOMETRY: _Info.CRS}
 
 
 def type_bytes(kind: LogicalType) -> bytes:
     """Serialize a logical type as DuckDB does: its ID, and any alias, parameters or member types."""
     start = field(100) + unsigned(kind.id)
-    info = _POSSIBLE[kind.id] if kind.collation or kind.crs else _NEEDED.get(kind.id, _Info.ALIAS)
+    info = _OPTIONAL_INFO[kind.id] if kind.collation or kind.crs else _REQUIRED_INFO.get(kind.id, _Info.ALIAS)
     if info is _Info.ALIAS and not kind.alias:
         return start + END
     alias = field(101) + text(kind.alias) if kind.alias else b""
@@ -67,9 +67,9 @@ def _details(kind: LogicalType, info: _Info) -> bytes:
         case _Info.LIST:
             return field(200) + type_bytes(kind.child)
         case _Info.STRUCT if kind.children:
-            return field(200) + listed(pair(text(name), type_bytes(part)) for name, part in kind.members)
+            return field(200) + encode_list(pair(text(name), type_bytes(part)) for name, part in kind.members)
         case _Info.ENUM:
-            return field(200) + unsigned(len(kind.labels)) + field(201) + listed(map(text, kind.labels))
+            return field(200) + unsigned(len(kind.labels)) + field(201) + encode_list(map(text, kind.labels))
         case _Info.ARRAY:
             return field(200) + type_bytes(kind.child) + field(201) + unsigned(kind.size)
         case _Info.CRS:
@@ -81,7 +81,7 @@ def read_type(reader: Reader, depth: int = 0) -> LogicalType:
     """Decode a serialized DuckDB logical type, which is nested `depth` levels deep. Raises errors.Error."""
     if depth > MAX_NESTING:
         raise reader.error(f"type is nested more than {MAX_NESTING} levels deep")
-    reader.spend(_TYPE_BYTES)
+    reader.charge(_TYPE_BYTES)
     number = reader.expect(100, "a type").unsigned()
     try:
         kind = LogicalType(Id.VARCHAR if number == _CHAR else Id(number))
@@ -92,10 +92,10 @@ def read_type(reader: Reader, depth: int = 0) -> LogicalType:
         ) from None
     if reader.has(101) and reader.boolean():
         kind = _with_info(reader, kind, depth)
-    elif kind.id in _NEEDED:
+    elif kind.id in _REQUIRED_INFO:
         raise reader.error(f"a type {kind.id.name} has no field 101")
     reader.end("a type")
-    if not kind.is_sound:
+    if not kind.is_well_formed:
         raise reader.error(f"invalid {kind.id.name} type")
     return kind
 
@@ -104,7 +104,7 @@ def _with_info(reader: Reader, kind: LogicalType, depth: int) -> LogicalType:
     """Decode a type's extra info, and return `kind` with its alias, parameters and members filled in."""
     of = f"type {kind.id.name}"
     info = reader.expect(100, of).unsigned()
-    if info not in (_NEEDED.get(kind.id, _Info.ALIAS), _POSSIBLE.get(kind.id)):
+    if info not in (_REQUIRED_INFO.get(kind.id, _Info.ALIAS), _OPTIONAL_INFO.get(kind.id)):
         raise reader.error(f"{of} has details of kind {info}")
     if reader.has(101):
         kind = replace(kind, alias=reader.text())

@@ -111,7 +111,7 @@ class LogicalType:
         return self.id is Id.TUPLE or (self.id is Id.STRUCT and "" in self.names)
 
     @property
-    def is_sound(self) -> bool:
+    def is_well_formed(self) -> bool:
         """Return whether the type's parameters and members are valid in DuckDB."""
         match self.id:
             case Id.DECIMAL:
@@ -194,20 +194,20 @@ VARIANT = replace(
 
 def logical_type(name: str) -> LogicalType:
     """Parse a DuckDB type name. Raises NotSupportedError if it is unknown, and ProgrammingError if invalid."""
-    found = _of(parse_type(name))
+    found = _from_parsed(parse_type(name))
     for kind in found.walk():
-        if not kind.is_sound:
+        if not kind.is_well_formed:
             raise ProgrammingError(f"invalid {kind.id.name} type", sqlstate="42601")
     return found
 
 
-def _of(parsed: Type) -> LogicalType:
+def _from_parsed(parsed: Type) -> LogicalType:
     """Convert a parsed SQL type to a `LogicalType`. Raises NotSupportedError if Quack cannot carry it."""
     if parsed.name == JSON:
         return LogicalType(Id.VARCHAR, alias=JSON)
     name, _, collation = parsed.name.partition(" COLLATE ")
     kind = _BY_NAME.get(name)
-    parts = tuple(map(_of, parsed.parts))
+    parts = tuple(map(_from_parsed, parsed.parts))
     match kind:
         case None:
             raise NotSupportedError(
@@ -234,7 +234,7 @@ def _of(parsed: Type) -> LogicalType:
     return LogicalType(kind, parts, parsed.names, collation=collation.lower())
 
 
-def known_to(kind: LogicalType, version: int, *, is_stored: bool = False) -> LogicalType:
+def type_for_version(kind: LogicalType, version: int, *, is_stored: bool = False) -> LogicalType:
     """Return the type to report to clients of `version`. Raises NotSupportedError if they have no equivalent.
 
     DuckDB 1.5 gets a TIMESTAMPTZ_NS in microseconds, and a TUPLE as an unnamed STRUCT. `is_stored` marks a table
@@ -253,7 +253,9 @@ def known_to(kind: LogicalType, version: int, *, is_stored: bool = False) -> Log
         return kind
     if kind.id is Id.TUPLE:
         kind = replace(kind, id=Id.STRUCT, names=element_names(kind) if is_stored else kind.names)
-    return replace(kind, children=tuple(known_to(one, version, is_stored=is_stored) for one in kind.children))
+    return replace(
+        kind, children=tuple(type_for_version(one, version, is_stored=is_stored) for one in kind.children)
+    )
 
 
 def element_names(kind: LogicalType) -> tuple[str, ...]:

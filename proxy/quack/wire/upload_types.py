@@ -110,19 +110,19 @@ def select_list(types: Sequence[LogicalType], names: Sequence[str]) -> str:
 def _restore_type(value: str, kind: LogicalType) -> str:
     """Return SQL that casts an uploaded column to its DuckDB type, with one more cast per level of UNIONs."""
     # DuckDB casts a STRUCT to a UNION only if the member types match exactly, so cast the innermost first.
-    for height in range(_height(kind) + 1):
-        value = f"CAST({value} AS {_up_to(kind, height).sql})"
+    for height in range(_union_depth(kind) + 1):
+        value = f"CAST({value} AS {_limit_union_depth(kind, height).sql})"
     return value
 
 
-def _height(kind: LogicalType) -> int:
+def _union_depth(kind: LogicalType) -> int:
     """Return the nesting depth of UNIONs in a type."""
-    return (kind.id is Id.UNION) + max(map(_height, kind.children), default=0)
+    return (kind.id is Id.UNION) + max(map(_union_depth, kind.children), default=0)
 
 
-def _up_to(kind: LogicalType, height: int) -> LogicalType:
+def _limit_union_depth(kind: LogicalType, height: int) -> LogicalType:
     """Return the type with every UNION whose nesting depth exceeds `height` replaced by a STRUCT."""
-    if _height(kind) <= height:
+    if _union_depth(kind) <= height:
         return kind
     outer = _as_struct(kind) if kind.id is Id.UNION else kind
-    return replace(outer, children=tuple(_up_to(part, height) for part in kind.children))
+    return replace(outer, children=tuple(_limit_union_depth(part, height) for part in kind.children))

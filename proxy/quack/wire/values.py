@@ -19,7 +19,7 @@ from duckraft.engine.errors import NotSupportedError
 from duckraft.engine.gateway.results.arrow import array_of as engine_array
 from duckraft.engine.types import Column
 
-from .arrays import assembled, offsets_of
+from .arrays import build_array, offsets_of
 from .types import LISTS, Id, LogicalType
 from .upload_types import arrow_type
 
@@ -69,7 +69,7 @@ def _nested(values: Sequence[Any], kind: LogicalType) -> pa.Array:
         lists = [() if value is None else _entries(value, kind) for value in values]
         child = array_of([element for one in lists for element in one], kind.child)
         offsets = offsets_of(np.array([len(one) for one in lists]))
-        return assembled(pa.large_list(child.type), len(values), valid, [offsets], [child])
+        return build_array(pa.large_list(child.type), len(values), valid, [offsets], [child])
     nulls = (None,) * (kind.size or len(kind.children))
     rows = [
         nulls if value is None else tuple(value.values() if isinstance(value, dict) else value)
@@ -77,10 +77,10 @@ def _nested(values: Sequence[Any], kind: LogicalType) -> pa.Array:
     ]
     if kind.id is Id.ARRAY:
         child = array_of([element for row in rows for element in row], kind.child)
-        return assembled(pa.list_(child.type, kind.size), len(values), valid, children=[child])
+        return build_array(pa.list_(child.type, kind.size), len(values), valid, children=[child])
     members = [array_of([row[at] for row in rows], part) for at, part in enumerate(kind.children)]
     struct_type = pa.struct([(str(at), member.type) for at, member in enumerate(members)])
-    return assembled(struct_type, len(values), valid, children=members)
+    return build_array(struct_type, len(values), valid, children=members)
 
 
 def _entries(value: Any, kind: LogicalType) -> Sequence[Any]:

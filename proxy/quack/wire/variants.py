@@ -76,13 +76,16 @@ def as_members(array: pa.Array, valid: Valid) -> pa.Array:
     """Convert an Arrow array of Parquet-encoded VARIANTs to DuckDB's struct of keys, children, values and data."""
     rows = zip(array.field(0).to_pylist(), array.field(1).to_pylist(), strict=True)
     return pa.array(
-        [_Flattened(*row).members if valid is None or valid[at] else None for at, row in enumerate(rows)],
+        [
+            _ParquetDecoder(*row).members if valid is None or valid[at] else None
+            for at, row in enumerate(rows)
+        ],
         _MEMBERS,
     )
 
 
-class _Flattened:
-    """`_Flattened` converts one Parquet-encoded value, written by DuckDB, to DuckDB's internal members."""
+class _ParquetDecoder:
+    """`_ParquetDecoder` converts one Parquet-encoded value, written by DuckDB, to DuckDB's internal members."""
 
     def __init__(self, metadata: bytes, value: bytes) -> None:
         size = (metadata[0] >> 6) + 1
@@ -151,13 +154,13 @@ def as_parquet(reader: Reader, members: Sequence[pa.Array], valid: Valid) -> pa.
 
     Raises errors.Error.
     """
-    reader.spend(
+    reader.charge(
         sum(len(member.values) for member in members[:3]) * _NODE_BYTES + len(members[0]) * _NODE_BYTES
     )
     rows = zip(*(member.to_pylist() for member in members), strict=True)
     try:
         trees = [
-            _Tree(reader, *row).encoded() if valid is None or valid[at] else None
+            _ParquetEncoder(reader, *row).encoded() if valid is None or valid[at] else None
             for at, row in enumerate(rows)
         ]
     except (IndexError, TypeError, AttributeError):  # An index is out of range or points to a NULL.
@@ -165,8 +168,8 @@ def as_parquet(reader: Reader, members: Sequence[pa.Array], valid: Valid) -> pa.
     return pa.array(trees, arrow_type(VARIANT))
 
 
-class _Tree:
-    """A `_Tree` converts one untrusted value from DuckDB's internal members to Parquet's encoding."""
+class _ParquetEncoder:
+    """A `_ParquetEncoder` converts one untrusted value from DuckDB's internal members to Parquet's encoding."""
 
     def __init__(
         self, message: Reader, keys: list[str], children: list[Any], nodes: list[Any], data: bytes
@@ -179,7 +182,7 @@ class _Tree:
 
     def encoded(self) -> tuple[bytes, bytes]:
         """Return the VARIANT's metadata and value bytes in Parquet's encoding, with four-byte sizes."""
-        head = b"\xc1" + _words([len(self._keys), *accumulate(map(len, self._keys), initial=0)])
+        head = b"\xc1" + _pack_uint32s([len(self._keys), *accumulate(map(len, self._keys), initial=0)])
         return head + b"".join(self._keys), self._node(0, 0)
 
     def _node(self, index: int, depth: int) -> bytes:
@@ -189,9 +192,9 @@ class _Tree:
         kind, data = self._nodes[index]["type_id"], Reader(self._data)
         data.take(self._nodes[index]["byte_offset"])
         # Nodes may be shared or cyclic, so each is charged every time it is written.
-        self._message.spend(_NODE_BYTES)
+        self._message.charge(_NODE_BYTES)
         written = self._nested(kind, data, depth) if kind in (_OBJECT, _ARRAY) else _primitive(kind, data)
-        self._message.spend(len(written))
+        self._message.charge(len(written))
         return written
 
     def _nested(self, kind: int, data: Reader, depth: int) -> bytes:
@@ -201,17 +204,17 @@ class _Tree:
         children = [self._children[at] for at in range(first, first + count)]
         if kind == _OBJECT:
             named = {self._keys[child["keys_index"]]: child for child in children}
-            self._message.spend(sum(len(self._keys[child["keys_index"]]) for child in children))
+            self._message.charge(sum(len(self._keys[child["keys_index"]]) for child in children))
             if len(named) != count:
                 raise malformed("an object in a VARIANT has a duplicate key")
             children = [named[key] for key in sorted(named)]
         values = [self._node(child["values_index"], depth + 1) for child in children]
         keys = [child["keys_index"] for child in children] if kind == _OBJECT else []
-        sizes = _words([count, *keys, *accumulate(map(len, values), initial=0)])
+        sizes = _pack_uint32s([count, *keys, *accumulate(map(len, values), initial=0)])
         return (b"\x7e" if kind == _OBJECT else b"\x1f") + sizes + b"".join(values)
 
 
-def _words(numbers: Sequence[int]) -> bytes:
+def _pack_uint32s(numbers: Sequence[int]) -> bytes:
     """Encode numbers as consecutive 4-byte little-endian integers."""
     return b"".join(number.to_bytes(4, "little") for number in numbers)
 
@@ -219,11 +222,13 @@ def _words(numbers: Sequence[int]) -> bytes:
 def _primitive(kind: int, data: Reader) -> bytes:
     """Read one scalar of a DuckDB VARIANT and encode it for Parquet. Raises errors.Error if that is impossible."""
     if kind in _TO_PARQUET:
-        theirs, size = _TO_PARQUET[kind]
-        return bytes([theirs << 2]) + data.take(size)
+        parquet_type, size = _TO_PARQUET[kind]
+        return bytes([parquet_type << 2]) + data.take(size)
     if kind in (_VARCHAR, _BLOB):
         value = data.text().encode() if kind == _VARCHAR else bytes(data.take(data.unsigned()))
-        return bytes([(_P_STRING if kind == _VARCHAR else _P_BINARY) << 2]) + _words([len(value)]) + value
+        return (
+            bytes([(_P_STRING if kind == _VARCHAR else _P_BINARY) << 2]) + _pack_uint32s([len(value)]) + value
+        )
     if kind == _UUID:
         return bytes([_P_UUID << 2]) + (_number(data.take(16)) ^ 1 << 127).to_bytes(16)
     if kind == _DECIMAL:
@@ -231,18 +236,20 @@ def _primitive(kind: int, data: Reader) -> bytes:
         number = _number(data.take(_decimal_bytes(digits)), signed=True)
         if not scale <= digits <= 38 or abs(number) >= 10**digits:
             raise malformed("a decimal in a VARIANT has too many digits")
-        theirs = next(one for one, size in _P_DECIMAL_BYTES.items() if size >= _decimal_bytes(digits))
-        return bytes([theirs << 2, scale]) + number.to_bytes(_P_DECIMAL_BYTES[theirs], "little", signed=True)
+        parquet_type = next(one for one, size in _P_DECIMAL_BYTES.items() if size >= _decimal_bytes(digits))
+        return bytes([parquet_type << 2, scale]) + number.to_bytes(
+            _P_DECIMAL_BYTES[parquet_type], "little", signed=True
+        )
     if kind in _OTHER_INTEGERS:
         size, is_signed = _OTHER_INTEGERS[kind]
         number = _number(data.take(size), signed=is_signed)
         if not -(2**63) <= number < 2**63:
-            raise _refused("of more than 64 bits")
+            raise _unsupported_error("of more than 64 bits")
         return bytes([_P_INT64 << 2]) + number.to_bytes(8, "little", signed=True)
-    raise _refused(f"of DuckDB kind {kind} (such as INTERVAL or BIT)")
+    raise _unsupported_error(f"of DuckDB kind {kind} (such as INTERVAL or BIT)")
 
 
-def _refused(what: str) -> NotSupportedError:
+def _unsupported_error(what: str) -> NotSupportedError:
     """Return the NotSupportedError for a value in a VARIANT that Parquet's encoding cannot hold."""
     return NotSupportedError(
         f"cannot receive a value {what} inside a VARIANT over Quack",

@@ -14,7 +14,7 @@ import numpy as np
 import pyarrow as pa
 
 from . import scalars
-from .arrays import Valid, as_bytes, assembled, both, numbers, storage, validity
+from .arrays import Valid, as_bytes, build_array, intersect_masks, numbers, storage, validity
 from .runs import encode_entries, encode_strings, without_nulls
 from .serial import END, Bytes, field, unsigned
 from .types import LISTS, STRINGS, STRUCTS, Id, LogicalType
@@ -31,17 +31,17 @@ _MASKED = field(100) + b"\x01" + field(101)
 _VALUES = field(102)
 
 
-def vector(array: pa.Array, kind: LogicalType, version: int, above: Valid = None) -> SliceEncoder:
+def vector(array: pa.Array, kind: LogicalType, version: int, parent_valid: Valid = None) -> SliceEncoder:
     """Return a function that serializes any row range of an Arrow array as a flat DuckDB vector.
 
-    `above` is the validity mask of the enclosing vector. Raises errors.Error.
+    `parent_valid` is the validity mask of the enclosing vector. Raises errors.Error.
     """
     array = storage(array)
     if pa.types.is_union(array.type):
-        array = _tagged(array, kind)
+        array = _union_to_struct(array, kind)
     elif kind.id is Id.VARIANT:
-        array = as_members(array, both(validity(array), above))
-    valid = both(validity(array), above)
+        array = as_members(array, intersect_masks(validity(array), parent_valid))
+    valid = intersect_masks(validity(array), parent_valid)
     if kind.id in STRUCTS:
         values = _members(array, kind, version, valid)
     elif kind.id in LISTS:
@@ -100,7 +100,7 @@ def _packed_strings(array: pa.Array, valid: Valid) -> SliceEncoder:
     return cut
 
 
-def _tagged(array: pa.Array, kind: LogicalType) -> pa.Array:
+def _union_to_struct(array: pa.Array, kind: LogicalType) -> pa.Array:
     """Convert a sparse union, whose extra first member may stand for NULL, to a struct of its tag and members."""
     codes = numbers(array, np.uint8)
     members = [array.field(at) for at in range(array.type.num_fields)]
@@ -110,7 +110,7 @@ def _tagged(array: pa.Array, kind: LogicalType) -> pa.Array:
         valid, tags = np.where(codes == 0, members[0].is_valid().to_numpy(zero_copy_only=False), True), codes
     parts = [pa.array(tags), *members]
     declared = pa.struct([(str(at), part.type) for at, part in enumerate(parts)])
-    return assembled(declared, len(array), valid, children=parts)
+    return build_array(declared, len(array), valid, children=parts)
 
 
 def _members(array: pa.Array, kind: LogicalType, version: int, valid: Valid) -> SliceEncoder:
@@ -118,7 +118,7 @@ def _members(array: pa.Array, kind: LogicalType, version: int, valid: Valid) -> 
     members = []
     for at, part in enumerate(kind.children):
         is_chosen = numbers(array.field(0), np.uint8) == at - 1 if kind.id is Id.UNION and at else None
-        members.append(vector(array.field(at), part, version, both(valid, is_chosen)))
+        members.append(vector(array.field(at), part, version, intersect_masks(valid, is_chosen)))
     head = field(103) + unsigned(len(members))
     return lambda start, stop: [head, *(piece for member in members for piece in member(start, stop))]
 

@@ -22,13 +22,13 @@ from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
 from duckraft.proxy.client import connect_remote
 from tests.bench import accounts
-from tests.bench.sessions import Work, all_at_once
-from tests.cluster.processes import PATIENCE_S
+from tests.bench.sessions import Work, run_concurrently
+from tests.cluster.processes import WAIT_TIMEOUT_S
 
 from .workloads import Ask, catch_up, three_nodes
 
 RATIO_GOAL = 0.95
-_LEAD_IN_S = 1.0
+_WARM_UP_S = 1.0
 _ACCOUNTS, _TELLERS = 10_000, 6
 _LOAD_ROWS = 100_000
 
@@ -45,8 +45,8 @@ def inserts(folder: Path, runs: int, seconds: float) -> bool:
             key = next(keys)
             session.execute("INSERT INTO account VALUES (?, ?, ?)", [key, f"owner {key}", key % 1000])
 
-        anew = partial(_anew, ask, "account", accounts.DEFINITION)
-        return _compare("single inserts, embedded", ask, anew, [insert], folder, runs, seconds)
+        recreate = partial(_recreate_table, ask, "account", accounts.DEFINITION)
+        return _compare("single inserts, embedded", ask, recreate, [insert], folder, runs, seconds)
 
 
 def loads(folder: Path, runs: int, seconds: float) -> bool:
@@ -59,9 +59,13 @@ def loads(folder: Path, runs: int, seconds: float) -> bool:
         file = folder / "rows.parquet"
         columns = "i AS id, md5(i::VARCHAR) AS text, (hash(i) % 10000) / 100 AS amount"
         ask(f"COPY (SELECT {columns} FROM range({_LOAD_ROWS}) r(i)) TO '{file}'")
-        anew = partial(_anew, ask, "loaded", "CREATE TABLE loaded (id BIGINT, text VARCHAR, amount DOUBLE)")
+        recreate = partial(
+            _recreate_table, ask, "loaded", "CREATE TABLE loaded (id BIGINT, text VARCHAR, amount DOUBLE)"
+        )
         load = partial(ask, f"COPY loaded FROM '{file}'")
-        return _compare(f"loads of {_LOAD_ROWS:,} rows, embedded", ask, anew, [load], folder, runs, seconds)
+        return _compare(
+            f"loads of {_LOAD_ROWS:,} rows, embedded", ask, recreate, [load], folder, runs, seconds
+        )
 
 
 def transfers(folder: Path, runs: int, seconds: float) -> bool:
@@ -71,21 +75,21 @@ def transfers(folder: Path, runs: int, seconds: float) -> bool:
         accounts.fill(ask, f"{accounts.DEFINITION} SHARD BY HASH (id)", _ACCOUNTS)
         works = []
         for number, node in zip(range(_TELLERS), itertools.cycle(cluster.nodes.values())):
-            remote = stack.enter_context(connect_remote(node.place.url_for(PATIENCE_S)))
+            remote = stack.enter_context(connect_remote(node.place.url_for(WAIT_TIMEOUT_S)))
             works.append(partial(_transfer, stack.enter_context(remote.session()), random.Random(number)))
         what = f"transfers, {_TELLERS} clients of three nodes"
         return _compare(what, ask, partial(ask, "CHECKPOINT"), works, folder, runs, seconds)
 
 
-def _anew(ask: Ask, table: str, definition: str) -> None:
+def _recreate_table(ask: Ask, table: str, definition: str) -> None:
     ask(f"DROP TABLE IF EXISTS {table}")
     ask(f"{definition} SHARD BY HASH (id)")
     ask("CHECKPOINT")
 
 
-def _transfer(session: Session, chance: random.Random) -> None:
+def _transfer(session: Session, rng: random.Random) -> None:
     """Transfer money between two random accounts in a transaction, retrying after retryable errors."""
-    pair = sorted(chance.sample(range(_ACCOUNTS), 2))
+    pair = sorted(rng.sample(range(_ACCOUNTS), 2))
     while True:
         try:
             session.execute("BEGIN")
@@ -116,8 +120,8 @@ def _compare(
             prepare()
             if is_on:
                 ask(f"SET GLOBAL archive = '{folder / 'archive' / str(run)}'")
-            all_at_once(works, None, _LEAD_IN_S)
-            rates[is_on].append(all_at_once(works, None, seconds).rate)
+            run_concurrently(works, None, _WARM_UP_S)
+            rates[is_on].append(run_concurrently(works, None, seconds).rate)
             if is_on:
                 lags_s.append(ask("SELECT lag_s FROM duckraft.archive")[0][0])
                 catch_up(ask)

@@ -96,7 +96,7 @@ def _restore_table(database: Database, ask: Ask, rows: int) -> bool:
         return [lambda key, session=session: session.execute(sql, [key]) for session in sessions]
 
     loaded = ask(_SUMMARY)
-    with inserting(clients("other")) as beside:
+    with inserting(clients("other")) as concurrent:
         with inserting(clients("big"), rows) as done:
             time.sleep(_LOAD_S)
             ask("DROP TABLE big")
@@ -108,7 +108,7 @@ def _restore_table(database: Database, ask: Ask, rows: int) -> bool:
     must = {one.key for one in done if one.ended_at < moment}
     may = {one.key for one in done if one.begun_at <= moment}
     is_right = bool(must) and must <= found <= may and ask(f"{_SUMMARY} WHERE id < {rows}") == loaded
-    waits_s = [one.ended_at - one.begun_at for one in beside if one.ended_at > begun_at]
+    waits_s = [one.ended_at - one.begun_at for one in concurrent if one.ended_at > begun_at]
     click.echo(
         f"{'RESTORE TABLE, under load':<32}{ended_at - begun_at:6.1f} s   {'right' if is_right else 'WRONG'}:"
         f" of {len(done):,} inserts it has {len(found):,}; {len(must):,} were acknowledged a second before the DROP"

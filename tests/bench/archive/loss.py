@@ -28,7 +28,7 @@ def run(folder: Path, rounds: int) -> bool:
     is_fine = True
     for number in range(rounds):
         here = folder / str(number)
-        done, killed_at = _burn(here / "nodes", here / "archive")
+        done, killed_at = _destroy_cluster(here / "nodes", here / "archive")
         restore(here / "archive", here / "restored")
         with Database.open(here / "restored") as database, database.session() as session:
             found = {key for (key,) in session.execute("SELECT id FROM ticks").fetchall()}
@@ -46,7 +46,7 @@ def run(folder: Path, rounds: int) -> bool:
     return is_fine
 
 
-def _burn(folder: Path, archive: Path) -> tuple[list[Insert], float]:
+def _destroy_cluster(folder: Path, archive: Path) -> tuple[list[Insert], float]:
     """Start a cluster with two inserting clients per node, then kill all nodes and delete their data.
 
     Return the acknowledged inserts and the Unix time of the kill.

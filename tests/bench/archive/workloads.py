@@ -19,7 +19,7 @@ from tests.cluster.moments import with_files
 from tests.cluster.processes import Cluster
 
 Ask = Callable[[str], Sequence[Row]]
-_PATIENCE_S = 600.0
+_TIMEOUT_S = 600.0
 
 
 def three_nodes(folder: Path) -> Cluster:
@@ -34,7 +34,7 @@ def catch_up(ask: Ask) -> None:
     """Wait until the archive has a base backup and all commits so far. Raises TimeoutError."""
     begun, waited_s = time.monotonic(), 0.0
     while not ask(f"FROM duckraft.archive WHERE last_backup_at IS NOT NULL AND lag_s < {waited_s}"):
-        if (waited_s := time.monotonic() - begun) > _PATIENCE_S:
+        if (waited_s := time.monotonic() - begun) > _TIMEOUT_S:
             raise TimeoutError(f"the archive does not catch up: {ask('FROM duckraft.archive')}")
         time.sleep(0.05)
 
@@ -42,7 +42,7 @@ def catch_up(ask: Ask) -> None:
 def restore(archive: Path, folder: Path) -> None:
     """Restore a whole archive into a new directory by running `duckraft restore`."""
     command = [sys.executable, "-m", "duckraft.shell", "restore", str(archive), str(folder)]
-    subprocess.run(command, check=True, stdout=subprocess.DEVNULL, timeout=_PATIENCE_S)
+    subprocess.run(command, check=True, stdout=subprocess.DEVNULL, timeout=_TIMEOUT_S)
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,10 +61,10 @@ def inserting(clients: Sequence[Callable[[int], object]], first: int = 0) -> Ite
     A client stops at its first error.
     """
     done: list[Insert] = []
-    keys, over = itertools.count(first), threading.Event()
+    keys, stop = itertools.count(first), threading.Event()
 
     def work(insert: Callable[[int], object]) -> None:
-        while not over.is_set():
+        while not stop.is_set():
             key, begun_at = next(keys), time.time()
             try:
                 insert(key)
@@ -77,6 +77,6 @@ def inserting(clients: Sequence[Callable[[int], object]], first: int = 0) -> Ite
         try:
             yield done
         finally:
-            over.set()
+            stop.set()
     for future in futures:
         future.result()

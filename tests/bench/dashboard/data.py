@@ -102,7 +102,7 @@ def _choice(salt: int, values: str, of: str = "i") -> str:
     return f"[{', '.join(words)}][1 + {_random(salt, len(words), of)}]"
 
 
-def _moment(rows: int) -> str:
+def _timestamp_sql(rows: int) -> str:
     return f"TIMESTAMP '2025-01-01' + to_milliseconds(i * {_PERIOD_S * 1000} // {rows})"
 
 
@@ -121,7 +121,7 @@ def _customer() -> str:
 
 def _order(rows: int, customers: int) -> str:
     return f"""
-        i, {_skewed(7, customers)}, {_skewed(8, _PRODUCTS)}, {_moment(rows)},
+        i, {_skewed(7, customers)}, {_skewed(8, _PRODUCTS)}, {_timestamp_sql(rows)},
         {_choice(9, "delivered " * 12 + "shipped shipped paid paid pending cancelled cancelled refunded")},
         {_choice(10, "web web web app app partner")}, 1 + {_skewed(11, 6)}, (500 + {_skewed(12, 60_000)}) / 100,
         {_choice(13, "- " * 16 + "SPRING10 spring10 Welcome VIP20")},
@@ -136,7 +136,7 @@ def _event(rows: int, customers: int) -> str:
     session = "i // 6"
     kinds = "page_view " * 10 + "search " * 3 + "add_to_cart " * 3 + "checkout checkout purchase error"
     return f"""
-        i, {_skewed(17, customers, session)}, {session}, {_moment(rows)}, {_choice(18, kinds)},
+        i, {_skewed(17, customers, session)}, {session}, {_timestamp_sql(rows)}, {_choice(18, kinds)},
         {_choice(19, "/products/ /products/ /Products/ /blog/ /help/")} || {_skewed(20, _PRODUCTS)},
         {_choice(21, "- - - search.example Search.Example social.example news.example Mail.example", session)},
         5 + {_skewed(22, 400)} * (1 + {_random(23, 50)} // 49 * 20),

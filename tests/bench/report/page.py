@@ -13,7 +13,7 @@ from pathlib import Path
 
 import duckdb
 
-from .rows import ROWS, Figure, Row
+from .rows import ROWS, Measurement, Row
 
 COMMAND = "Command: `python -m tests.bench …`"
 
@@ -43,7 +43,7 @@ def heading(cells: Sequence[str]) -> str:
     return f"{line(cells)}\n{'|---' * len(cells)}|"
 
 
-def write(page: Path, row: Row, figure: Figure) -> None:
+def write(page: Path, row: Row, figure: Measurement) -> None:
     """Write one benchmark's result into a page's table, replacing its previous result."""
     head, rest = page.read_text(encoding="utf-8").split(_BEGIN)
     table, tail = rest.split(_END)

@@ -25,7 +25,7 @@ _SHARDS = 4
 
 
 @dataclass(frozen=True, slots=True)
-class Figure:
+class Measurement:
     """This is a benchmark result. A lower `value` is better. If it is a mean, `worst` is its highest component."""
 
     value: float
@@ -43,7 +43,7 @@ class Row:
 
     what: str
     command: str
-    measure: Callable[[], Figure]
+    measure: Callable[[], Measurement]
     goal: float | None = None
     worst: float = math.inf
     unit: str = "×"
@@ -56,84 +56,91 @@ class Row:
         return f"≤ {self.goal} {self.unit}" + (f", none over {self.worst}" if self.worst < math.inf else "")
 
 
-def _of_queries(comparison: Comparison) -> Figure:
+def _from_comparison(comparison: Comparison) -> Measurement:
     if not comparison.agreed:
         raise RuntimeError("an answer differs from DuckDB's")
-    ratios, (one, many) = comparison.ratios, comparison.totals_s
+    ratios, (baseline, measured) = comparison.ratios, comparison.totals_s
     worst = max(ratios, key=ratios.__getitem__)
-    text = f"{comparison.mean:.2f} × (in sum {many / one:.2f}; worst {worst}, {ratios[worst]:.2f})"
-    return Figure(comparison.mean, text, ratios[worst])
+    text = f"{comparison.mean:.2f} × (in sum {measured / baseline:.2f}; worst {worst}, {ratios[worst]:.2f})"
+    return Measurement(comparison.mean, text, ratios[worst])
 
 
-def _of_ratio(one: float, many: float, unit: str, digits: int) -> Figure:
-    return Figure(many / one, f"{many / one:.2f} × ({many:.{digits}f} against {one:.{digits}f} {unit})")
+def _from_ratio(baseline: float, measured: float, unit: str, digits: int) -> Measurement:
+    return Measurement(
+        measured / baseline,
+        f"{measured / baseline:.2f} × ({measured:.{digits}f} against {baseline:.{digits}f} {unit})",
+    )
 
 
-def _snowflake() -> Figure:
+def _snowflake() -> Measurement:
     from tests.bench.snowflake import run
 
-    return _of_queries(run.run(run.SCALE, _SHARDS, _THREADS, 3, ()))
+    return _from_comparison(run.run(run.SCALE, _SHARDS, _THREADS, 3, ()))
 
 
-def _cluster() -> Figure:
+def _cluster() -> Measurement:
     from tests.bench.tpch import clustered, data
 
-    return _of_queries(clustered.run(1, 3, _THREADS, 5, data.QUERY_NUMBERS, True, data.default_folder(1)))
+    return _from_comparison(
+        clustered.run(1, 3, _THREADS, 5, data.QUERY_NUMBERS, True, data.default_folder(1))
+    )
 
 
-def _load() -> Figure:
+def _load() -> Measurement:
     from tests.bench import load
     from tests.bench.tpch import data
 
-    return _of_ratio(*load.run(1, _SHARDS, _THREADS, 3, data.default_folder(1)), "s", 1)
+    return _from_ratio(*load.run(1, _SHARDS, _THREADS, 3, data.default_folder(1)), "s", 1)
 
 
-def _start() -> Figure:
+def _start() -> Measurement:
     from tests.bench import start
 
-    one, many = start.run(11)
-    return Figure(many, f"{many:.3f} s (`duckdb` {one:.3f} s)")
+    baseline, measured = start.run(11)
+    return Measurement(measured, f"{measured:.3f} s (`duckdb` {baseline:.3f} s)")
 
 
-def _memory() -> Figure:
+def _memory() -> Measurement:
     from tests.bench import memory
 
-    one, many = memory.run(3_000_000, 64, _THREADS, ["sort"])["sort"]
-    return _of_ratio(one.limit_mb, many.limit_mb, "MB", 0)
+    baseline, measured = memory.run(3_000_000, 64, _THREADS, ["sort"])["sort"]
+    return _from_ratio(baseline.limit_mb, measured.limit_mb, "MB", 0)
 
 
-def _printing() -> Figure:
+def _printing() -> Measurement:
     from tests.bench import output
 
-    one, many = output.run(7, ["table"])["table"]
-    return _of_ratio(one * 1e3, many * 1e3, "ms", 0)
+    baseline, measured = output.run(7, ["table"])["table"]
+    return _from_ratio(baseline * 1e3, measured * 1e3, "ms", 0)
 
 
-def _tpch() -> Figure:
+def _tpch() -> Measurement:
     from tests.bench.tpch import data, run
 
-    return _of_queries(run.run(1, _SHARDS, _THREADS, 5, data.QUERY_NUMBERS, True, data.default_folder(1)))
+    return _from_comparison(
+        run.run(1, _SHARDS, _THREADS, 5, data.QUERY_NUMBERS, True, data.default_folder(1))
+    )
 
 
-def _point() -> Figure:
+def _point() -> Measurement:
     from tests.bench import point
 
-    one, many = point.run(_SHARDS, 100_000, 5000)
-    return _of_ratio(one * 1e6, many * 1e6, "µs", 0)
+    baseline, measured = point.run(_SHARDS, 100_000, 5000)
+    return _from_ratio(baseline * 1e6, measured * 1e6, "µs", 0)
 
 
-def _route() -> Figure:
+def _route() -> Measurement:
     from tests.bench import route
 
     took_us = route.run(_SHARDS, 1000) * 1e6
-    return Figure(took_us, f"{took_us:.1f} µs")
+    return Measurement(took_us, f"{took_us:.1f} µs")
 
 
-def _inserts() -> Figure:
+def _inserts() -> Measurement:
     from tests.bench import write
 
-    one, many = write.run(8, 1, 1000, 5)[1]
-    return _of_ratio(1e6 / one, 1e6 / many, "µs", 0)
+    baseline, measured = write.run(8, 1, 1000, 5)[1]
+    return _from_ratio(1e6 / baseline, 1e6 / measured, "µs", 0)
 
 
 ROWS = {

@@ -19,13 +19,13 @@ from pathlib import Path
 import click
 
 from . import page
-from .rows import ROWS, Figure, Row
+from .rows import ROWS, Measurement, Row
 
 ROOT = Path(__file__).parents[3]
 
 _IMPORT_ROOT = "tests/_importroot"
 _PRODUCT = ("engine", "proxy", "shell", _IMPORT_ROOT)
-_NOISE = 1.05
+_REGRESSION_FACTOR = 1.05
 """A result counts as a regression if it exceeds the earlier one by this factor."""
 _LAST_LINES = 12
 
@@ -42,27 +42,27 @@ def run(names: Sequence[str], before: str | None, *, write: bool, verbose: bool)
         )
         click.echo(f"{page.machine()}\n")
         click.echo(page.heading(["What", *products, "Goal", "", page.COMMAND]))
-        is_whole = True
+        all_measured = True
         for name in names:
             row = ROWS[name]
-            figures = [measure(name, product, verbose=verbose) for product in products.values()]
-            texts = ["failed" if figure is None else figure.text for figure in figures]
-            judged = verdict(row, figures[-1], None if before is None else figures[0])
-            click.echo(page.line([row.what, *texts, row.goal_text, judged, f"`{row.command}`"]))
-            if write and figures[-1] is not None:
-                page.write(ROOT / "docs" / "performance.md", row, figures[-1])
-            is_whole = is_whole and None not in figures
-    return is_whole
+            results = [measure(name, product, verbose=verbose) for product in products.values()]
+            texts = ["failed" if result is None else result.text for result in results]
+            status = verdict(row, results[-1], None if before is None else results[0])
+            click.echo(page.line([row.what, *texts, row.goal_text, status, f"`{row.command}`"]))
+            if write and results[-1] is not None:
+                page.write(ROOT / "docs" / "performance.md", row, results[-1])
+            all_measured = all_measured and None not in results
+    return all_measured
 
 
-def verdict(row: Row, now: Figure | None, before: Figure | None) -> str:
+def verdict(row: Row, now: Measurement | None, before: Measurement | None) -> str:
     """Return a text that says whether a result has reached or missed its goal, and whether it has regressed."""
     if now is None:
         return ""
     words = []
     if row.goal is not None:
         words.append("reached" if now.value <= row.goal and now.worst <= row.worst else "missed")
-    if before is not None and now.value > before.value * _NOISE:
+    if before is not None and now.value > before.value * _REGRESSION_FACTOR:
         words.append("worse")
     return ", ".join(words)
 
@@ -77,7 +77,7 @@ def check_out(revision: str, folder: Path) -> Path:
     return folder
 
 
-def measure(name: str, product: Path, *, verbose: bool) -> Figure | None:
+def measure(name: str, product: Path, *, verbose: bool) -> Measurement | None:
     """Run one benchmark in a subprocess against the source in a folder, and return its result.
 
     If it fails, print the end of its output and return None.
@@ -99,4 +99,4 @@ def measure(name: str, product: Path, *, verbose: bool) -> Figure | None:
         if verbose or done.returncode:
             lines = done.stdout.splitlines()
             click.echo("\n".join(lines if verbose else lines[-_LAST_LINES:]), err=True)
-        return None if done.returncode else Figure(**json.load(file))
+        return None if done.returncode else Measurement(**json.load(file))

@@ -14,7 +14,7 @@ import click
 import duckdb
 
 from duckraft.proxy.client import connect_remote
-from tests.cluster.processes import PATIENCE_S, Cluster, Node, Place, node
+from tests.cluster.processes import WAIT_TIMEOUT_S, Cluster, Node, NodeConfig, node
 
 from . import data
 from .run import Comparison, measure
@@ -30,7 +30,7 @@ def run(
     """Load TPC-H into a cluster and plain DuckDB, time the queries, and print and return the comparison."""
     files = data.generate(scale, folder).resolve()
 
-    def program(place: Place) -> Sequence[str]:
+    def program(place: NodeConfig) -> Sequence[str]:
         options = {"--threads": str(threads), "--memory-limit": "4GB"}
         return [*node(place), *(part for option in options.items() for part in option), "--allow-files"]
 
@@ -66,7 +66,7 @@ def _wait_for_replicas(primary: Node) -> None:
 
     A query on a replica would not wait for that, since the primary answers for a lagging node.
     """
-    deadline = time.monotonic() + 5 * PATIENCE_S
+    deadline = time.monotonic() + 5 * WAIT_TIMEOUT_S
     while time.monotonic() < deadline:
         time.sleep(_REPORTS_S)
         if primary.ask(_ALL_APPLIED) == [(True,)]:

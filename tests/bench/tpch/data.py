@@ -24,9 +24,9 @@ QUERY_NUMBERS = range(1, 23)
 
 def generator() -> Path | None:
     """Return the path of tpchgen-cli, in this Python's directory or on PATH, or None if it is not installed."""
-    beside = Path(sys.executable).with_name("tpchgen-cli")
-    if beside.exists():
-        return beside
+    sibling = Path(sys.executable).with_name("tpchgen-cli")
+    if sibling.exists():
+        return sibling
     found = shutil.which("tpchgen-cli")
     return Path(found) if found is not None else None
 

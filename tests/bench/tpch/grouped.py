@@ -20,16 +20,16 @@ import duckdb
 
 from duckraft.proxy.client import RemoteSession, connect_remote
 from tests.bench.answers import difference, ordering
-from tests.bench.grouped import cluster_in_groups, idle_share, processes, worked_s
+from tests.bench.group_cluster import cluster_in_groups, idle_cpu_share, node_cpu_s, processes
 from tests.bench.measure import peak_mb, reset_peak
-from tests.bench.traffic import between, over_loopback, sent
-from tests.cluster.processes import Cluster, Place, node
+from tests.bench.traffic import bytes_between, loopback_bytes, sent
+from tests.cluster.processes import Cluster, NodeConfig, node
 
 from . import data
 from .run import plain_answer, sharded_answer
 
 BUSIEST_GOAL, ALL_GOAL = 0.7, 1.8
-_ASKED = "n1"
+_COORDINATOR = "n1"
 _CLAUSE = re.compile(r"(SHARD BY HASH \(\w+\)|REFERENCE);")
 _HEADING = f"{'query':>5} {'DuckDB':>9} {'busiest':>9} {'all':>9} {'sent':>9} {'of n1':>9}"
 
@@ -66,7 +66,7 @@ def run(
     `layout` is (nodes, groups, replicas per group).
     """
     files, replicas = data.generate(scale, folder).resolve(), layout[2]
-    runs += -runs % math.lcm(replicas, _turns(replicas))
+    runs += -runs % math.lcm(replicas, _cycle_length(replicas))
     with (
         tempfile.TemporaryDirectory(prefix="duckraft-bench-") as place,
         duckdb.connect(str(Path(place) / "one.duckdb"), config={"threads": threads}) as plain,
@@ -75,7 +75,7 @@ def run(
         plain.execute("CHECKPOINT")
         with (
             cluster_in_groups(Path(place), *layout, partial(_program, threads)) as (cluster, groups),
-            connect_remote(cluster[_ASKED].place.url) as database,
+            connect_remote(cluster[_COORDINATOR].place.url) as database,
             database.session() as session,
         ):
             began = time.perf_counter()
@@ -88,7 +88,7 @@ def run(
             return _measure(cluster, plain, session, runs, replicas, queries)
 
 
-def _turns(replicas: int) -> int:
+def _cycle_length(replicas: int) -> int:
     """Return the number of queries in one round-robin cycle over a group, where the coordinator gets half a share."""
     return 2 * replicas - 1
 
@@ -101,8 +101,8 @@ def _measure(
     replicas: int,
     queries: Sequence[int],
 ) -> bool:
-    costs, wrong, idle = [], 0, idle_share(cluster)
-    coordinator = processes(cluster, _ASKED)[0]
+    costs, wrong, idle = [], 0, idle_cpu_share(cluster)
+    coordinator = processes(cluster, _COORDINATOR)[0]
     reset_peak(coordinator)
     click.echo(_HEADING)
     for number in queries:
@@ -111,7 +111,7 @@ def _measure(
         fault = difference(expected, sharded_answer(session.execute, sql), ordering(sql, expected.names))
         wrong += fault is not None
         ask = partial(sharded_answer, session.execute, sql)
-        for _ in range(_turns(replicas) - 1):  # Warm up the plans and pages of every replica.
+        for _ in range(_cycle_length(replicas) - 1):  # Warm up the plans and pages of every replica.
             ask()
         costs.append(_cost(cluster, idle, runs, partial(plain_answer, plain, sql), ask))
         click.echo(f"{number:>5} {costs[-1]}" + (f"  WRONG: {fault}" if fault else ""))
@@ -120,11 +120,11 @@ def _measure(
     total = _Cost(
         plain_s, nodes_s, sum(cost.sent_bytes for cost in costs), sum(cost.asked_bytes for cost in costs)
     )
-    busiest, everybody = max(nodes_s.values()) / plain_s, sum(nodes_s.values()) / plain_s
+    busiest, all_nodes = max(nodes_s.values()) / plain_s, sum(nodes_s.values()) / plain_s
     click.echo(f"{'all':>5} {total}\n")
     click.echo(f"the busiest node works {busiest:.2f} × as much as one DuckDB (goal: ≤ {BUSIEST_GOAL})")
-    click.echo(f"all nodes work {everybody:.2f} × as much (goal: ≤ {ALL_GOAL})")
-    click.echo(f"{_ASKED}, which was asked, has needed {peak_mb(coordinator):.0f} MB at most")
+    click.echo(f"all nodes work {all_nodes:.2f} × as much (goal: ≤ {ALL_GOAL})")
+    click.echo(f"{_COORDINATOR}, which was asked, has needed {peak_mb(coordinator):.0f} MB at most")
     return wrong == 0
 
 
@@ -137,22 +137,25 @@ def _cost(
 ) -> _Cost:
     """Measure a query's mean CPU time and traffic, subtracting the nodes' CPU use when idle."""
     sides = {process: "others" for name in cluster.nodes for process in processes(cluster, name)}
-    sides[processes(cluster, _ASKED)[0]] = _ASKED
-    traffic, everything = sent(sides), over_loopback()
+    sides[processes(cluster, _COORDINATOR)[0]] = _COORDINATOR
+    traffic, loopback_before = sent(sides), loopback_bytes()
     plain_s, nodes_s = 0.0, dict.fromkeys(cluster.nodes, 0.0)
     for _ in range(runs):  # Alternate, since the machine's speed varies from second to second.
         began_s = time.process_time()
         ask_plain()
         plain_s += time.process_time() - began_s
-        worked, began_s = worked_s(cluster), time.monotonic()
+        cpu_before, began_s = node_cpu_s(cluster), time.monotonic()
         ask()
         took_s = time.monotonic() - began_s
-        for name, after in worked_s(cluster).items():
-            nodes_s[name] += (after - worked[name] - idle[name] * took_s) / runs
+        for name, after in node_cpu_s(cluster).items():
+            nodes_s[name] += (after - cpu_before[name] - idle[name] * took_s) / runs
     return _Cost(
-        plain_s / runs, nodes_s, (over_loopback() - everything) // runs, between(traffic, sent(sides)) // runs
+        plain_s / runs,
+        nodes_s,
+        (loopback_bytes() - loopback_before) // runs,
+        bytes_between(traffic, sent(sides)) // runs,
     )
 
 
-def _program(threads: int, place: Place) -> Sequence[str]:
+def _program(threads: int, place: NodeConfig) -> Sequence[str]:
     return [*node(place), "--threads", str(threads), "--memory-limit", "1GB", "--allow-files"]

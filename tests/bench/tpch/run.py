@@ -16,7 +16,7 @@ import duckdb
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.results.result import Result
 from tests.bench.answers import Answer, difference, ordering
-from tests.bench.measure import take_turns
+from tests.bench.measure import time_interleaved
 
 from . import data
 
@@ -34,7 +34,7 @@ class Comparison:
     @property
     def ratios(self) -> dict[str, float]:
         """Return each query's time divided by plain DuckDB's."""
-        return {name: many / one for name, (one, many) in self.medians_s.items()}
+        return {name: duckraft_s / duckdb_s for name, (duckdb_s, duckraft_s) in self.medians_s.items()}
 
     @property
     def mean(self) -> float:
@@ -44,8 +44,8 @@ class Comparison:
     @property
     def totals_s(self) -> tuple[float, float]:
         """Return the sums of the median query times as (DuckDB, duckraft)."""
-        one, many = (math.fsum(side) for side in zip(*self.medians_s.values(), strict=True))
-        return one, many
+        duckdb_s, duckraft_s = (math.fsum(side) for side in zip(*self.medians_s.values(), strict=True))
+        return duckdb_s, duckraft_s
 
 
 def run(
@@ -110,13 +110,18 @@ def measure(
         }
         expected, got = contenders["plain"](), contenders["sharded"]()
         wrong = difference(expected, got, ordering(sql, expected.names)) if check else None
-        times = take_turns(contenders, runs)
-        one, many = medians[name] = statistics.median(times["plain"]), statistics.median(times["sharded"])
-        line = f"{name:>{width}} {one * 1e3:7.1f} ms {many * 1e3:7.1f} ms {many / one:6.2f}"
+        times = time_interleaved(contenders, runs)
+        duckdb_s, duckraft_s = medians[name] = (
+            statistics.median(times["plain"]),
+            statistics.median(times["sharded"]),
+        )
+        line = f"{name:>{width}} {duckdb_s * 1e3:7.1f} ms {duckraft_s * 1e3:7.1f} ms {duckraft_s / duckdb_s:6.2f}"
         click.echo(line + (f"  WRONG: {wrong}" if wrong else ""))
         agreed = agreed and wrong is None
     comparison = Comparison(medians, agreed)
-    one, many = comparison.totals_s
+    duckdb_s, duckraft_s = comparison.totals_s
     click.echo(f"\ngeometric mean of the ratios {comparison.mean:.3f}")
-    click.echo(f"total {one * 1e3:.1f} ms against {many * 1e3:.1f} ms, ratio {many / one:.3f}")
+    click.echo(
+        f"total {duckdb_s * 1e3:.1f} ms against {duckraft_s * 1e3:.1f} ms, ratio {duckraft_s / duckdb_s:.3f}"
+    )
     return comparison

@@ -6,8 +6,8 @@ expression fails for only some rows.
 
 From the bottom up, the modules are `values` (constants), `schema` (tables, views, macros), `scope` (the visible names),
 `expressions`, `conditions` (with subqueries), `aggregates`, `windows`, `relations` (FROM clauses), `selects`, `shapes`,
-`identifiers` and `mistakes` (other statements), and `statements` (which picks the next one). `changes` and `between.py`
-generate DML.
+`identifiers` and `mistakes` (other statements), and `statements` (which picks the next one). `changes` and
+`interleaved_writes.py` generate DML.
 
 `layouts.py` decides how tables are sharded, and `harness.py` compares the results.
 """

@@ -34,9 +34,9 @@ class ChangeMaker:
             (self._update, 0.15),
             (self._delete, 0.05),
             (self._update_from, 0.12),
-            (self._update_by_others, 0.08),
+            (self._update_with_subquery, 0.08),
             (self._move, 0.08),
-            (self._delete_by_others, 0.07),
+            (self._delete_with_other_table, 0.07),
             (self._merge, 0.14),
         ]
         if self.keyed:
@@ -53,7 +53,7 @@ class ChangeMaker:
         return f"INSERT INTO {name} VALUES {', '.join(rows)}{self._returning()}"
 
     def _insert_select(self, name: str) -> str:
-        source = self._like(name)
+        source = self._compatible_table(name)
         where = self._where(source)
         form = self.random.random()
         if form < 0.4:
@@ -91,8 +91,8 @@ class ChangeMaker:
             f"UPDATE {name} AS t SET {sets} FROM {source} AS s WHERE t.{by} {equal} s.{by}{kept}{returning}"
         )
 
-    def _update_by_others(self, name: str) -> str:
-        other = self._like(name)
+    def _update_with_subquery(self, name: str) -> str:
+        other = self._compatible_table(name)
         where = self.random.choice(
             (
                 f"k IN (SELECT k FROM {other} WHERE {self._where(other)})",
@@ -120,8 +120,8 @@ class ChangeMaker:
         more = self.random.choice(("", ", b = k::VARCHAR", ", a = 1, b = DEFAULT"))
         return f"UPDATE {name} SET k = {value}{more} WHERE {self._where(name)}{self._returning()}"
 
-    def _delete_by_others(self, name: str) -> str:
-        other = self._like(name)
+    def _delete_with_other_table(self, name: str) -> str:
+        other = self._compatible_table(name)
         if self.random.random() < 0.5:
             return (
                 f"DELETE FROM {name} AS t USING {other} AS o WHERE t.k = o.j AND o.a > t.a{self._returning()}"
@@ -131,7 +131,7 @@ class ChangeMaker:
     def _merge(self, name: str) -> str:
         source, by = self._unique_source(name)
         if self.random.random() < 0.1:
-            source = self._like(name)  # This may match a row twice, which is an error.
+            source = self._compatible_table(name)  # This may match a row twice, which is an error.
         on = f"ON t.{by} = s.{by}" if self.random.random() < 0.7 else f"USING ({by})"
         clauses = []
         if self.random.random() < 0.8:
@@ -175,20 +175,20 @@ class ChangeMaker:
             columns = self.schema.columns[name]
             rows = [random_row(self.random, columns) for _ in range(self.random.choice((1, 2, 9)))]
             return f"{verb or 'INSERT INTO'} {name} VALUES {', '.join(rows)}{tail}"
-        source = self._like(name)
+        source = self._compatible_table(name)
         listed = self.random.choice((_LISTED, "id, k, a, b, x"))
         query = f"SELECT {listed} FROM {source} WHERE {self._where(source)}"
         return f"{verb or 'INSERT INTO'} {name} ({listed}) {query}{tail}"
 
     def _unique_source(self, name: str) -> tuple[str, str]:
         """Return a subquery that is unique on a column which the named table also has, and that column's name."""
-        source = self._like(name)
+        source = self._compatible_table(name)
         by = self.random.choice(("k", "k", "id", "a"))
         others = [column for column in ("k", "a", "b", "x") if column != by]
         values = ", ".join(f"max({column}) AS {column}" for column in others)
         return f"(SELECT {by}, {values} FROM {source} GROUP BY {by})", by
 
-    def _like(self, name: str) -> str:
+    def _compatible_table(self, name: str) -> str:
         """Return a random table whose shard key has the same type as that of the named table."""
         return self.random.choice(
             [

@@ -10,7 +10,7 @@ from .scope import Maker, Relation
 
 _COMPARISONS = ("=", "=", "=", "<>", "<", "<=", ">", ">=", "IS NOT DISTINCT FROM", "IS DISTINCT FROM")
 _QUANTIFIED = ("= ANY", "<> ANY", "< ANY", ">= ANY", "= ALL", "<> ALL", "> ALL", "<= ALL")
-DEEPEST = 2
+MAX_SUBQUERY_DEPTH = 2
 """This is the maximum nesting depth of subqueries."""
 
 
@@ -22,7 +22,7 @@ def condition(maker: Maker, columns: Sequence[Column], *, nested: bool = True) -
     if form < 0.2:
         parts = [condition(maker, columns, nested=nested) for _ in range(2)]
         return f"({maker.choose((' OR ', ' AND ')).join(parts)})"
-    if nested and form < 0.34 and maker.depth < DEEPEST:
+    if nested and form < 0.34 and maker.depth < MAX_SUBQUERY_DEPTH:
         return subquery_condition(maker, columns)
     if form < 0.5:
         return f"({fill(maker, columns, maker.choose(TEMPLATES['BOOLEAN']))})"
@@ -54,7 +54,7 @@ def key_condition(maker: Maker, key: Column, columns: Sequence[Column]) -> str:
     """Return a random condition on a shard key, which may or may not allow shard pruning."""
     name = key.name
     one, other = _constant(maker, key), _constant(maker, key)
-    beside = maker.choose([column.name for column in columns if column.kind == key.kind])
+    other_column = maker.choose([column.name for column in columns if column.kind == key.kind])
     forms = (
         f"{name} = {one}",
         f"{one} = {name}",
@@ -62,21 +62,21 @@ def key_condition(maker: Maker, key: Column, columns: Sequence[Column]) -> str:
         f"{name} = {one} OR {name} = {other}",
         f"NOT ({name} <> {one})",
         f"NOT ({name} <> {one} AND {name} <> {other})",
-        f"{name} = {one} AND {beside} = {other}",
+        f"{name} = {one} AND {other_column} = {other}",
         f"{name} >= {one} AND {name} <= {other}",
-        f"{name} BETWEEN {one} AND {beside}",
+        f"{name} BETWEEN {one} AND {other_column}",
         f"{name} IS NOT DISTINCT FROM {one}",
         f"{name} IS NULL OR {name} = {one}",
-        f"{name} = {beside} AND {beside} = {one}",
+        f"{name} = {other_column} AND {other_column} = {one}",
         f"{name} IN (SELECT {one})",
         f"{name} = (SELECT {one})",
         f"{name}::VARCHAR = {one}::VARCHAR",
         f"{name} = ANY([{one}, {other}])",
         f"list_contains([{one}, {other}], {name})",
-        f"({name}, {beside}) = ({one}, {other})",
-        f"({name}, {beside}) IN (({one}, {other}), ({other}, {one}))",
+        f"({name}, {other_column}) = ({one}, {other})",
+        f"({name}, {other_column}) IN (({one}, {other}), ({other}, {one}))",
         f"coalesce({name}, {one}) = {other}",
-        f"CASE WHEN {name} = {one} THEN true ELSE {beside} = {other} END",
+        f"CASE WHEN {name} = {one} THEN true ELSE {other_column} = {other} END",
         f"({name} = {one}) IS NOT FALSE",
         f"({name} = {one}) = true",
         f"{name} = {one} IS TRUE",
@@ -85,7 +85,7 @@ def key_condition(maker: Maker, key: Column, columns: Sequence[Column]) -> str:
         f"{name} < {one} AND {name} IN ({one}, {other})",
         f"{name} = CASE WHEN true THEN {one} END",
         f"{name} = nullif({one}, {other})",
-        f"{name} IN ({one}, {beside})",
+        f"{name} IN ({one}, {other_column})",
     )
     return f"({maker.choose(forms)})"
 
@@ -124,7 +124,7 @@ def table(maker: Maker) -> Relation:
     return Relation(f"{name} {maker.choose(('AS ', ''))}{alias}", columns, (columns[0].name,))
 
 
-def equated(
+def join_condition(
     maker: Maker, ones: Sequence[Column], others: Sequence[Column], *, operator: str = "="
 ) -> str | None:
     """Return a comparison of same-typed columns from two lists, preferring shard keys, or None without such a pair."""
@@ -136,19 +136,19 @@ def equated(
     return f"{one.name} {operator} {other.name}"
 
 
-def inner(maker: Maker, outer: Sequence[Column], *, linked: float = 0.6) -> tuple[Relation, str]:
+def subquery_source(maker: Maker, outer: Sequence[Column], *, linked: float = 0.6) -> tuple[Relation, str]:
     """Return a subquery's FROM relation and WHERE clause. `linked` is the probability that it is correlated."""
     relation = table(maker)
     if maker.chance(0.15):
         more = table(maker)
-        on = equated(maker, relation.columns, more.columns) or "true"
+        on = join_condition(maker, relation.columns, more.columns) or "true"
         kind = maker.choose(("JOIN", "LEFT JOIN"))
         text = f"{relation.sql} {kind} {more.sql} ON {on}"
         relation = Relation(text, (*relation.columns, *more.columns), (*relation.order, *more.order))
     conditions = []
     if outer and maker.chance(linked):
         operator = "=" if maker.chance(0.8) else maker.choose(_COMPARISONS)
-        link = equated(maker, relation.columns, outer, operator=operator)
+        link = join_condition(maker, relation.columns, outer, operator=operator)
         conditions += [link] if link else []
     while maker.chance(0.4):
         names = [*relation.columns, *outer] if maker.chance(0.2) else relation.columns
@@ -159,7 +159,7 @@ def inner(maker: Maker, outer: Sequence[Column], *, linked: float = 0.6) -> tupl
 def subquery_condition(maker: Maker, columns: Sequence[Column]) -> str:
     """Return a random condition with EXISTS, IN, ANY, ALL, or a comparison with a scalar subquery."""
     maker.depth += 1
-    relation, where = inner(maker, columns)
+    relation, where = subquery_source(maker, columns)
     one = maker.choose(columns)
     same = [column.name for column in relation.columns if column.kind == one.kind]
     negated = maker.choose(("", "NOT "))
@@ -201,7 +201,7 @@ def subquery_condition(maker: Maker, columns: Sequence[Column]) -> str:
 def scalar_subquery(maker: Maker, columns: Sequence[Column]) -> tuple[str, str]:
     """Return the SQL of a random scalar subquery, and its result type."""
     maker.depth += 1
-    relation, where = inner(maker, columns)
+    relation, where = subquery_source(maker, columns)
     one = maker.choose(relation.columns)
     kind = "int" if one.kind == "id" else one.kind
     source = f"FROM {relation.sql}{where}"

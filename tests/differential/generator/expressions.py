@@ -14,7 +14,7 @@ from functools import cache
 from .schema import Column
 from .scope import Maker, of_kind
 
-SHORT = {
+TYPE_ABBREVIATIONS = {
     "text": "VARCHAR",
     "date": "DATE",
     "moment": "TIMESTAMP",
@@ -215,14 +215,16 @@ TEMPLATES: dict[str, tuple[str, ...]] = {
     ),
 }
 
-_HOLE = re.compile(r"\{(any|one|same|int|num|text|date|moment|list|texts|struct|map|double|bool|uuid)\}")
+_PLACEHOLDER = re.compile(
+    r"\{(any|one|same|int|num|text|date|moment|list|texts|struct|map|double|bool|uuid)\}"
+)
 _DEPTH = 2
 
 
 @cache
 def _parts(template: str) -> tuple[str, ...]:
     """Split a template into alternating literal text and placeholder names."""
-    return tuple(_HOLE.split(template))
+    return tuple(_PLACEHOLDER.split(template))
 
 
 def fill(maker: Maker, columns: Sequence[Column], template: str, depth: int = _DEPTH) -> str:
@@ -237,7 +239,7 @@ def fill(maker: Maker, columns: Sequence[Column], template: str, depth: int = _D
         elif hole == "same" and chosen is not None:
             parts[number] = expression(maker, columns, chosen.kind, 0)
         else:
-            parts[number] = expression(maker, columns, SHORT.get(hole, hole), depth - 1)
+            parts[number] = expression(maker, columns, TYPE_ABBREVIATIONS.get(hole, hole), depth - 1)
     return "".join(parts)
 
 

@@ -16,7 +16,7 @@ from .scope import Maker, of_kind
 _JOINS = ("JOIN", "LEFT JOIN", "RIGHT JOIN", "FULL JOIN")
 
 
-def hard_to_name(maker: Maker) -> str:
+def name_resolution_query(maker: Maker) -> str:
     """Return a random query whose names are hard to resolve."""
     return maker.choose(_FORMS)(maker)
 
@@ -32,7 +32,7 @@ def _bare(maker: Maker, table: str) -> Sequence[Column]:
     return maker.schema.columns[table]
 
 
-def _called(columns: Sequence[Column], qualifier: str) -> list[Column]:
+def _qualified(columns: Sequence[Column], qualifier: str) -> list[Column]:
     """Return the columns with their names qualified by a relation's name."""
     return [Column(f"{qualifier}.{column.name}", column.kind) for column in columns]
 
@@ -69,7 +69,7 @@ def _without_table(maker: Maker) -> str:
 def _swapped(maker: Maker) -> str:
     """Return a join of two tables, each aliased with the other's name."""
     one, other = _tables(maker)
-    ones, others = _called(_bare(maker, one), other), _called(_bare(maker, other), one)
+    ones, others = _qualified(_bare(maker, one), other), _qualified(_bare(maker, other), one)
     both = [*ones, *others]
     on = f"{other}.k = {one}.k" if ones[1].kind == others[1].kind else f"{other}.a = {one}.a"
     listed = ", ".join(column.name for column in maker.random.sample(both, 3))
@@ -78,10 +78,10 @@ def _swapped(maker: Maker) -> str:
     return f"SELECT {listed} FROM {one} AS {other} {join} {other} AS {one} ON {on} WHERE {where}"
 
 
-def _own_names(maker: Maker) -> str:
+def _unaliased_join(maker: Maker) -> str:
     """Return a join of unaliased tables, whose names may be qualified, quoted or in another case."""
     one, other = _tables(maker)
-    ones, others = _called(_bare(maker, one), one), _called(_bare(maker, other), other)
+    ones, others = _qualified(_bare(maker, one), one), _qualified(_bare(maker, other), other)
     on = f"{one}.k = {other}.k" if ones[1].kind == others[1].kind else f"{one}.a = {other}.a"
     first = maker.choose(
         (one, one.upper(), f'"{one}"', f"main.{one}", f"memory.main.{one}", f'MAIN."{one.upper()}"')
@@ -96,7 +96,7 @@ def _own_names(maker: Maker) -> str:
     return f"SELECT {listed} FROM {first} {maker.choose(_JOINS)} {second} ON {on} WHERE {where}{group}"
 
 
-def _hidden(maker: Maker) -> str:
+def _shadowing_cte(maker: Maker) -> str:
     """Return a query with a CTE that shadows a table, and may read that table."""
     one, other = _tables(maker)
     read = maker.choose((one, other))
@@ -123,7 +123,7 @@ def _alias_of_column(maker: Maker) -> str:
     columns = _bare(maker, table)
     if maker.chance(0.5):
         alias = maker.choose(("k", "a", "b"))
-        named = _called(columns, alias)
+        named = _qualified(columns, alias)
         where = _condition(maker, named, named[1])
         listed = maker.choose((f"{alias}.k, {alias}.a", f"{alias}.*", "count(*)", f"max({alias}.a)"))
         return f"SELECT {listed} FROM {table} AS {alias} WHERE {where}"
@@ -134,7 +134,7 @@ def _alias_of_column(maker: Maker) -> str:
     return f"SELECT {listed} FROM {table} AS r({', '.join(names[: maker.choose((2, len(names)))])}) WHERE {where}"
 
 
-def _merged(maker: Maker) -> str:
+def _using_join(maker: Maker) -> str:
     """Return a join that refers to columns merged by USING or NATURAL without qualifying them."""
     one, other = _tables(maker)
     columns = _bare(maker, one)
@@ -159,8 +159,8 @@ def _merged(maker: Maker) -> str:
 def _same_alias_inside(maker: Maker) -> str:
     """Return a query whose subquery reuses an alias or column name of the outer query."""
     one, other = _tables(maker)
-    columns = _called(_bare(maker, one), "r")
-    inside = _called(_bare(maker, other), "r")
+    columns = _qualified(_bare(maker, one), "r")
+    inside = _qualified(_bare(maker, other), "r")
     where = _condition(maker, inside, inside[1])
     outside = _condition(maker, columns, columns[1])
     forms = (
@@ -177,9 +177,9 @@ _FORMS: tuple[Callable[[Maker], str], ...] = (
     _without_table,
     _without_table,
     _swapped,
-    _own_names,
-    _hidden,
+    _unaliased_join,
+    _shadowing_cte,
     _alias_of_column,
-    _merged,
+    _using_join,
     _same_alias_inside,
 )

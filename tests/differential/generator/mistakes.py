@@ -9,7 +9,7 @@ from .conditions import condition, table
 from .scope import Maker
 
 
-def mistaken(maker: Maker) -> str:
+def erroneous_query(maker: Maker) -> str:
     """Return a random query that probably has a syntax, binding or runtime error."""
     relation = table(maker)
     one, other = maker.choose(relation.columns).name, maker.choose(relation.columns).name

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from .aggregates import aggregate
-from .conditions import DEEPEST, condition, equated, inner, table
+from .conditions import MAX_SUBQUERY_DEPTH, condition, join_condition, subquery_source, table
 from .expressions import expression, some_expression
 from .schema import Column
 from .scope import Maker, Relation, of_kind
 from .values import sql_type
 
 _JOINS = ("JOIN", "JOIN", "JOIN", "INNER JOIN", "LEFT JOIN", "LEFT JOIN", "RIGHT JOIN", "FULL JOIN")
-_HALF_JOINS = ("SEMI JOIN", "ANTI JOIN")
-_PRODUCTS = 1
+_SEMI_JOINS = ("SEMI JOIN", "ANTI JOIN")
+_MAX_CROSS_PRODUCTS = 1
 """A statement may have at most this many cross products, because their results grow fast."""
 
 
@@ -27,7 +27,7 @@ def from_clause(maker: Maker, joins: int) -> Relation:
 
 def source(maker: Maker) -> Relation:
     """Generate a random item of a FROM clause, which is usually a table."""
-    if maker.chance(0.78) or maker.depth >= DEEPEST:
+    if maker.chance(0.78) or maker.depth >= MAX_SUBQUERY_DEPTH:
         return table(maker)
     return maker.choose(_SOURCES)(maker)
 
@@ -41,19 +41,19 @@ def join(maker: Maker, left: Relation) -> Relation:
         return _asof(maker, left)
     if form < 0.15:
         return _unnested(maker, left)
-    if form < 0.19 and maker.products < _PRODUCTS:
+    if form < 0.19 and maker.products < _MAX_CROSS_PRODUCTS:
         maker.products += 1
         right = source(maker)
         text = maker.choose((f"{left.sql} CROSS JOIN {right.sql}", f"{left.sql}, {right.sql}"))
-        return _both(text, left, right)
+        return _joined_relation(text, left, right)
     right = source(maker)
     if form < 0.25 and maker.depth == 0:
         nested = table(maker)
-        on = equated(maker, right.columns, nested.columns) or "true"
-        right = _both(f"({right.sql} {maker.choose(_JOINS)} {nested.sql} ON {on})", right, nested)
+        on = join_condition(maker, right.columns, nested.columns) or "true"
+        right = _joined_relation(f"({right.sql} {maker.choose(_JOINS)} {nested.sql} ON {on})", right, nested)
     if form < 0.3 and same_key(left, right):
-        return _both(f"{left.sql} {maker.choose(_JOINS)} {right.sql} USING (k)", left, right)
-    return _on(maker, left, right)
+        return _joined_relation(f"{left.sql} {maker.choose(_JOINS)} {right.sql} USING (k)", left, right)
+    return _join_on(maker, left, right)
 
 
 def same_key(left: Relation, right: Relation) -> bool:
@@ -67,24 +67,28 @@ def same_key(left: Relation, right: Relation) -> bool:
     return len(ones) == len(others) == 1 and ones[0].kind == others[0].kind
 
 
-def _on(maker: Maker, left: Relation, right: Relation) -> Relation:
+def _join_on(maker: Maker, left: Relation, right: Relation) -> Relation:
     """Join two relations with a random join type and ON condition."""
     operator = "=" if maker.chance(0.92) else "IS NOT DISTINCT FROM"
-    link = equated(maker, left.columns, right.columns, operator=operator)
-    if link is None and maker.products >= _PRODUCTS:
+    link = join_condition(maker, left.columns, right.columns, operator=operator)
+    if link is None and maker.products >= _MAX_CROSS_PRODUCTS:
         link = "false"
-    elif link is None or (maker.products < _PRODUCTS and maker.chance(0.05)):
+    elif link is None or (maker.products < _MAX_CROSS_PRODUCTS and maker.chance(0.05)):
         maker.products += 1
         link = condition(maker, [*left.columns, *right.columns], nested=False)
     on = [link]
     while maker.chance(0.3):
         on.append(condition(maker, [*left.columns, *right.columns], nested=maker.chance(0.1)))
-    kind = maker.choose(_HALF_JOINS if maker.chance(0.15) else _JOINS)
+    kind = maker.choose(_SEMI_JOINS if maker.chance(0.15) else _JOINS)
     text = f"{left.sql} {kind} {right.sql} ON {' AND '.join(on)}"
-    return Relation(text, left.columns, left.order) if kind in _HALF_JOINS else _both(text, left, right)
+    return (
+        Relation(text, left.columns, left.order)
+        if kind in _SEMI_JOINS
+        else _joined_relation(text, left, right)
+    )
 
 
-def _both(text: str, left: Relation, right: Relation) -> Relation:
+def _joined_relation(text: str, left: Relation, right: Relation) -> Relation:
     """Return a relation with this SQL, and the columns and sort keys of both sides of a join."""
     return Relation(text, (*left.columns, *right.columns), (*left.order, *right.order))
 
@@ -93,12 +97,12 @@ def _asof(maker: Maker, left: Relation) -> Relation:
     """Add an ASOF join on the right table's unique `id`, so that there are no ties, or else an ordinary join."""
     right = table(maker)
     numbers = of_kind(left.columns, "int")
-    link = equated(maker, left.columns, right.columns)
+    link = join_condition(maker, left.columns, right.columns)
     if right.columns[0].kind != "id" or not numbers or link is None:
-        return _on(maker, left, right)
+        return _join_on(maker, left, right)
     kind = maker.choose(("ASOF JOIN", "ASOF LEFT JOIN"))
     order = f"{maker.choose(numbers)} {maker.choose(('>=', '>', '<=', '<'))} {right.columns[0].name}"
-    return _both(f"{left.sql} {kind} {right.sql} ON {link} AND {order}", left, right)
+    return _joined_relation(f"{left.sql} {kind} {right.sql} ON {link} AND {order}", left, right)
 
 
 def _lateral(maker: Maker, left: Relation) -> Relation:
@@ -107,17 +111,17 @@ def _lateral(maker: Maker, left: Relation) -> Relation:
     alias = maker.alias()
     if maker.chance(0.35):
         items = [some_expression(maker, left.columns) for _ in range(2)]
-        text, columns = _listed(alias, items)
+        text, columns = _select_list(alias, items)
         joined = f"{left.sql}{maker.choose((', LATERAL', ' CROSS JOIN LATERAL'))} (SELECT {text}) AS {alias}"
     else:
-        relation, where = inner(maker, left.columns, linked=0.9)
+        relation, where = subquery_source(maker, left.columns, linked=0.9)
         if maker.chance(0.5):
             items = [aggregate(maker, relation.columns, relation.order, nested=False) for _ in range(2)]
             tail = ""
         else:
             items = [(column.name, column.kind) for column in maker.random.sample(relation.columns, 2)]
             tail = f" ORDER BY {', '.join(relation.order)} LIMIT 2"
-        text, columns = _listed(alias, items)
+        text, columns = _select_list(alias, items)
         kind = maker.choose(("JOIN", "LEFT JOIN"))
         joined = (
             f"{left.sql} {kind} LATERAL (SELECT {text} FROM {relation.sql}{where}{tail}) AS {alias} ON true"
@@ -134,7 +138,7 @@ def _unnested(maker: Maker, left: Relation) -> Relation:
     return Relation(text, (*left.columns, column), (*left.order, column.name))
 
 
-def _listed(alias: str, items: list[tuple[str, str]]) -> tuple[str, tuple[Column, ...]]:
+def _select_list(alias: str, items: list[tuple[str, str]]) -> tuple[str, tuple[Column, ...]]:
     """Return a select list that names the items c1, c2, …, and the resulting columns under an alias."""
     text = ", ".join(f"{item} AS c{number}" for number, (item, _) in enumerate(items, start=1))
     columns = [Column(f"{alias}.c{number}", kind) for number, (_, kind) in enumerate(items, start=1)]
@@ -173,7 +177,7 @@ def _grouped(maker: Maker) -> Relation:
     groups = maker.random.sample(relation.columns, maker.choose((0, 1, 1, 2)))
     made = [aggregate(maker, relation.columns, relation.order) for _ in range(2)]
     items = [*((column.name, column.kind) for column in groups), *made]
-    text, columns = _listed(alias, items)
+    text, columns = _select_list(alias, items)
     by = f" GROUP BY {', '.join(column.name for column in groups)}" if groups else ""
     sql = f"(SELECT {text} FROM {relation.sql}{by}) AS {alias}"
     return Relation(sql, columns, tuple(column.name for column in columns))
@@ -191,7 +195,7 @@ def _values(maker: Maker) -> Relation:
     return Relation(f"(VALUES {', '.join(rows)}) AS {alias}(k, v, w)", columns, order)
 
 
-def _function(maker: Maker) -> Relation:
+def _table_function(maker: Maker) -> Relation:
     alias = maker.alias()
     if maker.chance(0.3):
         columns = (
@@ -227,11 +231,11 @@ def _positional(maker: Maker) -> Relation:
     for _ in range(2):
         relation, alias = table(maker), maker.alias()
         items = [(column.name, column.kind) for column in relation.columns[:4]]
-        text, columns = _listed(alias, items)
+        text, columns = _select_list(alias, items)
         order = ", ".join(relation.order)
         sql = f"(SELECT {text} FROM {relation.sql} ORDER BY {order}) AS {alias}"
         sides.append(Relation(sql, columns, tuple(column.name for column in columns)))
-    return _both(f"({sides[0].sql} POSITIONAL JOIN {sides[1].sql})", sides[0], sides[1])
+    return _joined_relation(f"({sides[0].sql} POSITIONAL JOIN {sides[1].sql})", sides[0], sides[1])
 
 
 _SOURCES: tuple[Callable[[Maker], Relation], ...] = (
@@ -241,7 +245,7 @@ _SOURCES: tuple[Callable[[Maker], Relation], ...] = (
     _grouped,
     _grouped,
     _values,
-    _function,
+    _table_function,
     _sample,
     _positional,
 )

@@ -8,7 +8,7 @@ from random import Random
 
 from tests.differential.layouts import TableSpec
 
-from .values import EXTRA_KINDS, KEY_POOLS, NULL_SHARE, cuts, literal, sql_type
+from .values import EXTRA_KINDS, KEY_POOLS, NULL_SHARE, literal, split_points, sql_type
 
 BEFORE = "CREATE TYPE mood AS ENUM ('sad', 'ok', 'Happy')"
 """This statement must run before the tables are created."""
@@ -17,9 +17,9 @@ TABLES = 4
 LARGE_SHARE = 0.08
 """In this fraction of the schemas, the tables have `COPIES` times as many rows."""
 COPIES = 250
-_ROWS = (0, 1, 5, 9, 14, 14, 20, 20, 27)
+_ROW_COUNTS = (0, 1, 5, 9, 14, 14, 20, 20, 27)
 _RANGE_KINDS = tuple(kind for kind in KEY_POOLS if kind != "mood")
-_STANDING = (("a", "int"), ("b", "VARCHAR"), ("x", "num"))
+_FIXED_COLUMNS = (("a", "int"), ("b", "VARCHAR"), ("x", "num"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +57,7 @@ def make_schema(random: Random) -> Schema:
     for number in range(TABLES):
         name = f"t{number}"
         key_kind = main if random.random() < 0.8 else random.choice(list(KEY_POOLS))
-        kinds = [("id", "id"), ("k", key_kind), ("j", main), *_STANDING, *extras]
+        kinds = [("id", "id"), ("k", key_kind), ("j", main), *_FIXED_COLUMNS, *extras]
         listed = tuple(Column(name, kind) for name, kind in kinds)
         columns[name] = listed
         tables.append(_table(random, name, listed, composite=composite))
@@ -77,18 +77,18 @@ def _table(random: Random, name: str, columns: tuple[Column, ...], *, composite:
     text = ", ".join(f"{column.name} {sql_type(column.kind)}" for column in columns)
     key_kind, other_kind = columns[1].kind, columns[2].kind
     if composite:
-        pairs = tuple(f"{one}, {cuts(other_kind)[0]}" for one in cuts(key_kind))
+        pairs = tuple(f"{one}, {split_points(other_kind)[0]}" for one in split_points(key_kind))
         return TableSpec(name, text, "k, j", pairs, has_ranges="mood" not in (key_kind, other_kind))
     if random.random() < 0.1:
         return TableSpec(name, text, "id", ("2", "5", "8", "9", "11", "15", "20"))
-    return TableSpec(name, text, "k", cuts(key_kind), has_ranges=key_kind in _RANGE_KINDS)
+    return TableSpec(name, text, "k", split_points(key_kind), has_ranges=key_kind in _RANGE_KINDS)
 
 
 def _rows(random: Random, columns: Sequence[Column]) -> list[str]:
     """Generate the rows of a VALUES list. They are often skewed, so that most have the same key."""
     skewed = literal(random, columns[1].kind) if random.random() < 0.25 else None
     rows = []
-    for number in range(random.choice(_ROWS)):
+    for number in range(random.choice(_ROW_COUNTS)):
         values = [value(random, column.kind) for column in columns]
         values[0] = str(number + 1)
         if skewed is not None and random.random() < 0.6:

@@ -11,7 +11,7 @@ from .schema import Column, Schema
 from .values import TYPES, literal, parameter_value
 
 _T = TypeVar("_T")
-MOST_PARAMETERS = 6
+MAX_PARAMETERS = 6
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +66,7 @@ class Maker:
         text = literal(self.random, kind)
         if (
             self.parameters is not None
-            and len(self.parameters) < MOST_PARAMETERS
+            and len(self.parameters) < MAX_PARAMETERS
             and (not self.only_sent or parameter_value(text, kind) is not None)
         ):
             name = f"p{len(self.parameters) + 1}"

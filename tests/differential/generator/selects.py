@@ -6,17 +6,17 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from .aggregates import aggregate
-from .conditions import condition, equated, scalar_subquery, table
+from .conditions import condition, join_condition, scalar_subquery, table
 from .expressions import expression, some_expression
 from .relations import from_clause
 from .schema import Column
 from .scope import Maker, Relation
 from .values import sql_type
-from .windows import total, window
+from .windows import total_order, window
 
 _DIRECTIONS = ("", "", " DESC", " NULLS FIRST", " DESC NULLS FIRST", " ASC NULLS LAST", " DESC NULLS LAST")
 _LIMITS = ("", "", " LIMIT 3", " LIMIT 4 OFFSET 2", " OFFSET 1", " LIMIT 0", " LIMIT (SELECT 2)")
-_SET_WORDS = ("UNION", "UNION ALL", "UNION ALL", "INTERSECT", "INTERSECT ALL", "EXCEPT", "EXCEPT ALL")
+_SET_OPERATORS = ("UNION", "UNION ALL", "UNION ALL", "INTERSECT", "INTERSECT ALL", "EXCEPT", "EXCEPT ALL")
 
 
 @dataclass(slots=True)
@@ -54,9 +54,9 @@ def select(maker: Maker, joins: Sequence[int] = (0, 0, 0, 1, 1, 1, 2, 2, 3)) -> 
     relation = from_clause(maker, maker.choose(joins))
     form = maker.random.random()
     if form < 0.4:
-        made = _rows(maker, relation)
+        made = _projection(maker, relation)
     elif form < 0.8:
-        made = _groups(maker, relation)
+        made = _aggregation(maker, relation)
     else:
         made = _windowed(maker, relation)
     count = maker.choose((0, 0, 0, 1, 1, 1, 2))
@@ -75,7 +75,7 @@ def ordered(maker: Maker, text: str, count: int) -> str:
     return f"{text} ORDER BY {terms}{maker.choose(_LIMITS)}"
 
 
-def _item(maker: Maker, relation: Relation) -> tuple[str, str]:
+def _select_item(maker: Maker, relation: Relation) -> tuple[str, str]:
     form = maker.random.random()
     if form < 0.6:
         column = maker.choose(relation.columns)
@@ -85,8 +85,8 @@ def _item(maker: Maker, relation: Relation) -> tuple[str, str]:
     return scalar_subquery(maker, relation.columns)
 
 
-def _rows(maker: Maker, relation: Relation) -> Select:
-    made = Select([_item(maker, relation) for _ in range(maker.random.randint(1, 5))], relation.sql)
+def _projection(maker: Maker, relation: Relation) -> Select:
+    made = Select([_select_item(maker, relation) for _ in range(maker.random.randint(1, 5))], relation.sql)
     form = maker.random.random()
     if form < 0.18:
         made.distinct = "DISTINCT "
@@ -94,11 +94,11 @@ def _rows(maker: Maker, relation: Relation) -> Select:
         names = [maker.choose(relation.columns).name for _ in range(maker.choose((1, 1, 2)))]
         made.distinct = f"DISTINCT ON ({', '.join(names)}) "
         terms = [f"{name}{maker.choose(_DIRECTIONS)}" for name in names]
-        made.order = f"{', '.join(terms)}, {total(maker, relation.columns, relation.order)}"
+        made.order = f"{', '.join(terms)}, {total_order(maker, relation.columns, relation.order)}"
     return made
 
 
-def _groups(maker: Maker, relation: Relation) -> Select:
+def _aggregation(maker: Maker, relation: Relation) -> Select:
     grouped: list[tuple[str, str]] = []
     for _ in range(maker.choose((0, 1, 1, 1, 2, 2, 3))):
         if maker.chance(0.8):
@@ -157,12 +157,12 @@ def _having(maker: Maker, relation: Relation, *, nested: bool) -> str:
 
 
 def _windowed(maker: Maker, relation: Relation) -> Select:
-    items = [_item(maker, relation) for _ in range(maker.random.randint(1, 3))]
+    items = [_select_item(maker, relation) for _ in range(maker.random.randint(1, 3))]
     calls = [window(maker, relation.columns, relation.order) for _ in range(maker.choose((1, 1, 2)))]
     made = Select([*items, *((call, "other") for call in calls)], relation.sql)
     if maker.chance(0.2) and relation.order:
         over = f"PARTITION BY {maker.choose(relation.columns).name} ORDER BY "
-        over += total(maker, relation.columns, relation.order)
+        over += total_order(maker, relation.columns, relation.order)
         made.qualify = f"row_number() OVER ({over}) <= {maker.random.randint(1, 3)}"
     elif maker.chance(0.15):
         made.qualify = f"{maker.choose(calls)} IS NOT NULL"
@@ -171,7 +171,7 @@ def _windowed(maker: Maker, relation: Relation) -> Select:
     return made
 
 
-def of_kinds(maker: Maker, kinds: Sequence[str]) -> str:
+def select_of_kinds(maker: Maker, kinds: Sequence[str]) -> str:
     """Generate a SELECT whose columns c1, c2, … have these kinds."""
     relation = from_clause(maker, maker.choose((0, 0, 0, 1, 1, 2)))
     count = maker.choose((0, 0, 1, 1))
@@ -196,10 +196,10 @@ def kinds_of_schema(maker: Maker, count: int) -> list[str]:
 def set_operation(maker: Maker) -> tuple[str, int]:
     """Generate a set operation of two or three SELECTs, and return its SQL and number of columns."""
     kinds = kinds_of_schema(maker, maker.random.randint(1, 3))
-    text = of_kinds(maker, kinds)
+    text = select_of_kinds(maker, kinds)
     for _ in range(maker.choose((1, 1, 1, 2))):
-        right = of_kinds(maker, kinds)
-        word = maker.choose(_SET_WORDS)
+        right = select_of_kinds(maker, kinds)
+        word = maker.choose(_SET_OPERATORS)
         if maker.chance(0.15):
             text, right = f"({text})", f"({right})"
         elif maker.chance(0.1) and word.startswith("UNION"):
@@ -215,7 +215,7 @@ def with_clause(maker: Maker) -> str:
         kinds = kinds_of_schema(maker, 3)
         names = ("k", "v", "w")
         maker.depth += 1
-        text = _grouped_of_kinds(maker, kinds) if maker.chance(0.3) else of_kinds(maker, kinds)
+        text = _grouped_of_kinds(maker, kinds) if maker.chance(0.3) else select_of_kinds(maker, kinds)
         maker.depth -= 1
         word = maker.choose(("", "", "MATERIALIZED ", "NOT MATERIALIZED "))
         made.append(f"q{number}({', '.join(names)}) AS {word}({text})")
@@ -239,7 +239,7 @@ def recursive(maker: Maker) -> tuple[str, int]:
     start = condition(maker, first.columns, nested=False)
     steps = maker.random.randint(1, 3)
     here, there = maker.choose(first.columns), maker.choose(second.columns)
-    link = equated(maker, [Column("w.k", here.kind)], second.columns) or "w.n = 0"
+    link = join_condition(maker, [Column("w.k", here.kind)], second.columns) or "w.n = 0"
     reached = there.name if there.kind == here.kind else "w.k"
     recursion = (
         f"SELECT {reached}, w.n + 1 FROM w JOIN {second.sql} ON {link} WHERE w.n < {steps}"
@@ -250,7 +250,7 @@ def recursive(maker: Maker) -> tuple[str, int]:
     if maker.chance(0.5):
         return f"{head}SELECT k, n FROM w", 2
     other = table(maker)
-    on = equated(maker, [Column("w.k", here.kind)], other.columns) or "w.n = 1"
+    on = join_condition(maker, [Column("w.k", here.kind)], other.columns) or "w.n = 1"
     return (
         f"{head}SELECT w.n, count(*), count(DISTINCT w.k) FROM w LEFT JOIN {other.sql} ON {on} GROUP BY w.n",
         3,

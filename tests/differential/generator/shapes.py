@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from .conditions import condition, equated, key_condition, scalar_subquery, table
+from .conditions import condition, join_condition, key_condition, scalar_subquery, table
 from .expressions import expression
 from .relations import from_clause, same_key, source
 from .schema import Column
 from .scope import Maker, of_kind
 from .values import POOLS
-from .windows import total
+from .windows import total_order
 
 _PIVOTED = ("sum(a)", "count(*)", "max(b)", "min(x)", "sum(x)", "list(a ORDER BY id)", "count(DISTINCT k)")
 
@@ -100,7 +100,7 @@ def _star(maker: Maker) -> str:
 
 def _joined_star(maker: Maker) -> str:
     left, right = table(maker), table(maker)
-    link = equated(maker, left.columns, right.columns) or "false"
+    link = join_condition(maker, left.columns, right.columns) or "false"
     kind = maker.choose(("JOIN", "LEFT JOIN", "FULL JOIN", "SEMI JOIN", "RIGHT JOIN"))
     if same_key(left, right) and maker.chance(0.6):
         if maker.chance(0.3):
@@ -112,7 +112,7 @@ def _joined_star(maker: Maker) -> str:
     return f"SELECT {listed} FROM {left.sql} {kind} {right.sql} ON {link}"
 
 
-def _counted(maker: Maker) -> str:
+def _count_limited(maker: Maker) -> str:
     """Generate a query that counts the rows of a LIMIT or a sample, since the rows themselves may vary."""
     relation = table(maker)
     size = maker.random.randint(0, 12)
@@ -150,7 +150,7 @@ def _named_windows(maker: Maker) -> str:
     relation = from_clause(maker, maker.choose((0, 0, 1)))
     one, other = maker.choose(relation.columns).name, maker.choose(relation.columns).name
     number = maker.choose(of_kind(relation.columns, "int") or ["1"])
-    order = total(maker, relation.columns, relation.order)
+    order = total_order(maker, relation.columns, relation.order)
     return (
         f"SELECT {one}, row_number() OVER w, sum({number}) OVER (w ROWS 2 PRECEDING), lag({other}) OVER w"
         f" FROM {relation.sql} WHERE {condition(maker, relation.columns)}"
@@ -197,7 +197,7 @@ _SHAPES: tuple[Callable[[Maker], str], ...] = (
     _star,
     _star,
     _joined_star,
-    _counted,
+    _count_limited,
     _unnested,
     _unnested,
     _named_windows,

@@ -7,9 +7,9 @@ from random import Random
 
 from tests.differential.harness import Statement
 
-from .conditions import DEEPEST
-from .identifiers import hard_to_name
-from .mistakes import mistaken
+from .conditions import MAX_SUBQUERY_DEPTH
+from .identifiers import name_resolution_query
+from .mistakes import erroneous_query
 from .schema import Schema
 from .scope import Maker
 from .selects import ordered, recursive, select, set_operation, with_clause
@@ -22,12 +22,12 @@ SIMPLE_SHARE = 0.3
 They take a quarter of the time of the others, and reveal most bugs in routing and pushdown.
 """
 
-FILLED_SHARE = 0.35
+REPEATED_SHARE = 0.35
 """This fraction of the statements is repeated with different literals."""
-TIMES_FILLED = 6
-SENT_SHARE = 0.06
+LITERAL_VARIANTS = 6
+PARAMETERIZED_SHARE = 0.06
 """This fraction of the statements has its constants bound as parameters."""
-TIMES_SENT = 3
+PARAMETER_VARIANTS = 3
 
 _PARAMETER = re.compile(r"\$(p\d+)")
 
@@ -40,36 +40,38 @@ def statement(schema: Schema, random: Random) -> Statement:
 def statements(schema: Schema, random: Random) -> list[Statement]:
     """Generate a random statement for a schema, perhaps with variants that differ only in their constants."""
     maker = Maker(schema, random)
-    if maker.chance(SENT_SHARE):
+    if maker.chance(PARAMETERIZED_SHARE):
         maker.parameters = {}
-        text = _text(maker)
+        text = _random_sql(maker)
         if not maker.parameters:
             return [Statement(text)]
         form = maker.random.random()
-        return [_sent(maker, text, form) for _ in range(TIMES_SENT)]
-    if maker.chance(FILLED_SHARE):
+        return [_with_parameters(maker, text, form) for _ in range(PARAMETER_VARIANTS)]
+    if maker.chance(REPEATED_SHARE):
         maker.parameters, maker.only_sent = {}, False
         text = _simple(maker)
-        return [Statement(_filled(maker, text)) for _ in range(TIMES_FILLED if maker.parameters else 1)]
-    return [Statement(_text(maker))]
+        return [
+            Statement(_with_literals(maker, text)) for _ in range(LITERAL_VARIANTS if maker.parameters else 1)
+        ]
+    return [Statement(_random_sql(maker))]
 
 
-def _filled(maker: Maker, text: str) -> str:
+def _with_literals(maker: Maker, text: str) -> str:
     """Replace each parameter in the SQL with a random literal of its kind."""
     kinds = maker.parameters or {}
     return _PARAMETER.sub(lambda found: literal(maker.random, kinds[found.group(1)]), text)
 
 
-def _text(maker: Maker) -> str:
+def _random_sql(maker: Maker) -> str:
     form = maker.random.random()
     if maker.schema.is_large or maker.chance(SIMPLE_SHARE):
         return _simple(maker)
     if form < 0.2:
         return shape(maker)
     if form < 0.23:
-        return mistaken(maker)
+        return erroneous_query(maker)
     if form < 0.3:
-        return hard_to_name(maker)
+        return name_resolution_query(maker)
     if form < 0.33:
         text, count = recursive(maker)
         return ordered(maker, text, count)
@@ -88,13 +90,13 @@ def _simple(maker: Maker) -> str:
     if form < 0.2:
         return lookup(maker)
     if form < 0.35 and not maker.schema.is_large:
-        return hard_to_name(maker)
-    maker.depth = DEEPEST
+        return name_resolution_query(maker)
+    maker.depth = MAX_SUBQUERY_DEPTH
     made = select(maker, (0,) if maker.schema.is_large else (0, 0, 0, 1))
     return made.sql() if made.order else ordered(maker, made.sql(), len(made.items))
 
 
-def _sent(maker: Maker, text: str, form: float) -> Statement:
+def _with_parameters(maker: Maker, text: str, form: float) -> Statement:
     """Return a statement with random parameter values: named, numbered, positional, or passed to EXECUTE.
 
     `form` is a number between 0 and 1 that selects the style.

@@ -162,7 +162,7 @@ def literal(random: Random, kind: str) -> str:
     return random.choice(POOLS["int" if kind == "id" else kind])
 
 
-def cuts(kind: str) -> tuple[str, ...]:
+def split_points(kind: str) -> tuple[str, ...]:
     """Return the literals of a kind that can serve as range bounds or directory values in a SHARD BY clause.
 
     NaN, -0.0 and infinities are excluded, as are the extreme dates, by which Python represents infinite ones.

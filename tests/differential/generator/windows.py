@@ -16,7 +16,7 @@ _DIRECTIONS = ("", "", " DESC", " NULLS FIRST", " DESC NULLS LAST")
 _EXCLUSIONS = ("", "", "", " EXCLUDE CURRENT ROW", " EXCLUDE GROUP", " EXCLUDE TIES", " EXCLUDE NO OTHERS")
 
 _SAME_FOR_TIES = ("rank()", "dense_rank()", "percent_rank()", "cume_dist()")
-_SETS = (
+_AGGREGATES = (
     "sum({int})",
     "sum({num})",
     "count(*)",
@@ -52,29 +52,29 @@ def window(maker: Maker, columns: Sequence[Column], order: Sequence[str]) -> str
     """Generate a window function call with its OVER clause. `order` lists sort keys that order the rows totally."""
     form = maker.random.random()
     if form < 0.2 or not order:
-        return _over(maker, columns, maker.choose(_SETS), _partition(maker, columns))
+        return _over(maker, columns, maker.choose(_AGGREGATES), _partition(maker, columns))
     if form < 0.3:
-        over = f"{_partition(maker, columns)} ORDER BY {_terms(maker, columns)}"
+        over = f"{_partition(maker, columns)} ORDER BY {_sort_keys(maker, columns)}"
         return _over(maker, columns, maker.choose(_SAME_FOR_TIES), over)
     if form < 0.5:
-        over = f"{_partition(maker, columns)} ORDER BY {_terms(maker, columns)}{_peers_frame(maker)}"
-        return _over(maker, columns, maker.choose(_SETS), over)
+        over = f"{_partition(maker, columns)} ORDER BY {_sort_keys(maker, columns)}{_peers_frame(maker)}"
+        return _over(maker, columns, maker.choose(_AGGREGATES), over)
     if form < 0.6:
         return _ranged(maker, columns)
     if form < 0.75:
-        over = f"{_partition(maker, columns)} ORDER BY {total(maker, columns, order)}"
+        over = f"{_partition(maker, columns)} ORDER BY {total_order(maker, columns, order)}"
         return _over(maker, columns, maker.choose(_BY_ORDER), over)
-    over = f"{_partition(maker, columns)} ORDER BY {total(maker, columns, order)}{_rows_frame(maker)}"
-    return _over(maker, columns, maker.choose(_BY_FRAME + _SETS), over)
+    over = f"{_partition(maker, columns)} ORDER BY {total_order(maker, columns, order)}{_rows_frame(maker)}"
+    return _over(maker, columns, maker.choose(_BY_FRAME + _AGGREGATES), over)
 
 
-def total(maker: Maker, columns: Sequence[Column], order: Sequence[str]) -> str:
+def total_order(maker: Maker, columns: Sequence[Column], order: Sequence[str]) -> str:
     """Generate an ORDER BY list under which only identical rows tie."""
     terms = [f"{name}{maker.choose(_DIRECTIONS)}" for name in order]
-    return ", ".join([_terms(maker, columns), *terms] if maker.chance(0.5) else terms)
+    return ", ".join([_sort_keys(maker, columns), *terms] if maker.chance(0.5) else terms)
 
 
-def _terms(maker: Maker, columns: Sequence[Column]) -> str:
+def _sort_keys(maker: Maker, columns: Sequence[Column]) -> str:
     count = maker.choose((1, 1, 2))
     return ", ".join(f"{maker.choose(columns).name}{maker.choose(_DIRECTIONS)}" for _ in range(count))
 
@@ -87,7 +87,7 @@ def _partition(maker: Maker, columns: Sequence[Column]) -> str:
 
 def _over(maker: Maker, columns: Sequence[Column], call: str, over: str) -> str:
     text = fill(maker, columns, call, 1)
-    if maker.chance(0.1) and call in _SETS:
+    if maker.chance(0.1) and call in _AGGREGATES:
         text += f" FILTER (WHERE {condition(maker, columns, nested=False)})"
     return f"{text} OVER ({over.strip()})"
 
@@ -134,6 +134,6 @@ def _ranged(maker: Maker, columns: Sequence[Column]) -> str:
     return _over(
         maker,
         columns,
-        maker.choose(_SETS),
+        maker.choose(_AGGREGATES),
         f"{over} RANGE {_bounds(maker, offset)}{maker.choose(_EXCLUSIONS)}",
     )

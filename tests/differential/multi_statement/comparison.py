@@ -16,23 +16,23 @@ from pathlib import Path
 from random import Random
 
 from duckraft.engine.database import Database
-from tests.differential.harness import Answer, Failure, Outcome, Statement, ask_sharded, difference
+from tests.differential.harness import Answer, Failure, Outcome, Statement, difference, run_sharded
 from tests.differential.search import THREADS, Tally
 
-from .definitions import DefinitionMaker, TriggerMaker
-from .generator import CRASH, Maker
-from .keys import KeyMaker
+from .definitions import DdlGenerator, TriggerGenerator
+from .generator import CRASH, StepGenerator
+from .keys import ConstraintGenerator
 from .references import DONE, PlainDuckDB, Reference, SQLite, Step
 
-THEMES: dict[str, tuple[type[Maker], type[Reference]]] = {
-    "constraints": (KeyMaker, SQLite),
-    "definitions": (DefinitionMaker, PlainDuckDB),
-    "triggers": (TriggerMaker, PlainDuckDB),
+THEMES: dict[str, tuple[type[StepGenerator], type[Reference]]] = {
+    "constraints": (ConstraintGenerator, SQLite),
+    "definitions": (DdlGenerator, PlainDuckDB),
+    "triggers": (TriggerGenerator, PlainDuckDB),
 }
 STEPS = 80
-_CHANGES = ("INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE", "WITH", "SELECT", "BEGIN", "SAVEPOINT")
+_NON_DDL_VERBS = ("INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE", "WITH", "SELECT", "BEGIN", "SAVEPOINT")
 """Steps that begin with these keywords do not change the schema."""
-_MOST_TRIES = 80
+_MAX_SHRINK_ATTEMPTS = 80
 
 
 class Pair:
@@ -80,7 +80,7 @@ class Pair:
             return found
         if not self._looks_always and step.sql not in ("COMMIT", "ROLLBACK"):
             return None
-        return self.look(at_definitions=not step.sql.startswith(_CHANGES))
+        return self.look(at_definitions=not step.sql.startswith(_NON_DDL_VERBS))
 
     def look(self, *, at_definitions: bool = True) -> str | None:
         """Compare all rows of both databases, and optionally their schemas. Describe a difference, or return None."""
@@ -91,8 +91,8 @@ class Pair:
 
     def _compare(self, sql: str, expected: Outcome) -> str | None:
         self.tally += Tally(answers=1)
-        got = ask_sharded(self.session, Statement(sql))
-        found = difference(_bare(expected), _bare(got))
+        got = run_sharded(self.session, Statement(sql))
+        found = difference(_without_columns(expected), _without_columns(got))
         return None if found is None else f"{found}\n  in {sql}\n  reference: {expected}\n  duckraft:  {got}"
 
     def _crash(self) -> str | None:
@@ -111,7 +111,7 @@ def _is_query_with(sql: str) -> bool:
     return sql.startswith("WITH") and ") SELECT *" in sql
 
 
-def _bare(outcome: Outcome) -> Outcome:
+def _without_columns(outcome: Outcome) -> Outcome:
     """Return an outcome without its column metadata, which differs in SQLite. Schemas are compared separately."""
     return replace(outcome, columns=()) if isinstance(outcome, Answer) else outcome
 
@@ -140,12 +140,12 @@ def hunt(seed: int, *, themes: Sequence[str] = tuple(THEMES), steps: int = STEPS
     def attempt(some: list[Step], *, looks_always: bool) -> str | None:
         with closing(Pair(theme, on_disk=on_disk, looks_always=looks_always)) as again:
             other = _first_difference(again, iter(some))
-        return other if other is not None and _kind(other) == _kind(found) else None
+        return other if other is not None and _error_signature(other) == _error_signature(found) else None
 
-    must_look = (
+    must_compare = (
         looks_always and attempt(script, looks_always=False) is None
     )  # Comparing the tables takes most of the time.
-    script, found = shrink(script, found, partial(attempt, looks_always=must_look))
+    script, found = shrink(script, found, partial(attempt, looks_always=must_compare))
     listed = "".join(f"\n    {step};" for step in script)
     return tally + Tally(wrong=1), [f"{theme}, seed {seed}: {found}\n  script:{listed}"]
 
@@ -155,7 +155,7 @@ def _first_difference(pair: Pair, script: Iterator[Step]) -> str | None:
     return found or (None if pair.reference.has_failed else pair.look())
 
 
-def _kind(found: str) -> list[str]:
+def _error_signature(found: str) -> list[str]:
     """Return each side's SQLSTATE or crash from a mismatch report, to recognize the same failure again."""
     return re.findall(r"^  \w+: +(?:error \w*|crash)", found, re.MULTILINE)
 
@@ -168,9 +168,9 @@ def shrink(
     `attempt` runs a script, and returns that report or None.
     """
     size, tries = max(len(script) // 2, 1), 0
-    while size and tries < _MOST_TRIES:
+    while size and tries < _MAX_SHRINK_ATTEMPTS:
         end = len(script) - 1  # Keep the last step, which revealed the difference.
-        while end > 0 and tries < _MOST_TRIES:
+        while end > 0 and tries < _MAX_SHRINK_ATTEMPTS:
             start, tries = max(end - size, 0), tries + 1
             shorter = script[:start] + script[end:]
             if (again := attempt(shorter)) is not None:

@@ -12,14 +12,14 @@ from __future__ import annotations
 
 import re
 
-from .generator import Maker
+from .generator import StepGenerator
 from .references import Step
 
 _TABLES = ("t0", "t1", "t2", "t3")
 _EVENTS = ("INSERT", "UPDATE", "DELETE")
 
 
-class DefinitionMaker(Maker):
+class DdlGenerator(StepGenerator):
     """This class generates steps to compare with plain DuckDB.
 
     Each table begins with its shard key and two columns that are never dropped.
@@ -32,7 +32,7 @@ class DefinitionMaker(Maker):
         if len(self.tables) < 2 or self.chance(0.3 - 0.07 * len(self.tables)):
             return self._create()
         table = self.random.choice(sorted(self.tables))
-        makers = (self._change, self._within, self._trigger, self._alter, self._other)
+        makers = (self._dml, self._writable_cte, self._trigger, self._alter, self._other_object)
         (make,) = self.random.choices(makers, self.WEIGHTS)
         return Step(make(table))
 
@@ -52,7 +52,7 @@ class DefinitionMaker(Maker):
     def _condition(self) -> str:
         return self.condition(("id", "a", "b"))
 
-    def _change(self, table: str, *, is_plain: bool = False) -> str:
+    def _dml(self, table: str, *, is_plain: bool = False) -> str:
         """Generate DML on a table. With `is_plain`, it is valid inside a CTE and has no RETURNING."""
         choice = self.random.choice
         other = choice(sorted(self.tables))
@@ -84,9 +84,9 @@ class DefinitionMaker(Maker):
         )
         return choice(rare) if self.chance(0.08) else sql + " RETURNING id, b + 1" * self.chance(0.15)
 
-    def _within(self, table: str) -> str:
+    def _writable_cte(self, table: str) -> str:
         other = self.random.choice(sorted(self.tables))
-        first = f"WITH one AS ({self._change(table, is_plain=True)} RETURNING id, a, b)"
+        first = f"WITH one AS ({self._dml(table, is_plain=True)} RETURNING id, a, b)"
         chosen = f"WITH chosen AS{self.random.choice(('', ' MATERIALIZED'))} (FROM {table} WHERE {self._condition()})"
         gone = f"gone AS (DELETE FROM {table} WHERE id IN (SELECT id FROM chosen))"
         forms = [
@@ -104,17 +104,17 @@ class DefinitionMaker(Maker):
 
     def _trigger(self, table: str) -> str:
         choice = self.random.choice
-        there = self.reference.rows("SELECT trigger_name, table_name FROM duckdb_triggers() ORDER BY ALL")
-        if self.chance(0.04 * len(there)):
-            return "DROP TRIGGER {} ON {}".format(*choice(there))
+        existing = self.reference.rows("SELECT trigger_name, table_name FROM duckdb_triggers() ORDER BY ALL")
+        if self.chance(0.04 * len(existing)):
+            return "DROP TRIGGER {} ON {}".format(*choice(existing))
         # Usually write a later table, so that the triggers form no cycle.
         later = [name for name in sorted(self.tables) if name > table]
         target, event = choice(later if later and self.chance(0.9) else sorted(self.tables)), choice(_EVENTS)
         insert, verb = f"INSERT INTO {target} (id, a, b)", choice(("CREATE", "CREATE OR REPLACE"))
         of_rows = self.reference.rows("SELECT sql FROM duckdb_triggers() WHERE for_each = 'ROW'")
         if any(re.search(rf"ROW (INSERT INTO|DELETE FROM) {table}\b", sql) for (sql,) in of_rows):
-            return self._change(table)
-        if self.chance(0.3) and all(target != other for _, other in there):
+            return self._dml(table)
+        if self.chance(0.3) and all(target != other for _, other in existing):
             row = "old" if event == "DELETE" else "new"
             bodies = (
                 f"{insert} VALUES ({row}.id + 200, NULL, {row}.b)",
@@ -136,7 +136,7 @@ class DefinitionMaker(Maker):
             return f"{head} AFTER {event} ON {table} REFERENCING {side} TABLE AS changed {choice(bodies)}"
         columns = choice(("", " OF b", " OF a, id")) if event == "UPDATE" else ""
         count = f"{insert} SELECT 600 + (SELECT count(*) FROM {target}), NULL, count(*) FROM {table}"
-        body = count if self.chance(0.5) else self._change(target, is_plain=True)
+        body = count if self.chance(0.5) else self._dml(target, is_plain=True)
         return f"{head} {choice(('BEFORE', 'AFTER'))} {event}{columns} ON {table} {body}"
 
     def _alter(self, table: str) -> str:
@@ -159,7 +159,7 @@ class DefinitionMaker(Maker):
             ]
         return choice(steps)
 
-    def _other(self, table: str) -> str:
+    def _other_object(self, table: str) -> str:
         number = self.random.randrange(2)
         return self.random.choice(
             (
@@ -182,7 +182,7 @@ _DROPPED = tuple(
 )
 
 
-class TriggerMaker(DefinitionMaker):
+class TriggerGenerator(DdlGenerator):
     """This generator produces more triggers and less other DDL than its base class."""
 
     WEIGHTS = (14, 2, 6, 1, 0)

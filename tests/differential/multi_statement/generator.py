@@ -17,7 +17,7 @@ VALUES = 12
 _LEVELS = ("", "", " ISOLATION LEVEL REPEATABLE READ", " ISOLATION LEVEL SERIALIZABLE")
 
 
-class Maker:
+class StepGenerator:
     """This class generates the steps of a script from the current state of the reference database."""
 
     def __init__(self, random: Random, reference: Reference) -> None:

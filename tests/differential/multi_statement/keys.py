@@ -8,23 +8,23 @@ from __future__ import annotations
 
 import re
 
-from .generator import VALUES, Maker
+from .generator import VALUES, StepGenerator
 from .references import Step
 
 _COLUMNS = ("id", "u", "v", "p", "q")
 """These are a primary key, a unique column, a plain value, and two columns that may be foreign keys."""
 _ACTIONS = ("NO ACTION", "CASCADE", "CASCADE", "SET NULL", "SET DEFAULT")
-_MOST_TABLES = 4
+_MAX_TABLES = 4
 
 
-class KeyMaker(Maker):
+class ConstraintGenerator(StepGenerator):
     """This class generates steps on tables with unique and foreign keys, to compare with SQLite."""
 
     def statement(self) -> Step:
-        if len(self.tables) < 2 or (len(self.tables) < _MOST_TABLES and self.chance(0.08)):
+        if len(self.tables) < 2 or (len(self.tables) < _MAX_TABLES and self.chance(0.08)):
             return self._create()
         table = self.random.choice(sorted(self.tables))
-        makers = (self._insert, self._load, self._update, self._delete, self._look_up, self._define)
+        makers = (self._insert, self._load, self._update, self._delete, self._look_up, self._ddl)
         (make,) = self.random.choices(makers, (9, 2, 5, 3, 1, 2))
         return Step(make(table))
 
@@ -47,7 +47,7 @@ class KeyMaker(Maker):
         actions = f"ON DELETE {choice(_ACTIONS)} ON UPDATE {choice(_ACTIONS)}"
         return f" REFERENCES {choice(parents)} ({choice(('id', 'id', 'u'))}) {actions}{deferred}"
 
-    def _referred(self, table: str, column: str) -> str:
+    def _referenced_value(self, table: str, column: str) -> str:
         """Return a random SQL value for a column. For a foreign key, it usually exists in the parent."""
         keys = self.reference.rows(
             f"""SELECT "table", "to" FROM pragma_foreign_key_list('{table}') WHERE "from" = '{column}'"""
@@ -55,14 +55,15 @@ class KeyMaker(Maker):
         if not keys or self.chance(0.1):
             return self.value(0.2)
         ((parent, key),) = keys
-        there = self.reference.rows(f"SELECT {key} FROM {parent} WHERE {key} IS NOT NULL ORDER BY 1")
-        return str(self.random.choice(there)[0]) if there and self.chance(0.9) else "NULL"
+        existing = self.reference.rows(f"SELECT {key} FROM {parent} WHERE {key} IS NOT NULL ORDER BY 1")
+        return str(self.random.choice(existing)[0]) if existing and self.chance(0.9) else "NULL"
 
     def _insert(self, table: str) -> str:
         count = self.random.choice((1, 1, 1, 2, 3))
         rows = [
-            f"({self._new(table, 'id')}, {'NULL' if self.chance(0.2) else self._new(table, 'u')}, {self.value(0.2)},"
-            f" {self._referred(table, 'p')}, {self._referred(table, 'q')})"
+            f"({self._unused_value(table, 'id')},"
+            f" {'NULL' if self.chance(0.2) else self._unused_value(table, 'u')}, {self.value(0.2)},"
+            f" {self._referenced_value(table, 'p')}, {self._referenced_value(table, 'q')})"
             for _ in range(count)
         ]
         conflicts = (
@@ -75,7 +76,7 @@ class KeyMaker(Maker):
         conflict = self.random.choice(conflicts) if count == 1 and self.chance(0.35) else ""
         return f"INSERT INTO {table} ({', '.join(_COLUMNS)}) VALUES {', '.join(rows)}{conflict}"
 
-    def _new(self, table: str, column: str) -> str:
+    def _unused_value(self, table: str, column: str) -> str:
         """Return a random SQL value that is usually not yet in the column."""
         taken = {value for (value,) in self.reference.rows(f"SELECT {column} FROM {table}")}
         free = [value for value in range(2 * VALUES) if value not in taken]
@@ -92,8 +93,10 @@ class KeyMaker(Maker):
         if column in ("id", "u") and self.chance(0.5):
             return f"UPDATE {table} SET {column} = {column} + 1000 WHERE {column} < 1000 AND {condition}"
         if column in ("id", "u"):
-            return f"UPDATE {table} SET {column} = {self._new(table, column)} WHERE id = {self.value()}"
-        return f"UPDATE {table} SET {column} = {self._referred(table, column)} WHERE {condition}"
+            return (
+                f"UPDATE {table} SET {column} = {self._unused_value(table, column)} WHERE id = {self.value()}"
+            )
+        return f"UPDATE {table} SET {column} = {self._referenced_value(table, column)} WHERE {condition}"
 
     def _delete(self, table: str) -> str:
         return f"DELETE FROM {table}" + (f" WHERE {self.condition(_COLUMNS[:3])}" if self.chance(0.9) else "")
@@ -101,7 +104,7 @@ class KeyMaker(Maker):
     def _look_up(self, table: str) -> str:
         return f"SELECT * FROM {table} WHERE {self.random.choice(('id', 'u'))} = {self.value()}"
 
-    def _define(self, table: str) -> str:
+    def _ddl(self, table: str) -> str:
         indexes = self.reference.rows("SELECT name FROM sqlite_master WHERE name LIKE 'i%' ORDER BY 1")
         children = self.reference.rows(
             "SELECT 1 FROM sqlite_master t, pragma_foreign_key_list(t.name) k"

@@ -13,11 +13,11 @@ import re
 import sqlite3
 from dataclasses import dataclass
 
-from tests.differential.harness import Answer, Failure, Outcome, Row, Statement, ask_plain, connect_plain
+from tests.differential.harness import Answer, Failure, Outcome, Row, Statement, connect_plain, run_plain
 
 DONE = Answer((), ())
 _ABORTED = Failure("the transaction has failed", "25P02")
-_LIMITS = (
+_DUCKDB_LIMITATIONS = (
     "Cannot alter entry",
     "must be at the top level",
     "an index depends on",
@@ -56,7 +56,7 @@ class Reference:
         verb, *words = sql.split()
         if verb in ("BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE"):
             return self._transact(verb, words[-1] if words and verb != "BEGIN" else "")
-        outcome = _ABORTED if self.has_failed else self._ask(sql)
+        outcome = _ABORTED if self.has_failed else self._execute(sql)
         self.has_failed = (isinstance(outcome, Failure) and self.savepoints is not None) or self.has_failed
         return outcome
 
@@ -83,7 +83,7 @@ class Reference:
 
     def rows(self, sql: str) -> tuple[Row, ...]:
         """Return the rows of a query that must succeed."""
-        outcome = self._ask(sql)
+        outcome = self._execute(sql)
         assert isinstance(outcome, Answer), outcome
         return outcome.rows
 
@@ -109,7 +109,7 @@ class Reference:
         """Close the database."""
         raise NotImplementedError
 
-    def _ask(self, sql: str) -> Outcome | None:
+    def _execute(self, sql: str) -> Outcome | None:
         raise NotImplementedError
 
     def _control(self, verb: str, name: str) -> Outcome:
@@ -131,7 +131,7 @@ class PlainDuckDB(Reference):
     def __init__(self) -> None:
         super().__init__()
         self._connection = connect_plain(threads=1)
-        self._done: list[str] = []
+        self._history: list[str] = []
         self._marks: dict[str, int] = {}
 
     def definitions(self) -> list[tuple[str, str]]:
@@ -151,39 +151,39 @@ class PlainDuckDB(Reference):
     def close(self) -> None:
         self._connection.close()
 
-    def _ask(self, sql: str) -> Outcome | None:
-        outcome = ask_plain(self._connection, Statement(sql))
+    def _execute(self, sql: str) -> Outcome | None:
+        outcome = run_plain(self._connection, Statement(sql))
         if isinstance(outcome, Failure):
             if outcome.crashed:
-                self._go_back(len(self._done))
+                self._replay(len(self._history))
             # DuckDB implements ON CONFLICT as a MERGE, unless the table has INSERT triggers.
-            is_upsert = "MERGE INTO is not" in outcome.message and "ON CONFLICT" in sql + self._bodies()
-            is_limit = is_upsert or any(limit in outcome.message for limit in _LIMITS)
+            is_upsert = "MERGE INTO is not" in outcome.message and "ON CONFLICT" in sql + self._trigger_sql()
+            is_limit = is_upsert or any(limit in outcome.message for limit in _DUCKDB_LIMITATIONS)
             return None if outcome.crashed or is_limit else outcome
         if not sql.startswith("SELECT"):
-            self._done.append(sql)
+            self._history.append(sql)
         return outcome
 
     def _control(self, verb: str, name: str) -> Outcome:
         if verb in ("BEGIN", "SAVEPOINT"):
-            self._marks[name] = len(self._done)
-        elif verb == "ROLLBACK" and self._marks[name] < len(self._done):
-            self._go_back(self._marks[name])
+            self._marks[name] = len(self._history)
+        elif verb == "ROLLBACK" and self._marks[name] < len(self._history):
+            self._replay(self._marks[name])
         return DONE
 
-    def _bodies(self) -> str:
+    def _trigger_sql(self) -> str:
         return "".join(sql for (sql,) in self.rows("SELECT sql FROM duckdb_triggers()"))
 
     def has_broken_views(self) -> bool:
         views = self.rows("SELECT view_name FROM duckdb_views() WHERE NOT internal")
-        return any(isinstance(self._ask(f"SELECT * FROM {name}"), Failure) for (name,) in views)
+        return any(isinstance(self._execute(f"SELECT * FROM {name}"), Failure) for (name,) in views)
 
-    def _go_back(self, count: int) -> None:
+    def _replay(self, count: int) -> None:
         """Roll back by replaying the first `count` successful statements on a new database."""
         self._connection.close()
         self._connection = connect_plain(threads=1)
-        del self._done[count:]
-        for sql in self._done:
+        del self._history[count:]
+        for sql in self._history:
             self._connection.execute(sql)
 
 
@@ -218,7 +218,7 @@ class SQLite(Reference):
     def close(self) -> None:
         self._connection.close()
 
-    def _ask(self, sql: str) -> Outcome | None:
+    def _execute(self, sql: str) -> Outcome | None:
         parents = set(re.findall(r"REFERENCES (\w+)", sql))
         if parents and not parents <= {*self.tables(), sql.split()[2]}:
             return None  # SQLite would accept a foreign key to a missing table.
@@ -231,7 +231,7 @@ class SQLite(Reference):
             return None
 
     def _control(self, verb: str, name: str) -> Outcome:
-        outcome = self._ask(f"{verb}{' TO' * bool(name and verb == 'ROLLBACK')} {name}")
+        outcome = self._execute(f"{verb}{' TO' * bool(name and verb == 'ROLLBACK')} {name}")
         assert outcome is not None
         if isinstance(outcome, Failure):  # A deferred key has failed, and SQLite leaves the transaction open.
             self._connection.execute("ROLLBACK")

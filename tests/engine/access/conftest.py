@@ -30,7 +30,7 @@ SETUP = """
     CREATE SEQUENCE numbers
 """
 
-As = Callable[[str], Session]
+SessionFactory = Callable[[str], Session]
 
 
 def made() -> Database:
@@ -64,7 +64,7 @@ def bob(unchanged: Database) -> Iterator[Session]:
 
 
 @pytest.fixture
-def as_user(database: Database) -> As:
+def as_user(database: Database) -> SessionFactory:
     """Return a function that opens a session for a user, as a server would."""
     return lambda user: database.session(Client(user, "postgres", "203.0.113.9:1", "test"))
 

@@ -9,7 +9,7 @@ import pytest
 from duckraft.engine.access.masking import masked
 from duckraft.engine.database import Database
 
-from .conftest import As, refused
+from .conftest import SessionFactory, refused
 
 
 @pytest.fixture
@@ -51,7 +51,9 @@ def recorded(database: Database) -> list[str]:
         "CALL checkpoint()",
     ],
 )
-def test_what_reaches_out_is_recorded(database: Database, as_user: As, file: str, statement: str) -> None:
+def test_what_reaches_out_is_recorded(
+    database: Database, as_user: SessionFactory, file: str, statement: str
+) -> None:
     sql = statement.format(file=file)
     assert refused(as_user("ada"), sql) == ""
     assert recorded(database)[-1] == masked(sql)
@@ -69,7 +71,7 @@ def test_what_reaches_out_is_recorded(database: Database, as_user: As, file: str
     ],
 )
 def test_what_leads_out_is_recorded_each_time(
-    database: Database, as_user: As, file: str, made: str, sql: str
+    database: Database, as_user: SessionFactory, file: str, made: str, sql: str
 ) -> None:
     session = as_user("ada")
     for statement in made.format(file=file).split("; "):
@@ -81,7 +83,9 @@ def test_what_leads_out_is_recorded_each_time(
     assert recorded(database)[before:] == [sql] * 3
 
 
-def test_a_prepared_statement_is_recorded_when_it_runs(database: Database, as_user: As, file: str) -> None:
+def test_a_prepared_statement_is_recorded_when_it_runs(
+    database: Database, as_user: SessionFactory, file: str
+) -> None:
     session = as_user("ada")
     session.execute(f"PREPARE p AS SELECT word FROM {file} WHERE id = $1")
     assert session.execute("EXECUTE p(7)").fetchall() == [("x",)]
@@ -89,7 +93,7 @@ def test_a_prepared_statement_is_recorded_when_it_runs(database: Database, as_us
 
 
 @pytest.mark.slow
-def test_usual_reads_and_writes_leave_no_lines(database: Database, as_user: As) -> None:
+def test_usual_reads_and_writes_leave_no_lines(database: Database, as_user: SessionFactory) -> None:
     session = as_user("ada")
     before = len(recorded(database))
     for sql in (

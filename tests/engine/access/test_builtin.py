@@ -344,7 +344,7 @@ def test_known_shapes_tell_files_apart(remote: Session, paths: Paths) -> None:
     assert refused(remote, f"SELECT * FROM '{paths['file']}'") == "42501"
 
 
-def test_rights_on_files_can_be_granted(paths: Paths) -> None:
+def test_privileges_on_files_can_be_granted(paths: Paths) -> None:
     reads, writes = f"SELECT * FROM '{paths['file']}'", f"COPY (SELECT 1) TO '{paths['folder']}/written.csv'"
     with Database.open(shards=2) as database:
         admin = database.session()

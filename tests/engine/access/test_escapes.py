@@ -9,7 +9,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.postgres.pg_catalog.population import refresh
 from duckraft.engine.session import Session
-from tests.engine.access.conftest import As, refused
+from tests.engine.access.conftest import SessionFactory, refused
 
 pytestmark = pytest.mark.slow
 
@@ -46,7 +46,7 @@ def keys(database: Database) -> Database:
     return database
 
 
-def test_another_letter_is_no_name_of_a_table(keys: Database, as_user: As) -> None:
+def test_another_letter_is_no_name_of_a_table(keys: Database, as_user: SessionFactory) -> None:
     session = as_user("bob")
     assert refused(session, f'WITH "{KELVIN}eys" AS (SELECT 1) SELECT * FROM keys') == "42501"
     assert (
@@ -72,7 +72,9 @@ def test_another_letter_is_no_name_of_a_table(keys: Database, as_user: As) -> No
         "CREATE TYPE enum AS ENUM (TABLE told)",
     ],
 )
-def test_the_values_of_an_enum_are_no_way_to_a_table(database: Database, as_user: As, sql: str) -> None:
+def test_the_values_of_an_enum_are_no_way_to_a_table(
+    database: Database, as_user: SessionFactory, sql: str
+) -> None:
     database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
     assert refused(as_user("bob"), sql) == "42501"
 
@@ -80,7 +82,7 @@ def test_the_values_of_an_enum_are_no_way_to_a_table(database: Database, as_user
 @pytest.mark.parametrize(
     "sql", ["ENUM ('a', 'b')", "ENUM ()", "ENUM (SELECT 'a')", "STRUCT(a INTEGER)", "INTEGER"]
 )
-def test_types_can_be_made(database: Database, as_user: As, sql: str) -> None:
+def test_types_can_be_made(database: Database, as_user: SessionFactory, sql: str) -> None:
     database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
     assert refused(as_user("bob"), f"CREATE TYPE t AS {sql}") == ""
 
@@ -97,7 +99,7 @@ def test_types_can_be_made(database: Database, as_user: As, sql: str) -> None:
     ],
 )
 def test_a_temporary_table_lends_its_name_to_no_other_statement(
-    database: Database, as_user: As, sql: str
+    database: Database, as_user: SessionFactory, sql: str
 ) -> None:
     database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
     session = as_user("bob")
@@ -123,14 +125,16 @@ def test_a_temporary_table_lends_its_name_to_no_other_statement(
     ],
 )
 def test_a_table_may_be_named_like_a_kind_of_object(
-    database: Database, as_user: As, name: str, sql: str
+    database: Database, as_user: SessionFactory, name: str, sql: str
 ) -> None:
     database.session().execute(f"CREATE TABLE {name} (a INTEGER, b INTEGER)")
     database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
     assert refused(as_user("bob"), sql) == "42501"
 
 
-def test_a_superusers_view_lends_its_rights_to_no_view_of_others(database: Database, as_user: As) -> None:
+def test_a_superusers_view_lends_its_privileges_to_no_view_of_others(
+    database: Database, as_user: SessionFactory
+) -> None:
     admin, session = as_user("ada"), as_user("bob")
     admin.execute("GRANT DEFINE ON SYSTEM TO bob")
     admin.execute("GRANT SELECT ON secret TO bob")
@@ -143,7 +147,9 @@ def test_a_superusers_view_lends_its_rights_to_no_view_of_others(database: Datab
 
 
 @pytest.mark.quick
-def test_a_view_lends_its_rights_to_no_macro_of_others(database: Database, as_user: As) -> None:
+def test_a_view_lends_its_privileges_to_no_macro_of_others(
+    database: Database, as_user: SessionFactory
+) -> None:
     admin, eve, session = as_user("ada"), as_user("eve"), as_user("bob")
     admin.execute("GRANT DEFINE ON SYSTEM TO bob")
     admin.execute("GRANT DEFINE ON SYSTEM TO eve")
@@ -162,7 +168,9 @@ def test_a_view_lends_its_rights_to_no_macro_of_others(database: Database, as_us
     assert refused(session, "SELECT * FROM of_eve") == "42501"
 
 
-def test_a_macro_that_a_view_may_call_is_not_permitted_beside_it(database: Database, as_user: As) -> None:
+def test_a_macro_that_a_view_may_call_is_not_permitted_beside_it(
+    database: Database, as_user: SessionFactory
+) -> None:
     admin, eve = database.session(), as_user("eve")
     admin.execute("GRANT DEFINE ON SYSTEM TO eve")
     admin.execute("GRANT SELECT ON secret TO eve")
@@ -186,7 +194,7 @@ def test_a_macro_that_a_view_may_call_is_not_permitted_beside_it(database: Datab
     ],
 )
 def test_an_error_of_a_change_does_not_tell_what_may_not_be_read(
-    database: Database, as_user: As, sql: str
+    database: Database, as_user: SessionFactory, sql: str
 ) -> None:
     admin = database.session()
     admin.execute("CREATE TABLE pk (id INTEGER PRIMARY KEY, word VARCHAR)")
@@ -209,27 +217,29 @@ def test_an_error_of_a_change_does_not_tell_what_may_not_be_read(
         "SELECT __internal_barrier(1)",
     ],
 )
-def test_what_tells_of_the_machine_or_can_end_it_needs_a_right(bob: Session, sql: str) -> None:
+def test_what_tells_of_the_machine_or_can_end_it_needs_a_privilege(bob: Session, sql: str) -> None:
     assert refused(bob, sql) == "42501"
 
 
 @pytest.mark.quick
 @pytest.mark.parametrize("prefix", ["", "main.", "memory.main."])
 def test_who_may_read_files_reads_no_rows_under_their_inner_name(
-    database: Database, as_user: As, prefix: str
+    database: Database, as_user: SessionFactory, prefix: str
 ) -> None:
     database.session().execute("GRANT READ FILES ON SYSTEM TO bob")
     assert refused(as_user("bob"), f'SELECT * FROM {prefix}"duckraft_rows ""main"".""secret"""') == "42501"
 
 
-def test_an_attached_database_is_not_open_to_all(database: Database, as_user: As, tmp_path: Path) -> None:
+def test_an_attached_database_is_not_open_to_all(
+    database: Database, as_user: SessionFactory, tmp_path: Path
+) -> None:
     admin = database.session()
     admin.execute(f"ATTACH '{tmp_path / 'other.duckdb'}' AS other")
     assert refused(as_user("bob"), "SELECT * FROM other.pg_catalog.pg_class") == "42501"
     assert refused(as_user("bob"), "SELECT * FROM system.pg_catalog.pg_class") == ""
 
 
-def test_what_a_rollback_took_away_lends_its_name_no_more(as_user: As) -> None:
+def test_what_a_rollback_took_away_lends_its_name_no_more(as_user: SessionFactory) -> None:
     session = as_user("bob")
     session.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
     assert session.execute("SELECT count(*) FROM orders").fetchall() == [(2,)]
@@ -241,7 +251,7 @@ def test_what_a_rollback_took_away_lends_its_name_no_more(as_user: As) -> None:
 
 @pytest.mark.parametrize("name", ["source_sessions", "source_locks"])
 def test_what_others_do_is_not_told_by_the_source_of_a_list_either(
-    database: Database, as_user: As, name: str
+    database: Database, as_user: SessionFactory, name: str
 ) -> None:
     refresh(database.gateway, "pg_stat_activity")
     assert refused(database.session(), f"FROM memory.duckraft_pg.{name}") == ""
@@ -252,7 +262,7 @@ def test_what_others_do_is_not_told_by_the_source_of_a_list_either(
 @pytest.mark.quick
 @pytest.mark.parametrize("name", ["v", "\N{LATIN CAPITAL LETTER A WITH DIAERESIS}", KELVIN])
 def test_a_temporary_view_is_looked_into_whatever_letters_its_name_has(
-    database: Database, as_user: As, name: str
+    database: Database, as_user: SessionFactory, name: str
 ) -> None:
     session = as_user("bob")
     session.execute(f'CREATE TEMP VIEW "{name}" AS SELECT * FROM orders')
@@ -267,14 +277,16 @@ def test_a_temporary_view_is_looked_into_whatever_letters_its_name_has(
 @pytest.mark.quick
 @pytest.mark.parametrize("name", ["m", "\N{LATIN CAPITAL LETTER I WITH DOT ABOVE}", KELVIN])
 def test_a_macro_is_looked_into_whatever_letters_its_name_has(
-    database: Database, as_user: As, name: str
+    database: Database, as_user: SessionFactory, name: str
 ) -> None:
     database.session().execute(f'CREATE MACRO "{name}"() AS TABLE SELECT * FROM secret')
     assert refused(as_user("bob"), f'FROM "{name}"()') == "42501"
 
 
 @pytest.mark.parametrize("name", ["lower", "LOWER", "main.lower", '"+"', "sum", "range"])
-def test_nobody_puts_a_macro_in_the_place_of_a_function(database: Database, as_user: As, name: str) -> None:
+def test_nobody_puts_a_macro_in_the_place_of_a_function(
+    database: Database, as_user: SessionFactory, name: str
+) -> None:
     database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
     session = as_user("bob")
     assert refused(session, f"CREATE MACRO {name}(a, b) AS NULL") == "42501"
@@ -282,7 +294,7 @@ def test_nobody_puts_a_macro_in_the_place_of_a_function(database: Database, as_u
     assert refused(session, "CREATE MACRO own.lower(a) AS NULL") == ""
 
 
-def test_a_macro_of_a_superuser_blinds_nobody(database: Database, as_user: As) -> None:
+def test_a_macro_of_a_superuser_blinds_nobody(database: Database, as_user: SessionFactory) -> None:
     database.session().execute("CREATE MACRO lower(x) AS NULL")
     assert refused(as_user("bob"), "FROM words()") == "42501"
 
@@ -298,7 +310,9 @@ def test_a_macro_of_a_superuser_blinds_nobody(database: Database, as_user: As) -
         "ALTER TABLE mine ALTER a SET DEFAULT made()",
     ],
 )
-def test_a_table_calls_no_macro_that_becomes_another(database: Database, as_user: As, sql: str) -> None:
+def test_a_table_calls_no_macro_that_becomes_another(
+    database: Database, as_user: SessionFactory, sql: str
+) -> None:
     database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
     session = as_user("bob")
     session.execute("CREATE MACRO made() AS 'x'")
@@ -306,7 +320,7 @@ def test_a_table_calls_no_macro_that_becomes_another(database: Database, as_user
     assert refused(session, sql) == "42501"
 
 
-def test_prices_with_blanks_that_do_not_break_are_plain_texts(as_user: As) -> None:
+def test_prices_with_blanks_that_do_not_break_are_plain_texts(as_user: SessionFactory) -> None:
     session = as_user("bob")
     session.execute("CREATE TEMP TABLE prices (item VARCHAR, price VARCHAR)")
     session.execute("INSERT INTO prices VALUES ($1, '$\xa05'), ('it''s', '\u202f$a$')", ["tea"])
@@ -314,7 +328,7 @@ def test_prices_with_blanks_that_do_not_break_are_plain_texts(as_user: As) -> No
     assert refused(session, "SELECT $a$ ' $a$, 1 AS b\xa0, '") == "42501"
 
 
-def test_no_temporary_twin_opens_a_table(database: Database, as_user: As) -> None:
+def test_no_temporary_twin_opens_a_table(database: Database, as_user: SessionFactory) -> None:
     with database.session() as owner:
         owner.execute("CREATE VIEW shown AS SELECT id, total FROM orders")
         owner.execute("CREATE TABLE salaries (id INTEGER, total INTEGER)")

@@ -15,7 +15,7 @@ from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.gateway.table_format import NodeFormats
 from duckraft.engine.session import Session
 from duckraft.engine.transactions import lock_manager
-from tests.engine.access.conftest import As, refused
+from tests.engine.access.conftest import SessionFactory, refused
 from tests.engine.gateway.support import rows
 
 ENDLESS = "SELECT count(*) FROM range(1000000000000) WHERE hash(range) = 1"
@@ -57,7 +57,7 @@ def run(session: Session, *statements: str) -> Session:
     ],
 )
 def test_a_prepared_reader_blocks_nobody(
-    session: Session, as_user: As, level: str, more: str, blocked: str
+    session: Session, as_user: SessionFactory, level: str, more: str, blocked: str
 ) -> None:
     bob = run(
         as_user("bob"), f"BEGIN ISOLATION LEVEL {level}", "FROM orders", more, "PREPARE TRANSACTION 'r'"
@@ -69,7 +69,7 @@ def test_a_prepared_reader_blocks_nobody(
 
 @pytest.mark.sql("embedded", "distributed")
 def test_an_open_reader_gives_way_unless_it_may_write(
-    session: Session, as_user: As, monkeypatch: pytest.MonkeyPatch
+    session: Session, as_user: SessionFactory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(lock_manager, "GRACE_S", 0.02)
     monkeypatch.setattr(lock_manager, "_DEADLOCK_CHECK_S", 0.02)
@@ -88,7 +88,7 @@ def test_an_open_reader_gives_way_unless_it_may_write(
     run(bob, "COMMIT")
 
 
-def test_a_lease_belongs_to_the_role_that_took_it(session: Session, as_user: As) -> None:
+def test_a_lease_belongs_to_the_role_that_took_it(session: Session, as_user: SessionFactory) -> None:
     ((token,),) = rows(as_user("eve"), "LOCK RESOURCE 'leader' TTL '1min'")
     release, renew = (
         f"UNLOCK RESOURCE 'leader' TOKEN {token}",
@@ -101,7 +101,9 @@ def test_a_lease_belongs_to_the_role_that_took_it(session: Session, as_user: As)
     assert refused(as_user("bob"), release) == ""
 
 
-def test_a_lease_of_an_earlier_version_is_released_by_its_token(database: Database, as_user: As) -> None:
+def test_a_lease_of_an_earlier_version_is_released_by_its_token(
+    database: Database, as_user: SessionFactory
+) -> None:
     store = database.gateway.coordination
     value = json.dumps({"owner": "s1", "ttl_s": 60, "since": 0}).encode()
     put = Put(leased.PREFIX + b"old", value, store.grant(60).id)
@@ -121,7 +123,7 @@ def test_no_setting_lifts_a_statement_limit(database: Database, session: Session
 
 
 def test_a_role_cannot_lift_its_own_statement_limit(
-    database: Database, session: Session, as_user: As
+    database: Database, session: Session, as_user: SessionFactory
 ) -> None:
     run(session, "ALTER ROLE staff STATEMENT LIMIT '1min'", "ALTER USER eve STATEMENT LIMIT 30000")
     assert refused(as_user("eve"), "ALTER USER eve STATEMENT LIMIT NULL") == "42501"
@@ -139,7 +141,7 @@ def test_a_role_cannot_lift_its_own_statement_limit(
 
 
 @pytest.mark.parametrize("option", ["CONCURRENCY LIMIT 2", "PRIORITY LOW"])
-def test_a_role_cannot_raise_its_own_quota(session: Session, as_user: As, option: str) -> None:
+def test_a_role_cannot_raise_its_own_quota(session: Session, as_user: SessionFactory, option: str) -> None:
     run(session, f"ALTER ROLE staff {option}", "GRANT MANAGE USERS ON SYSTEM TO bob")
     for sql in ("ALTER ROLE staff CONCURRENCY LIMIT 3 PRIORITY NULL", "REVOKE staff FROM bob"):
         assert refused(as_user("bob"), sql) == "42501"

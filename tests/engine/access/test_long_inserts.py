@@ -6,16 +6,18 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.executor.dml import listed_rows
+from duckraft.engine.executor.dml import long_values
 
-from .conftest import As
+from .conftest import SessionFactory
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("count", [5, 900, 9_990])
-def test_a_list_is_inserted_by_who_may_insert(database: Database, as_user: As, count: int) -> None:
+def test_a_list_is_inserted_by_who_may_insert(
+    database: Database, as_user: SessionFactory, count: int
+) -> None:
     rows = ", ".join(f"({number}, {number})" for number in range(10, 10 + count))
-    assert (len(rows) > listed_rows.SHORTEST_TEXT) == (count > 5)
+    assert (len(rows) > long_values.MIN_SQL_CHARS) == (count > 5)
     with as_user("bob") as bob, database.session() as owner:
         with pytest.raises(Error) as caught:
             bob.execute(f"INSERT INTO orders VALUES {rows}")

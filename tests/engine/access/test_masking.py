@@ -2,11 +2,11 @@
 
 import pytest
 
-from duckraft.engine.access.masking import is_plain, masked
+from duckraft.engine.access.masking import is_secret_free, masked
 from duckraft.engine.database import Database
 from duckraft.engine.settings import CLUSTER_SETTINGS, SESSION_SETTINGS
 
-from .conftest import As, refused
+from .conftest import SessionFactory, refused
 
 
 @pytest.mark.parametrize(
@@ -122,8 +122,8 @@ def test_the_settings_of_duckraft_are_shown_unless_they_have_secrets() -> None:
 @pytest.mark.parametrize("opener", ["/*", "/* ", "--", "---", "-- "])
 def test_a_statement_is_noticed_after_any_number_of_comment_openers(opener: str) -> None:
     comment = f"SELECT 1 {opener * 200_000}"  # In quadratic time, this would take an hour.
-    assert is_plain(f"{comment} */")
-    assert not is_plain(f"{comment}call f('sesame') */")
+    assert is_secret_free(f"{comment} */")
+    assert not is_secret_free(f"{comment}call f('sesame') */")
 
 
 def test_a_long_text_with_a_secret_is_cut_before_it_costs_much() -> None:
@@ -135,14 +135,16 @@ def test_a_long_text_with_a_secret_is_cut_before_it_costs_much() -> None:
 
 @pytest.mark.parametrize("source", ["duckdb_logs", "duckdb_logs()", "duckdb_logs_parsed('QueryLog')"])
 def test_the_log_of_duckdb_which_masks_nothing_is_for_superusers(
-    database: Database, as_user: As, source: str
+    database: Database, as_user: SessionFactory, source: str
 ) -> None:
     assert refused(as_user("ada"), "GRANT MONITOR ON SYSTEM TO bob") == ""
     assert refused(as_user("ada"), f"FROM {source}") == ""
     assert refused(as_user("bob"), f"FROM {source}") == "42501"
 
 
-def test_the_slow_query_log_has_no_parameters_that_may_be_secrets(database: Database, as_user: As) -> None:
+def test_the_slow_query_log_has_no_parameters_that_may_be_secrets(
+    database: Database, as_user: SessionFactory
+) -> None:
     database.gateway.monitor.slow_queries.threshold_s = 0
     session = as_user("ada")
     for sql in ("SELECT $1 AS word", "SELECT $1 AS password"):

@@ -12,12 +12,14 @@ from duckraft.engine.catalog.alert_rules import AlertRule
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.monitoring.alerts.conditions import Conditions
-from tests.engine.access.conftest import As, refused
+from tests.engine.access.conftest import SessionFactory, refused
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["bob", "ada"])
-def test_a_new_user_of_the_same_name_is_somebody_else(database: Database, as_user: As, name: str) -> None:
+def test_a_new_user_of_the_same_name_is_somebody_else(
+    database: Database, as_user: SessionFactory, name: str
+) -> None:
     session, admin = as_user(name), database.session()
     assert refused(session, "SELECT * FROM orders") == ""
     admin.execute(f"DROP USER {name}")
@@ -27,7 +29,9 @@ def test_a_new_user_of_the_same_name_is_somebody_else(database: Database, as_use
     assert refused(as_user(name), "SELECT * FROM orders") == ""
 
 
-def test_what_was_prepared_and_permitted_is_not_the_new_ones(database: Database, as_user: As) -> None:
+def test_what_was_prepared_and_permitted_is_not_the_new_ones(
+    database: Database, as_user: SessionFactory
+) -> None:
     session, admin = as_user("bob"), database.session()
     session.execute("PREPARE q AS SELECT total FROM orders WHERE id = ?")
     assert session.execute("EXECUTE q(1)").fetchall() == [(10,)]
@@ -37,7 +41,7 @@ def test_what_was_prepared_and_permitted_is_not_the_new_ones(database: Database,
     assert refused(as_user("bob"), "SELECT total FROM orders WHERE id = 1") == "42501"
 
 
-def test_names_that_change_hands_take_no_session_along(database: Database, as_user: As) -> None:
+def test_names_that_change_hands_take_no_session_along(database: Database, as_user: SessionFactory) -> None:
     session, admin = as_user("bob"), database.session()
     admin.execute("ALTER USER bob RENAME TO robert")
     admin.execute("ALTER USER ada RENAME TO bob")
@@ -64,7 +68,7 @@ def test_identities_outlast_the_database(tmp_path: object) -> None:
         assert refused(database.session(Client("bob", "postgres", identity="bob")), "SELECT 1") == "28000"
 
 
-def test_alerts_are_not_the_new_ones(database: Database, as_user: As) -> None:
+def test_alerts_are_not_the_new_ones(database: Database, as_user: SessionFactory) -> None:
     admin = database.session()
     as_user("ada").execute("CREATE ALERT many WHEN (SELECT count(*) FROM orders) > 0")
     admin.execute("ALTER USER ada RENAME TO rob")
@@ -73,16 +77,16 @@ def test_alerts_are_not_the_new_ones(database: Database, as_user: As) -> None:
     admin.execute("CREATE USER rob SUPERUSER")
     (rule,) = database.catalog.alerts.defined
     looking = Conditions(lambda owner: database.session(Client(owner, "alerts")))
-    assert "no longer permitted to log in" in looking.look(rule).error
+    assert "no longer permitted to log in" in looking.evaluate(rule).error
 
 
 @pytest.mark.slow
 def test_a_condition_is_looked_at_as_its_present_owner(database: Database) -> None:
     admin, rule = database.session(), AlertRule("many", "(SELECT count(*) FROM orders) > 0", owner="bob")
     looking = Conditions(lambda owner: database.session(Client(owner, "alerts")))
-    assert looking.look(rule).is_true
+    assert looking.evaluate(rule).is_true
     for statement in ("DROP USER bob", "CREATE USER bob", "GRANT SELECT ON orders TO bob"):
         admin.execute(statement)
-    assert "no longer permitted to log in" in looking.look(rule).error
-    assert looking.look(rule).is_true
+    assert "no longer permitted to log in" in looking.evaluate(rule).error
+    assert looking.evaluate(rule).is_true
     looking.close()

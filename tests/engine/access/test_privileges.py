@@ -11,143 +11,8 @@ from duckraft.engine.errors import Error, ProgrammingError
 from duckraft.engine.executor.privileges import permission
 from duckraft.engine.parser.statement import Statement
 from duckraft.engine.session import Session
-from tests.engine.access.conftest import As, refused
-
-READS_SECRET = [
-    "SELECT * FROM secret",
-    "select word from Secret",
-    'SELECT * FROM "SECRET"',
-    "FROM secret",
-    "TABLE secret",
-    "SELECT * FROM main.secret",
-    "SELECT * FROM memory.main.secret",
-    "SELECT * FROM memory.secret",
-    "SELECT * FROM orders, secret",
-    "SELECT * FROM orders JOIN secret USING (id)",
-    "SELECT * FROM orders WHERE id IN (SELECT id FROM secret)",
-    "SELECT (SELECT min(word) FROM secret)",
-    "SELECT 1 ORDER BY (SELECT min(word) FROM secret)",
-    "SELECT 1 LIMIT (SELECT min(id) FROM secret)",
-    "SELECT total FROM orders GROUP BY total HAVING total > (SELECT min(id) FROM secret)",
-    "SELECT total FROM orders QUALIFY row_number() OVER (ORDER BY (SELECT min(id) FROM secret)) = 1",
-    "WITH a AS (SELECT * FROM secret) SELECT * FROM a",
-    "WITH secret AS (SELECT * FROM secret) SELECT * FROM secret",
-    "WITH RECURSIVE secret AS (SELECT id, word FROM secret UNION ALL SELECT * FROM secret) FROM secret",
-    "SELECT * FROM (WITH secret AS (SELECT 1) FROM secret), secret",
-    "VALUES ((SELECT min(word) FROM secret))",
-    "SELECT 1 UNION SELECT id FROM secret",
-    "SELECT * FROM orders, LATERAL (SELECT * FROM secret WHERE secret.id = orders.id)",
-    "PIVOT secret ON id IN (1) USING min(word)",
-    "PIVOT secret ON id USING min(word)",
-    "FROM secret PIVOT (min(word) FOR id IN (1))",
-    "UNPIVOT secret ON word",
-    "SUMMARIZE secret",
-    "SELECT * FROM (SUMMARIZE secret)",
-    "DESCRIBE SELECT * FROM secret",
-    "EXPLAIN SELECT * FROM secret",
-    "EXPLAIN ANALYZE SELECT * FROM secret",
-    "EXPLAIN ROUTE SELECT * FROM secret WHERE id = 1",
-    "PREPARE p AS SELECT * FROM secret",
-    "SELECT * FROM secret FOR UPDATE",
-    "SELECT * FROM hr.pay",
-    "SELECT * FROM query('SELECT * FROM secret')",
-    "SELECT * FROM query('SELECT * FROM orders')",
-    "SELECT * FROM query_table('secret')",
-    "SELECT * FROM query_table(['orders', 'secret'])",
-    "SELECT * FROM histogram('secret', id)",
-    "SELECT * FROM told",
-    "SELECT * FROM words()",
-    "SELECT first_word()",
-    "SELECT main.first_word()",
-    "SELECT * FROM duckraft_s0.main.secret",
-    "SELECT * FROM duckraft_s1.secret",
-    'SELECT * FROM "duckraft_rows secret"',
-    'SELECT * FROM main."duckraft_rows secret"',
-    "CREATE TEMP TABLE t AS SELECT * FROM secret",
-    "CREATE TEMP VIEW t AS SELECT * FROM secret",
-    "CREATE TEMP MACRO t() AS TABLE SELECT * FROM secret",
-    "CREATE TYPE t AS ENUM (SELECT word FROM secret)",
-    *(f"SET VARIABLE v{operator}(SELECT min(id) FROM secret)" for operator in (" = ", "=-", "=+")),
-    "SET threads = (SELECT min(id) FROM secret)",
-    "SHOW TABLES WHERE rows > (SELECT min(id) FROM secret)",
-    "SHOW COLUMNS ORDER BY (SELECT min(word) FROM secret)",
-    "SELECT pg_advisory_lock((SELECT min(id) FROM secret))",
-    "CALL query('SELECT * FROM secret')",
-    "SELECT json_serialize_plan('SELECT * FROM secret')",
-    "FROM json_execute_serialized_sql(json_serialize_sql('SELECT * FROM secret'))",
-    "PRAGMA json_execute_serialized_sql('{}')",
-    "COPY secret TO 'x'",
-    "COPY (SELECT * FROM secret) TO 'x'",
-    "WITH a AS (COPY secret TO 'x') SELECT 1",
-    "LOCK TABLE secret IN ACCESS SHARE MODE",
-    "SELECT * FROM pragma_storage_info('secret')",
-    "SELECT min_value FROM duckraft.statistics",
-]
-
-CHANGES = [
-    "INSERT INTO orders VALUES (3, 3)",
-    "INSERT INTO orders SELECT * FROM orders",
-    "INSERT OR REPLACE INTO orders VALUES (1, 3)",
-    "UPDATE orders SET total = 0",
-    "UPDATE orders SET total = 0 WHERE id = 1",
-    "DELETE FROM orders",
-    "DELETE FROM orders WHERE id = 1",
-    "TRUNCATE orders",
-    "MERGE INTO orders USING (SELECT 1 AS id) AS s USING (id) WHEN MATCHED THEN DELETE",
-    "WITH a AS (DELETE FROM orders RETURNING id) SELECT * FROM a",
-    "COPY orders FROM 'x'",
-    "DROP TABLE orders",
-    "DROP TABLE IF EXISTS orders",
-    "ALTER TABLE orders ADD COLUMN c INTEGER",
-    "ALTER TABLE orders RENAME TO mine",
-    "ALTER TABLE orders OWNER TO bob",
-    "CREATE INDEX i ON orders (total)",
-    "COMMENT ON TABLE orders IS 'mine'",
-    "COMMENT ON COLUMN orders.id IS 'mine'",
-    "CREATE TABLE t (a INTEGER)",
-    "CREATE OR REPLACE TABLE orders (a INTEGER)",
-    "CREATE TABLE t AS SELECT * FROM orders",
-    "CREATE VIEW v AS SELECT * FROM orders",
-    "CREATE OR REPLACE VIEW told AS SELECT 1",
-    "CREATE MACRO m() AS 1",
-    "CREATE OR REPLACE MACRO first_word() AS 1",
-    "CREATE SCHEMA s",
-    "CREATE SEQUENCE s",
-    "CREATE TYPE t AS ENUM ('a')",
-    "DROP VIEW told",
-    "DROP MACRO first_word",
-    "DROP MACRO TABLE words",
-    "DROP SEQUENCE numbers",
-    "ALTER SEQUENCE numbers RESTART WITH 5",
-    "DROP SCHEMA hr CASCADE",
-    "ALTER VIEW told RENAME TO mine",
-    "SELECT nextval('numbers')",
-    "SELECT setval('numbers', 7)",
-    "SELECT nextval(concat('num', 'bers'))",
-    "CHECKPOINT",
-    "VACUUM",
-    "FORCE CHECKPOINT",
-    "PRAGMA force_checkpoint",
-    "KILL QUERY 's1'",
-    "SELECT * FROM orders FOR UPDATE",
-    "LOCK TABLE orders",
-    "SELECT * FROM memory.duckraft_pg.pg_stat_activity",
-    "SELECT * FROM memory.duckraft_pg.pg_locks",
-    "SHOW TRANSACTIONS",
-    "SHOW LOCKS",
-    "SHOW SESSIONS",
-    "SELECT * FROM duckraft.transactions",
-    "SELECT * FROM memory.duckraft.sessions",
-    "INSERT INTO duckraft.tables (table_name) VALUES ('x')",
-    "CREATE USER mallory",
-    "ALTER USER bob SUPERUSER",
-    "ALTER USER ada PASSWORD 'x'",
-    "DROP USER eve",
-    "GRANT ALL ON orders TO bob",
-    "GRANT OPERATE ON SYSTEM TO bob",
-    "GRANT ada TO bob",
-    "REVOKE SELECT ON orders FROM bob",
-]
+from tests.engine.access.conftest import SessionFactory, refused
+from tests.engine.access.denied_statements import CHANGES, READS_SECRET
 
 
 @pytest.mark.parametrize("sql", READS_SECRET)
@@ -208,23 +73,25 @@ def test_what_was_not_granted_cannot_be_done(unchanged: Database, bob: Session, 
         "FROM orders SELECT strftime(DATE '2020-01-01', '%Y'), list_sum([1, 2]), {'a': 1}.a, CAST(1 AS DECIMAL(9, 2))",
     ],
 )  # fmt: skip
-def test_what_needs_no_right_or_was_granted_can_be_done(bob: Session, sql: str) -> None:
+def test_what_needs_no_privilege_or_was_granted_can_be_done(bob: Session, sql: str) -> None:
     assert refused(bob, sql) == ""
 
 
-def test_superusers_and_the_embedding_program_may_everything(database: Database, as_user: As) -> None:
+def test_superusers_and_the_embedding_program_may_everything(
+    database: Database, as_user: SessionFactory
+) -> None:
     for session in (as_user("ada"), database.session()):
         assert session.execute("SELECT told.word FROM told, secret WHERE id = 1").fetchall() == [("sesame",)]
         assert refused(session, "SELECT * FROM range(2), words()") == ""
 
 
-def test_a_user_that_was_never_there_may_nothing(as_user: As) -> None:
+def test_a_user_that_was_never_there_may_nothing(as_user: SessionFactory) -> None:
     assert refused(as_user("nobody"), "SELECT 1") == "28000"
     assert refused(as_user(""), "SELECT 1") == "28000"
     assert refused(as_user("staff"), "SELECT 1") == "28000"
 
 
-def test_rights_come_and_go_at_once(database: Database, as_user: As) -> None:
+def test_privileges_come_and_go_at_once(database: Database, as_user: SessionFactory) -> None:
     admin, session = database.session(), as_user("bob")
     for _ in range(2):
         assert refused(session, "SELECT * FROM secret WHERE id = 1") == "42501"
@@ -235,7 +102,7 @@ def test_rights_come_and_go_at_once(database: Database, as_user: As) -> None:
 
 
 def test_a_revoke_reaches_into_an_open_transaction_and_prepared_statements(
-    database: Database, as_user: As
+    database: Database, as_user: SessionFactory
 ) -> None:
     admin, session = database.session(), as_user("bob")
     session.execute("PREPARE p AS SELECT * FROM orders WHERE id = $1")
@@ -245,14 +112,14 @@ def test_a_revoke_reaches_into_an_open_transaction_and_prepared_statements(
     assert refused(session, "EXECUTE p(1)") == "42501"
 
 
-def test_the_fast_road_of_known_queries_is_watched(database: Database, as_user: As) -> None:
+def test_the_fast_path_of_known_queries_is_watched(database: Database, as_user: SessionFactory) -> None:
     admin, session = database.session(), as_user("bob")
     for number in (1, 2, 3):
         admin.execute("SELECT word FROM secret WHERE id = ?", [number]).fetchall()
         assert refused(session, "SELECT word FROM secret WHERE id = ?", [number]) == "42501"
 
 
-def test_the_fast_road_of_small_writes_is_watched(database: Database, as_user: As) -> None:
+def test_the_fast_path_of_small_writes_is_watched(database: Database, as_user: SessionFactory) -> None:
     admin, session = database.session(), as_user("bob")
     for number in (11, 12, 13):
         admin.execute("INSERT INTO orders VALUES (?, ?)", [number, 0])
@@ -292,7 +159,7 @@ def test_inserts_of_all_forms_are_read(unchanged: Database, bob: Session, sql: s
         permission.check(bob.context, Statement(sql))
 
 
-def test_each_right_gives_its_own_change_only(database: Database, as_user: As) -> None:
+def test_each_privilege_gives_its_own_change_only(database: Database, as_user: SessionFactory) -> None:
     statements = {
         "INSERT": "INSERT INTO orders VALUES (7, 7)",
         "UPDATE": "UPDATE orders SET total = 1",
@@ -307,7 +174,7 @@ def test_each_right_gives_its_own_change_only(database: Database, as_user: As) -
         admin.execute(f"REVOKE {right} ON orders FROM eve")
 
 
-def test_who_restarts_identities_owns_the_table(database: Database, as_user: As) -> None:
+def test_who_restarts_identities_owns_the_table(database: Database, as_user: SessionFactory) -> None:
     admin, session = database.session(), as_user("eve")
     admin.execute("CREATE TABLE numbered (id INTEGER DEFAULT nextval('numbers'))")
     admin.execute("GRANT TRUNCATE ON numbered TO eve")
@@ -339,12 +206,14 @@ def test_who_restarts_identities_owns_the_table(database: Database, as_user: As)
         "EXPLAIN DELETE FROM orders WHERE id = 1",
     ],
 )
-def test_what_a_change_reads_needs_the_right_to_read(database: Database, as_user: As, sql: str) -> None:
+def test_what_a_change_reads_needs_the_privilege_to_read(
+    database: Database, as_user: SessionFactory, sql: str
+) -> None:
     database.session().execute("GRANT INSERT, UPDATE, DELETE ON orders TO eve")
     assert refused(as_user("eve"), sql) == "42501"
 
 
-def test_roles_and_public_pass_their_rights_on(database: Database, as_user: As) -> None:
+def test_roles_and_public_pass_their_privileges_on(database: Database, as_user: SessionFactory) -> None:
     admin, session = database.session(), as_user("eve")
     admin.execute("GRANT SELECT ON secret TO staff")
     admin.execute("GRANT SELECT ON hr.pay TO PUBLIC")
@@ -360,13 +229,13 @@ def test_roles_and_public_pass_their_rights_on(database: Database, as_user: As) 
         admin.execute("GRANT eve TO crew")
 
 
-def test_all_tables_in_a_schema(database: Database, as_user: As) -> None:
+def test_all_tables_in_a_schema(database: Database, as_user: SessionFactory) -> None:
     database.session().execute("GRANT SELECT ON ALL TABLES IN SCHEMA hr TO eve")
     assert refused(as_user("eve"), "SELECT * FROM hr.pay") == ""
     assert refused(as_user("eve"), "SELECT * FROM orders") == "42501"
 
 
-def test_who_makes_a_table_owns_it(database: Database, as_user: As) -> None:
+def test_who_makes_a_table_owns_it(database: Database, as_user: SessionFactory) -> None:
     database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
     session, other = as_user("bob"), as_user("eve")
     for sql in (
@@ -390,7 +259,7 @@ def test_who_makes_a_table_owns_it(database: Database, as_user: As) -> None:
 
 
 def test_a_crash_leaves_nothing_without_its_owner(
-    database: Database, as_user: As, monkeypatch: pytest.MonkeyPatch
+    database: Database, as_user: SessionFactory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
     session = as_user("bob")
@@ -424,7 +293,7 @@ def test_a_crash_leaves_nothing_without_its_owner(
         assert set(catalog.access.grants) <= catalog.objects()
 
 
-def test_make_if_not_exists_makes_nobody_an_owner(database: Database, as_user: As) -> None:
+def test_make_if_not_exists_makes_nobody_an_owner(database: Database, as_user: SessionFactory) -> None:
     database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
     session = as_user("bob")
     for sql in (
@@ -444,7 +313,9 @@ def test_make_if_not_exists_makes_nobody_an_owner(database: Database, as_user: A
     assert refused(session, "ALTER TABLE tree ADD FOREIGN KEY (up) REFERENCES orders (id)") == "42501"
 
 
-def test_what_is_not_there_is_told_to_who_may_not_use_files(database: Database, as_user: As) -> None:
+def test_what_is_not_there_is_told_to_who_may_not_use_files(
+    database: Database, as_user: SessionFactory
+) -> None:
     database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
     session = as_user("bob")
     assert refused(session, "CREATE TABLE t (a INTEGER REFERENCES nosuch (id))") == "42P01"
@@ -453,7 +324,7 @@ def test_what_is_not_there_is_told_to_who_may_not_use_files(database: Database, 
     assert refused(session, "TRUNCATE orders CASCADE") == "0A000"
 
 
-def test_a_view_reads_with_its_owners_rights(database: Database, as_user: As) -> None:
+def test_a_view_reads_with_its_owners_privileges(database: Database, as_user: SessionFactory) -> None:
     admin = database.session()
     admin.execute("GRANT SELECT ON told TO eve")
     assert as_user("eve").execute("SELECT * FROM told").fetchall() == [("sesame",)]
@@ -468,7 +339,7 @@ def test_a_view_reads_with_its_owners_rights(database: Database, as_user: As) ->
     assert refused(bob, "SELECT * FROM shown") == "42501"
 
 
-def test_a_view_needs_rights_on_what_its_schema_has(database: Database, as_user: As) -> None:
+def test_a_view_needs_privileges_on_what_its_schema_has(database: Database, as_user: SessionFactory) -> None:
     admin, bob = database.session(), as_user("bob")
     admin.execute("GRANT DEFINE ON SYSTEM TO bob")
     bob.execute("CREATE VIEW hr.before AS FROM orders")
@@ -482,13 +353,15 @@ def test_a_view_needs_rights_on_what_its_schema_has(database: Database, as_user:
     assert refused(bob, "FROM hr.v") == "42501"
 
 
-def test_a_macro_reads_with_the_rights_of_who_calls_it(database: Database, as_user: As) -> None:
+def test_a_macro_reads_with_the_privileges_of_who_calls_it(
+    database: Database, as_user: SessionFactory
+) -> None:
     database.session().execute("GRANT SELECT ON secret TO eve")
     assert as_user("eve").execute("SELECT first_word() FROM words()").fetchall() == [("sesame",)]
     assert refused(as_user("bob"), "SELECT first_word()") == "42501"
 
 
-def test_a_temporary_view_does_not_outlive_a_revoke(database: Database, as_user: As) -> None:
+def test_a_temporary_view_does_not_outlive_a_revoke(database: Database, as_user: SessionFactory) -> None:
     admin, session = database.session(), as_user("bob")
     session.execute("CREATE TEMP VIEW v AS SELECT * FROM orders")
     assert refused(session, "SELECT * FROM v") == ""
@@ -498,7 +371,7 @@ def test_a_temporary_view_does_not_outlive_a_revoke(database: Database, as_user:
     assert refused(session, "SELECT * FROM temp.main.v") == "42501"
 
 
-def test_a_temporary_table_is_its_sessions_own(as_user: As) -> None:
+def test_a_temporary_table_is_its_sessions_own(as_user: SessionFactory) -> None:
     session = as_user("bob")
     for sql in (
         "CREATE TEMP TABLE secret AS SELECT * FROM orders",
@@ -510,7 +383,7 @@ def test_a_temporary_table_is_its_sessions_own(as_user: As) -> None:
     assert refused(session, "SELECT * FROM secret") == "42501"
 
 
-def test_rights_on_the_system_give_what_they_say(database: Database, as_user: As) -> None:
+def test_privileges_on_the_system_give_what_they_say(database: Database, as_user: SessionFactory) -> None:
     admin, session = database.session(), as_user("eve")
     for right, sql in {
         "MONITOR": "SHOW TRANSACTIONS",
@@ -524,7 +397,7 @@ def test_rights_on_the_system_give_what_they_say(database: Database, as_user: As
         admin.execute(f"REVOKE {right} ON SYSTEM FROM eve")
 
 
-def test_who_manages_users_does_not_become_more(database: Database, as_user: As) -> None:
+def test_who_manages_users_does_not_become_more(database: Database, as_user: SessionFactory) -> None:
     database.session().execute("GRANT MANAGE USERS ON SYSTEM TO eve")
     database.session().execute("GRANT OPERATE ON SYSTEM TO staff")
     session = as_user("eve")
@@ -547,7 +420,7 @@ def test_who_manages_users_does_not_become_more(database: Database, as_user: As)
     assert refused(session, "GRANT MANAGE USERS ON SYSTEM TO bob") == ""
 
 
-def test_an_index_is_its_tables_owners(database: Database, as_user: As) -> None:
+def test_an_index_is_its_tables_owners(database: Database, as_user: SessionFactory) -> None:
     database.session().execute("CREATE INDEX i ON orders (total)")
     assert refused(as_user("bob"), "DROP INDEX i") == "42501"
 
@@ -559,7 +432,7 @@ def test_what_cannot_be_read_is_not_described_either(bob: Session, sql: str) -> 
     assert raised.value.sqlstate in ("42501", "42P01")
 
 
-def test_several_are_not_dropped_under_the_name_of_one(database: Database, as_user: As) -> None:
+def test_several_are_not_dropped_under_the_name_of_one(database: Database, as_user: SessionFactory) -> None:
     database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
     session = as_user("bob")
     for kind, body in {"VIEW": "AS SELECT 1", "SEQUENCE": "", "TABLE": "(a INTEGER)"}.items():
@@ -572,7 +445,7 @@ def test_several_are_not_dropped_under_the_name_of_one(database: Database, as_us
         session.execute(f"DROP {kind} mine")
 
 
-def test_explain_of_a_prepared_statement_asks_again(database: Database, as_user: As) -> None:
+def test_explain_of_a_prepared_statement_asks_again(database: Database, as_user: SessionFactory) -> None:
     session = as_user("bob")
     session.execute("PREPARE p AS SELECT * FROM orders")
     assert refused(session, "EXPLAIN ANALYZE EXECUTE p") == ""
@@ -580,7 +453,9 @@ def test_explain_of_a_prepared_statement_asks_again(database: Database, as_user:
     assert refused(session, "EXPLAIN ANALYZE EXECUTE p") == "42501"
 
 
-def test_a_temporary_table_lends_its_name_to_no_macro_or_view(database: Database, as_user: As) -> None:
+def test_a_temporary_table_lends_its_name_to_no_macro_or_view(
+    database: Database, as_user: SessionFactory
+) -> None:
     admin, session = database.session(), as_user("bob")
     session.execute("CREATE TEMP TABLE secret (word VARCHAR)")
     assert refused(session, "SELECT first_word()") == "42501"
@@ -590,7 +465,7 @@ def test_a_temporary_table_lends_its_name_to_no_macro_or_view(database: Database
     assert refused(session, "CREATE OR REPLACE TABLE secret (a INTEGER)") == "42501"
 
 
-def test_a_default_draws_from_no_sequence_of_others(database: Database, as_user: As) -> None:
+def test_a_default_draws_from_no_sequence_of_others(database: Database, as_user: SessionFactory) -> None:
     admin, session = database.session(), as_user("bob")
     admin.execute("GRANT DEFINE ON SYSTEM TO bob")
     sql = "CREATE TABLE t (a INTEGER DEFAULT nextval('numbers'))"

@@ -22,7 +22,7 @@ from duckraft.engine.gateway.services.server import Listener, ServerControl
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.engine.storage.json_lines import JsonLines
-from tests.engine.access.conftest import As, refused
+from tests.engine.access.conftest import SessionFactory, refused
 
 
 def test_roles_are_there_when_the_database_opens_again(tmp_path: Path) -> None:
@@ -133,7 +133,7 @@ def test_a_role_that_owns_something_stays(database: Database) -> None:
 
 
 @pytest.mark.slow
-def test_a_renamed_role_keeps_everything(database: Database, as_user: As) -> None:
+def test_a_renamed_role_keeps_everything(database: Database, as_user: SessionFactory) -> None:
     session = database.session()
     session.execute("GRANT bob TO eve")
     session.execute("ALTER USER bob RENAME TO robert")
@@ -164,7 +164,7 @@ def test_a_password_ends_when_its_time_has_come(database: Database) -> None:
     assert AccessControl(database.gateway, lambda: end).authenticate_lookup("bob") is None
 
 
-def test_sessions_are_limited_by_user(database: Database, as_user: As) -> None:
+def test_sessions_are_limited_by_user(database: Database, as_user: SessionFactory) -> None:
     access = database.gateway.access
     database.session().execute("ALTER USER bob CONNECTION LIMIT 1")
     opened: list[Session] = []
@@ -177,7 +177,7 @@ def test_sessions_are_limited_by_user(database: Database, as_user: As) -> None:
     access.admit("bob", lambda: opened.append(as_user("bob")))
 
 
-def test_nobody_drops_itself(as_user: As) -> None:
+def test_nobody_drops_itself(as_user: SessionFactory) -> None:
     assert refused(as_user("ada"), "DROP USER ada") == "55006"
 
 
@@ -204,7 +204,7 @@ def test_the_last_user_stays_where_others_could_come_in(address: str, outcome: s
         assert refused(session, "DROP USER ada") == outcome
 
 
-def test_who_may_log_in_no_more_may_nothing_more(database: Database, as_user: As) -> None:
+def test_who_may_log_in_no_more_may_nothing_more(database: Database, as_user: SessionFactory) -> None:
     session = as_user("ada")
     database.session().execute("ALTER USER ada NOLOGIN")
     assert refused(session, "SELECT 1") == "28000"
@@ -310,7 +310,7 @@ def test_a_line_for_which_there_is_no_room_leaves_nothing(
     ],
 )
 def test_what_reaches_beyond_a_session_is_recorded(
-    database: Database, as_user: As, sql: str, is_recorded: bool
+    database: Database, as_user: SessionFactory, sql: str, is_recorded: bool
 ) -> None:
     refused(as_user("ada"), sql)
     statements = [entry["statement"] for entry in database.gateway.access.audit.entries()]

@@ -9,7 +9,11 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any, NoReturn
 
-from duckraft.engine.consensus.coordination.cluster_settings import checked, setting_named, with_defaults
+from duckraft.engine.consensus.coordination.cluster_settings import (
+    setting_named,
+    validate_setting,
+    with_defaults,
+)
 from duckraft.engine.consensus.coordination.groups import GroupRecords
 from duckraft.engine.consensus.coordination.local_store import LocalStore
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
@@ -83,10 +87,10 @@ class FakeCluster:
     def reads(self) -> NoReturn:
         raise AssertionError("no query is read by others")
 
-    def rows_elsewhere(self, table: str, timeout_s: float) -> Mapping[str, Sequence[Row] | Error]:
+    def peer_system_rows(self, table: str, timeout_s: float) -> Mapping[str, Sequence[Row] | Error]:
         return self.elsewhere
 
-    def measured_elsewhere(self, timeout_s: float) -> Mapping[str, bytes]:
+    def peer_measurements(self, timeout_s: float) -> Mapping[str, bytes]:
         return self.measured
 
     def nodes(self) -> Sequence[NodeState]:
@@ -110,14 +114,16 @@ class FakeCluster:
     def configuration(self) -> dict[str, str]:
         return with_defaults(self.settings)
 
-    def changed_configuration(self, known: Mapping[str, str], timeout_s: float) -> dict[str, str] | None:
+    def wait_for_configuration_change(
+        self, known: Mapping[str, str], timeout_s: float
+    ) -> dict[str, str] | None:
         with self._changed:
             is_changed = self._changed.wait_for(lambda: self.configuration() != known, timeout_s)
         return self.configuration() if is_changed else None
 
     def configure(self, name: str, value: str | None) -> None:
         with self._changed:
-            self.settings[setting_named(name).name] = checked(self.settings, name, value)
+            self.settings[setting_named(name).name] = validate_setting(self.settings, name, value)
             self._changed.notify_all()
 
     def fail_over(self, to: str | None, timeout_s: float) -> str:
@@ -175,7 +181,7 @@ class FakeGroups:
     def names(self) -> Sequence[str]:
         return [group.name for group in self._records.read().groups]
 
-    def are_untroubled(self) -> bool:
+    def are_healthy(self) -> bool:
         return not self.lost
 
     def states(self) -> Sequence[GroupState]:

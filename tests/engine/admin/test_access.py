@@ -58,7 +58,7 @@ def test_the_password_is_in_no_statement(database: Database) -> None:
     assert "secret" not in "".join(sent)
 
 
-def test_rights_are_given_and_taken(database: Database, session: Session) -> None:
+def test_privileges_are_given_and_taken(database: Database, session: Session) -> None:
     session.execute('CREATE TABLE "Old Orders" (k INTEGER)')
     database.access.create_user("ada")
     database.access.create_role("staff")

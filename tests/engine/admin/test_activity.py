@@ -13,13 +13,13 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
 from tests.engine.admin.support import sqlstate_of
-from tests.engine.executor.support import Beside, until
+from tests.engine.executor.support import BackgroundSession, until
 
 SLOW = "SELECT count(*) FROM range(100_000_000_000) WHERE range % 7 = 3"
 
 
 def test_a_statement_can_be_cancelled_and_its_session_goes_on(database: Database, session: Session) -> None:
-    with Beside(database, SLOW) as other:
+    with BackgroundSession(database, SLOW) as other:
         until(lambda: other.session.is_running)
         session.execute(f"CANCEL SESSION '{other.session.name}'")
         assert other.error().sqlstate == "57014"
@@ -27,7 +27,7 @@ def test_a_statement_can_be_cancelled_and_its_session_goes_on(database: Database
 
 
 def test_a_session_that_runs_a_statement_can_be_ended(database: Database, session: Session) -> None:
-    with Beside(database, SLOW) as other:
+    with BackgroundSession(database, SLOW) as other:
         until(lambda: other.session.is_running)
         session.execute(f"KILL SESSION '{other.session.name}'")
         assert other.error().sqlstate == "57014"

@@ -110,7 +110,7 @@ def test_a_rule_of_a_client_without_a_user_reads_no_files(database: Database) ->
     (rule,) = database.catalog.alerts.defined
     assert database.gateway.open_alerts_session is not None
     looking = Conditions(database.gateway.open_alerts_session)
-    assert "glob" in looking.look(rule).error
+    assert "glob" in looking.evaluate(rule).error
     looking.close()
 
 

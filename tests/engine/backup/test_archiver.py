@@ -15,14 +15,14 @@ from duckraft.engine.errors import Error
 from duckraft.engine.storage.archive.spool import Spool
 from duckraft.engine.storage.archive.timeline import timelines
 from duckraft.engine.storage.log_clock import now_us
-from tests.engine.backup.archived import (
+from tests.engine.backup.archive_support import (
+    archive_unavailable,
     archiver_of,
     files_in,
     open_archived,
+    restore_files,
     restored,
-    roll_back,
     rows,
-    store_away,
 )
 from tests.engine.damage import wal_of
 from tests.engine.replication.in_process import wait_for
@@ -95,8 +95,8 @@ def test_a_database_that_has_gone_back_in_time_begins_a_timeline(tmp_path: Path)
     with Database.open(path, threads=1) as database:
         database.session().execute("INSERT INTO t VALUES (1)")
         lost_us = now_us()
-    roll_back(path, snapshot)
-    with store_away(tmp_path), Database.open(path, threads=1) as database:
+    restore_files(path, snapshot)
+    with archive_unavailable(tmp_path), Database.open(path, threads=1) as database:
         database.session().execute("INSERT INTO t VALUES (2)")
     with Database.open(path, threads=1) as database:
         it = archiver_of(database)
@@ -110,7 +110,7 @@ def test_a_spool_that_would_fill_the_disk_leaves_a_gap_and_a_base_backup_follows
     with open_archived(tmp_path, TABLE) as database:
         session, it = database.session(), archiver_of(database)
         first_us, moments_us = it.status().backup_us, []
-        with store_away(tmp_path), monkeypatch.context() as full:
+        with archive_unavailable(tmp_path), monkeypatch.context() as full:
             full.setattr(Spool, "is_too_large", True)
             for key in (1, 2):
                 session.execute(f"INSERT INTO t VALUES ({key})")

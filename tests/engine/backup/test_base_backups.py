@@ -10,7 +10,7 @@ import pytest
 from duckraft.engine.backup import base_backups
 from duckraft.engine.errors import Error
 from duckraft.engine.storage.archive.objects import Objects
-from tests.engine.backup.archived import archiver_of, open_archived, restored, rows
+from tests.engine.backup.archive_support import archiver_of, open_archived, restored, rows
 
 
 @pytest.mark.slow

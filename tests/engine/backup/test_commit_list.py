@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.engine.backup.commanded import archived_in, now
+from tests.engine.backup.command_support import archived_in, now
 
 
 def test_commits_are_told_by_verbs_and_tables(tmp_path: Path) -> None:

@@ -28,8 +28,8 @@ from duckraft.engine.storage.archive.directory_store import DirectoryStore
 from duckraft.engine.storage.archive.objects import Objects
 from duckraft.engine.storage.log_clock import now_us
 from tests.cluster.disks import Disk, can_mount
-from tests.engine.consensus.coordination.patience import PATIENCE_S, until
-from tests.engine.storage.archive.seaweed import use_made_up_credentials
+from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S, until
+from tests.engine.storage.archive.seaweed import use_fake_credentials
 
 pytestmark = pytest.mark.timed
 
@@ -150,7 +150,7 @@ def fault(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.Mo
         with closing(Disk(root, "16m")) as disk:
             yield Fault(str(disk.seen_from_here), partial(between, disk.fill, disk.free), "No space left")
     else:
-        use_made_up_credentials(monkeypatch)
+        use_fake_credentials(monkeypatch)
         s3 = request.getfixturevalue("s3")
         stop, go_on = (partial(s3.process.send_signal, one) for one in (signal.SIGSTOP, signal.SIGCONT))
         yield Fault(s3.location(uuid.uuid4().hex), partial(between, stop, go_on), "")
@@ -201,7 +201,7 @@ def test_a_kill_while_the_store_is_away_loses_nothing(shop: Shop) -> None:
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
     with unmounted(Path(shop.location)):
         shop.work()
-        shop.restart(partial(subprocess.run, command, env=environment, timeout=PATIENCE_S))
+        shop.restart(partial(subprocess.run, command, env=environment, timeout=WAIT_TIMEOUT_S))
         assert shop.ask("SELECT count(*), min(n), min(k) FROM t") == [(5, 7, None)]
         shop.note()
     shop.check()
@@ -212,7 +212,7 @@ def test_a_base_backup_that_hangs_gives_way_to_checkpoints_and_ends_right(shop: 
     shop.work()
     with ThreadPoolExecutor(1) as pool, hanging("/blocks/") as reached:
         backup = pool.submit(shop.archiver.back_up)
-        assert reached.wait(PATIENCE_S)
+        assert reached.wait(WAIT_TIMEOUT_S)
         shop.work()
         began_us = now_us()
     assert min(file.position for file in backup.result().files if file.number >= 0) > began_us
@@ -224,7 +224,7 @@ def test_a_base_backup_that_hangs_stops_no_closing(shop: Shop) -> None:
     shop.work()
     with hanging("/blocks/") as reached:
         shop.archiver.configure(backup_interval_s=0.01)
-        assert reached.wait(PATIENCE_S)
+        assert reached.wait(WAIT_TIMEOUT_S)
         shop.archiver.configure(backup_interval_s=3600)
         shop.ask("UPDATE t SET n = 7")
         shop.note()

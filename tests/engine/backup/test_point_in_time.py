@@ -15,7 +15,7 @@ from duckraft.engine.errors import Error
 from duckraft.engine.storage.archive.changes import Changes, Commit
 from duckraft.engine.storage.archive.objects import Objects
 from duckraft.engine.storage.log_clock import now_us
-from tests.engine.backup.archived import archiver_of, contents, open_archived, restored, rows
+from tests.engine.backup.archive_support import archiver_of, contents, open_archived, restored, rows
 
 TABLE = "CREATE TABLE t (k INTEGER PRIMARY KEY, v VARCHAR) SHARD BY HASH (k)"
 _LOAD = "SELECT range, md5(CAST(random() AS VARCHAR)) FROM range({}, {})"

@@ -14,7 +14,14 @@ from duckraft.engine.errors import Error
 from duckraft.engine.replication import journal, replica
 from duckraft.engine.storage.archive.timeline import timelines
 from duckraft.engine.storage.log_clock import now_us
-from tests.engine.backup.archived import archiver_of, files_in, restored, roll_back, rows, store_away
+from tests.engine.backup.archive_support import (
+    archive_unavailable,
+    archiver_of,
+    files_in,
+    restore_files,
+    restored,
+    rows,
+)
 from tests.engine.replication.in_process import Members, wait_for
 
 pytestmark = pytest.mark.slow
@@ -43,7 +50,7 @@ def count(path: Path, target: Target) -> int:
 
 def test_what_a_lost_primary_could_not_send_comes_from_the_next(members: Members, tmp_path: Path) -> None:
     old = members.primary()
-    with store_away(tmp_path):
+    with archive_unavailable(tmp_path):
         old.run(_LOAD)
         loaded_us, loaded = now_us(), old.replica.journal.committed
         for key in range(8):
@@ -95,8 +102,8 @@ def test_a_cluster_that_has_gone_back_in_time_begins_a_timeline(tmp_path: Path) 
         members.start(1)
         members.primary().run("INSERT INTO t VALUES (1), (2), (3), (4), (5)")
         members.stop(1)
-        roll_back(tmp_path / "n1", snapshot)
-        with store_away(tmp_path):  # Until its log is as long as the archive's.
+        restore_files(tmp_path / "n1", snapshot)
+        with archive_unavailable(tmp_path):  # Until its log is as long as the archive's.
             members.start(1)
             for key in range(3):
                 members.primary().run(f"INSERT INTO t VALUES ({key})")

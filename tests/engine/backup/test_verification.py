@@ -11,7 +11,7 @@ import pytest
 
 from duckraft.engine.gateway.shards.names import shard_table
 from duckraft.engine.storage import duck
-from tests.engine.backup.commanded import Archived, archived_in, error_of
+from tests.engine.backup.command_support import Archived, archived_in, error_of
 
 
 @pytest.fixture

@@ -10,16 +10,16 @@ BUILT_IN = [FIRST, AlertRule("skew", "false")]
 
 def test_a_built_in_rule_can_be_altered_dropped_and_had_back() -> None:
     altered = AlertRules().with_rule(AlertRule("Disk", "true"))
-    assert altered.in_force(BUILT_IN)["disk"].condition == "true"
+    assert altered.active_rules(BUILT_IN)["disk"].condition == "true"
     dropped = altered.without_rule("disk", is_built_in=True)
-    assert list(dropped.in_force(BUILT_IN)) == ["skew"]
-    assert dropped.with_default_rule("disk").in_force(BUILT_IN)["disk"] is FIRST
-    assert dropped.with_rule(AlertRule("DISK", "1 = 1")).in_force(BUILT_IN)["disk"].condition == "1 = 1"
+    assert list(dropped.active_rules(BUILT_IN)) == ["skew"]
+    assert dropped.with_default_rule("disk").active_rules(BUILT_IN)["disk"] is FIRST
+    assert dropped.with_rule(AlertRule("DISK", "1 = 1")).active_rules(BUILT_IN)["disk"].condition == "1 = 1"
 
 
 def test_a_rule_that_takes_the_place_of_another_stays_where_that_was() -> None:
     rules = AlertRules().with_rule(AlertRule("a", "true")).with_rule(AlertRule("b", "true"))
-    assert list(rules.with_rule(AlertRule("A", "false")).in_force(BUILT_IN)) == ["disk", "skew", "a", "b"]
+    assert list(rules.with_rule(AlertRule("A", "false")).active_rules(BUILT_IN)) == ["disk", "skew", "a", "b"]
 
 
 def test_a_silence_ends_with_its_rule() -> None:

@@ -44,21 +44,21 @@ def with_six_shards(catalog: Catalog) -> Catalog:
 
 def test_what_is_published_is_saved_and_in_force(catalogs: Catalogs, store: Store) -> None:
     catalogs.publish(NEW)
-    assert (catalogs.in_force, store.load()) == (NEW, NEW)
+    assert (catalogs.active_rules, store.load()) == (NEW, NEW)
 
 
-def test_what_is_noted_is_in_force_once_it_is_concluded(catalogs: Catalogs, store: Store) -> None:
+def test_what_is_recorded_is_in_force_once_it_is_concluded(catalogs: Catalogs, store: Store) -> None:
     catalogs.note(NEW)
-    assert (catalogs.in_force, store.load()) == (OLD, NEW)
+    assert (catalogs.active_rules, store.load()) == (OLD, NEW)
     catalogs.conclude(NEW)
-    assert (catalogs.in_force, store.load()) == (NEW, NEW)
+    assert (catalogs.active_rules, store.load()) == (NEW, NEW)
 
 
-def test_an_amendment_lasts_whatever_becomes_of_what_is_noted(catalogs: Catalogs, store: Store) -> None:
+def test_an_amendment_lasts_whatever_becomes_of_what_is_recorded(catalogs: Catalogs, store: Store) -> None:
     catalogs.note(NEW)
     catalogs.amend(with_six_shards)
-    assert (catalogs.in_force, store.load()) == (with_six_shards(OLD), with_six_shards(NEW))
-    catalogs.publish(catalogs.in_force)
+    assert (catalogs.active_rules, store.load()) == (with_six_shards(OLD), with_six_shards(NEW))
+    catalogs.publish(catalogs.active_rules)
     catalogs.amend(with_six_shards)
     assert store.load() == with_six_shards(OLD)
 
@@ -70,6 +70,6 @@ def test_what_cannot_be_saved_does_not_come_into_force(catalogs: Catalogs, store
             change(NEW)
     with pytest.raises(Error, match="disk full"):
         catalogs.amend(with_six_shards)
-    assert catalogs.in_force == OLD
+    assert catalogs.active_rules == OLD
     catalogs.conclude(NEW)
-    assert (catalogs.in_force, store.load()) == (NEW, OLD)
+    assert (catalogs.active_rules, store.load()) == (NEW, OLD)

@@ -99,7 +99,7 @@ def full() -> Catalog:
     catalog = replace(catalog, pending=PendingChange(9, ((0, ("ALTER …", "DROP …")), (REFERENCE_SHARD, ()))))
     catalog = catalog.with_access(access()).with_alerts(alerts())
     change = DistributedDdl("ALTER …", "ALTER … back", is_undone=True)
-    catalog = catalog.with_grouped(
+    catalog = catalog.with_distributed(
         DistributedTable(table_of(SpreadStrategy(2), "spread"), ("a", "b"), ("CREATE …",), change)
     )
     catalog = catalog.with_strays([Stray("a", "main", "half_made")])

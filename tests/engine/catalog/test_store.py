@@ -298,12 +298,12 @@ def test_a_newer_format_asks_for_an_upgrade(store: CatalogStore) -> None:
     assert "Upgrade duckraft" in error.hint
 
 
-def test_a_body_with_a_right_checksum_that_is_no_catalog_is_damaged(store: CatalogStore) -> None:
+def test_a_body_with_a_privilege_checksum_that_is_no_catalog_is_damaged(store: CatalogStore) -> None:
     write_sealed(store.path, FORMAT, {"database_id": "4f1c"})
     assert '"tables"' in damage_of(store).message
 
 
-def test_a_catalog_that_is_missing_is_not_made_anew(tmp_path: Path) -> None:
+def test_a_catalog_that_is_missing_is_not_made_again(tmp_path: Path) -> None:
     assert "is missing" in damage_of(CatalogStore(tmp_path)).message
     assert list(tmp_path.iterdir()) == []
 

@@ -8,7 +8,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
 from duckraft.engine.types import Row
-from tests.engine.executor.support import Beside, until
+from tests.engine.executor.support import BackgroundSession, until
 
 pytestmark = pytest.mark.sql
 
@@ -34,7 +34,7 @@ def is_waiting(session: Session) -> bool:
 
 def test_a_resource_is_locked_by_one_session_at_a_time(database: Database, session: Session) -> None:
     assert session.execute("LOCK RESOURCE 'import'").tag == "LOCK"
-    with Beside(database, "LOCK RESOURCE 'import'") as second:
+    with BackgroundSession(database, "LOCK RESOURCE 'import'") as second:
         until(lambda: is_waiting(session))
         assert session.execute("UNLOCK RESOURCE 'import'").tag == "UNLOCK"
         second.rows()
@@ -162,7 +162,7 @@ def test_what_is_wrong_is_an_error_at_its_place(
 def test_a_deadlock_is_ended_and_told(database: Database, session: Session) -> None:
     session.execute("BEGIN")
     session.execute("SELECT pg_advisory_xact_lock(1)")
-    with Beside(
+    with BackgroundSession(
         database, "BEGIN", "SELECT pg_advisory_xact_lock(2)", "SELECT pg_advisory_xact_lock(1)"
     ) as younger:
         until(lambda: is_waiting(session))
@@ -198,7 +198,7 @@ def test_lock_table_keeps_row_locks_of_others_out(
 def test_show_locks_tells_who_waits_for_whom(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE t (id INTEGER) SHARD BY HASH (id)")
     session.execute("LOCK RESOURCE 'a'")
-    with Beside(database, "BEGIN", "LOCK TABLE t", "LOCK RESOURCE 'a'") as second:
+    with BackgroundSession(database, "BEGIN", "LOCK TABLE t", "LOCK RESOURCE 'a'") as second:
         until(lambda: is_waiting(session))
         transaction = second.session.transaction
         assert transaction is not None

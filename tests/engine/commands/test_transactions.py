@@ -11,7 +11,7 @@ from duckraft.engine.errors import Error
 from duckraft.engine.gateway.connections import transaction_limits
 from duckraft.engine.session import Session
 from duckraft.engine.types import Row
-from tests.engine.executor.support import Beside, until
+from tests.engine.executor.support import BackgroundSession, until
 
 pytestmark = pytest.mark.sql
 
@@ -170,7 +170,7 @@ def test_a_transaction_that_takes_too_long_gives_its_locks_up(
     session.execute("UPDATE accounts SET balance = 0 WHERE id = 1")
     rows(session, "SELECT * FROM accounts WHERE id = 1 FOR UPDATE")
     session.execute(f"SET {setting} = '30ms'")
-    with Beside(database, "SELECT * FROM accounts WHERE id = 1 FOR UPDATE") as other:
+    with BackgroundSession(database, "SELECT * FROM accounts WHERE id = 1 FOR UPDATE") as other:
         assert other.rows() == [(1, 100)]
     assert state_of(session, "SELECT 1") == sqlstate
     assert state_of(session, "SELECT 1") == sqlstate
@@ -243,7 +243,7 @@ def test_kill_transaction_undoes_it_while_its_session_does_nothing(
 
 def test_kill_transaction_ends_a_wait_for_a_lock(database: Database, session: Session) -> None:
     session.execute("LOCK RESOURCE 'a'")
-    with Beside(database, "BEGIN", "LOCK RESOURCE 'a'") as victim:
+    with BackgroundSession(database, "BEGIN", "LOCK RESOURCE 'a'") as victim:
         until(lambda: rows(session, "SELECT state FROM duckraft.transactions WHERE state = 'waiting'") != [])
         session.execute(f"KILL TRANSACTION '{victim.session.name}'")
         assert victim.error().sqlstate == "57014"
@@ -253,7 +253,7 @@ def test_kill_transaction_ends_a_wait_for_a_lock(database: Database, session: Se
 
 def test_kill_query_stops_the_statement_and_nothing_else(database: Database, session: Session) -> None:
     session.execute("LOCK RESOURCE 'a'")
-    with Beside(database, "LOCK RESOURCE 'b'", "LOCK RESOURCE 'a'") as victim:
+    with BackgroundSession(database, "LOCK RESOURCE 'b'", "LOCK RESOURCE 'a'") as victim:
         until(lambda: rows(session, "SELECT state FROM duckraft.transactions WHERE state = 'waiting'") != [])
         session.execute(f"KILL QUERY '{victim.session.name}'")
         assert victim.error().sqlstate == "57014"
@@ -312,7 +312,7 @@ def test_sessions_are_known_until_they_are_closed(database: Database) -> None:
 def test_a_transaction_of_one_statement_can_be_killed(database: Database, session: Session) -> None:
     session.execute("BEGIN")
     rows(session, "SELECT * FROM accounts WHERE id = 1 FOR UPDATE")
-    with Beside(database, "SELECT * FROM accounts WHERE id = 1 FOR UPDATE") as victim:
+    with BackgroundSession(database, "SELECT * FROM accounts WHERE id = 1 FOR UPDATE") as victim:
         until(lambda: rows(session, "SHOW TRANSACTIONS WHERE state = 'waiting'") != [])
         session.execute(f"KILL TRANSACTION '{victim.session.name}'")
         assert victim.error().sqlstate == "57014"

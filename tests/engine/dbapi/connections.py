@@ -9,7 +9,7 @@ from duckraft.engine.database import Database
 from duckraft.proxy.lines.connection import LinesConnection
 from tests.proxy.server_thread import serving
 
-WAYS = ("embedded", "server")
+CONNECTION_MODES = ("embedded", "server")
 
 
 @contextmanager

@@ -10,7 +10,7 @@ import pytest
 import duckraft
 from duckraft.engine.dbapi import Connection
 
-from .places import PLACES, connected
+from .deployments import DEPLOYMENTS, connected
 
 TABLE = "CREATE OR REPLACE TABLE t (k INTEGER PRIMARY KEY, v VARCHAR DEFAULT 'none')"
 
@@ -39,7 +39,7 @@ def test_an_appender_inserts_all_or_none(con: Connection) -> None:
 
 
 @pytest.mark.quick_cases(1)
-@pytest.mark.parametrize("place", PLACES)
+@pytest.mark.parametrize("place", DEPLOYMENTS)
 def test_rows_and_arrow_of_several_schemas_go_in_together(place: str) -> None:
     with connected(place) as connection:
         connection.execute(TABLE)

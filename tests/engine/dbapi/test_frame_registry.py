@@ -28,7 +28,7 @@ from duckraft.engine.errors import DataError, NotSupportedError, ProgrammingErro
 from duckraft.proxy.lines.connection import LinesConnection
 from tests.proxy.server_thread import serving
 
-from .places import PLACES, connected
+from .deployments import DEPLOYMENTS, connected
 
 pytestmark = pytest.mark.slow
 
@@ -37,7 +37,7 @@ FILL = "INSERT INTO items VALUES (1, 'a'), (2, 'b'), (3, 'c')"
 ARROW = pa.table({"id": [2, 3, 4], "name": ["x", None, "z"]})
 
 
-@pytest.fixture(scope="module", params=PLACES)
+@pytest.fixture(scope="module", params=DEPLOYMENTS)
 def opened(request: pytest.FixtureRequest) -> Iterator[tuple[str, Connection]]:
     with connected(request.param) as connection:
         over = " ON GROUPS (a, b)" if request.param == "groups" else ""
@@ -315,7 +315,7 @@ def test_the_log_has_the_rows(tmp_path: Path) -> None:
         assert connection.execute("FROM items ORDER BY id").fetchall() == [(2, "x"), (3, None), (4, "z")]
 
 
-def test_a_frame_needs_no_right_and_gives_none() -> None:
+def test_a_frame_needs_no_privilege_and_gives_none() -> None:
     df = ARROW  # noqa: F841
     secret = ARROW  # noqa: F841
     with Database.open(shards=2) as database, serving(database, LinesConnection) as running:

@@ -7,7 +7,7 @@ import pytest
 
 from duckraft.engine.errors import ProgrammingError
 
-from .places import connected
+from .deployments import connected
 
 ROWS = pa.table({"id": [1, 2], "name": ["a", None]})
 

@@ -23,7 +23,7 @@ from duckraft.proxy.limits import Limits
 from duckraft.proxy.lines.connection import LinesConnection
 from tests.proxy.server_thread import serving
 
-from .connections import WAYS, connected
+from .connections import CONNECTION_MODES, connected
 
 pytestmark = pytest.mark.slow
 
@@ -98,14 +98,14 @@ def fill(connection):
     connection.execute(";".join(VIEWS))
 
 
-@pytest.fixture(scope="module", params=WAYS)
+@pytest.fixture(scope="module", params=CONNECTION_MODES)
 def shared(request):
     with connected(request.param) as connection:
         fill(connection)
         yield connection
 
 
-@pytest.fixture(params=WAYS)
+@pytest.fixture(params=CONNECTION_MODES)
 def connection(request):
     with connected(request.param) as connection:
         connection.execute(f"CREATE TABLE t {TABLES['t'][0]} AS {TABLES['t'][1]}")

@@ -9,7 +9,7 @@ import pytest
 
 import duckraft
 from duckraft.engine.dbapi import Connection
-from tests.engine.dbapi.places import connected
+from tests.engine.dbapi.deployments import connected
 
 FRAME = pd.DataFrame({"a": [77]})
 

@@ -102,7 +102,7 @@ def test_what_a_program_has_got_outlives_its_connection(tmp_path: Path) -> None:
 
 
 @pytest.mark.quick
-def test_a_directory_that_was_removed_is_made_anew(tmp_path: Path) -> None:
+def test_a_directory_that_was_removed_is_made_again(tmp_path: Path) -> None:
     with duckraft.connect(tmp_path / "db", shards=1) as old:
         shutil.rmtree(tmp_path / "db")
         with duckraft.connect(tmp_path / "db", shards=2) as new:

@@ -15,12 +15,12 @@ import pytest
 
 import duckraft
 
-from .connections import WAYS, connected
+from .connections import CONNECTION_MODES, connected
 
 pytestmark = pytest.mark.slow
 
 
-@pytest.fixture(params=WAYS)
+@pytest.fixture(params=CONNECTION_MODES)
 def connection(request):
     with connected(request.param) as connection:
         connection.execute(

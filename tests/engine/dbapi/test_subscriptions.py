@@ -13,7 +13,7 @@ import pytest
 import duckraft
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.lines.connection import LinesConnection
-from tests.engine.cdc.stream.consumer import archived, brief, copies, run
+from tests.engine.cdc.stream.consumer import archived, change_tuple, copies, run
 from tests.proxy.server_thread import serving
 from tests.shell.support import command_line, environment
 
@@ -34,7 +34,7 @@ def url_of(server):
 
 
 def next_changes(subscription):
-    return next(changes for one in subscription if (changes := [brief(change) for change in one]))
+    return next(changes for one in subscription if (changes := [change_tuple(change) for change in one]))
 
 
 def wait_until_tidy(own):

@@ -12,7 +12,7 @@ from duckraft.engine.errors import Error, QueryCanceledError
 from duckraft.engine.gateway.results.query_start import always
 from duckraft.engine.storage import duck
 from tests.engine.damage import error_of
-from tests.engine.duckdb_faults import Injection, calls, is_statement, out_of_memory
+from tests.engine.duckdb_faults import Injection, call_filter, is_statement_thread, out_of_memory
 
 INSERT = "INSERT INTO t SELECT i, i FROM range(10) r(i)"
 
@@ -33,7 +33,7 @@ def with_a_rival(session, monkeypatch):
 
 def outcome(session, sql, tried, only=""):
     """The SQLSTATE of a statement of which one call runs out of memory, and that call."""
-    injection = Injection("memory", tried, None, calls(is_statement, only))
+    injection = Injection("memory", tried, None, call_filter(is_statement_thread, only))
     with injection.active():
         try:
             session.execute(sql).fetchall()

@@ -11,13 +11,13 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.types import Row
 
-_LONGEST_S = 20.0
+_TIMEOUT_S = 20.0
 
 
-def until(is_so: Callable[[], bool]) -> None:
+def until(condition: Callable[[], bool]) -> None:
     """Poll a condition until it is true, and fail the test on timeout."""
-    ends_at = time.monotonic() + _LONGEST_S
-    while not is_so():
+    ends_at = time.monotonic() + _TIMEOUT_S
+    while not condition():
         assert time.monotonic() < ends_at, "it has not come"
         time.sleep(0.002)
 
@@ -40,7 +40,7 @@ def cancelling(cancel: Callable[[], object]) -> Iterator[None]:
         thread.join()
 
 
-class Beside:
+class BackgroundSession:
     """This runs statements in order in its own session and thread, and stops at the first error."""
 
     def __init__(self, database: Database, *statements: str) -> None:
@@ -50,7 +50,7 @@ class Beside:
         self._error: Error | None = None
         self._thread = threading.Thread(target=self._run)
 
-    def __enter__(self) -> Beside:
+    def __enter__(self) -> BackgroundSession:
         self._thread.start()
         return self
 
@@ -78,7 +78,7 @@ class Beside:
         return self._error
 
     def _join(self) -> None:
-        self._thread.join(_LONGEST_S)
+        self._thread.join(_TIMEOUT_S)
         assert not self._thread.is_alive(), "it still runs"
 
     def _run(self) -> None:

@@ -10,7 +10,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.dispatch import execution
 from duckraft.engine.session import Session
 from tests.engine.commands.ddl.transactional.migration import run
-from tests.engine.executor.support import Beside, until
+from tests.engine.executor.support import BackgroundSession, until
 from tests.engine.gateway.support import error_of, rows
 
 pytestmark = pytest.mark.slow
@@ -69,7 +69,10 @@ def test_they_go_on_with_what_it_has_left(
     database: Database, session: Session, other: Session, end: str, total: int
 ) -> None:
     run(session, "BEGIN", "ALTER TABLE t ALTER v TYPE BIGINT USING v * 10")
-    with Beside(database, TOTAL) as reader, Beside(database, "INSERT INTO t VALUES (4, 0)") as writer:
+    with (
+        BackgroundSession(database, TOTAL) as reader,
+        BackgroundSession(database, "INSERT INTO t VALUES (4, 0)") as writer,
+    ):
         until(lambda: is_waiting(database))
         run(session, end)
         assert (reader.rows(), writer.rows()) == ([(total,)], [])
@@ -77,7 +80,7 @@ def test_they_go_on_with_what_it_has_left(
 
 
 @pytest.mark.parametrize("ends", [False, True])
-def test_a_query_that_is_overtaken_begins_anew(
+def test_a_query_that_is_overtaken_begins_again(
     session: Session, other: Session, monkeypatch: pytest.MonkeyPatch, ends: bool
 ) -> None:
     general_path = execution._general_path
@@ -95,7 +98,7 @@ def test_a_query_that_is_overtaken_begins_anew(
 
 def test_a_definition_waits_for_who_has_written(database: Database, session: Session, other: Session) -> None:
     run(session, "BEGIN", "INSERT INTO u VALUES (1)")
-    with Beside(database, "BEGIN", "ALTER TABLE u ADD x INTEGER", "COMMIT", "FROM u") as defining:
+    with BackgroundSession(database, "BEGIN", "ALTER TABLE u ADD x INTEGER", "COMMIT", "FROM u") as defining:
         until(lambda: is_waiting(database))
         run(session, "CREATE INDEX i ON u (t)", "COMMIT")  # It goes first, as it would in PostgreSQL.
         assert defining.rows() == [(1, None)]
@@ -148,7 +151,7 @@ def test_others_change_what_it_has_left_alone(database: Database, session: Sessi
     run(session, "SAVEPOINT s", "DELETE FROM u", "DROP TABLE fresh")
     assert error_of(other, "INSERT INTO u VALUES (3)").sqlstate == "55P03"
     run(session, "ROLLBACK TO s")
-    with Beside(database, "CREATE VIEW v AS FROM grand") as defining:
+    with BackgroundSession(database, "CREATE VIEW v AS FROM grand") as defining:
         until(lambda: is_waiting(database))
         run(other, "INSERT INTO grand VALUES (3)")  # It does not queue behind that.
         run(session, "ROLLBACK")
@@ -160,9 +163,9 @@ def test_a_change_that_a_definition_has_overtaken_waits_for_its_end(
     database: Database, session: Session, other: Session
 ) -> None:
     run(other, "BEGIN", "UPDATE t SET v = v")
-    with Beside(database, "BEGIN", "ALTER TABLE t DROP v") as defining:
+    with BackgroundSession(database, "BEGIN", "ALTER TABLE t DROP v") as defining:
         until(lambda: is_waiting(database))
-        with Beside(database, "INSERT INTO t VALUES (4, 4)") as writer:
+        with BackgroundSession(database, "INSERT INTO t VALUES (4, 4)") as writer:
             until(
                 lambda: sum(not lock.granted for lock in database.gateway.transactions.locks.snapshot()) == 2
             )
@@ -179,7 +182,7 @@ def test_a_change_that_waits_for_its_rows_gives_way_to_a_definition(
     database: Database, session: Session, other: Session
 ) -> None:
     run(session, "BEGIN", "UPDATE t SET v = 0")
-    with Beside(database, "UPDATE t SET v = v + 1") as writer:
+    with BackgroundSession(database, "UPDATE t SET v = v + 1") as writer:
         until(lambda: is_waiting(database))
         run(session, "ALTER TABLE t ADD w INTEGER", "COMMIT")
         writer.rows()

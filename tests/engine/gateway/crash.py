@@ -50,7 +50,7 @@ class _Copies:
         read = _files(self._directory)
         while (again := _files(self._directory)) != read:
             read = again
-        target = _copy(self._directory, self._count)
+        target = _copy_path(self._directory, self._count)
         target.mkdir()
         for name, content in read.items():
             if content is None:
@@ -60,8 +60,8 @@ class _Copies:
         self._count += 1
 
     def at_each_step(self) -> None:
-        """Install hooks that take a copy before each DDL or COMMIT in DuckDB, and before and after each catalog save.
-        """
+        """Install hooks that take a copy before each DDL or COMMIT in DuckDB, and before and after each catalog
+        save."""
         execute, save, take = duck.execute, store.CatalogStore.save, self.take
 
         def watched_execute(connection: Any, sql: str, parameters: Any = None, parsed: Any = None) -> Any:
@@ -78,7 +78,7 @@ class _Copies:
         store.CatalogStore.save = watched_save  # type: ignore[method-assign]
 
 
-def _copy(directory: Path, step: int) -> Path:
+def _copy_path(directory: Path, step: int) -> Path:
     return directory.with_name(f"{directory.name}-{step}")
 
 
@@ -103,7 +103,7 @@ def _run(job: dict[str, Any], directory: Path) -> None:
     copies.take()
 
 
-def _answer(job: dict[str, Any], directory: Path) -> None:
+def _run_checks(job: dict[str, Any], directory: Path) -> None:
     answers: list[Any] = []
     with Database.open(directory, threads=1) as database:
         for sql in job["check"]:
@@ -114,7 +114,7 @@ def _answer(job: dict[str, Any], directory: Path) -> None:
     directory.with_suffix(".json").write_text(json.dumps(answers, default=str))
 
 
-def _child(run: Callable[[dict[str, Any], Path], None], job: dict[str, Any], directory: Path) -> None:
+def _run_forked(run: Callable[[dict[str, Any], Path], None], job: dict[str, Any], directory: Path) -> None:
     """Call a function in a forked process and wait for it. Raises SystemExit if it fails."""
     pid = os.fork()
     if pid == 0:
@@ -127,14 +127,14 @@ def _child(run: Callable[[dict[str, Any], Path], None], job: dict[str, Any], dir
 def main() -> None:
     job = json.loads(Path(sys.argv[1]).read_text())
     directory = Path(job["directory"])
-    _child(_run, job, directory)
+    _run_forked(_run, job, directory)
     before, answers = None, ""
     for step in count():
-        copy = _copy(directory, step)
+        copy = _copy_path(directory, step)
         if not copy.exists():
             break
         if (files := _files(copy)) != before:
-            _child(_answer, job, copy)
+            _run_forked(_run_checks, job, copy)
             before, answers = files, copy.with_suffix(".json").read_text()
         sys.stdout.write(f"[{step}, {answers}]\n")
 

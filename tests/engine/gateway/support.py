@@ -93,11 +93,11 @@ def keys_of_three_shards(database: Database) -> list[int]:
         ]
 
 
-def create_as_before(session: Session, sql: str) -> None:
+def create_legacy_table(session: Session, sql: str) -> None:
     """Run a CREATE TABLE as releases before catalog format 10 did: DuckDB enforces its foreign keys per shard.
 
     The tables that it references must be legacy tables too.
     """
     with legacy_tables(), pytest.MonkeyPatch.context() as patch:
-        patch.setattr("duckraft.engine.commands.ddl.tables.without_keys", lambda create: (create, []))
+        patch.setattr("duckraft.engine.commands.ddl.tables.strip_foreign_keys", lambda create: (create, []))
         session.execute(sql)

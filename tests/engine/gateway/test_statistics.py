@@ -310,7 +310,7 @@ def test_a_change_between_planning_and_running_is_seen(
     assert len(runs) == 2
 
 
-def test_a_plan_that_is_kept_is_made_anew_after_a_change(session: Session) -> None:
+def test_a_plan_that_is_kept_is_made_again_after_a_change(session: Session) -> None:
     assert answer(session, LATE) == [(0,)]
     answer(session, "UPDATE events SET name = 'x' WHERE id = 399")
     assert answer(session, LATE) == [(0,)]

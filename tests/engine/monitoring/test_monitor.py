@@ -98,10 +98,10 @@ def test_many_threads_are_all_counted() -> None:
 
 
 def test_a_scraper_that_asks_all_the_time_is_told_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(monitor_module, "_FRESH_S", 60.0)
+    monkeypatch.setattr(monitor_module, "_EXPOSITION_TTL_S", 60.0)
     monitor = Monitor()
     text = monitor.exposition()
     monitor.finish(Execution("SELECT 1", "s1", 0.0), 0.1)
     assert monitor.exposition() is text
-    monkeypatch.setattr(monitor_module, "_FRESH_S", 0.0)
+    monkeypatch.setattr(monitor_module, "_EXPOSITION_TTL_S", 0.0)
     assert sample(monitor.exposition(), "duckraft_statements_total", kind="query", outcome="ok") == 1

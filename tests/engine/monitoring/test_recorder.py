@@ -27,7 +27,7 @@ def test_work_that_fails_is_not_under_way_any_more() -> None:
     with recording() as recorder:
         with pytest.raises(ValueError, match="broken"), work("a", 0):
             raise ValueError("broken")
-        assert not recorder.under_way
+        assert not recorder.in_progress
 
 
 @pytest.mark.slow

@@ -45,7 +45,7 @@ def test_parameters_are_copied_without_what_is_large() -> None:
     assert sample.parameters[0] == 7
 
 
-def test_it_begins_anew_when_the_clock_is_set_back() -> None:
+def test_it_begins_again_when_the_clock_is_set_back() -> None:
     samples = Samples()
     samples.add("a", None, 10_000)
     for at in range(100, 120):

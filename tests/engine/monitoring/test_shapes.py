@@ -44,9 +44,9 @@ def test_a_shape_shows_no_values() -> None:
 
 @pytest.mark.slow
 def test_any_number_of_texts_and_any_length_take_bounded_memory(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(shapes, "MOST_TEXTS", 10)
+    monkeypatch.setattr(shapes, "MAX_CACHED_TEXTS", 10)
     known = Shapes()
     for number in range(100):
         known.of(f"SELECT a{number}" + " + a" * 10_000)
         assert len(known._known) <= 10
-        assert all(len(text) <= shapes.LONGEST_TEXT for text in known._known)
+        assert all(len(text) <= shapes.MAX_TEXT_LENGTH for text in known._known)

@@ -145,7 +145,7 @@ def test_a_full_disk_loses_lines_and_says_so_once(
 def test_a_disk_that_does_not_answer_holds_nobody_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     answers = threading.Event()
     monkeypatch.setattr(JsonLines, "append", lambda *_, **__: answers.wait())
-    monkeypatch.setattr(slow_queries, "_MOST_WAITING", 10)
+    monkeypatch.setattr(slow_queries, "_MAX_QUEUED", 10)
     log = SlowQueries(tmp_path, str)
     for _ in range(100):
         log.add(Execution("SELECT 1", "s1", 0.0))

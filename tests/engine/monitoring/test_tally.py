@@ -63,7 +63,7 @@ def test_of_too_many_shapes_the_costly_ones_stay_and_the_sums_are_right() -> Non
 
 @pytest.mark.slow
 def test_a_hundred_thousand_shapes_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(tally, "MOST_SHAPES", 200)
+    monkeypatch.setattr(tally, "MAX_SHAPES", 200)
     tallies = Tallies()
     for number in range(100_000):
         tallies.add(Shape(str(number), "", "query"), ran(number / 100))

@@ -140,11 +140,11 @@ def test_spans_are_bounded(
     one = Execution("SELECT 1" + " + 1" * 100_000, "s1", 0.0, shards=range(5000))
     one.periods = {("change", shard): (0.0, 1.0) for shard in range(5000)}
     tracing.add(one)
-    monkeypatch.setattr(traces, "_MOST_WAITING", 0)
+    monkeypatch.setattr(traces, "_MAX_QUEUED", 0)
     tracing.add(one)
     tracing.close()
     *parts, span = spans.get_finished_spans()
-    assert (len(parts), tracing.lost) == (traces.MOST_PARTS, 1)
+    assert (len(parts), tracing.lost) == (traces.MAX_CHILD_SPANS, 1)
     attributes = span.attributes or {}
     assert len(str(attributes["db.query.text"])) <= 2048
-    assert len(tuple(attributes["duckraft.shards"])) == traces.MOST_PARTS  # type: ignore[arg-type]
+    assert len(tuple(attributes["duckraft.shards"])) == traces.MAX_CHILD_SPANS  # type: ignore[arg-type]

@@ -10,7 +10,7 @@ import pytest
 from duckraft.engine.parser.determinism import (
     FUNCTIONS,
     TYPES,
-    instants,
+    clock_calls,
     is_replayable,
     is_replayable_expression,
     mentions_time_zone,
@@ -146,7 +146,7 @@ def test_what_the_user_has_defined_hides_what_is_duckdbs() -> None:
     ],
 )
 def test_calls_that_have_one_value_for_a_transaction_are_found(sql: str, calls: list[str]) -> None:
-    found = instants(sql)
+    found = clock_calls(sql)
     assert [one.sql for one in found] == calls
     without = [sql[one.start : one.end].lower().replace(" ", "") for one in found]
     assert without == calls

@@ -9,9 +9,9 @@ from duckraft.engine.parser.dml import (
     DmlParts,
     Match,
     Star,
+    may_use_all_columns,
     parse_dml,
     relation_name,
-    takes_all_columns,
     unqualified,
 )
 from duckraft.engine.parser.reader import Piece
@@ -185,5 +185,5 @@ def test_the_schema_in_front_of_the_table_is_left_out() -> None:
     ],
 )
 def test_expressions_that_mean_all_columns(text: str, takes: bool) -> None:
-    assert takes_all_columns(text, "T", ["a"]) == takes
-    assert takes_all_columns("t + 1", "t", ["a", "T"]) is False
+    assert may_use_all_columns(text, "T", ["a"]) == takes
+    assert may_use_all_columns("t + 1", "t", ["a", "T"]) is False

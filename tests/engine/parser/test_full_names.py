@@ -9,7 +9,7 @@ import pytest
 
 from duckraft import engine
 from duckraft.engine.errors import Error
-from duckraft.engine.parser.full_names import with_full_names
+from duckraft.engine.parser.full_names import qualify_builtin_calls
 from duckraft.engine.postgres.dialect.additions import translated
 from duckraft.engine.session import Session
 
@@ -91,7 +91,7 @@ STATEMENTS = (
 
 def test_functions_are_called_by_their_full_names() -> None:
     sql = "SELECT lower(t.name), coalesce(x, 'sum('), s.f(1) FROM memory.s.g() AS t(a) WHERE len(a) IN (1, 2)"
-    assert with_full_names(sql) == (
+    assert qualify_builtin_calls(sql) == (
         "SELECT system.main.lower(t.name), coalesce(x, 'sum('), s.f(1) FROM memory.s.g() AS t(a)"
         " WHERE system.main.len(a) IN (1, 2)"
     )

@@ -6,11 +6,11 @@ import duckdb
 import pytest
 
 from duckraft.engine.parser.sequences import (
-    at_gateway,
-    at_gateway_sql,
+    mask_nextval,
     may_advance_sequence,
-    on_shards,
     sequence_names,
+    unmask_nextval,
+    unmask_nextval_sql,
 )
 
 
@@ -40,7 +40,7 @@ def test_names_of_sequences() -> None:
 )
 def test_a_default_comes_back_from_the_shard_as_it_was(default: str) -> None:
     connection = duckdb.connect()
-    connection.execute(f"CREATE TABLE t (k INT, v INT DEFAULT ({on_shards(default)}))")
+    connection.execute(f"CREATE TABLE t (k INT, v INT DEFAULT ({mask_nextval(default)}))")
     kept = connection.execute(
         "SELECT column_default FROM duckdb_columns() WHERE column_name = 'v'"
     ).fetchall()
@@ -51,14 +51,14 @@ def test_a_default_comes_back_from_the_shard_as_it_was(default: str) -> None:
     plain.execute('CREATE SEQUENCE "it\'s".s')
     plain.execute(f"CREATE TABLE t (k INT, v INT DEFAULT ({default}))")
     wanted = plain.execute("SELECT column_default FROM duckdb_columns() WHERE column_name = 'v'").fetchall()
-    assert at_gateway(kept[0][0]) == wanted[0][0]
-    in_sql = f"SELECT {at_gateway_sql('column_default')} FROM duckdb_columns() WHERE column_name = 'v'"
+    assert unmask_nextval(kept[0][0]) == wanted[0][0]
+    in_sql = f"SELECT {unmask_nextval_sql('column_default')} FROM duckdb_columns() WHERE column_name = 'v'"
     assert connection.execute(in_sql).fetchall() == wanted
 
 
 def test_a_shard_cannot_use_such_a_default() -> None:
     connection = duckdb.connect()
-    default = on_shards("nextval('s')")
+    default = mask_nextval("nextval('s')")
     connection.execute(f"CREATE TABLE t (k INT, v INT DEFAULT {default})")
     with pytest.raises(duckdb.InvalidInputException, match="only the gateway"):
         connection.execute("INSERT INTO t (k) VALUES (1)")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.parser.show import parse_shown_list
+from duckraft.engine.parser.show import parse_system_table_show
 from duckraft.engine.parser.statement import Statement
 
 OF_ORDERS = "(system.main.lower(table_schema), system.main.lower(table_name)) = "
@@ -28,5 +28,5 @@ OF_ORDERS = "(system.main.lower(table_schema), system.main.lower(table_name)) = 
     ],
 )
 def test_the_rest_of_the_statement_goes_on_behind_the_relation(sql: str, relation: str, rest: str) -> None:
-    shown = parse_shown_list(Statement(sql))
+    shown = parse_system_table_show(Statement(sql))
     assert (shown.relation, sql[shown.rest_start :]) == (relation, rest)

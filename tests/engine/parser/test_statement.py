@@ -8,7 +8,7 @@ from operator import attrgetter
 import pytest
 
 from duckraft.engine.errors import Error
-from duckraft.engine.parser.returning import returned_query
+from duckraft.engine.parser.returning import returning_query
 from duckraft.engine.parser.statement import Statement
 
 FIELDS = [
@@ -55,4 +55,4 @@ def test_a_field_has_its_part_and_a_truncated_text_is_at_worst_a_syntax_error(sq
     ],
 )
 def test_returned_columns_are_those_of_the_target(sql, source):
-    assert returned_query(f"{sql} RETURNING a -- b") == f"SELECT a FROM {source}"
+    assert returning_query(f"{sql} RETURNING a -- b") == f"SELECT a FROM {source}"

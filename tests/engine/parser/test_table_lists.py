@@ -87,7 +87,7 @@ def test_tables_that_refer_to_each_other_are_dropped_together(session: Session) 
         ("SELECT 'drop table a, b'", ["SELECT 'drop table a, b'"]),
     ],
 )
-def test_rights_are_asked_for_each(sql: str, singles: list[str]) -> None:
+def test_privileges_are_asked_for_each(sql: str, singles: list[str]) -> None:
     assert list(split_by_table(sql)) == singles
 
 

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 import pytest
 
 from duckraft.engine.errors import DataError
-from duckraft.engine.parser.timestamps import datetime_of, parse_timestamp_us, span_us
+from duckraft.engine.parser.timestamps import datetime_of, parse_interval_us, parse_timestamp_us
 
 NOW_US = 1_800_000_000_000_000
 NOON = datetime(2026, 1, 31, 12, tzinfo=UTC)
@@ -55,7 +55,7 @@ def test_what_is_not_one_moment_is_refused(text: str) -> None:
 
 
 def test_a_span_needs_its_unit() -> None:
-    assert [span_us(text) for text in ("90d", "2 weeks", "7", "")] == [
+    assert [parse_interval_us(text) for text in ("90d", "2 weeks", "7", "")] == [
         7776 * 10**9,
         12096 * 10**8,
         None,

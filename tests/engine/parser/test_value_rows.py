@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.parser.value_rows import insert_head, rows_in, with_first_row, without_rows
+from duckraft.engine.parser.value_rows import insert_head, parse_value_rows, with_first_row, without_rows
 
 _MORE = ", (2, 'b''), (', NULL, -2.5, true)" * 1_000
 
@@ -75,4 +75,4 @@ def test_a_list_that_is_only_a_part_of_the_statement_is_not_batched(text: str) -
     [("?, ?", True), ("$1, $2", True), ("$2, $1", False), ("?, 1", False), ("?), (?", False)],
 )
 def test_a_row_of_parameters_has_them_in_order(row: str, expected: bool) -> None:
-    assert rows_in(f"/* load */ INSERT INTO t VALUES ({row});").are_parameters == expected
+    assert parse_value_rows(f"/* load */ INSERT INTO t VALUES ({row});").are_parameters == expected

@@ -52,9 +52,9 @@ class Call:
         """Return the wrapped call's SQL with a modifier: FILTER, DISTINCT, ORDER BY or none."""
         distinct = "DISTINCT " if modifier == DISTINCT else ""
         order = " ORDER BY id" if modifier == ORDER_BY else ""
-        kept = " FILTER (WHERE id > 30)" if modifier == FILTER else ""
+        filter_sql = " FILTER (WHERE id > 30)" if modifier == FILTER else ""
         wrapper = self.tied if self.tied and modifier == DISTINCT else self.wrapper
-        return wrapper.format(f"{self.name}({distinct}{self.arguments}{order}){kept}")
+        return wrapper.format(f"{self.name}({distinct}{self.arguments}{order}){filter_sql}")
 
 
 def _calls(names: str, *arguments: str, wrapper: str = "{}", tied: str = "") -> Iterator[Call]:
@@ -120,7 +120,7 @@ def aggregates_of_duckdb(connection: duckdb.DuckDBPyConnection) -> dict[str, str
     return {str(name): first for name, first in rows}
 
 
-def way_of(plan: Plan) -> str:
+def merge_method(plan: Plan) -> str:
     """Return from what a plan merges its aggregate: `value`, `state` or `rows`."""
     if plan.tier is not Tier.SPLIT:
         return "rows"
@@ -133,29 +133,31 @@ def table(session: Session, plain: duckdb.DuckDBPyConnection) -> str:
     The database of `session` must have the table `t`, sharded by `id`. The DuckDB connection `plain` must have it too.
     """
     listed: dict[tuple[str, ...], list[str]] = {}
-    first_ways: dict[str, tuple[str, ...]] = {}
+    first_methods: dict[str, tuple[str, ...]] = {}
     for call in sorted(CALLS, key=lambda call: call.name):
         if call.arguments == "*":
             continue  # `count(*)` merges like `count(x)`, but lacks its other forms.
-        ways = tuple(_way(session, plain, call, modifier) for modifier in MODIFIERS)
-        if ways == first_ways.setdefault(call.name, ways):
+        methods = tuple(_merge_method_of(session, plain, call, modifier) for modifier in MODIFIERS)
+        if methods == first_methods.setdefault(call.name, methods):
             shown = call.name
         else:
             shown = f"{call.name}({_TYPES.get(call.arguments, call.arguments)})"
-        names = listed.setdefault(ways, [])
+        names = listed.setdefault(methods, [])
         if shown not in names:
             names.append(shown)
     listed[("rows",) * len(MODIFIERS)] += sorted(OTHERS)
     order = ("value", "state", "rows")
-    rows = sorted(listed.items(), key=lambda row: [order.index(way) for way in row[0]])
-    lines = [f"| {' | '.join((*ways, ', '.join(f'`{name}`' for name in names)))} |" for ways, names in rows]
+    rows = sorted(listed.items(), key=lambda row: [order.index(method) for method in row[0]])
+    lines = [
+        f"| {' | '.join((*methods, ', '.join(f'`{name}`' for name in names)))} |" for methods, names in rows
+    ]
     return "\n".join((HEAD, *lines)) + "\n"
 
 
-def _way(session: Session, plain: duckdb.DuckDBPyConnection, call: Call, modifier: str) -> str:
+def _merge_method_of(session: Session, plain: duckdb.DuckDBPyConnection, call: Call, modifier: str) -> str:
     """Return how the planner merges an aggregate call with a modifier. A form that DuckDB rejects counts as `rows`."""
     sql = f"SELECT {call.sql(modifier)} FROM t"
-    return way_of(session.plan(sql)) if _binds(plain, sql) else "rows"
+    return merge_method(session.plan(sql)) if _binds(plain, sql) else "rows"
 
 
 def _binds(plain: duckdb.DuckDBPyConnection, sql: str) -> bool:

@@ -13,9 +13,9 @@ import duckdb
 import pytest
 from sqlglot import exp
 
-from duckraft.engine.planner.mergeable import needs_rows
+from duckraft.engine.planner.mergeable import merge_obstacle
 from duckraft.engine.planner.tier import Tier
-from tests.differential.harness import Sharded, Statement, ask_plain, ask_sharded, connect_plain, difference
+from tests.differential.harness import Sharded, Statement, connect_plain, difference, run_plain, run_sharded
 
 from .aggregates import (
     CALLS,
@@ -29,8 +29,8 @@ from .aggregates import (
     ROWS,
     Call,
     aggregates_of_duckdb,
+    merge_method,
     table,
-    way_of,
 )
 
 PAGE = Path(__file__).parents[3] / "docs" / "sql.md"
@@ -82,9 +82,9 @@ def test_an_aggregate_answers_as_on_one_duckdb(
         asked = ", ".join(f"{call.sql(modifier)} AS a{number}" for number, modifier in enumerate(modifiers))
         for query in QUERIES if PLAIN in modifiers else [QUERIES[next(turn) % 2]]:
             table = tables[next(turn) % len(tables)]
-            expected = ask_plain(plain, Statement(query.format(asked, "t")))
+            expected = run_plain(plain, Statement(query.format(asked, "t")))
             statement = Statement(query.format(asked, table))
-            differs = difference(expected, ask_sharded(sharded.session, statement))
+            differs = difference(expected, run_sharded(sharded.session, statement))
             if differs:
                 found.append(f"{statement.sql}: {differs}")
     assert found == []
@@ -107,7 +107,7 @@ def test_a_function_that_picks_a_row_picks_one_of_the_group(name: str, sharded: 
 def test_a_shard_without_rows_gives_no_value(name: str, sharded: Sharded) -> None:
     arguments = "same, id" if name.startswith("arg") else "same"
     statement = f"SELECT {name}({arguments}) FROM by_range WHERE id = 60 OR x > 1000"
-    assert way_of(sharded.session.plan(statement)) == "state"
+    assert merge_method(sharded.session.plan(statement)) == "state"
     assert sharded.session.execute(statement).fetchall() == [("same",)]
 
 
@@ -126,12 +126,12 @@ def test_aggregates_of_several_ways_stand_side_by_side(
     merged = "SELECT g, count(*), median(x), avg(m), bool_and(b), arg_max(s, id), max(DISTINCT s) FROM t GROUP BY g"
     for sql, tier in ((asked, Tier.GATHER), (merged, Tier.SPLIT)):
         assert sharded.session.plan(sql).tier is tier
-        assert not difference(ask_plain(plain, Statement(sql)), ask_sharded(sharded.session, Statement(sql)))
+        assert not difference(run_plain(plain, Statement(sql)), run_sharded(sharded.session, Statement(sql)))
 
 
 def test_every_aggregate_of_duckdb_is_known_and_called(plain: duckdb.DuckDBPyConnection) -> None:
     there = set(aggregates_of_duckdb(plain))
-    reasons = {name: needs_rows(exp.Anonymous(this=name)) or "" for name in there}
+    reasons = {name: merge_obstacle(exp.Anonymous(this=name)) or "" for name in there}
     assert not [name for name, reason in reasons.items() if "is not known" in reason]
     assert {call.name for call in CALLS} | OTHERS == there
 

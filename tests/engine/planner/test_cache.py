@@ -51,13 +51,13 @@ def test_a_known_shape_finds_negative_and_quoted_literals(session: Session) -> N
 
 
 @pytest.mark.slow
-def test_parameters_route_each_execution_anew(session: Session) -> None:
+def test_parameters_route_each_execution_again(session: Session) -> None:
     for key in range(ROWS):
         assert session.execute("SELECT v FROM t WHERE k = ?", [key]).fetchall() == [(f"v{key}",)]
         assert session.execute("SELECT v FROM t WHERE k = $key", {"key": key}).fetchall() == [(f"v{key}",)]
 
 
-def test_a_literal_that_means_no_certain_key_is_planned_anew(session: Session) -> None:
+def test_a_literal_that_means_no_certain_key_is_planned_again(session: Session) -> None:
     session.execute("SELECT count(*) FROM t WHERE k = 3")
     assert shape_of(session, "SELECT count(*) FROM t WHERE k = 3.5") is None
     assert session.execute("SELECT count(*) FROM t WHERE k = 3.5").fetchall() == [(0,)]
@@ -69,7 +69,7 @@ def test_a_literal_that_stands_twice_is_not_taken_for_the_key(session: Session) 
     assert session.execute("SELECT v FROM t WHERE k = 2 LIMIT 1").fetchall() == [("v2",)]
 
 
-def test_keys_on_several_shards_are_planned_anew(session: Session) -> None:
+def test_keys_on_several_shards_are_planned_again(session: Session) -> None:
     session.execute("SELECT v FROM t WHERE k IN (1, 1001)")
     found = session.execute("SELECT v FROM t WHERE k IN (2, 3) ORDER BY v").fetchall()
     assert found == [("v2",), ("v3",)]
@@ -144,7 +144,7 @@ def test_numbers_of_another_width_need_another_plan() -> None:
 @pytest.mark.slow
 def test_a_plan_that_is_kept_late_leads_no_query_of_a_newer_layout_to_another_shard(session: Session) -> None:
     sql, plans = "SELECT v FROM t WHERE k = ?", session.database.plans
-    late = queries._planned(session.context, sql, [0])
+    late = queries._run_planner(session.context, sql, [0])
     session.execute("ALTER TABLE t SHARD BY RANGE (k) (VALUES LESS THAN (50), (100), MAXVALUE)")
     for key in range(ROWS):
         assert session.execute(sql, [0]).fetchall() == [("v0",)]

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.planner.estimates import Counted, Estimate, Estimates
+from duckraft.engine.planner.estimates import CardinalitySource, Estimate, Estimates
 
 
 def of(estimates: Estimates, value: object, guess: float) -> Estimate:
-    return estimates.of(f"FROM t WHERE v > {value}", "rows", Counted.RESULT, guess)
+    return estimates.of(f"FROM t WHERE v > {value}", "rows", CardinalitySource.RESULT, guess)
 
 
 @pytest.mark.parametrize(("guess", "rows"), [(10_000, 30_000), (10_000, 3000), (1, 2000), (2000, 0)])

@@ -9,7 +9,7 @@ import sqlglot
 
 from duckraft.engine.database import Database
 from duckraft.engine.planner.analysis import DIALECT, analyse
-from duckraft.engine.planner.filters import own_filters
+from duckraft.engine.planner.filters import pushable_filters
 from duckraft.engine.session import Session
 
 PLAIN: tuple[tuple[str, list[str]], ...] = (
@@ -69,7 +69,7 @@ def filters(database: Database, text: str) -> dict[str, list[str]]:
     return {
         ref.name: [
             condition.sql(dialect=DIALECT)
-            for condition in own_filters(analysis, ref, lambda same: same)
+            for condition in pushable_filters(analysis, ref, lambda same: same)
             if not condition.find(sqlglot.exp.Try)
         ]
         for ref in analysis.refs

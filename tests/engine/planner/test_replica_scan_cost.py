@@ -4,13 +4,18 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.planner.replica_scan_cost import LEAST_BYTES, bytes_read, transfers_most_rows, why_small
+from duckraft.engine.planner.replica_scan_cost import (
+    MIN_BYTES_PER_THREAD,
+    bytes_read,
+    small_scan_reason,
+    transfers_most_rows,
+)
 from duckraft.engine.session import Session
 
 
 def test_much_is_much_for_each_thread() -> None:
-    assert why_small(LEAST_BYTES * 2, threads=2) is None
-    why = why_small(LEAST_BYTES * 2 - 1, threads=2)
+    assert small_scan_reason(MIN_BYTES_PER_THREAD * 2, threads=2) is None
+    why = small_scan_reason(MIN_BYTES_PER_THREAD * 2 - 1, threads=2)
     assert why is not None
     assert why.startswith("it reads about 2047 MB")
 

@@ -5,16 +5,16 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.planner.split import MOST_GROUPS, MOST_REPEATED_ROWS
+from duckraft.engine.planner.split import MAX_GROUPS, MAX_REPEATED_ROWS
 from duckraft.engine.planner.tier import Tier
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("groups", "tier"), [(10, Tier.SPLIT), (MOST_GROUPS * 8, Tier.GATHER)])
+@pytest.mark.parametrize(("groups", "tier"), [(10, Tier.SPLIT), (MAX_GROUPS * 8, Tier.GATHER)])
 def test_aggregates_with_many_groups_are_made_once(groups: int, tier: Tier) -> None:
     with Database.open() as database, database.session() as session:
         session.execute("CREATE TABLE t (k BIGINT, g BIGINT) SHARD BY HASH (k)")
-        session.execute(f"INSERT INTO t SELECT range, range % {groups} FROM range({MOST_GROUPS * 16})")
+        session.execute(f"INSERT INTO t SELECT range, range % {groups} FROM range({MAX_GROUPS * 16})")
         query = "SELECT g, count(*), sum(k) FROM t GROUP BY g"
         plan = session.plan(query)
         assert plan.tier is tier, plan.reason
@@ -153,7 +153,7 @@ def test_group_by_all_does_not_group_by_constants(query, expected) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("days", "tier"), [(10, Tier.SPLIT), (MOST_REPEATED_ROWS, Tier.GATHER)])
+@pytest.mark.parametrize(("days", "tier"), [(10, Tier.SPLIT), (MAX_REPEATED_ROWS, Tier.GATHER)])
 def test_a_large_reference_table_is_joined_once_and_not_on_each_shard(days: int, tier: Tier) -> None:
     with Database.open(shards=4) as database, database.session() as session:
         session.execute("CREATE TABLE t SHARD BY HASH (k) AS SELECT range AS k FROM range(20)")

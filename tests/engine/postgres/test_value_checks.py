@@ -11,7 +11,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import DataError, Error
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.parser.classify import StatementKind, classify
-from duckraft.engine.postgres.value_checks import ValueCheckCache, value_checks_for, with_digits
+from duckraft.engine.postgres.value_checks import ValueCheckCache, fit_numeric_casts, value_checks_for
 from duckraft.engine.session import Session
 from duckraft.proxy.postgres.state import ClientState
 
@@ -47,9 +47,9 @@ def run(session: Session, sql: str, *values: object) -> None:
     if not found.fits(values):
         found = value_checks_for(session, sql, classify(sql).kind, guards_all=True)
     try:
-        session.execute(with_digits(found.text, values), values or None)
+        session.execute(fit_numeric_casts(found.text, values), values or None)
     except Error as error:
-        raise found.told(error) from None
+        raise found.client_error(error) from None
 
 
 FITS = [
@@ -119,7 +119,7 @@ def test_what_would_lose_something_is_refused(
 def test_a_number_keeps_its_digits_wherever_it_stands() -> None:
     text = "SELECT CAST($1 AS DECIMAL(38,10)), $2::DECIMAL(38,10)"
     values = [Decimal("0.123456789012"), Decimal("1.5")]
-    assert with_digits(text, values) == "SELECT CAST($1 AS DECIMAL(38,12)), $2::DECIMAL(38,10)"
+    assert fit_numeric_casts(text, values) == "SELECT CAST($1 AS DECIMAL(38,12)), $2::DECIMAL(38,10)"
 
 
 def test_an_update_of_other_columns_is_not_looked_at(session: Session) -> None:

@@ -19,7 +19,7 @@ from duckraft.engine.settings import Balancer
 from .in_process import Member, Members
 
 
-class Helping:
+class FakeReadCluster:
     """This fake implements one member's `Cluster` and `SharedReads` interfaces.
 
     - `asked` records (node number, shard) for each remote scan that was requested.
@@ -65,7 +65,7 @@ class Helping:
         return self.me.replica.journal.position
 
     @property
-    def reads(self) -> Helping:
+    def reads(self) -> FakeReadCluster:
         return self
 
     def wait_readable(self, _: Consistency, __: float, **___: Any) -> None:
@@ -84,7 +84,7 @@ class Helping:
         def put() -> None:
             self._members.primary().replica.journal.append(Record(Kind.MARK, name, data=request))
 
-        self.me.replica.marked.in_turn(name, look, put, timeout_s)
+        self.me.replica.marked.run_at_marker(name, look, put, timeout_s)
         return name
 
     def hold(self, node: int, mark: str, timeout_s: float) -> Callable[[], None]:

@@ -24,7 +24,7 @@ T = TypeVar("T")
 
 CLUSTER = "test"
 _TICK_S = 0.02
-ELECTION_S, _PATIENCE_S = 0.2, 60.0
+ELECTION_S, _FAILURE_TIMEOUT_S = 0.2, 60.0
 """These are the failure detection timeouts while a test waits for an election, and at all other times."""
 
 
@@ -44,7 +44,7 @@ class Member:
 
     def bear_silence(self, failure_s: float) -> None:
         """Set the time after which this node considers a silent peer dead."""
-        self.replica.journal.driver.set_times(2 * _TICK_S, failure_s)
+        self.replica.journal.driver.set_timeouts(2 * _TICK_S, failure_s)
 
     def caught_up(self) -> None:
         """Wait until this node has applied everything that the cluster has committed so far."""
@@ -106,13 +106,13 @@ class Members:
         member.database.close()
 
     def crash(self, number: int) -> Member:
-        """Simulate a crash: restart a node from a copy of its current files, without the effects of a clean shutdown.
-        """
+        """Simulate a crash: restart a node from a copy of its current files, without the effects of a clean
+        shutdown."""
         path, left = self.path / f"n{number}", self.path / "left"
         with ExitStack() as held:
             for store in self.running[number].replica.gateway.transactions.stores.values():
                 held.enter_context(store.without_checkpoints())
-            while not _is_copied(path, left):
+            while not _try_copy(path, left):
                 shutil.rmtree(left)
         self.stop(number)
         shutil.rmtree(path)
@@ -121,13 +121,13 @@ class Members:
 
     def primary(self) -> Member:
         """Return the reachable primary. If there is none, let the reachable nodes elect one first."""
-        there = [one for one in self.running.values() if one.number not in self.cut]
+        reachable = [one for one in self.running.values() if one.number not in self.cut]
         if self._primary() is None:
-            for one in there:
+            for one in reachable:
                 one.bear_silence(ELECTION_S)
         found = wait_for(self._primary)
-        for one in there:
-            one.bear_silence(_PATIENCE_S)
+        for one in reachable:
+            one.bear_silence(_FAILURE_TIMEOUT_S)
         return found
 
     def _primary(self) -> Member | None:
@@ -148,7 +148,7 @@ class _Link:
             member.replica.journal.driver.receive(message)
 
 
-def _is_copied(path: Path, copy: Path) -> bool:
+def _try_copy(path: Path, copy: Path) -> bool:
     """Copy a directory that is in use, and return False if that failed because a file was deleted meanwhile."""
     try:
         shutil.copytree(path, copy)

@@ -96,7 +96,7 @@ def test_only_tables_that_are_replicated_so_do_without_the_others(
         assert primary.run(asked) == [("orders", None), ("visits", "async")]
         members.cut.add(primary.number)
         primary.run("INSERT INTO visits VALUES (1)")
-        monkeypatch.setattr(journal, "OUTCOME_S", 0.1)
+        monkeypatch.setattr(journal, "COMMIT_TIMEOUT_S", 0.1)
         with pytest.raises(Error) as error:
             primary.run("INSERT INTO orders VALUES (1)")
         assert not error.value.outcome_known

@@ -57,7 +57,9 @@ def test_a_primary_is_sure_for_no_longer_than_others_may_wait_though_it_has_not_
 ) -> None:
     with Members(tmp_path, count=1, shards=1) as members:
         primary = members.primary()
-        primary.replica.journal.driver.set_times(0.04, 60)  # The others may go by the least timeout by now.
+        primary.replica.journal.driver.set_timeouts(
+            0.04, 60
+        )  # The others may go by the least timeout by now.
         _sure(members)
         least_s = milliseconds(CLUSTER_SETTINGS["failure_timeout"].checked("100ms"), "") / 1000
         with pytest.raises(ProgrammingError):

@@ -50,11 +50,11 @@ def test_no_commit_overtakes_one_that_its_session_has_given_up(
     primary.run(TABLE)
     primary.run("INSERT INTO t VALUES (1, '')")
     members.cut.add(primary.number)
-    monkeypatch.setattr(journal, "OUTCOME_S", 0.03)
+    monkeypatch.setattr(journal, "COMMIT_TIMEOUT_S", 0.03)
     with pytest.raises(Error) as error:
         primary.run("UPDATE t SET v = v || 'a' WHERE id = 1")
     assert not error.value.outcome_known
-    monkeypatch.setattr(journal, "OUTCOME_S", 10.0)
+    monkeypatch.setattr(journal, "COMMIT_TIMEOUT_S", 10.0)
 
     def insert() -> None:
         with suppress(Error):
@@ -132,11 +132,11 @@ def test_no_commit_overtakes_a_mark_that_has_its_turn_late(
         primary.replica.marked.reached = look  # type: ignore[assignment, method-assign]
         log = primary.replica.journal
         log.append(Record(Kind.MARK, "mark", data=b"x"))
-        monkeypatch.setattr(journal, "OUTCOME_S", 0.05)
+        monkeypatch.setattr(journal, "COMMIT_TIMEOUT_S", 0.05)
         with pytest.raises(Error, match="commit") as error:
             primary.run("UPDATE t SET v = v || 'a' WHERE id = 1")
         assert error.value.sqlstate == "40003"
-        monkeypatch.setattr(journal, "OUTCOME_S", 10.0)
+        monkeypatch.setattr(journal, "COMMIT_TIMEOUT_S", 10.0)
         turn.set()
         wait_for(lambda: primary.run("FROM t") == [(1, "a")])
         assert reached == [(1, "")]
@@ -145,7 +145,7 @@ def test_no_commit_overtakes_a_mark_that_has_its_turn_late(
 def test_a_commit_whose_outcome_nobody_will_tell_is_given_up_when_no_leader_is_found(
     members: Members, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(journal, "OUTCOME_S", 3600.0)
+    monkeypatch.setattr(journal, "COMMIT_TIMEOUT_S", 3600.0)
     primary = members.primary()
     primary.run(TABLE)
     primary.run("INSERT INTO t VALUES (1, '')")
@@ -166,7 +166,7 @@ def test_a_commit_whose_outcome_nobody_will_tell_is_given_up_when_no_leader_is_f
     members.cut.clear()
 
 
-def test_a_replica_that_rests_takes_the_office_and_stops_without_delay(
+def test_a_replica_that_rests_takes_the_leadership_and_stops_without_delay(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(replica, "_REST_S", 3600.0)
@@ -208,7 +208,7 @@ def test_no_checkpoint_has_what_only_this_node_has(tmp_path: Path, monkeypatch: 
         primary.replica.journal.ack_policy.mode = "async"
         members.cut.add(primary.number)
         primary.run("INSERT INTO t VALUES (1, 'early')")
-        monkeypatch.setattr(journal, "OUTCOME_S", 0.1)
+        monkeypatch.setattr(journal, "COMMIT_TIMEOUT_S", 0.1)
         with pytest.raises(Error, match="too few nodes"):
             primary.replica.gateway.transactions.stores[0].checkpoint()
         members.cut.clear()

@@ -55,7 +55,7 @@ def test_who_has_looked_before_a_commit_was_applied_whose_outcome_was_unknown_ch
         primary.run("INSERT INTO counter VALUES (1, 0)")
         members.cut |= members.running.keys() - {primary.number}
         with monkeypatch.context() as impatient:
-            impatient.setattr(journal, "OUTCOME_S", 0.05)
+            impatient.setattr(journal, "COMMIT_TIMEOUT_S", 0.05)
             with pytest.raises(Error) as raised:
                 primary.run("UPDATE counter SET n = n + 1")
         assert raised.value.sqlstate == "40003"
@@ -88,7 +88,7 @@ def test_a_commit_that_stalls_across_a_reelection_is_refused(
         return committing(commit)
 
     def attempt(term):
-        attempts.append(log.has_all_before(term))
+        attempts.append(log.is_caught_up_for(term))
         return has_locks(term)
 
     monkeypatch.setattr(holds, "committing", stall)
@@ -124,7 +124,7 @@ def test_counters_agree_with_the_marks_of_what_was_committed(
             first.run(f"CREATE TABLE {table} SHARD BY HASH (id)")
         first.run(f"INSERT INTO counter SELECT range, 0 FROM range({COUNTERS})")
         with monkeypatch.context() as impatient:
-            impatient.setattr(journal, "OUTCOME_S", 0.02)
+            impatient.setattr(journal, "COMMIT_TIMEOUT_S", 0.02)
             threads = [threading.Thread(target=work, args=[members]) for _ in range(3)]
             for thread in threads:
                 thread.start()

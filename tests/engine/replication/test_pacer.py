@@ -55,7 +55,7 @@ def test_a_reader_ends_the_rest(monkeypatch) -> None:
         return 0.0
 
     pacing = ReplayPacer(clock)
-    monkeypatch.setattr("duckraft.engine.replication.pacer._LONGEST_REST_S", 600.0)
+    monkeypatch.setattr("duckraft.engine.replication.pacer._MAX_PAUSE_S", 600.0)
     with ThreadPoolExecutor(1) as replica:
         resting = replica.submit(pacing.pause_after, [SMALL], 600.0)
         assert is_about_to_rest.wait(60)

@@ -8,7 +8,7 @@ import pytest
 
 from duckraft.engine.errors import Error
 from tests.engine import duckdb_faults
-from tests.engine.duckdb_faults import FAULTS, Injection, calls, internal_error, is_statement
+from tests.engine.duckdb_faults import FAULTS, Injection, call_filter, internal_error, is_statement_thread
 
 from .in_process import Members, others, wait_for
 
@@ -30,7 +30,7 @@ def test_large_aborted_and_prepared_loads_are_replayed_as_they_were(tmp_path):
     with Members(tmp_path, count=2) as members:
         primary = members.primary()
         (replica,) = others(members, primary)
-        primary.database.gateway.transactions.prepared.may_log_once = lambda: True
+        primary.database.gateway.transactions.prepared.may_log_by_reference = lambda: True
         session = primary.database.session()
         for sql in (
             *("CREATE TABLE t (id INT PRIMARY KEY, s VARCHAR) SHARD BY HASH (id)", load(0), "CHECKPOINT"),
@@ -57,7 +57,9 @@ def test_a_primary_that_is_deposed_during_its_restart_leaves_its_ddl_to_the_next
         gateway, may_restart = old.database.gateway, threading.Event()
         supervisor = gateway.transactions.supervisor
         supervisor.restart = lambda restart=supervisor.restart: may_restart.wait() and restart()
-        injection = Injection("internal", set(), lambda: gateway.instance, calls(is_statement, "COMMIT"))
+        injection = Injection(
+            "internal", set(), lambda: gateway.instance, call_filter(is_statement_thread, "COMMIT")
+        )
         try:
             with injection.active(), pytest.raises(Error):
                 old.run("DROP TABLE t")

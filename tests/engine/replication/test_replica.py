@@ -71,7 +71,7 @@ def test_definitions_follow_and_go(members: Members) -> None:
         assert other.run("SELECT twice(id), (SELECT min(code) FROM names) FROM happy") == [(10, "fr")]
         assert other.run("SELECT count(since) FROM s.m") == [(2,)]
         assert other.run(comment) == [("who is",)]
-        assert other.replica.gateway.sequences.may_draw("SELECT next_number()"), (
+        assert other.replica.gateway.sequences.may_advance("SELECT next_number()"), (
             "else its values are not reserved"
         )
     primary.run("COMMENT ON VIEW happy IS NULL")
@@ -390,16 +390,16 @@ def test_the_log_does_not_grow_without_end_for_a_node_that_never_joins(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(replica, "COMPACT_ENTRIES", 1)
-    monkeypatch.setattr(replica, "AWAITED_BYTES", 1)
+    monkeypatch.setattr(replica, "MAX_RETAINED_BYTES", 1)
     monkeypatch.setattr(replica, "_COMPACT_S", 0.01)
     with Members(tmp_path, count=1) as members:
         primary = members.primary()
-        primary.replica.is_awaited = lambda: True
+        primary.replica.must_retain_log = lambda: True
         primary.run(TABLE)
         wait_for(lambda: primary.replica.journal.size_entries == 0)
 
 
-def test_a_node_that_is_deposed_while_it_finishes_a_change_begins_anew(
+def test_a_node_that_is_deposed_while_it_finishes_a_change_begins_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with Members(tmp_path, count=1) as members:

@@ -65,7 +65,7 @@ def test_commits_that_are_logged_together_do_not_wait_for_a_mark_between_them(
             return index
 
         monkeypatch.setattr(ClusterLog, "append_commit", marked)
-        monkeypatch.setattr("duckraft.engine.replication.journal.OUTCOME_S", 60.0)
+        monkeypatch.setattr("duckraft.engine.replication.journal.COMMIT_TIMEOUT_S", 60.0)
 
         def insert(number: int) -> None:
             with primary.database.session() as session:

@@ -19,8 +19,10 @@ def integers(bits: int, *, signed: bool) -> Values:
 
 def decimals(width: int, scale: int) -> Values:
     """Return a strategy for the values of `DECIMAL(width, scale)`, each with exactly that scale."""
-    most = 10**width - 1
-    scaled = st.integers(-most, most) | st.sampled_from((0, most, -most, 10**scale if scale < width else 1))
+    maximum = 10**width - 1
+    scaled = st.integers(-maximum, maximum) | st.sampled_from(
+        (0, maximum, -maximum, 10**scale if scale < width else 1)
+    )
     return scaled.map(lambda number: Decimal((number < 0, tuple(map(int, str(abs(number)))), -scale)))
 
 

@@ -49,7 +49,7 @@ def segments_of(directory: Path) -> list[Path]:
     return sorted(directory.glob("*.log"))
 
 
-def flip(path: Path, offset: int) -> None:
+def flip_bit(path: Path, offset: int) -> None:
     """Flip one bit of the byte at `offset` in a file."""
     data = bytearray(path.read_bytes())
     data[offset] ^= 0x10

@@ -6,7 +6,7 @@ import duckdb
 import pyarrow as pa
 import pytest
 
-from duckraft.engine.storage.arrow_types import has_types, parsed
+from duckraft.engine.storage.arrow_types import has_types, parse_string_columns
 from duckraft.engine.types import Column
 
 CASES = [
@@ -34,16 +34,19 @@ def test_it_agrees_with_duckdb_or_declines(kind, certain, doubtful):
         pa.array([None, *certain], pa.string()),
     )
     for some in (texts, texts.slice(1)):
-        batch = parsed([some, some], columns)
+        batch = parse_string_columns([some, some], columns)
         assert has_types(batch.schema, columns)
         with duckdb.connect() as connection:
             rows = connection.from_arrow(pa.table(batch))
             assert rows.project("typeof(value), value::TEXT").fetchall() == (
                 rows.project(f"'{kind}', CAST(text AS {kind})::TEXT").fetchall()
             )
-    assert [text for text in doubtful if parsed([pa.array([text])], columns[:1])] == []
+    assert [text for text in doubtful if parse_string_columns([pa.array([text])], columns[:1])] == []
 
 
 @pytest.mark.parametrize("later", ["0000-01-01 00:00:00", "2026-01-01 00:00+01", "2026-01-01 00:00:00Z", ""])
 def test_a_certain_first_text_does_not_vouch_for_one_of_another_form(later):
-    assert parsed([pa.array(["2026-01-01 00:00:00", later])], [Column("value", "TIMESTAMP")]) is None
+    assert (
+        parse_string_columns([pa.array(["2026-01-01 00:00:00", later])], [Column("value", "TIMESTAMP")])
+        is None
+    )

@@ -12,7 +12,7 @@ import pytest
 from duckraft.engine.storage.log_mark import Mark, MarkFile
 from duckraft.engine.storage.log_segment import Identity
 
-from .logs import IDENTITY, flip
+from .logs import IDENTITY, flip_bit
 
 
 @pytest.fixture
@@ -39,9 +39,9 @@ def test_a_mark_says_what_was_written_last(mark: MarkFile, tmp_path: Path) -> No
 def test_a_mark_with_any_flipped_byte_says_nothing(mark: MarkFile, tmp_path: Path) -> None:
     mark.note(Mark(3, 5))
     for offset in range((tmp_path / "mark").stat().st_size):
-        flip(tmp_path / "mark", offset)
+        flip_bit(tmp_path / "mark", offset)
         assert mark.read() is None
-        flip(tmp_path / "mark", offset)
+        flip_bit(tmp_path / "mark", offset)
     assert mark.read() == Mark(3, 5)
 
 

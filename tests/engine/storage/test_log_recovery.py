@@ -26,7 +26,7 @@ from .logs import (
     add_durably,
     after_crash,
     bodies_of,
-    flip,
+    flip_bit,
     open_log,
     segments_of,
 )
@@ -106,13 +106,13 @@ def test_a_flipped_byte_anywhere_in_a_closed_log_is_an_error_with_file_and_offse
     starts = [0, *ends(SAFE)[:-1]]
     assert size == ends(SAFE)[-1]
     for offset in range(size):
-        flip(path, offset)
+        flip_bit(path, offset)
         message = refusal(tmp_path / "log").message
         assert str(path) in message
         if not 8 <= offset < 12:  # The number of the format: the file looks like one of a newer version.
             start = max(start for start in starts if start <= offset)
             assert f"at byte {start}:" in message
-        flip(path, offset)
+        flip_bit(path, offset)
     with open_log(tmp_path / "log") as log:
         assert bodies_of(log) == SAFE
 
@@ -123,9 +123,9 @@ def test_without_a_mark_the_entries_behind_it_tell_that_a_damaged_one_was_durabl
     (path,) = segments_of(tmp_path / "log")
     (tmp_path / "log" / MARK_NAME).unlink()
     for offset in range(HEADER_BYTES, ends(SAFE)[-2]):
-        flip(path, offset)
+        flip_bit(path, offset)
         refusal(tmp_path / "log")
-        flip(path, offset)
+        flip_bit(path, offset)
 
 
 def test_without_a_mark_damage_of_the_last_entry_is_taken_for_a_torn_tail_and_reported(
@@ -135,7 +135,7 @@ def test_without_a_mark_damage_of_the_last_entry_is_taken_for_a_torn_tail_and_re
         add_durably(log, *SAFE)
     (path,) = segments_of(tmp_path / "log")
     (tmp_path / "log" / MARK_NAME).unlink()
-    flip(path, path.stat().st_size - 1)
+    flip_bit(path, path.stat().st_size - 1)
     with open_log(tmp_path / "log") as log:
         assert bodies_of(log) == SAFE[:-1]
         assert log.repaired_bytes == ENTRY_BYTES + len(SAFE[-1])
@@ -195,7 +195,7 @@ def test_a_missing_segment_is_refused(tmp_path: Path, which: int) -> None:
     refusal(tmp_path / "log")
 
 
-def test_a_log_that_lost_all_its_segments_is_not_begun_anew(tmp_path: Path) -> None:
+def test_a_log_that_lost_all_its_segments_is_not_begun_again(tmp_path: Path) -> None:
     for path in three_segments(tmp_path / "log"):
         path.unlink()
     assert "all its segments" in refusal(tmp_path / "log").message
@@ -205,7 +205,7 @@ def test_a_log_that_lost_all_its_segments_is_not_begun_anew(tmp_path: Path) -> N
 def test_damage_in_a_segment_before_the_last_is_refused_without_a_mark_too(tmp_path: Path) -> None:
     first, *_ = three_segments(tmp_path / "log")
     (tmp_path / "log" / MARK_NAME).unlink()
-    flip(first, first.stat().st_size - 1)
+    flip_bit(first, first.stat().st_size - 1)
     assert f'"{first}" is damaged at byte' in refusal(tmp_path / "log").message
 
 

@@ -17,17 +17,17 @@ from duckraft.engine.storage.log_segment import (
     EntryKind,
     Segment,
     create_segment,
+    inspect_tail,
     offset_of,
     open_segment,
     pack_entry_header,
     read_entries,
     scan,
     segment_path,
-    survey_tail,
     unpack_entry_header,
 )
 
-from .logs import IDENTITY, flip
+from .logs import IDENTITY, flip_bit
 
 HEADERS = st.builds(
     EntryHeader,
@@ -101,7 +101,7 @@ def test_a_scan_stops_at_the_first_byte_that_is_wrong(tmp_path: Path) -> None:
     segment = with_entries(tmp_path, b"first", b"second", b"third")
     scan(segment)
     start = offset_of(segment, 8)
-    flip(segment.path, start + 50)
+    flip_bit(segment.path, start + 50)
     again = open_segment(segment.path, IDENTITY)
     assert scan(again) == (6, "checksum mismatch in the body of entry 8")
     assert (again.last_sequence, again.end) == (7, start)
@@ -114,9 +114,9 @@ def test_the_tail_tells_what_later_entries_knew_to_be_durable(tmp_path: Path) ->
     size = segment.path.stat().st_size
     with segment.path.open("ab") as file:
         file.write(bytes(1000))
-    assert survey_tail(segment) == (size, 8)
+    assert inspect_tail(segment) == (size, 8)
     scan(segment)
-    assert survey_tail(segment) == (size, 0)
+    assert inspect_tail(segment) == (size, 0)
 
 
 def test_an_entry_is_recognised_across_the_pieces_in_which_a_tail_is_read(tmp_path: Path) -> None:
@@ -124,7 +124,7 @@ def test_an_entry_is_recognised_across_the_pieces_in_which_a_tail_is_read(tmp_pa
         segment = with_entries(tmp_path, b"first")
         entry = segment.path.read_bytes()[64:]
         segment.path.write_bytes(segment.path.read_bytes()[:64] + bytes(before) + entry)
-        assert survey_tail(segment)[1] == 6
+        assert inspect_tail(segment)[1] == 6
         segment.path.unlink()
 
 

@@ -14,7 +14,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.monitoring.alerts.builtin import COMMON_RULES
 from duckraft.engine.storage import duck
-from duckraft.engine.storage.memory_budget import MemoryBudget, Usage, largest
+from duckraft.engine.storage.memory_budget import MemoryBudget, Usage, choose_victim
 from tests.engine.damage import error_of
 from tests.engine.legacy_tables import legacy_tables
 
@@ -138,5 +138,5 @@ def test_the_largest_statement_is_the_youngest_that_had_the_time_to_take_the_mem
         Statement(2.6, 0.01),
         Statement(4.1, 0.5),
     )
-    assert largest([long_scan, hungry, starved, new], samples, 10 * MB) is hungry
-    assert largest([starved, new], samples, 10 * MB) is None
+    assert choose_victim([long_scan, hungry, starved, new], samples, 10 * MB) is hungry
+    assert choose_victim([starved, new], samples, 10 * MB) is None

@@ -22,10 +22,10 @@ from duckraft.engine.storage.operations import (
     apply,
     decode,
     encode,
-    joined,
+    merge_operations,
 )
 from duckraft.engine.storage.rows import CHUNK_BYTES, ROWS_NAME, rows_of
-from duckraft.engine.storage.settings import BASELINE, apply_baseline, deviating
+from duckraft.engine.storage.settings import BASELINE, apply_baseline, current_overrides
 
 
 class _Number(IntEnum):
@@ -274,19 +274,22 @@ def test_an_operation_runs_with_the_settings_it_was_written_with() -> None:
     apply(connection, Operation("INSERT INTO t VALUES ('2020-01-01 12:00', 3 / 2)", settings=settings))
     apply(connection, Operation("INSERT INTO t VALUES ('2020-01-01 12:00', 3 / 2)"))
     assert duck.rows(connection, "SELECT epoch(moment) % 86400 / 3600, half FROM t") == [(11, 1), (12, 1.5)]
-    assert deviating(connection) == ()
+    assert current_overrides(connection) == ()
 
 
 def test_settings_that_deviate_are_found_and_can_be_set() -> None:
     connection = duck.open_instance()
     for name, value in BASELINE.items():
         duck.execute(connection, f"SET {name} = '{value}'")
-    assert deviating(connection) == ()
+    assert current_overrides(connection) == ()
     duck.execute(connection, "SET TimeZone = 'Asia/Tokyo'")
     duck.execute(connection, "SET error_on_division_by_zero = false")
-    assert deviating(connection) == (("TimeZone", "Asia/Tokyo"), ("error_on_division_by_zero", "false"))
+    assert current_overrides(connection) == (
+        ("TimeZone", "Asia/Tokyo"),
+        ("error_on_division_by_zero", "false"),
+    )
     apply_baseline(connection)
-    assert deviating(connection) == ()
+    assert current_overrides(connection) == ()
 
 
 def _insert(
@@ -299,7 +302,7 @@ def _insert(
 def test_rows_of_inserts_that_begin_alike_are_joined_and_nothing_else_is() -> None:
     delete = Operation("DELETE FROM t")
     zoned = (("TimeZone", "UTC"),)
-    found = joined(
+    found = merge_operations(
         [
             _insert("(?)", 1),
             _insert("(2), (?)", 3),
@@ -321,4 +324,4 @@ def test_rows_of_inserts_that_begin_alike_are_joined_and_nothing_else_is() -> No
         delete,
         delete,
     ]
-    assert [one.sql.count("(") for one in joined([_insert("(1)")] * 600)] == [256, 256, 88]
+    assert [one.sql.count("(") for one in merge_operations([_insert("(1)")] * 600)] == [256, 256, 88]

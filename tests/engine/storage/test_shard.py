@@ -58,7 +58,7 @@ def test_a_missing_file_is_not_made(connection: duck.Connection, tmp_path: Path)
     assert list(tmp_path.iterdir()) == []
 
 
-def test_what_a_crash_left_behind_is_made_anew(connection: duck.Connection, tmp_path: Path) -> None:
+def test_what_a_crash_left_behind_is_made_again(connection: duck.Connection, tmp_path: Path) -> None:
     path = tmp_path / "0000.duckdb"
     path.write_bytes(b"half a file")
     make(connection, 0, path, "me")
@@ -83,17 +83,17 @@ def test_names() -> None:
 def test_a_shard_remembers_its_last_change(connection: duck.Connection, tmp_path: Path) -> None:
     path = tmp_path / "0000.duckdb"
     shard.create(connection, 0, path, "me")
-    assert shard.last_change(connection, 0) == 0
+    assert shard.last_schema_change(connection, 0) == 0
     made = f"CREATE OR REPLACE TABLE {shard.alias(0)}.duckraft.changes AS SELECT 9::BIGINT AS last"
     duck.execute(connection, "BEGIN")
     duck.execute(connection, made)
     duck.execute(connection, "ROLLBACK")
-    assert shard.last_change(connection, 0) == 0
+    assert shard.last_schema_change(connection, 0) == 0
     duck.execute(connection, made)
     duck.execute(connection, f"CHECKPOINT {shard.alias(0)}")
     duck.execute(connection, f"DETACH {shard.alias(0)}")
     shard.attach(connection, 0, path, "me")
-    assert shard.last_change(connection, 0) == 9
+    assert shard.last_schema_change(connection, 0) == 9
 
 
 def test_a_shard_is_written_while_others_look_at_the_catalog(

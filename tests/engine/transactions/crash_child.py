@@ -50,13 +50,13 @@ class _FullDisk:
         SegmentedLog.append = refusing  # type: ignore[method-assign, assignment]
 
 
-def change(session: Session, number: int, parts: str = _NARROW) -> None:
+def write_rows(session: Session, number: int, parts: str = _NARROW) -> None:
     """Run a transaction's writes: insert its rows into `part`, and increment all counters."""
     session.execute(parts, [number, number])
     session.execute(_COUNT)
 
 
-def work(session: Session, disk: _FullDisk, number: int) -> bool:
+def run_transaction(session: Session, disk: _FullDisk, number: int) -> bool:
     """Run one transaction, and return whether it committed.
 
     Of every five, one is a bulk load, one is a bulk load that finds the disk full, and one is rolled back.
@@ -65,7 +65,7 @@ def work(session: Session, disk: _FullDisk, number: int) -> bool:
     disk.is_full = kind == 2
     session.execute("BEGIN")
     try:
-        change(session, number, _WIDE if kind in (1, 2) else _NARROW)
+        write_rows(session, number, _WIDE if kind in (1, 2) else _NARROW)
         session.execute("ROLLBACK" if kind == 3 else "COMMIT")
     except Error as error:
         if error.sqlstate != "53100":
@@ -76,13 +76,13 @@ def work(session: Session, disk: _FullDisk, number: int) -> bool:
     return kind != 3
 
 
-def work_prepared(session: Session, number: int) -> bool:
+def run_prepared_transaction(session: Session, number: int) -> bool:
     """Run one prepared transaction, and return whether it committed.
 
     Of every three, one is rolled back and one is a bulk load.
     """
     session.execute("BEGIN")
-    change(session, number, _WIDE if number % 3 == 2 else _NARROW)
+    write_rows(session, number, _WIDE if number % 3 == 2 else _NARROW)
     session.execute(f"PREPARE TRANSACTION '{number}'")
     print("prepared", number, flush=True)
     if number % 2 == 0:
@@ -99,7 +99,11 @@ def main(directory: Path, count: int, *, prepares: bool) -> None:
     with Database.open(directory, threads=1) as database:
         session = database.session()
         for number in range(1, count + 1):
-            is_committed = work_prepared(session, number) if prepares else work(session, disk, number)
+            is_committed = (
+                run_prepared_transaction(session, number)
+                if prepares
+                else run_transaction(session, disk, number)
+            )
             print("committed" if is_committed else "undone", number, flush=True)
             if number % 4 == 0:
                 session.execute("CHECKPOINT")

@@ -1,14 +1,14 @@
 """This module interprets the golden scripts of the lock tests. Each file has one lock table, and one command per line:
 
-    in S: T            enlist transaction T in session S
-    T lock r MODE      request a lock, and wait if necessary. Modes: IS, IX, S, SIX, X
-    T try r MODE       request a lock without waiting
-    T unlock r [MODE]  release one acquisition or, without a mode, all of them
-    T end              release all of T's locks
-    T gives up         withdraw T's waiting request
-    T overtakes        move T's waiting request ahead in its queue
-    circle T           find a deadlock cycle that includes T's request
-    show               list all locks: first the holders, then the waiters with their blockers
+in S: T            enlist transaction T in session S
+T lock r MODE      request a lock, and wait if necessary. Modes: IS, IX, S, SIX, X
+T try r MODE       request a lock without waiting
+T unlock r [MODE]  release one acquisition or, without a mode, all of them
+T end              release all of T's locks
+T gives up         withdraw T's waiting request
+T overtakes        move T's waiting request ahead in its queue
+circle T           find a deadlock cycle that includes T's request
+show               list all locks: first the holders, then the waiters with their blockers
 """
 
 from __future__ import annotations
@@ -44,20 +44,20 @@ class LockScript:
             case [owner, "try", resource, mode]:
                 return "granted" if table.try_acquire(owner, (resource,), _SHORT[mode]) else "refused"
             case [owner, "unlock", resource]:
-                return _go_on(table.release(owner, (resource,)))
+                return _describe_granted(table.release(owner, (resource,)))
             case [owner, "unlock", resource, mode]:
                 if not table.holds(owner, (resource,), _SHORT[mode]):
                     return "not held"
-                return _go_on(table.release(owner, (resource,), _SHORT[mode]))
+                return _describe_granted(table.release(owner, (resource,), _SHORT[mode]))
             case [owner, "end"]:
-                return _go_on(table.release_all(owner))
+                return _describe_granted(table.release_all(owner))
             case [owner, "gives", "up"]:
-                return _go_on(table.withdraw(self._request(owner)))
+                return _describe_granted(table.withdraw(self._request(owner)))
             case [owner, "overtakes"]:
                 request = self._request(owner)
                 return "granted" if table.overtake(request) else self._waits(request)
             case ["circle", owner]:
-                return self._circle(self._request(owner))
+                return self._describe_cycle(self._request(owner))
             case ["show"]:
                 return self._show()
         raise AssertionError(f"no such command: {line}")
@@ -69,12 +69,12 @@ class LockScript:
         others = dict.fromkeys(other.owner for other in self._table.blockers(request))
         return f"waits for {', '.join(others)}"
 
-    def _circle(self, request: Request) -> str:
-        circle = deadlock.find_cycle(self._table, request)
-        if circle is None:
+    def _describe_cycle(self, request: Request) -> str:
+        cycle = deadlock.find_cycle(self._table, request)
+        if cycle is None:
             return "none"
-        names = [one.transaction for one in [*circle, circle[0]]]
-        return f"{' -> '.join(names)}; the youngest is {deadlock.youngest(circle).transaction}"
+        names = [one.transaction for one in [*cycle, cycle[0]]]
+        return f"{' -> '.join(names)}; the youngest is {deadlock.youngest(cycle).transaction}"
 
     def _show(self) -> str:
         lines = []
@@ -85,6 +85,6 @@ class LockScript:
         return "\n".join(lines) or "nothing"
 
 
-def _go_on(granted: Iterable[Request]) -> str:
+def _describe_granted(granted: Iterable[Request]) -> str:
     names = [f"{request.owner} has {_NAMES[request.mode]} on {request.resource[0]}" for request in granted]
     return "; ".join(names) or "nobody goes on"

@@ -16,7 +16,7 @@ from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.storage import duck
 from duckraft.engine.transactions.store import ShardStore
 from duckraft.engine.transactions.transaction import State
-from tests.engine.damage import error_of, make, values, values_in, wal_of
+from tests.engine.damage import create_database, error_of, values, values_in, wal_of
 from tests.engine.replication.in_process import wait_for
 
 KEYS = range(10, 15)
@@ -24,7 +24,7 @@ KEYS = range(10, 15)
 
 @pytest.fixture
 def database(tmp_path: Path) -> Iterator[Database]:
-    make(tmp_path / "db")
+    create_database(tmp_path / "db")
     with Database.open(tmp_path / "db", threads=1) as database:
         yield database
 

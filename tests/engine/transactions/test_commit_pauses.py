@@ -28,10 +28,10 @@ def committing(holds):
 def test_a_watch_delays_no_commit_and_is_refused_by_a_busy_database():
     now_s = 0.0
     holds = CommitPauses(lambda: now_s)
-    assert holds.let_go(holds.watch())
+    assert holds.release_held(holds.watch())
     watch = holds.watch()
     assert list(holds.committing(iter(()))) == []
-    assert not holds.let_go(watch)
+    assert not holds.release_held(watch)
     with pytest.raises(LockTimeoutError):
         holds.watch()
     now_s = 1.0
@@ -57,9 +57,9 @@ def test_a_commit_waits_until_it_is_let_go() -> None:
         one, other = holds.hold(WAIT_S), holds.hold(WAIT_S)
         late = pool.submit(commit, holds)
         waiting(holds, 1)
-        assert holds.let_go(one)
+        assert holds.release_held(one)
         assert not late.done()
-        assert holds.let_go(other)
+        assert holds.release_held(other)
         late.result(WAIT_S)
 
 
@@ -68,7 +68,7 @@ def test_no_hold_is_whole_once_another_node_has_been_the_primary() -> None:
     held = holds.hold(WAIT_S)
     holds.forget()
     holds.renew(held, WAIT_S)
-    assert not holds.let_go(held)
+    assert not holds.release_held(held)
 
 
 def test_a_hold_waits_for_commits_that_have_begun() -> None:
@@ -87,7 +87,7 @@ def test_a_hold_waits_for_commits_that_have_begun() -> None:
         held = pool.submit(holds.hold, WAIT_S)
         may_end.set()
         first.result(WAIT_S)
-        assert holds.let_go(held.result(WAIT_S))
+        assert holds.release_held(held.result(WAIT_S))
 
 
 def test_who_holds_too_long_learns_that_a_commit_was_faster() -> None:
@@ -99,7 +99,7 @@ def test_who_holds_too_long_learns_that_a_commit_was_faster() -> None:
     now_s = 3.0
     commit(holds)
     holds.renew(held, 1.0)
-    assert not holds.let_go(held)
+    assert not holds.release_held(held)
 
 
 def test_the_next_hold_lets_those_go_first_who_wait() -> None:
@@ -112,14 +112,14 @@ def test_the_next_hold_lets_those_go_first_who_wait() -> None:
     def hold_again() -> None:
         held = holds.hold(WAIT_S)
         order.append("hold")
-        holds.let_go(held)
+        holds.release_held(held)
 
     with ThreadPoolExecutor() as pool:
         held = holds.hold(WAIT_S)
         running: list[Future[None]] = [pool.submit(noting)]
         waiting(holds, 1)
         running.append(pool.submit(hold_again))
-        holds.let_go(held)
+        holds.release_held(held)
         for one in running:
             one.result(WAIT_S)
     assert order == ["commit", "hold"]

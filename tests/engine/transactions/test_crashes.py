@@ -23,7 +23,7 @@ from tests.engine.backup.standby import pair
 from tests.engine.commands.ddl.transactional.migration import DEADLY
 from tests.engine.damage import wal_of
 from tests.engine.transactions import crash_child
-from tests.engine.transactions.crash_child import PARTS, SHARDS, TABLES, change
+from tests.engine.transactions.crash_child import PARTS, SHARDS, TABLES, write_rows
 
 NTH = {"decision-applied": 5, "checkpoint-begun": 6, "log-truncated": 6}
 """Which time a crash point is deadly, where it is not the third."""
@@ -131,7 +131,7 @@ def test_after_kills_everything_acknowledged_is_there_and_nothing_by_half(
     with Database.open(directory, threads=1) as database:
         session = database.session()
         session.execute("BEGIN")
-        change(session, last + 1)
+        write_rows(session, last + 1)
         session.execute("COMMIT")
     assert look(directory).transactions == found.transactions | {last + 1}
 
@@ -173,7 +173,7 @@ def test_a_prepared_transaction_outlives_a_kill_with_its_locks_until_it_is_ended
 
 def test_every_crash_point_is_deadly_in_some_test() -> None:
     deadly = {armed.partition(":")[0] for kills in CRASHES for armed in kills}
-    assert deadly | {*DEADLY, *pair.DEADLY, *IN_MIGRATION, *DDL_STEPS, *CRASH_POINTS} == set(
+    assert deadly | {*DEADLY, *pair.CRASH_POINTS, *IN_MIGRATION, *DDL_STEPS, *CRASH_POINTS} == set(
         crashpoints.NAMES
     )
 

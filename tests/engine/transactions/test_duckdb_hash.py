@@ -41,6 +41,6 @@ def test_a_value_may_be_given_as_texts(text):
 
 
 def test_another_hash_is_noticed(monkeypatch):
-    monkeypatch.setattr(duckdb_hash, "_agrees", {})
+    monkeypatch.setattr(duckdb_hash, "_matches_duckdb", {})
     monkeypatch.setattr(duckdb_hash, "_MULTIPLIER", 3)
     assert not duckdb_hash.is_computable(key_of("UUID"), connect)

@@ -10,14 +10,14 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.transactions import store, writer
-from tests.engine.damage import make, values, values_in, wal_of
+from tests.engine.damage import create_database, values, values_in, wal_of
 
 
 @pytest.fixture
 def database(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Database]:
     monkeypatch.setattr(store, "CHECKPOINT_ENTRIES", 10)
     monkeypatch.setattr(writer, "LARGE_BYTES", 100)
-    make(tmp_path / "db")
+    create_database(tmp_path / "db")
     with Database.open(tmp_path / "db", threads=1) as database:
         wal_of(database)._segment_bytes = 1
         yield database

@@ -17,7 +17,7 @@ from duckraft.engine.storage import duck, operations
 from duckraft.engine.storage.log import EntryKind, SegmentedLog
 from duckraft.engine.transactions import prepared, store, writer
 from duckraft.engine.transactions.keyed_writes import KeyedWrites
-from tests.engine.backup.archived import archiver_of, open_archived, restored, rows
+from tests.engine.backup.archive_support import archiver_of, open_archived, restored, rows
 from tests.engine.backup.standby.pair import Pair, run
 from tests.engine.cdc.stream import consumer
 from tests.engine.replication.in_process import Members, others, wait_for
@@ -60,7 +60,7 @@ def database(tmp_path: Path) -> Iterator[Database]:
 def members(tmp_path: Path) -> Iterator[Members]:
     with Members(tmp_path) as members:
         for member in members.running.values():
-            member.database.gateway.transactions.prepared.may_log_once = lambda: True
+            member.database.gateway.transactions.prepared.may_log_by_reference = lambda: True
         members.primary().run(TABLE)
         yield members
 
@@ -270,12 +270,12 @@ def test_a_standby_follows_it_and_can_commit_it_after_promotion(tmp_path: Path) 
 
 def test_a_change_stream_shows_it_at_the_commit(tmp_path: Path) -> None:
     with consumer.archived(tmp_path, TABLE) as connection:
-        before = consumer.now(connection)
+        before = consumer.current_position(connection)
         consumer.run(connection, *LOAD, PREPARE, "ROLLBACK PREPARED 'p'", *LOAD, PREPARE)
-        between = consumer.now(connection)
+        between = consumer.current_position(connection)
         consumer.run(connection, COMMIT)
         for position in (before, between):
-            (changes,) = consumer.told(connection, position, "t")
+            (changes,) = consumer.changes_since(connection, position, "t")
             assert sorted((kind, *row[:2]) for kind, row in changes) == [
                 ("insert", k, 2) for k in range(ROWS)
             ]
@@ -320,9 +320,9 @@ def test_point_writes_stay_prepared_across_elections(members: Members, returns: 
 
 def test_point_writes_reach_a_restore_and_a_change_stream(tmp_path: Path) -> None:
     with consumer.archived(tmp_path, TABLE) as connection:
-        before = consumer.now(connection)
+        before = consumer.current_position(connection)
         consumer.run(connection, *WARM_UP, *POINTS, PREPARE, COMMIT)
-        (changes,) = consumer.told(connection, before, "t")
+        (changes,) = consumer.changes_since(connection, before, "t")
         assert sorted((kind, *row[:2]) for kind, row in changes) == [
             ("insert", key, 5 if key == 1 else 1) for key in range(6)
         ]

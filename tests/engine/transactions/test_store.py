@@ -11,7 +11,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.storage import duck
-from tests.engine.consensus.coordination.patience import until
+from tests.engine.consensus.coordination.wait import until
 
 
 @pytest.fixture
@@ -58,7 +58,7 @@ def test_a_commit_during_a_checkpoint_stays_in_the_wal(database, monkeypatch, tm
     with checkpointing(database, monkeypatch):
         rows(database, "UPDATE t SET v = 5 WHERE id = 3")
         assert rows(database, "SELECT v FROM t WHERE id = 3") == [(5,)]
-    assert wal.retaining(wal.log.last_sequence) == [0]
+    assert wal.shards_retaining(wal.log.last_sequence) == [0]
     with Database.open(shutil.copytree(tmp_path / "data", tmp_path / "crashed")) as recovered:
         assert rows(recovered, "SELECT sum(v) FROM t") == [(5,)]
 

@@ -25,8 +25,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import LogDamagedError
 from duckraft.engine.storage.archive.objects import Objects
 from duckraft.engine.storage.log import SegmentedLog
-from tests.engine.damage import refusal
-from tests.engine.transactions.crash_child import change
+from tests.engine.damage import open_error
+from tests.engine.transactions.crash_child import write_rows
 from tests.engine.transactions.test_crashes import IN_MIGRATION, look, run
 from tests.released.test_released import unpack
 
@@ -48,7 +48,7 @@ def test_a_commit_in_doubt_ends_as_its_deciding_shard_logged(
     unpack("logs", tmp_path)
     path, expected = tmp_path / release / point, DECIDED - {5} if point == "all-prepared" else DECIDED
     with Database.open(path, threads=1) as database:
-        change(database.session(), 6)
+        write_rows(database.session(), 6)
         crashed = shutil.copytree(path, tmp_path / "crashed")
     assert look(path).transactions == look(crashed).transactions == expected | {6}
     assert sorted(one.name for one in (path / "logs").iterdir()) == ["reference", "wal"]
@@ -87,20 +87,20 @@ def test_a_full_disk_leaves_the_directory_to_the_earlier_version(
 ) -> None:
     with monkeypatch.context() as patch:
         patch.setattr(SegmentedLog, "append", Mock(side_effect=OSError(errno.ENOSPC, "no space")))
-        assert refusal(path).sqlstate == "53100"
+        assert open_error(path).sqlstate == "53100"
     assert look(path).transactions == DECIDED
 
 
 def test_a_missing_log_is_refused(path: Path) -> None:
     shutil.rmtree(path / "logs" / "0001")
-    assert "logs/0001" in refusal(path).message
+    assert "logs/0001" in open_error(path).message
 
 
 def test_a_backup_copied_over_a_migrated_directory_is_refused(path: Path) -> None:
     backup = shutil.copytree(path, path.with_name("backup"))
     look(path)
     shutil.copytree(backup, path, dirs_exist_ok=True)
-    assert "different versions" in refusal(path).message
+    assert "different versions" in open_error(path).message
 
 
 def test_a_reader_of_per_shard_logs_is_told_to_upgrade(tmp_path: Path) -> None:
@@ -119,7 +119,7 @@ def test_the_archive_continues_with_the_records_that_it_lacked(path: Path) -> No
     objects = Objects.open(str(folder / "archive"))
     timeline, base = choose_base_backup(objects, LATEST)
     with Database.open(folder / "database", threads=1) as database:
-        change(database.session(), 6)
+        write_rows(database.session(), 6)
     restore(timeline, base, folder / "restored", threads=1)
     assert look(folder / "restored") == look(folder / "database")
     assert look(folder / "restored").transactions == DECIDED | {6}

@@ -33,7 +33,7 @@ from duckraft.proxy.tls import server_context
 from tests.engine.executor.support import cancelling, until
 from tests.engine.two_nodes import two_nodes
 from tests.proxy.certificates import make_certificate
-from tests.proxy.server_thread import Serving, serving
+from tests.proxy.server_thread import RunningServer, serving
 
 LONG = "SELECT sum(a.range * b.range) FROM range(10000000) a, range(1000000) b"
 
@@ -45,17 +45,17 @@ def database() -> Iterator[Database]:
 
 
 @pytest.fixture(scope="module")
-def running(database: Database) -> Iterator[Serving]:
+def running(database: Database) -> Iterator[RunningServer]:
     with serving(database, LinesConnection) as running:
         yield running
 
 
-def url(running: Serving, user: str = "ada") -> str:
+def url(running: RunningServer, user: str = "ada") -> str:
     return f"duckraft://{user}@127.0.0.1:{running.port}"
 
 
 @pytest.fixture(scope="module")
-def remote_database(running: Serving) -> Iterator[RemoteDatabase]:
+def remote_database(running: RunningServer) -> Iterator[RemoteDatabase]:
     with connect_remote(url(running)) as remote:
         yield remote
 
@@ -412,7 +412,7 @@ def certificate(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, Path]:
 
 
 @pytest.fixture(scope="module")
-def guarded(certificate: tuple[Path, Path]) -> Iterator[Serving]:
+def guarded(certificate: tuple[Path, Path]) -> Iterator[RunningServer]:
     """A server with a user, which can encrypt."""
     with Database.open(shards=1) as database:
         with database.session() as session:
@@ -422,7 +422,7 @@ def guarded(certificate: tuple[Path, Path]) -> Iterator[Serving]:
 
 
 @pytest.mark.slow
-def test_a_user_logs_in_by_a_password(guarded: Serving, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_user_logs_in_by_a_password(guarded: RunningServer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("DUCKRAFT_PASSWORD", "sécret")
     for mode in ("disable", "prefer", "require"):
         with connect_remote(f"{url(guarded)}?sslmode={mode}") as remote, remote.session() as session:
@@ -432,7 +432,7 @@ def test_a_user_logs_in_by_a_password(guarded: Serving, monkeypatch: pytest.Monk
 
 @pytest.mark.parametrize(("user", "password"), [("ada", "wrong"), ("nobody", "sécret")])
 def test_a_wrong_password_and_an_unknown_user_look_alike(
-    guarded: Serving, monkeypatch: pytest.MonkeyPatch, user: str, password: str
+    guarded: RunningServer, monkeypatch: pytest.MonkeyPatch, user: str, password: str
 ) -> None:
     monkeypatch.setenv("DUCKRAFT_PASSWORD", password)
     with pytest.raises(OperationalError) as caught:
@@ -442,7 +442,7 @@ def test_a_wrong_password_and_an_unknown_user_look_alike(
 
 
 def test_a_person_is_asked_if_no_password_is_to_be_had(
-    guarded: Serving, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+    guarded: RunningServer, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.delenv("DUCKRAFT_PASSWORD", raising=False)
     monkeypatch.setenv("DUCKRAFT_PASSFILE", str(tmp_path / "none"))
@@ -462,7 +462,7 @@ def test_a_person_is_asked_if_no_password_is_to_be_had(
 
 @pytest.mark.slow
 def test_a_certificate_is_checked_where_that_is_wanted(
-    guarded: Serving, certificate: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch
+    guarded: RunningServer, certificate: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("DUCKRAFT_PASSWORD", "sécret")
     verified = f"{url(guarded)}?sslmode=verify-full"
@@ -506,7 +506,7 @@ def test_a_client_can_have_a_certificate_of_its_own(
             key.chmod(0o600)
 
 
-def test_a_server_that_does_not_encrypt_is_left_if_it_must(running: Serving) -> None:
+def test_a_server_that_does_not_encrypt_is_left_if_it_must(running: RunningServer) -> None:
     with pytest.raises(OperationalError, match="does not support TLS"):
         connect_remote(f"{url(running)}?sslmode=require")
 
@@ -523,7 +523,7 @@ def test_a_unix_socket_can_be_used(database: Database, tmp_path: Path) -> None:
 # DB-API.
 
 
-def test_connect_takes_a_url(running: Serving) -> None:
+def test_connect_takes_a_url(running: RunningServer) -> None:
     with duckraft.connect(url(running)) as connection:
         cursor = connection.cursor()
         cursor.execute("SELECT i, i::DECIMAL(4,2) AS d FROM range(3) t(i) WHERE i > ?", [0])
@@ -532,7 +532,7 @@ def test_connect_takes_a_url(running: Serving) -> None:
         assert cursor.fetchall() == [(1, Decimal("1.00")), (2, Decimal("2.00"))]
 
 
-def test_a_remote_connection_has_transactions_and_arrow(running: Serving) -> None:
+def test_a_remote_connection_has_transactions_and_arrow(running: RunningServer) -> None:
     with duckraft.connect(url(running), autocommit=False) as connection:
         connection.execute("CREATE TABLE many (a INTEGER, b VARCHAR)")
         connection.executemany("INSERT INTO many VALUES (?, ?)", [(number, "x") for number in range(20)])
@@ -545,7 +545,7 @@ def test_a_remote_connection_has_transactions_and_arrow(running: Serving) -> Non
         connection.execute("DROP TABLE many")
 
 
-def test_options_of_an_embedded_database_are_refused_with_a_url(running: Serving) -> None:
+def test_options_of_an_embedded_database_are_refused_with_a_url(running: RunningServer) -> None:
     with pytest.raises(duckraft.InterfaceError, match="shards"):
         duckraft.connect(url(running), shards=2)
 

@@ -11,7 +11,7 @@ import pytest
 
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.gateway.results.query_start import always
-from duckraft.engine.storage.rows import packed
+from duckraft.engine.storage.rows import serialize_batch
 from duckraft.proxy.client.session import RemoteSession
 from duckraft.proxy.client.target import Target
 from duckraft.proxy.client.wire import Wire
@@ -19,7 +19,7 @@ from duckraft.proxy.lines.batches import encode_schema
 from duckraft.proxy.lines.framing import MARKER, frame_header
 
 BATCH = pa.record_batch({"a": [1, 2, 3]})
-STREAM = packed(BATCH)
+STREAM = serialize_batch(BATCH)
 FRAME = frame_header([STREAM]) + STREAM
 VALUES = {"id": 1, "columns": [{"name": "a", "type": "BIGINT"}], "tag": "SELECT"}
 HEADER = json.dumps({**VALUES, "schema": encode_schema(BATCH.schema)}).encode() + b"\n"

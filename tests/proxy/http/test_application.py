@@ -8,7 +8,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.proxy.http import application
-from tests.proxy.http.dashboard_client import Watching, watching
+from tests.proxy.http.dashboard_client import Dashboard, serve_dashboard
 
 
 @pytest.fixture(scope="module")
@@ -18,12 +18,12 @@ def database() -> Iterator[Database]:
 
 
 @pytest.fixture(scope="module")
-def node(database: Database) -> Iterator[Watching]:
-    with watching(database) as node:
+def node(database: Database) -> Iterator[Dashboard]:
+    with serve_dashboard(database) as node:
         yield node
 
 
-def test_it_lives_and_is_ready_until_it_is_paused(node: Watching) -> None:
+def test_it_lives_and_is_ready_until_it_is_paused(node: Dashboard) -> None:
     assert (node.ask("/healthz").status, node.ask("/readyz").status) == (200, 200)
     node.serving.server.may_run.clear()
     try:
@@ -36,7 +36,7 @@ def test_it_lives_and_is_ready_until_it_is_paused(node: Watching) -> None:
         node.serving.server.may_run.set()
 
 
-def test_the_page_shows_the_node_and_loads_nothing_from_elsewhere(node: Watching) -> None:
+def test_the_page_shows_the_node_and_loads_nothing_from_elsewhere(node: Dashboard) -> None:
     page = node.ask("/")
     assert (page.status, page.headers["content-type"]) == (200, "text/html; charset=utf-8")
     assert "<h3>local</h3>" in page.text
@@ -47,7 +47,7 @@ def test_the_page_shows_the_node_and_loads_nothing_from_elsewhere(node: Watching
         assert node.ask(f"/{name}").status == 200
 
 
-def test_changes_come_as_they_happen_and_only_what_has_changed(node: Watching) -> None:
+def test_changes_come_as_they_happen_and_only_what_has_changed(node: Dashboard) -> None:
     with node.changes() as changes:
         first = next(changes)
         assert {"state", "findings", "nodes"} <= first.keys()
@@ -64,17 +64,17 @@ def test_changes_come_as_they_happen_and_only_what_has_changed(node: Watching) -
 
 @pytest.mark.parametrize(("host", "status"), [("evil.example", 421), ("localhost:80", 200), ("[::1]", 200)])
 def test_without_users_it_answers_to_no_name_that_others_could_give_it(
-    node: Watching, host: str, status: int
+    node: Dashboard, host: str, status: int
 ) -> None:
     assert node.ask("/", Host=host).status == status
 
 
-def test_what_is_not_there_is_told(node: Watching) -> None:
+def test_what_is_not_there_is_told(node: Dashboard) -> None:
     assert node.ask("/nothing").status == 404
     assert node.ask("/", "DELETE").status == 405
 
 
-def test_a_real_parser_reads_the_metrics(node: Watching) -> None:
+def test_a_real_parser_reads_the_metrics(node: Dashboard) -> None:
     from prometheus_client.parser import text_string_to_metric_families
 
     answer = node.ask("/metrics")
@@ -84,7 +84,7 @@ def test_a_real_parser_reads_the_metrics(node: Watching) -> None:
     assert found["duckraft_statement_duration_seconds"].type == "histogram"
 
 
-def test_a_statement_is_shown_as_text_whatever_is_in_it(database: Database, node: Watching) -> None:
+def test_a_statement_is_shown_as_text_whatever_is_in_it(database: Database, node: Dashboard) -> None:
     with database.session() as session, node.changes() as changes:
         session.execute("BEGIN")
         session.execute("SELECT '<script>alert(1)</script>'").fetchall()
@@ -93,7 +93,7 @@ def test_a_statement_is_shown_as_text_whatever_is_in_it(database: Database, node
         assert "&lt;script&gt;alert(1)&lt;/script&gt;" in shown
 
 
-def test_the_plan_of_a_session_is_a_tree(database: Database, node: Watching) -> None:
+def test_the_plan_of_a_session_is_a_tree(database: Database, node: Dashboard) -> None:
     with database.session() as session:
         session.execute("CREATE TABLE IF NOT EXISTS t (a INTEGER) SHARD BY HASH (a)")
         session.execute("SELECT count(*) FROM t").fetchall()
@@ -106,7 +106,7 @@ def test_the_plan_of_a_session_is_a_tree(database: Database, node: Watching) -> 
 
 
 def test_many_who_look_leave_room_for_those_who_probe(
-    node: Watching, monkeypatch: pytest.MonkeyPatch
+    node: Dashboard, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with node.changes() as changes:
         assert next(changes)
@@ -115,7 +115,7 @@ def test_many_who_look_leave_room_for_those_who_probe(
         assert (refused.status, refused.text) == (503, "Too many dashboard connections to this node.\n")
 
 
-def test_without_users_nobody_stops_anything(node: Watching) -> None:
+def test_without_users_nobody_stops_anything(node: Dashboard) -> None:
     origin = f"http://{node.page.address}"
     assert "operates" not in node.ask("/").text
     refused = node.ask("/sessions/s1/end", "POST", Origin=origin)
@@ -125,7 +125,7 @@ def test_without_users_nobody_stops_anything(node: Watching) -> None:
     )
 
 
-def test_what_was_told_of_alerts_is_among_the_events(database: Database, node: Watching) -> None:
+def test_what_was_told_of_alerts_is_among_the_events(database: Database, node: Dashboard) -> None:
     with database.session() as session:
         session.execute("CREATE ALERT full WHEN false MESSAGE 'no room for <b>'")
         session.execute("TEST ALERT full")
@@ -135,7 +135,7 @@ def test_what_was_told_of_alerts_is_among_the_events(database: Database, node: W
         assert "<b>full</b>" in shown["alerts"]
 
 
-def test_a_slow_statement_is_shown_with_its_plan(database: Database, node: Watching) -> None:
+def test_a_slow_statement_is_shown_with_its_plan(database: Database, node: Dashboard) -> None:
     with database.session() as session:
         session.execute("CREATE TABLE IF NOT EXISTS t (a INTEGER) SHARD BY HASH (a)")
         session.execute("SET GLOBAL slow_query_threshold = '0ms'")

@@ -11,7 +11,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.proxy.tls import server_context
 from tests.proxy.certificates import make_certificate
-from tests.proxy.http.dashboard_client import Watching, ask_by, watching
+from tests.proxy.http.dashboard_client import Dashboard, send_request, serve_dashboard
 
 
 @pytest.fixture
@@ -25,8 +25,8 @@ def database() -> Iterator[Database]:
 
 
 @pytest.fixture
-def node(database: Database) -> Iterator[Watching]:
-    with watching(database) as node:
+def node(database: Database) -> Iterator[Dashboard]:
+    with serve_dashboard(database) as node:
         yield node
 
 
@@ -35,7 +35,7 @@ def run(database: Database, sql: str) -> None:
         session.execute(sql).close()
 
 
-def test_where_there_are_users_one_logs_in_who_may_monitor(node: Watching) -> None:
+def test_where_there_are_users_one_logs_in_who_may_monitor(node: Dashboard) -> None:
     asked = node.ask("/")
     assert (asked.status, asked.headers["www-authenticate"][:5]) == (401, "Basic")
     assert "local" not in asked.text
@@ -54,7 +54,7 @@ def test_where_there_are_users_one_logs_in_who_may_monitor(node: Watching) -> No
 
 
 @pytest.mark.slow
-def test_a_log_in_is_recorded_once_and_ends_with_the_password(database: Database, node: Watching) -> None:
+def test_a_log_in_is_recorded_once_and_ends_with_the_password(database: Database, node: Dashboard) -> None:
     for _ in range(3):
         assert node.ask("/", log_in="ada:löng:").status == 200
     log_ins = [line for line in database.access.audit() if line.protocol == "http"]
@@ -65,15 +65,15 @@ def test_a_log_in_is_recorded_once_and_ends_with_the_password(database: Database
 
 
 @pytest.mark.slow
-def test_whoever_guesses_waits(node: Watching, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(node.serving.server.log_ins._limit, "_now", lambda: 0.0)
+def test_whoever_guesses_waits(node: Dashboard, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(node.serving.server.logins._limit, "_now", lambda: 0.0)
     statuses = [node.ask("/", log_in=f"root:{guess}").status for guess in range(5)]
     assert statuses[0] == 401
     assert statuses[-1] == 429
 
 
 @pytest.mark.slow
-def test_a_stream_ends_when_its_reader_may_look_no_longer(database: Database, node: Watching) -> None:
+def test_a_stream_ends_when_its_reader_may_look_no_longer(database: Database, node: Dashboard) -> None:
     with node.changes(log_in="ada:löng:") as changes:
         assert next(changes)
         run(database, "REVOKE MONITOR ON SYSTEM FROM ada")
@@ -86,16 +86,18 @@ def test_with_a_certificate_it_is_https_with_the_newest(database: Database, tmp_
     for folder in folders:
         folder.mkdir()
         pairs.append(make_certificate(folder))
-    with watching(database, tls=server_context(*pairs[0])) as node:
+    with serve_dashboard(database, tls=server_context(*pairs[0])) as node:
         for certificate, key in pairs:
             node.serving.server.tls = server_context(certificate, key)
             connection = node.connect(ssl.create_default_context(cafile=certificate))
-            assert ask_by(connection, "/", log_in="ada:löng:").status == 200
+            assert send_request(connection, "/", log_in="ada:löng:").status == 200
             connection.close()
 
 
 @pytest.mark.slow
-def test_who_may_operate_ends_sessions_from_the_page_itself_alone(database: Database, node: Watching) -> None:
+def test_who_may_operate_ends_sessions_from_the_page_itself_alone(
+    database: Database, node: Dashboard
+) -> None:
     here = f"http://{node.page.address}"
     with database.session() as session:
         session.execute("BEGIN").close()

@@ -8,11 +8,11 @@ from contextlib import ExitStack
 from duckraft.engine.database import Database
 from duckraft.proxy.http.connection import MAX_CONNECTIONS
 
-from .dashboard_client import watching
+from .dashboard_client import serve_dashboard
 
 
 def test_who_asks_nothing_keeps_nobody_out() -> None:
-    with Database.open(shards=1) as database, watching(database) as page, ExitStack() as open_ones:
+    with Database.open(shards=1) as database, serve_dashboard(database) as page, ExitStack() as open_ones:
         address = (page.page.address.host, page.page.address.port)
         for number in range(MAX_CONNECTIONS + 20):
             client = open_ones.enter_context(socket.create_connection(address, timeout=30))

@@ -7,13 +7,13 @@ from playwright.sync_api import expect
 
 from duckraft.engine.database import Database
 from tests.browser import browsing
-from tests.proxy.http.dashboard_client import watching
+from tests.proxy.http.dashboard_client import serve_dashboard
 
 pytestmark = pytest.mark.slow
 
 
 def test_an_open_plan_stays_open_on_a_phone_while_others_come_and_go() -> None:
-    with Database.open(shards=2) as database, watching(database) as node, browsing() as browser:
+    with Database.open(shards=2) as database, serve_dashboard(database) as node, browsing() as browser:
         first, second = database.session(), database.session()
         first.execute("CREATE TABLE t (a INTEGER) SHARD BY HASH (a)")
         first.execute("BEGIN")
@@ -39,7 +39,7 @@ def test_an_open_plan_stays_open_on_a_phone_while_others_come_and_go() -> None:
 
 
 def test_a_page_that_hears_nothing_says_so_and_asks_again() -> None:
-    with Database.open(shards=1) as database, watching(database) as node, browsing() as browser:
+    with Database.open(shards=1) as database, serve_dashboard(database) as node, browsing() as browser:
         page = browser.new_page()
         page.clock.install()
         page.goto(f"http://{node.page.address}")

@@ -15,7 +15,7 @@ from duckraft.proxy.http.readiness import why_not_ready
 from tests.engine.admin.fake_cluster import FakeCluster
 from tests.engine.duckdb_faults import internal_error
 from tests.engine.replication.in_process import wait_for
-from tests.proxy.http.dashboard_client import watching
+from tests.proxy.http.dashboard_client import serve_dashboard
 
 
 def lose_primary(cluster: FakeCluster) -> None:
@@ -45,7 +45,7 @@ def test_a_node_is_ready_that_has_caught_up_and_knows_a_primary(
     cluster = FakeCluster()
     cluster.node = "n3"
     trouble(cluster)
-    with Database.open(shards=1) as database, watching(database) as node:
+    with Database.open(shards=1) as database, serve_dashboard(database) as node:
         database.gateway.cluster = cluster
         assert why_not_ready(node.serving.server) == why
         database.gateway.cluster = None
@@ -55,7 +55,7 @@ def test_the_probes_show_a_restart_of_duckdb_and_its_failure(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("duckraft.engine.transactions.supervisor.RETRY_PAUSES_S", (0,))
-    with Database.open(tmp_path) as database, watching(database) as node:
+    with Database.open(tmp_path) as database, serve_dashboard(database) as node:
         supervisor, may_fail = database.gateway.transactions.supervisor, threading.Event()
         failures: list[Error] = []
         supervisor.on_failure = failures.append

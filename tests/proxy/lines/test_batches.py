@@ -10,7 +10,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import DataError, NotSupportedError, ProgrammingError, QueryCanceledError
-from duckraft.engine.gateway.results.query_start import Always, always, exactly
+from duckraft.engine.gateway.results.query_start import AlwaysArrow, always, exact_arrow
 from duckraft.proxy.client import RemoteSession, connect_remote
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.lines.framing import MARKER, Frame
@@ -38,8 +38,8 @@ def url(database: Database) -> Iterator[str]:
 def remote(url: str, request: pytest.FixtureRequest) -> Iterator[RemoteSession]:
     """A current client, and one that behaves as if either side did not know frames."""
     with connect_remote(url) as database, database.session() as session:
-        assert session._wire.takes_frames
-        session._wire.takes_frames = request.param == "frames"
+        assert session._wire.supports_frames
+        session._wire.supports_frames = request.param == "frames"
         session.execute(TABLE)
         yield session
 
@@ -54,9 +54,9 @@ def count(session: RemoteSession) -> int:
     return session.execute("SELECT count(*) FROM t").fetchall()[0][0]
 
 
-@pytest.mark.parametrize("wish", [always, exactly])
+@pytest.mark.parametrize("wish", [always, exact_arrow])
 def test_every_type_comes_as_the_same_arrow_as_embedded(
-    database: Database, remote: RemoteSession, wish: Always
+    database: Database, remote: RemoteSession, wish: AlwaysArrow
 ) -> None:
     query = "SELECT * EXCLUDE (double_array) FROM test_all_types()"  # NaN is not equal to itself.
     result = remote.execute(query, arrow=wish)
@@ -67,7 +67,7 @@ def test_every_type_comes_as_the_same_arrow_as_embedded(
 
 @pytest.mark.parametrize("wish", [always, None], ids=["asked", "held"])
 def test_current_peers_use_no_base64(
-    remote: RemoteSession, monkeypatch: pytest.MonkeyPatch, wish: Always | None
+    remote: RemoteSession, monkeypatch: pytest.MonkeyPatch, wish: AlwaysArrow | None
 ) -> None:
     sent, received = [], []
     send, receive = remote._wire.send, remote._wire.receive
@@ -75,7 +75,7 @@ def test_current_peers_use_no_base64(
     monkeypatch.setattr(remote._wire, "receive", lambda: received.append(receive()) or received[-1])
     remote.execute(INSERT, None, rows(40_000).to_reader())
     assert remote.execute("FROM t ORDER BY id", arrow=wish).fetch_arrow_table() == rows(40_000)
-    frames = remote._wire.takes_frames
+    frames = remote._wire.supports_frames
     assert sent[0].startswith(MARKER) == frames
     assert {isinstance(one, Frame) for one in received if one[:3] == b'[["' or isinstance(one, Frame)} == {
         frames

@@ -16,17 +16,18 @@ import pyarrow as pa
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.storage.rows import packed
+from duckraft.engine.storage.rows import serialize_batch
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.lines import connection
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.lines.framing import MARKER
+from duckraft.proxy.lines.jobs import Job
 from duckraft.proxy.server import Address
 from duckraft.proxy.tls import server_context
 from tests.engine.executor.support import until
 from tests.engine.two_nodes import two_nodes
 from tests.proxy.certificates import make_certificate
-from tests.proxy.server_thread import Serving, serving
+from tests.proxy.server_thread import RunningServer, serving
 
 LONG = "SELECT sum(a.range * b.range) FROM range(10000000) a, range(1000000) b"
 
@@ -80,7 +81,7 @@ class Client:
 
 
 @contextmanager
-def connected(running: Serving, greets: bool = True) -> Iterator[Client]:
+def connected(running: RunningServer, greets: bool = True) -> Iterator[Client]:
     """A client behind the greeting."""
     client = Client(socket.create_connection(("127.0.0.1", running.port)))
     try:
@@ -98,18 +99,18 @@ def database() -> Iterator[Database]:
 
 
 @pytest.fixture
-def running(database: Database) -> Iterator[Serving]:
+def running(database: Database) -> Iterator[RunningServer]:
     with serving(database, LinesConnection) as running:
         yield running
 
 
 @pytest.fixture
-def client(running: Serving) -> Iterator[Client]:
+def client(running: RunningServer) -> Iterator[Client]:
     with connected(running) as client:
         yield client
 
 
-def test_the_greeting_says_what_is_spoken(running: Serving) -> None:
+def test_the_greeting_says_what_is_spoken(running: RunningServer) -> None:
     with connected(running, greets=False) as client:
         greeting = client.read()
     assert greeting.pop("duckraft")
@@ -222,7 +223,7 @@ def test_a_cancel_without_an_id_reaches_what_runs(client: Client) -> None:
 
 @pytest.mark.slow
 def test_a_cancel_that_takes_its_time_spares_the_next_statement(
-    running: Serving, client: Client, monkeypatch: pytest.MonkeyPatch
+    running: RunningServer, client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cancelling, next_begins = threading.Event(), threading.Event()
     cancel, run = LinesConnection.cancel, LinesConnection._run
@@ -232,7 +233,7 @@ def test_a_cancel_that_takes_its_time_spares_the_next_statement(
         next_begins.wait(0.1)
         cancel(self)
 
-    def run_meanwhile(self: LinesConnection, job: connection.Job) -> None:
+    def run_meanwhile(self: LinesConnection, job: Job) -> None:
         next_begins.set() if job.request.id == "next" else cancelling.wait(60)
         run(self, job)
 
@@ -293,7 +294,7 @@ def test_a_client_that_is_turned_away_is_told_why(database: Database) -> None:
 
 @pytest.mark.slow
 def test_a_client_that_leaves_ends_its_statement(
-    running: Serving, database: Database, monkeypatch: pytest.MonkeyPatch
+    running: RunningServer, database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(connection, "PROBE_S", 0.05)
     with connected(running) as client:
@@ -354,13 +355,13 @@ def test_a_password_is_taken_over_a_unix_socket(guarded: Database, tmp_path: Pat
             client.close()
 
 
-def test_a_database_that_is_not_there_is_told(running: Serving) -> None:
+def test_a_database_that_is_not_there_is_told(running: RunningServer) -> None:
     with connected(running) as client:
         client.send({"login": {"database": "nosuch"}})
         assert client.error() == "3D000"
 
 
-def test_a_version_that_is_not_spoken_is_told(running: Serving) -> None:
+def test_a_version_that_is_not_spoken_is_told(running: RunningServer) -> None:
     with connected(running) as client:
         client.send({"login": {"protocol": 2}})
         reply = client.read()["error"]
@@ -368,7 +369,7 @@ def test_a_version_that_is_not_spoken_is_told(running: Serving) -> None:
     assert "supports version 1" in reply["hint"]
 
 
-def test_a_second_log_in_is_refused_and_changes_nothing(running: Serving) -> None:
+def test_a_second_log_in_is_refused_and_changes_nothing(running: RunningServer) -> None:
     with connected(running) as client:
         client.send({"login": {}}, {"login": {"user": "x"}}, {"response": "x"}, "SELECT 1")
         welcome, second, third, *answer = client.rest()
@@ -380,7 +381,7 @@ def test_a_second_log_in_is_refused_and_changes_nothing(running: Serving) -> Non
 # Binary frames.
 
 HANDED_IN = 'FROM "rows handed in"'
-STREAM = packed(pa.record_batch({"a": [10, 0]}))
+STREAM = serialize_batch(pa.record_batch({"a": [10, 0]}))
 
 
 def framed(body: bytes, length: int | None = None) -> bytes:
@@ -486,7 +487,9 @@ def test_a_server_without_certificate_says_so(client: Client) -> None:
 
 
 @pytest.mark.parametrize("cut", [0, 4])
-def test_what_a_page_has_a_browser_send_is_not_run(running: Serving, database: Database, cut: int) -> None:
+def test_what_a_page_has_a_browser_send_is_not_run(
+    running: RunningServer, database: Database, cut: int
+) -> None:
     request = b"POST / HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\nCREATE TABLE stolen (a INTEGER)\n"
     with connected(running) as client:
         client.socket.sendall(request[:cut])

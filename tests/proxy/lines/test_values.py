@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from duckraft.engine.errors import DataError, Error, ProgrammingError
 from duckraft.engine.storage.duck import typed_value
 from duckraft.proxy.lines import values
-from duckraft.proxy.lines.rows import read_described
+from duckraft.proxy.lines.rows import decode_tagged
 
 ZONES = st.timedeltas(timedelta(hours=-23), timedelta(hours=23)).map(
     lambda offset: timezone(timedelta(seconds=int(offset.total_seconds())))
@@ -51,8 +51,8 @@ NESTED = st.recursive(
 @pytest.mark.slow
 @given(NESTED)
 def test_a_value_that_is_written_and_read_is_what_it_was(value: Any) -> None:
-    line = json.dumps(values.described(value), allow_nan=False)
-    read = read_described(json.loads(line))
+    line = json.dumps(values.encode_tagged(value), allow_nan=False)
+    read = decode_tagged(json.loads(line))
     assert read == value
     assert type(read) is type(value)
 
@@ -66,7 +66,7 @@ def test_no_number_is_written_that_floating_point_does_not_have(value: int) -> N
 
 def test_infinities_and_nan_are_texts() -> None:
     assert [values.double(float(text)) for text in ("inf", "-inf", "nan")] == ["Infinity", "-Infinity", "NaN"]
-    assert str(read_described(values.described(float("nan")))) == "nan"
+    assert str(decode_tagged(values.encode_tagged(float("nan")))) == "nan"
 
 
 @pytest.mark.parametrize(
@@ -112,7 +112,7 @@ def test_what_is_no_interval_is_refused(text: str) -> None:
     ],
 )
 def test_a_parameter_is_read_by_its_type(kind: str, value: Any, expected: Any) -> None:
-    read = read_described({"type": kind, "value": value})
+    read = decode_tagged({"type": kind, "value": value})
     assert (type(read), read) == (type(expected), expected)
 
 
@@ -147,20 +147,20 @@ def test_a_parameter_is_read_by_its_type(kind: str, value: Any, expected: Any) -
 )
 def test_a_parameter_that_does_not_fit_its_type_is_refused(kind: str, value: Any, sqlstate: str) -> None:
     with pytest.raises(Error) as caught:
-        read_described({"type": kind, "value": value})
+        decode_tagged({"type": kind, "value": value})
     assert caught.value.sqlstate == sqlstate
 
 
 @pytest.mark.parametrize("value", [{}, {"a": 1}, {"type": "INTEGER"}, {"type": 1, "value": 2}])
 def test_an_object_without_a_type_is_no_value(value: Any) -> None:
     with pytest.raises(DataError) as caught:
-        read_described(value)
+        decode_tagged(value)
     assert caught.value.sqlstate == "22P02"
 
 
 def test_what_cannot_be_sent_is_refused() -> None:
     with pytest.raises(ProgrammingError) as caught:
-        values.described(object())
+        values.encode_tagged(object())
     assert caught.value.sqlstate == "22023"
 
 
@@ -168,5 +168,5 @@ def test_what_cannot_be_sent_is_refused() -> None:
     ("text", "kind"), [("[1]", "JSON"), ("1 month", "INTERVAL"), (["infinity", None], "DATE[]")]
 )
 def test_a_value_that_python_lacks_is_sent_as_text_with_its_type(text: Any, kind: str) -> None:
-    read = read_described(json.loads(json.dumps(values.described(typed_value(text, kind)))))
+    read = decode_tagged(json.loads(json.dumps(values.encode_tagged(typed_value(text, kind)))))
     assert (read.object, str(read.type)) == (text, kind)

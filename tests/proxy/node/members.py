@@ -13,7 +13,7 @@ from duckraft.proxy.node.member import ClusterMember
 from duckraft.proxy.node.options import EtcdOptions, MemberOptions
 from duckraft.proxy.node.secret import make_secret
 
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 
 
 class Nodes:
@@ -54,7 +54,7 @@ class Nodes:
 
     def ask(self, sql: str) -> list[Row]:
         """Run a statement on the primary and return its rows, waiting for a primary and retrying retryable errors."""
-        ends_at = time.monotonic() + PATIENCE_S
+        ends_at = time.monotonic() + TIMEOUT_S
         while True:
             try:
                 for node in self.running():
@@ -72,9 +72,9 @@ class Nodes:
             self._running.popitem()[1][1].close()
 
 
-def comes_true(condition: Callable[[], bool]) -> bool:
-    """Poll a condition, and return whether it held within `PATIENCE_S`."""
-    deadline = time.monotonic() + PATIENCE_S
+def eventually(condition: Callable[[], bool]) -> bool:
+    """Poll a condition, and return whether it held within `TIMEOUT_S`."""
+    deadline = time.monotonic() + TIMEOUT_S
     while not condition():
         if time.monotonic() > deadline:
             return False
@@ -82,10 +82,15 @@ def comes_true(condition: Callable[[], bool]) -> bool:
     return True
 
 
-def present(node: ClusterMember) -> set[str]:
+def connected_members(node: ClusterMember) -> set[str]:
     """Return the names of a node and its connected members, or none if the coordination store is unavailable."""
     try:
-        there = {node.links.me.number, *(link.number for link in node.links.states() if link.is_connected)}
-        return {one.member.name for one in node.coordination.members.members() if one.member.number in there}
+        connected = {
+            node.links.me.number,
+            *(link.number for link in node.links.states() if link.is_connected),
+        }
+        return {
+            one.member.name for one in node.coordination.members.members() if one.member.number in connected
+        }
     except StoreUnavailableError:
         return set()

@@ -14,9 +14,9 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import StoreUnavailableError
 from duckraft.proxy.node.background_tasks import RECOVERY, BackgroundTasks
 from duckraft.proxy.node.high_water import HighWaterMarks
-from tests.engine.consensus.coordination.patience import until
+from tests.engine.consensus.coordination.wait import until
 
-from .played import COMMITTED, Played
+from .fake_node import COMMITTED, FakeNode
 
 
 def test_a_node_that_waits_for_a_person_does_so_though_the_store_was_away_at_first(
@@ -32,10 +32,10 @@ def test_a_node_that_waits_for_a_person_does_so_though_the_store_was_away_at_fir
 
     monkeypatch.setattr(Membership, "set_state", away_at_first)
     monkeypatch.setattr("duckraft.engine.consensus.coordination.mirror_thread._PAUSE_S", 0.01)
-    node, sent = Played(), set[int]()
+    node, sent = FakeNode(), set[int]()
     node.links.on_message = node.links.serve = lambda *_: None
     node.links.send = lambda number, *_: sent.add(number)
-    node.journal.driver.set_times = lambda *_: None
+    node.journal.driver.set_timeouts = lambda *_: None
     node.journal.ack_policy = SimpleNamespace()
     node.journal.bytes_after = lambda _: 0
     node.journal.position = COMMITTED

@@ -10,7 +10,7 @@ import pytest
 
 from duckraft.engine.catalog.resharding import Layout, Stage, Task
 from duckraft.engine.consensus.coordination.groups import GroupRecords
-from duckraft.engine.consensus.coordination.moves import begin_move, begun_move
+from duckraft.engine.consensus.coordination.moves import begin_move, move_in_progress
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.sharding.rebalancing.advice import Move
@@ -38,7 +38,7 @@ class Fixture:
     def live(self, seconds: int) -> None:
         for _ in range(seconds):
             self.now_s += 1
-            self.balancer.look()
+            self.balancer.tick()
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -61,7 +61,7 @@ def test_a_drained_node_gives_its_replica_away_once_the_nodes_are_calm(home: Fix
     home.live(2)
     assert home.nodes == OLD
     home.live(1)
-    assert (home.nodes, begun_move(home.cluster.store)) == (NEW, None)
+    assert (home.nodes, move_in_progress(home.cluster.store)) == (NEW, None)
     statement = "ALTER REPLICATION GROUP g1 ON NODES (n1, n3)"
     assert home.noted == [f"group g1: n2 is drained; runs {statement}", f"{statement} finished in 0.0 s"]
 
@@ -92,7 +92,7 @@ def test_the_move_of_an_earlier_primary_is_finished_or_taken_back(home: Fixture,
     if is_lost:
         home.lose("n3")
     home.live(3)
-    assert (home.nodes, begun_move(home.cluster.store)) == (nodes, None)
+    assert (home.nodes, move_in_progress(home.cluster.store)) == (nodes, None)
 
 
 @pytest.mark.parametrize("group", ["gone", "g1"])
@@ -100,11 +100,13 @@ def test_a_move_is_forgotten_if_a_person_has_dropped_or_placed_the_group_since(h
     begin_move(home.cluster.store, Move(group, OLD, NEW))
     home.records.place("g1", ("n2", "n3"))
     home.live(3)
-    assert (home.nodes, begun_move(home.cluster.store)) == (("n2", "n3"), None)
+    assert (home.nodes, move_in_progress(home.cluster.store)) == (("n2", "n3"), None)
 
 
 @pytest.mark.parametrize("trouble", ["deposed", "lost"])
-def test_a_move_is_given_up_when_it_cannot_go_on_and_stays_noted(home: Fixture, trouble, monkeypatch) -> None:
+def test_a_move_is_given_up_when_it_cannot_go_on_and_stays_recorded(
+    home: Fixture, trouble, monkeypatch
+) -> None:
     home.groups.absent.add("n3")  # It never gets its copy.
     place = GroupRecords.place
 
@@ -116,7 +118,7 @@ def test_a_move_is_given_up_when_it_cannot_go_on_and_stays_noted(home: Fixture, 
     home.cluster.drain("n2", 1)
     home.live(3)
     assert "is not waited for" in home.noted[-1]
-    assert begun_move(home.cluster.store) == Move("g1", OLD, NEW)
+    assert move_in_progress(home.cluster.store) == Move("g1", OLD, NEW)
 
 
 @pytest.mark.parametrize(("is_paused", "nodes"), [(False, OLD), (True, NEW)])

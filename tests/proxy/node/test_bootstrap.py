@@ -39,5 +39,5 @@ def test_another_attempt_removes_the_copies_of_groups_and_nothing_else(
     (data / "groups" / "of somebody").mkdir(parents=True)
     bootstrap.make_files(data, NodeIdentity("c", 1, "n1", "a"), MemberOptions("n1", data, source=restored))
     assert sorted(map(bootstrap.has_files, data.glob("groups/*"))) == [False, True]
-    bootstrap.forget_groups(data)
+    bootstrap.remove_copied_groups(data)
     assert [one.name for one in data.glob("groups/*")] == ["of somebody"]

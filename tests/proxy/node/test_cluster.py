@@ -15,7 +15,7 @@ from duckraft.engine.errors import OperationalError
 from duckraft.proxy.node.cluster import NodeCluster
 from duckraft.proxy.node.reports import ReceivedReport
 
-from .played import Played, report
+from .fake_node import FakeNode, report
 
 
 def _primary_of(
@@ -59,8 +59,8 @@ def test_a_failover_that_finds_no_successor_ends_as_soon_as_that_is_known() -> N
     assert time.monotonic() - started_at < 5
 
 
-def test_a_repair_is_done_when_the_node_has_begun_anew_and_not_before() -> None:
-    node = Played()
+def test_a_repair_is_done_when_the_node_has_begun_again_and_not_before() -> None:
+    node = FakeNode()
     node.links.serve = node.links.on_message = lambda *_: None
     node.links.ask = lambda *_: [b""]
     node.reports.lag_s = lambda _: 0.0

@@ -14,7 +14,7 @@ from duckraft.engine.consensus.coordination.store import Delete, Transaction
 from duckraft.engine.errors import StoreUnavailableError
 from duckraft.proxy.node.cluster_state import ClusterState
 from duckraft.proxy.node.events import Events
-from tests.engine.consensus.coordination.patience import PATIENCE_S, until
+from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S, until
 
 
 def test_it_follows_the_store_and_keeps_what_that_loses() -> None:
@@ -48,7 +48,7 @@ def test_it_follows_the_store_and_keeps_what_that_loses() -> None:
         members.remove("n2")
         until(lambda: len(state.members) == 1)
         store.commit(Transaction(then=(Delete(b"", prefix=True),)))
-        assert lost.wait(PATIENCE_S)
+        assert lost.wait(WAIT_TIMEOUT_S)
         assert [member.name for member in state.members] == ["n1"]
         assert state.texts == {"replication_mode": "sync"}
     finally:

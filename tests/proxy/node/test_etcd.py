@@ -20,14 +20,14 @@ from duckraft.engine.consensus.coordination.ownership import owner
 from duckraft.engine.consensus.coordination.store import Delete, Transaction
 from duckraft.engine.consensus.raft.membership import Change, ChangeKind
 from duckraft.engine.errors import OperationalError, ProgrammingError, StoreUnavailableError
-from duckraft.proxy.node.etcd import EtcdCoordination, found, open_etcd
+from duckraft.proxy.node.etcd import EtcdCoordination, claim_prefix, open_etcd
 from duckraft.proxy.node.options import EtcdOptions
 from duckraft.proxy.tls import client_context
 from tests.engine.consensus.coordination.etcd_members import EtcdMember, etcd_cluster
-from tests.engine.consensus.coordination.patience import PATIENCE_S
 from tests.engine.consensus.coordination.subjects import next_change
+from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S
 from tests.proxy.certificates import make_certificate
-from tests.proxy.node.members import Nodes, comes_true, present
+from tests.proxy.node.members import Nodes, connected_members, eventually
 
 pytestmark = pytest.mark.slow
 
@@ -52,28 +52,30 @@ def nodes(member: EtcdMember, tmp_path: Path) -> Iterator[Nodes]:
 
 
 def test_nodes_meet_in_etcd_and_agree_there(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("duckraft.engine.consensus.coordination.lease_keeper._LEAVE_S", PATIENCE_S)
+    monkeypatch.setattr(
+        "duckraft.engine.consensus.coordination.lease_keeper._REVOKE_TIMEOUT_S", WAIT_TIMEOUT_S
+    )
     first = nodes.start("n1")
     second = nodes.start("n2", first.address)
-    assert comes_true(lambda: present(first) == {"n1", "n2"})
+    assert eventually(lambda: connected_members(first) == {"n1", "n2"})
     ClusterConfiguration(first.coordination.store).set("k", "v")
     assert ClusterConfiguration(second.coordination.store).read().settings == {"k": "v"}
-    assert comes_true(lambda: first.data.journal.driver.status().membership.voters == {1, 2})
+    assert eventually(lambda: first.data.journal.driver.status().membership.voters == {1, 2})
     nodes.stop("n2")
-    assert present(first) == {"n1"}
+    assert eventually(lambda: connected_members(first) == {"n1"})
     assert nodes.start("n2").links.me.number == 2
 
 
 def test_while_etcd_is_away_changes_go_on_and_nodes_start(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("duckraft.proxy.node.etcd._ANSWER_S", 0.3)
+    monkeypatch.setattr("duckraft.proxy.node.etcd._REQUEST_TIMEOUT_S", 0.3)
     with etcd_cluster(tmp_path, 1) as (member,), closing(Nodes(tmp_path, etcd_at(member))) as nodes:
         first = nodes.start("n1")
         nodes.start("n2", first.address)
         settings = ClusterConfiguration(first.coordination.store)
         settings.set("k", "v")
-        assert comes_true(lambda: settings.read(serializable=True).settings == {"k": "v"})
+        assert eventually(lambda: settings.read(serializable=True).settings == {"k": "v"})
         nodes.stop("n1")
 
         member.kill()
@@ -86,8 +88,8 @@ def test_while_etcd_is_away_changes_go_on_and_nodes_start(
         assert nodes.ask("SELECT a FROM t") == [(7,)]
 
         member.start()
-        assert comes_true(lambda: first.coordination.maintain(None) == "")
-        assert comes_true(lambda: present(first) == {"n1", "n2"})
+        assert eventually(lambda: first.coordination.maintain(None) == "")
+        assert eventually(lambda: connected_members(first) == {"n1", "n2"})
 
 
 def test_keys_that_etcd_has_lost_are_put_back_and_nobody_counts_as_removed(
@@ -97,14 +99,14 @@ def test_keys_that_etcd_has_lost_are_put_back_and_nobody_counts_as_removed(
     nodes.start("n2", first.address)
     settings = ClusterConfiguration(first.coordination.store)
     settings.set("k", "v")
-    assert comes_true(lambda: settings.read(serializable=True).settings == {"k": "v"})
+    assert eventually(lambda: settings.read(serializable=True).settings == {"k": "v"})
     assert nodes.etcd is not None
     with EtcdStore([member.url], namespace=nodes.etcd.prefix.encode()) as etcd:
         etcd.commit(Transaction(then=(Delete(b"", prefix=True),)))
     assert "lost" in first.coordination.maintain(None)
     assert first.coordination.maintain({1, 2}) == ""
     assert settings.read().settings == {"k": "v"}
-    assert comes_true(lambda: present(first) == {"n1", "n2"})
+    assert eventually(lambda: connected_members(first) == {"n1", "n2"})
     assert nodes.failures == {}
 
 
@@ -119,18 +121,18 @@ def test_an_etcd_that_is_set_back_to_a_backup_makes_nobody_a_stranger(tmp_path: 
         second = nodes.start("n2", first.address)
         settings = ClusterConfiguration(first.coordination.store)
         settings.set("k", "v")
-        assert comes_true(lambda: settings.read(serializable=True).settings == {"k": "v"})
+        assert eventually(lambda: settings.read(serializable=True).settings == {"k": "v"})
 
         member.kill()
         shutil.rmtree(files)
         backup.rename(files)
         member.start()
-        assert comes_true(lambda: "lost keys" in second.coordination.maintain(None))
+        assert eventually(lambda: "lost keys" in second.coordination.maintain(None))
         with pytest.raises(StoreUnavailableError, match="lost keys"):
             first.change_groups(Change(ChangeKind.REMOVE, 2), 1.0)
         assert first.coordination.maintain({1, 2}) == ""
         assert settings.read().settings == {"k": "v"}
-        assert comes_true(lambda: present(first) == {"n1", "n2"})
+        assert eventually(lambda: connected_members(first) == {"n1", "n2"})
         assert nodes.failures == {}
 
 
@@ -139,10 +141,10 @@ def test_a_primary_that_does_not_know_all_members_leaves_it_to_another_to_put_th
 ) -> None:
     """It was cut off from etcd when they joined; they would count as removed."""
     store = LocalStore()
-    cluster = found(store, "id1")
+    cluster = claim_prefix(store, "id1")
     with EtcdCoordination(store, cluster, tmp_path) as coordination:
         coordination.members.join(Member("n1", "id1", "127.0.0.1:1"))
-        assert comes_true(lambda: len(coordination.members.members(serializable=True)) == 1)
+        assert eventually(lambda: len(coordination.members.members(serializable=True)) == 1)
         store.commit(Transaction(then=(Delete(b"", prefix=True),)))
         assert "FAILOVER" in coordination.maintain({1, 2})
         assert owner(store) is None
@@ -157,7 +159,7 @@ def test_a_second_cluster_cannot_take_the_keys_of_the_first(nodes: Nodes) -> Non
 
 
 def test_an_etcd_may_want_certificates_and_a_login(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("duckraft.engine.consensus.coordination.etcd_gateway.SILENT_S", 0.0)
+    monkeypatch.setattr("duckraft.engine.consensus.coordination.etcd_gateway.FAIL_FAST_AFTER_S", 0.0)
     certificate = make_certificate(tmp_path)
     (tmp_path / "password").touch(0o600)
     (tmp_path / "password").write_text("quack\n")
@@ -179,7 +181,7 @@ def test_an_etcd_may_want_certificates_and_a_login(tmp_path: Path, monkeypatch: 
                 ("user/grant", {"user": "duck", "role": "pond"}),
                 ("enable", {}),
             ):
-                gateway.call(f"/v3/auth/{path}", body, repeatable=True, timeout_s=PATIENCE_S)
+                gateway.call(f"/v3/auth/{path}", body, repeatable=True, timeout_s=WAIT_TIMEOUT_S)
         store = open_etcd(duck)
         with store, store.watch(b"k", 1) as watch:
             lease = store.grant(60).id

@@ -8,14 +8,14 @@ from dataclasses import replace
 from duckraft.proxy.node.events import Events
 from duckraft.proxy.node.reports import ReceivedReport, Report
 
-from .played import report
+from .fake_node import report
 
 
 def heard(*reports: Report) -> dict[int, ReceivedReport]:
     return {number: ReceivedReport(one, 0.0) for number, one in enumerate(reports, 1)}
 
 
-def test_each_change_is_noted_once() -> None:
+def test_each_change_is_recorded_once() -> None:
     counts: Counter[str] = Counter()
     events = Events(counts)
     primary = Report("n1", "0.1.0", is_primary=True, term=5, position=1, applied=1, health=100)
@@ -39,7 +39,7 @@ def test_each_change_is_noted_once() -> None:
     assert counts == {"present": 2, "primary": 1, "unwell": 1, "well": 1, "lost": 1}
 
 
-def test_a_primary_that_has_died_is_not_it_again_while_the_next_one_is_elected_anew() -> None:
+def test_a_primary_that_has_died_is_not_it_again_while_the_next_one_is_elected_again() -> None:
     events = Events(Counter())
     dead, alive = (replace(report(name), is_primary=True) for name in ("n1", "n2"))
     elected = replace(alive, term=6)
@@ -48,7 +48,7 @@ def test_a_primary_that_has_died_is_not_it_again_while_the_next_one_is_elected_a
     assert [one.node for one in events.latest()] == ["n2"]
 
 
-def test_a_primary_that_is_lost_and_found_is_noted_though_it_is_the_same() -> None:
+def test_a_primary_that_is_lost_and_found_is_recorded_though_it_is_the_same() -> None:
     events = Events(Counter())
     primary = heard(replace(report("n1"), is_primary=True))
     for vacant_s in (0.0, 0.5, 1.5, 2.0, 0.0, 0.0):

@@ -15,12 +15,12 @@ from duckraft.engine.gateway.results.shuffle_output import ShuffleOutput
 from duckraft.engine.gateway.services.groups import Offer
 from duckraft.proxy.node.exchange import Exchange
 from duckraft.proxy.node.links import requests
-from tests.proxy.node.links.nodes import linked
+from tests.proxy.node.links.nodes import connected_nodes
 
 
 def test_a_connection_is_reused_unless_it_was_closed_or_has_unread_rows(tmp_path: Path) -> None:
     with (
-        linked() as (here, there),
+        connected_nodes() as (here, there),
         closing(Exchange(here)) as taker,
         closing(Exchange(there)) as giver,
         patch.object(requests, "respond", wraps=requests.respond) as accepted,

@@ -9,7 +9,7 @@ import pytest
 
 from duckraft.proxy.node.reports import PROTOCOL_VERSION, ReceivedReport
 
-from .played import Played, report
+from .fake_node import FakeNode, report
 
 
 def a_minute_later(monkeypatch: pytest.MonkeyPatch, module: str) -> None:
@@ -19,11 +19,11 @@ def a_minute_later(monkeypatch: pytest.MonkeyPatch, module: str) -> None:
 
 
 def test_who_was_paused_does_not_take_the_others_for_gone(monkeypatch: pytest.MonkeyPatch) -> None:
-    node = Played()
+    node = FakeNode()
     assert node.detector.answers(2)
     a_minute_later(monkeypatch, "failure_detector")
     assert node.detector.answers(2)
-    node.detector.look()
+    node.detector.tick()
     assert node.detector.answers(2)
     assert not node.detector.is_awake()
 
@@ -31,27 +31,27 @@ def test_who_was_paused_does_not_take_the_others_for_gone(monkeypatch: pytest.Mo
 def test_who_has_said_nothing_for_long_is_gone_and_stays_so_behind_a_pause(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    node, since_s = Played(), time.monotonic() - 30
+    node, since_s = FakeNode(), time.monotonic() - 30
     node.heard[2] = ReceivedReport(report("n2"), since_s)
     node.links.last_heard_s = lambda _: since_s
 
     def is_gone() -> bool:
-        return node.detector.is_silent(2) and not node.detector.is_there(2)
+        return node.detector.is_silent(2) and not node.detector.is_present(2)
 
     assert is_gone()
     a_minute_later(monkeypatch, "failure_detector")
     assert is_gone()
-    node.detector.look()
+    node.detector.tick()
     assert is_gone()
 
 
 def test_a_node_that_has_not_reported_yet_is_not_full() -> None:
-    assert not Played().detector.is_full(1)
+    assert not FakeNode().detector.is_full(1)
 
 
 @pytest.mark.parametrize(("delay_s", "slack_s"), [(0.005, 0), (0.06, 1.0), (5.0, 2.0)])
 def test_nodes_that_are_short_of_cpu_get_more_time(delay_s, slack_s):
-    node = Played()
+    node = FakeNode()
     node.heard[2] = ReceivedReport(report("n2", delay_s=delay_s), time.monotonic())
     assert node.detector.slack_s() == pytest.approx(slack_s)
 
@@ -66,7 +66,7 @@ def test_nodes_that_are_short_of_cpu_get_more_time(delay_s, slack_s):
     ],
 )
 def test_logs_quiesce_only_among_live_nodes_that_understand_it(fields, is_lost, vouches):
-    node = Played()
+    node = FakeNode()
     node.heard[2] = ReceivedReport(report("n2", **fields), time.monotonic())
     node.links.is_lost = lambda _: is_lost
-    assert node.detector.vouches_for([2]) == vouches
+    assert node.detector.allows_quiescence([2]) == vouches

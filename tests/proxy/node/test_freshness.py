@@ -9,13 +9,13 @@ import pytest
 from duckraft.engine.consensus.coordination.cluster_settings import ClusterSettings
 from duckraft.proxy.node.freshness import Freshness
 
-from .played import COMMITTED, Played
+from .fake_node import COMMITTED, FakeNode
 from .test_failure_detector import a_minute_later
 
 
-def follower(monkeypatch: pytest.MonkeyPatch) -> tuple[Played, Freshness]:
+def follower(monkeypatch: pytest.MonkeyPatch) -> tuple[FakeNode, Freshness]:
     """A node that follows another one, and has been awake for a while."""
-    node = Played(leader=2)
+    node = FakeNode(leader=2)
     monkeypatch.setattr(node.detector, "_awake_from_s", time.monotonic() - 60)
     return node, Freshness(node.links, node.replica, node.state, node.detector)
 
@@ -23,26 +23,26 @@ def follower(monkeypatch: pytest.MonkeyPatch) -> tuple[Played, Freshness]:
 def test_it_is_as_old_as_what_was_heard_of_the_primary(monkeypatch: pytest.MonkeyPatch) -> None:
     node, freshness = follower(monkeypatch)
     assert freshness.staleness_s() > 60  # It has just begun, perhaps after a day.
-    freshness.look(COMMITTED - 1)
+    freshness.tick(COMMITTED - 1)
     assert freshness.staleness_s() > 60
-    freshness.look(COMMITTED)
+    freshness.tick(COMMITTED)
     assert freshness.staleness_s() < 30
     for module in ("failure_detector", "freshness"):
         a_minute_later(monkeypatch, module)
-    node.detector.look()
-    freshness.look(COMMITTED)
+    node.detector.tick()
+    freshness.tick(COMMITTED)
     assert freshness.staleness_s() > 59
 
 
 def test_it_grows_old_while_the_disk_of_the_log_hangs(monkeypatch: pytest.MonkeyPatch) -> None:
     node, freshness = follower(monkeypatch)
     node.journal.led_s = time.monotonic() - 60
-    freshness.look(COMMITTED)
+    freshness.tick(COMMITTED)
     assert freshness.staleness_s() > 60
 
 
 def test_a_commit_may_be_heard_of_as_late_as_the_next_heartbeat(monkeypatch: pytest.MonkeyPatch) -> None:
     node, freshness = follower(monkeypatch)
     node.state.settings = ClusterSettings.of({"heartbeat_interval": "10s", "failure_timeout": "30s"})
-    freshness.look(COMMITTED)
+    freshness.tick(COMMITTED)
     assert freshness.staleness_s() >= 10

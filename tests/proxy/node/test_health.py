@@ -15,7 +15,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.storage import duck
 from duckraft.proxy.node.health import Health
-from tests.engine.consensus.coordination.patience import until
+from tests.engine.consensus.coordination.wait import until
 
 
 def test_a_database_that_answers_with_errors_is_not_well(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -29,7 +29,7 @@ def test_a_database_that_answers_with_errors_is_not_well(monkeypatch: pytest.Mon
             raise OperationalError("the database has been invalidated")
 
         def look() -> tuple[str, ...]:
-            health.look()
+            health.tick()
             health.close()
             return health.state(status, is_full=False)[1]
 
@@ -46,7 +46,7 @@ def test_a_node_whose_disk_hangs_is_not_well(monkeypatch: pytest.MonkeyPatch) ->
     status: Any = SimpleNamespace(failure=None)
     with Database.open(shards=1) as database:
         health = Health(database.gateway)
-        health.look()
+        health.tick()
         until(lambda: "the database or its disk is not responding" in health.state(status, is_full=False)[1])
         goes_on.set()
         until(lambda: health.state(status, is_full=False) == (100, ()))
@@ -67,6 +67,6 @@ def test_the_database_is_asked_nothing_any_more_once_that_is_over(monkeypatch: p
 
         monkeypatch.setattr(database.gateway, "internal_connection", asking_slowly)
         health = Health(database.gateway)
-        health.look()
+        health.tick()
         health.close()
         assert len(asked) == 1

@@ -10,7 +10,7 @@ from duckraft.engine.consensus.raft.driver import Status
 from duckraft.engine.consensus.raft.membership import Membership
 from duckraft.engine.errors import OperationalError
 from duckraft.proxy.node.high_water import HighWaterMarks
-from tests.proxy.node.links.nodes import linked
+from tests.proxy.node.links.nodes import connected_nodes
 
 STATUS = Status(
     3, 5, 1, "follower", last_index=100, committed=90, membership=Membership(), matches={}, durable_index=100
@@ -19,7 +19,7 @@ STATUS = Status(
 
 
 def test_what_one_node_remembers_outlives_the_others_and_tells_an_older_copy() -> None:
-    with linked(3) as (one, two, three):
+    with connected_nodes(3) as (one, two, three):
         addresses = {state.number: state.address for state in three.states()}
         first, second, third = HighWaterMarks(one), HighWaterMarks(two), HighWaterMarks(three)
         third.follow("database", lambda: STATUS)
@@ -34,7 +34,7 @@ def test_what_one_node_remembers_outlives_the_others_and_tells_an_older_copy() -
 
 
 def test_a_leader_remembers_what_was_acknowledged_to_it_and_not_what_it_has_sent() -> None:
-    with linked(3) as (one, _, three):
+    with connected_nodes(3) as (one, _, three):
         addresses = {state.number: state.address for state in three.states()}
         first, third = HighWaterMarks(one), HighWaterMarks(three)
         matches = {3: 0}
@@ -48,7 +48,7 @@ def test_a_leader_remembers_what_was_acknowledged_to_it_and_not_what_it_has_sent
 
 
 def test_a_log_that_may_not_be_durable_is_not_told_of() -> None:
-    with linked(1) as (one,):
+    with connected_nodes(1) as (one,):
         marks = HighWaterMarks(one)
         for status in (STATUS, replace(STATUS, is_full=True), replace(STATUS, failure="its disk")):
             marks.follow("database", lambda status=status: status)

@@ -16,13 +16,13 @@ from duckraft.engine.consensus.raft.membership import Membership
 from duckraft.engine.errors import OperationalError
 from duckraft.proxy.node.leadership import Leadership
 from duckraft.proxy.node.reports import ReceivedReport, Report
-from tests.engine.consensus.coordination.patience import until
+from tests.engine.consensus.coordination.wait import until
 
-from .played import COMMITTED, Played, report
+from .fake_node import COMMITTED, FakeNode, report
 
 
 @contextmanager
-def office(node: Played) -> Iterator[Leadership]:
+def office(node: FakeNode) -> Iterator[Leadership]:
     office = Leadership(node.links, node.replica, node.state, node.reports, node.detector)
     try:
         yield office
@@ -32,10 +32,10 @@ def office(node: Played) -> Iterator[Leadership]:
 
 def test_who_is_elected_with_much_to_replay_makes_way_for_one_that_is_ready() -> None:
     """Not for the third, which is drained."""
-    node = Played()
+    node = FakeNode()
     node.heard[2] = ReceivedReport(report("n2", COMMITTED - 1), time.monotonic())
     with office(node) as mine:
-        mine.look(report("n1", 0))
+        mine.tick(report("n1", 0))
     assert node.successors == [2]
 
 
@@ -48,14 +48,14 @@ def test_who_is_elected_with_much_to_replay_makes_way_for_one_that_is_ready() ->
     ],
 )
 def test_who_leads_stays_where_no_other_would_be_ready_sooner(applied: int, other: Report) -> None:
-    node = Played()
+    node = FakeNode()
     node.heard[2] = ReceivedReport(other, time.monotonic())
     with office(node) as mine:
-        mine.look(report("n1", applied))
+        mine.tick(report("n1", applied))
     assert node.successors == []
 
 
-def _steps_down(node: Played) -> None:
+def _steps_down(node: FakeNode) -> None:
     """The next one that is asked takes the lead."""
 
     def transfer(number: int) -> None:
@@ -66,15 +66,15 @@ def _steps_down(node: Played) -> None:
 
 
 def test_a_primary_that_is_not_well_gives_way() -> None:
-    node = Played()
+    node = FakeNode()
     _steps_down(node)
     with office(node) as mine:
-        mine.look(replace(report("n1", health=20), is_primary=True))
+        mine.tick(replace(report("n1", health=20), is_primary=True))
         until(lambda: node.successors == [2])
 
 
 def test_a_node_that_does_not_vote_yet_is_no_successor() -> None:
-    node = Played()
+    node = FakeNode()
     node.status = replace(
         node.status,
         membership=Membership(frozenset({1, 2}), frozenset({4})),
@@ -89,7 +89,7 @@ def test_a_node_that_does_not_vote_yet_is_no_successor() -> None:
 
 
 def test_a_node_that_has_just_joined_is_awaited_as_the_successor() -> None:
-    node = Played()
+    node = FakeNode()
     first_report, looks = node.heard.pop(2), itertools.count()
     node.reports.heard = lambda: node.heard | ({2: first_report} if next(looks) > 3 else {})
     _steps_down(node)
@@ -99,7 +99,7 @@ def test_a_node_that_has_just_joined_is_awaited_as_the_successor() -> None:
 
 
 def test_the_successor_catches_up_before_any_transaction_waits():
-    node, paused = Played(), []
+    node, paused = FakeNode(), []
     _steps_down(node)
 
     def ask(*_):
@@ -114,7 +114,7 @@ def test_the_successor_catches_up_before_any_transaction_waits():
 
 
 def test_an_open_transaction_ends_first_and_new_ones_go_on_between_the_attempts():
-    node = Played()
+    node = FakeNode()
     _steps_down(node)
     writing = node.transactions.begin("s1")
     writing.defines = True
@@ -131,7 +131,7 @@ def test_an_open_transaction_ends_first_and_new_ones_go_on_between_the_attempts(
 @pytest.mark.parametrize(("has_written", "timeout_s"), [(False, 600.0), (True, 0.2)])
 def test_an_idle_transaction_does_not_prevent_a_failover(monkeypatch, has_written, timeout_s):
     monkeypatch.setattr("duckraft.proxy.node.leadership._IDLE_S", 0.05)
-    node = Played()
+    node = FakeNode()
     _steps_down(node)
     node.transactions.begin("s1").defines = has_written
     with office(node) as mine:
@@ -142,7 +142,7 @@ def test_an_idle_transaction_does_not_prevent_a_failover(monkeypatch, has_writte
 @pytest.mark.parametrize("trouble", ["stopping", "lost"])
 def test_no_transfer_begins_to_a_node_that_cannot_take_over(trouble):
     """Commits would be refused until it had failed."""
-    node = Played()
+    node = FakeNode()
     _steps_down(node)
     node.heard[2] = ReceivedReport(report("n2", is_serving=trouble != "stopping"), time.monotonic())
     node.links.is_lost = lambda _: trouble == "lost"
@@ -154,7 +154,7 @@ def test_no_transfer_begins_to_a_node_that_cannot_take_over(trouble):
 
 def test_a_node_that_has_just_handed_over_has_nothing_left_to_do():
     """DRAIN NODE asks for what a drained primary also does by itself."""
-    node = Played(leader=2)
+    node = FakeNode(leader=2)
     with office(node) as mine:
         mine.hand_over(None, 600.0)
     assert node.successors == []
@@ -162,7 +162,7 @@ def test_a_node_that_has_just_handed_over_has_nothing_left_to_do():
 
 @pytest.mark.slow
 def test_a_node_that_stops_does_not_wait_for_a_successor_that_does_not_take_over() -> None:
-    node, ended = Played(), list[str]()
+    node, ended = FakeNode(), list[str]()
     with office(node) as mine:
 
         def hand_over() -> None:
@@ -179,7 +179,7 @@ def test_a_node_that_stops_does_not_wait_for_a_successor_that_does_not_take_over
 
 @pytest.mark.slow
 def test_nobody_waits_long_for_a_successor_that_has_fallen_silent(monkeypatch: pytest.MonkeyPatch) -> None:
-    node = Played()
+    node = FakeNode()
     monkeypatch.setattr(node.detector, "answers", lambda _: not node.successors)
     with office(node) as mine, pytest.raises(OperationalError, match="did not take over"):
         mine.hand_over(2, 600.0)

@@ -10,10 +10,10 @@ from typing import Any
 from duckraft.proxy.node.overview import Overview
 from duckraft.proxy.node.reports import ReceivedReport
 
-from .played import COMMITTED, Played, report
+from .fake_node import COMMITTED, FakeNode, report
 
 
-def overview(node: Played) -> Overview:
+def overview(node: FakeNode) -> Overview:
     node.state.texts = {"recovery.n2": "manual"}
     node.reports.lag_s = lambda _: 0.5
     duties: Any = SimpleNamespace(
@@ -27,7 +27,7 @@ def overview(node: Played) -> Overview:
 
 
 def test_a_node_that_is_gone_keeps_what_does_not_change_with_that() -> None:
-    node = Played()
+    node = FakeNode()
     node.heard[2] = ReceivedReport(report("n2"), time.monotonic() - 60)
     _, gone, drained = overview(node).nodes()
     assert (gone.is_present, gone.health, gone.version, gone.recovery) == (False, 0, "0.1.0", "manual")
@@ -37,7 +37,7 @@ def test_a_node_that_is_gone_keeps_what_does_not_change_with_that() -> None:
 
 def test_a_member_that_was_never_heard_is_joining_until_it_has_had_time_to_say_something() -> None:
     """Else an alert could tell that it is down."""
-    node = Played()
+    node = FakeNode()
     del node.heard[3]
 
     def joining() -> list[bool]:
@@ -52,7 +52,7 @@ def test_a_member_that_was_never_heard_is_joining_until_it_has_had_time_to_say_s
 
 
 def test_replicas_are_compared_with_the_primary() -> None:
-    node = Played()
+    node = FakeNode()
     primary = replace(report("n1"), is_primary=True, behind_bytes={"2": 700})
     node.heard |= {
         1: ReceivedReport(primary, time.monotonic()),

@@ -10,10 +10,10 @@ import pytest
 from duckraft.proxy.node import primary_monitor
 from duckraft.proxy.node.reports import ReceivedReport, Report
 
-from .played import Played, report
+from .fake_node import FakeNode, report
 
 
-def hear(node: Played, *reports: Report, age_s: float = 0.0) -> None:
+def hear(node: FakeNode, *reports: Report, age_s: float = 0.0) -> None:
     """What nodes 1, 2, … say last."""
     node.heard |= {
         number: ReceivedReport(one, time.monotonic() - age_s) for number, one in enumerate(reports, 1)
@@ -21,7 +21,7 @@ def hear(node: Played, *reports: Report, age_s: float = 0.0) -> None:
 
 
 def test_who_calls_itself_the_primary_is_it_while_most_follow() -> None:
-    node, primary = Played(), replace(report("n2"), is_primary=True)
+    node, primary = FakeNode(), replace(report("n2"), is_primary=True)
     lost = report("n3", has_leader=False)
     hear(node, report("n1"), primary, lost)
     assert node.primary_monitor.primary() == 2
@@ -30,19 +30,19 @@ def test_who_calls_itself_the_primary_is_it_while_most_follow() -> None:
 
 
 def test_one_that_has_died_is_no_primary() -> None:
-    node = Played()
+    node = FakeNode()
     hear(node, report("n1"), replace(report("n2"), is_primary=True), report("n3"))
     node.heard[2] = ReceivedReport(node.heard[2].report, time.monotonic() - 60)
     assert node.primary_monitor.primary() is None
 
 
 def test_an_election_is_given_its_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    node = Played()
+    node = FakeNode()
     hear(node, report("n1"), replace(report("n2"), is_primary=True), report("n3"))
-    node.primary_monitor.look()
+    node.primary_monitor.tick()
     assert (node.primary_monitor.no_primary_s(), node.primary_monitor.overdue_s()) == (0.0, None)
     hear(node, report("n1"), report("n2"), report("n3"))
-    node.primary_monitor.look()
+    node.primary_monitor.tick()
     assert node.primary_monitor.overdue_s() is None
     monkeypatch.setattr(primary_monitor, "_SETTLING_S", 0.0)
     monkeypatch.setattr(primary_monitor, "_ROUNDS", 0)

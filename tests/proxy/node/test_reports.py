@@ -73,7 +73,7 @@ def test_loads_wait_for_a_replica_that_falls_behind_and_not_for_one_that_hangs(
     now_s = time.monotonic()
     for later_s, waits in ((1, False), (5, True), (20, False)):
         monkeypatch.setattr(time, "monotonic", lambda later_s=later_s: now_s + later_s)
-        assert [reports.falls_behind(number) for number in (2, 3, 4)] == [False, waits, False]
+        assert [reports.is_lagging(number) for number in (2, 3, 4)] == [False, waits, False]
 
 
 def test_a_silent_or_older_node_is_not_known_to_replay_newer_operations() -> None:
@@ -84,7 +84,7 @@ def test_a_silent_or_older_node_is_not_known_to_replay_newer_operations() -> Non
     receive[0](1, json.dumps(told).encode())
     del told["operations_version"]
     receive[0](2, json.dumps(told).encode())
-    assert [reports.all_replay(numbers, 3) for numbers in ([1], [1, 2], [1, 3])] == [True, False, False]
+    assert [reports.all_can_replay(numbers, 3) for numbers in ([1], [1, 2], [1, 3])] == [True, False, False]
 
 
 def test_a_node_of_an_earlier_release_differs_from_one_that_has_not_reported(

@@ -17,13 +17,13 @@ from duckraft.engine.cluster.distributed.connections.load_stream import LoadStre
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 from duckraft.engine.gateway.results.lossless import lossless
-from duckraft.engine.gateway.results.query_start import exactly
+from duckraft.engine.gateway.results.query_start import exact_arrow
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.node_requests import Execute
 from duckraft.engine.storage.log_clock import LogClock
 from duckraft.proxy.client.session import RemoteSession
 from duckraft.proxy.limits import Limits
-from duckraft.proxy.lines import sent_rows
+from duckraft.proxy.lines import upload_buffer
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.node.clock_propagation import ClockPropagator, ClockWire
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
@@ -31,7 +31,7 @@ from duckraft.proxy.node.links.links import Links
 from duckraft.proxy.node.sessions import NodeSession, NodeSessions
 from duckraft.proxy.server import Address
 from tests.engine.replication.in_process import wait_for
-from tests.proxy.server_thread import Serving, serving
+from tests.proxy.server_thread import RunningServer, serving
 
 pytestmark = pytest.mark.slow
 
@@ -43,7 +43,7 @@ BOB = Client("bob", "postgres", "10.0.0.7:5000", "psql")
 class Pair:
     """Two nodes. here: opens sessions at the other, whose database is `database`."""
 
-    def __init__(self, database: Database, running: Serving, here: Links, there: Links) -> None:
+    def __init__(self, database: Database, running: RunningServer, here: Links, there: Links) -> None:
         self.database = database
         self.running = running
         self.here = NodeSessions(here)
@@ -89,7 +89,7 @@ def test_rows_go_ahead_of_the_statement_that_reads_them(serving_pair: Pair) -> N
     with serving_pair.here.open(2, BOB, 10) as session:
         session.execute("CREATE TABLE t (a BIGINT)")
         for rows in (None, batch(1), None, batch(2, 3), batch(4)):
-            session.hand_in(rows)
+            session.upload_rows(rows)
         session.execute("SET TimeZone = 'UTC'")
         assert session.execute(f"{INSERT} WHERE a < ?", [4]).rowcount == 2
         assert session.execute("SELECT a FROM t ORDER BY a").fetchall() == [(2,), (3,)]
@@ -99,20 +99,20 @@ def test_rows_go_ahead_of_the_statement_that_reads_them(serving_pair: Pair) -> N
 
 def begin_load(session: NodeSession) -> None:
     session.execute("CREATE TABLE t (a BIGINT CHECK (a > 0))")
-    session.hand_in(batch(1))
+    session.upload_rows(batch(1))
     session.begin_load(Execute(INSERT))
 
 
 def hand_in_forever(session: NodeSession, rows: pa.RecordBatch) -> None:
     while True:
-        session.hand_in(rows)
+        session.upload_rows(rows)
 
 
 def test_rows_are_streamed_into_a_statement_that_is_running(serving_pair: Pair) -> None:
     with serving_pair.here.open(2, BOB, 10) as session:
         begin_load(session)
         for number in range(2, 50):
-            session.hand_in(batch(number))
+            session.upload_rows(batch(number))
         assert session.end_load() == 49
         assert session.execute("SELECT sum(a) FROM t").fetchall() == [(1225,)]
 
@@ -145,9 +145,9 @@ def test_a_stalled_load_can_be_cancelled(serving_pair: Pair, monkeypatch: pytest
 def test_a_load_that_is_broken_off_writes_nothing(serving_pair: Pair, how: str) -> None:
     with serving_pair.here.open(2, BOB, 10) as session:
         begin_load(session)
-        session.hand_in(batch(2))
+        session.upload_rows(batch(2))
         if how != "hanging up":
-            session.hand_in(None) if how == "no rows" else session.execute("SELECT 1").close()
+            session.upload_rows(None) if how == "no rows" else session.execute("SELECT 1").close()
             with pytest.raises(Error) as raised:
                 session.end_load()
             assert raised.value.sqlstate == "40001"
@@ -162,17 +162,17 @@ def test_rows_come_as_arrow_with_every_type_as_it_was(serving_pair: Pair) -> Non
     )
     with serving_pair.here.open(2, BOB, 10) as session:
         for count in (0, 50_000):
-            result = session.execute(query, [count], arrow=exactly)
+            result = session.execute(query, [count], arrow=exact_arrow)
             found = result.fetch_arrow_table()
             assert (found.num_rows, found.schema.field("s").type) == (count, pa.string_view())
         assert duckdb.sql("SELECT s, h::VARCHAR, m::VARCHAR FROM found WHERE i = 7").fetchall() == [
             ("x7", str(7 << 100), "3 months")
         ]
-        result = session.execute(query, [50_000], arrow=exactly)
+        result = session.execute(query, [50_000], arrow=exact_arrow)
         assert result.fetch_record_batch(100).read_next_batch().num_rows == 100
         assert session.execute("SELECT 1").fetchall() == [(1,)]
         with pytest.raises(Error, match="seven"):
-            session.execute("SELECT error('seven') FROM range(3)", arrow=exactly).fetch_arrow_table()
+            session.execute("SELECT error('seven') FROM range(3)", arrow=exact_arrow).fetch_arrow_table()
 
 
 @pytest.mark.quick
@@ -186,17 +186,17 @@ def test_rows_for_a_client_that_is_no_duckdb_come_with_its_casts(serving_pair: P
 def test_rows_that_cannot_be_kept_fail_their_statement_and_no_other(
     serving_pair: Pair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(sent_rows, "_IN_MEMORY_BYTES", 1)
+    monkeypatch.setattr(upload_buffer, "_IN_MEMORY_BYTES", 1)
     with serving_pair.here.open(2, BOB, 10) as session:
         session.execute("CREATE TABLE t (a BIGINT)")
         with monkeypatch.context() as there:
             there.setattr(serving_pair.database.gateway.scratch, "path", Path("/nowhere"))
-            session.hand_in(batch(1))
-            session.hand_in(batch(2))
+            session.upload_rows(batch(1))
+            session.upload_rows(batch(2))
             assert session.execute("SELECT 1").fetchall() == [(1,)]
             with pytest.raises(OperationalError, match="cannot store the uploaded rows"):
                 session.execute(INSERT)
-        session.hand_in(batch(3))
+        session.upload_rows(batch(3))
         assert session.execute(INSERT).rowcount == 1
 
 
@@ -223,13 +223,15 @@ def test_arrow_travels_in_frames_if_the_other_node_knows_them(pair: Pair, knows_
     pair.there.serve(pair.running.server)
     rows = batch(*range(50_000))
     with pair.here.open(2, BOB, 10) as session:
-        assert (session.takes_rows, session._wire.takes_frames) == (True, knows_frames)
-        session.hand_in(rows)
-        found = session.execute('FROM "rows handed in"', arrow=exactly).fetch_arrow_table()
+        assert (session.takes_rows, session._wire.supports_frames) == (True, knows_frames)
+        session.upload_rows(rows)
+        found = session.execute('FROM "rows handed in"', arrow=exact_arrow).fetch_arrow_table()
     assert found == pa.table(rows)
 
 
-def test_it_works_for_the_client_of_the_other_node_with_the_rights_of_its_user(serving_pair: Pair) -> None:
+def test_it_works_for_the_client_of_the_other_node_with_the_privileges_of_its_user(
+    serving_pair: Pair,
+) -> None:
     with serving_pair.database.session() as own:
         own.execute("CREATE TABLE secrets (a INTEGER)")
         own.execute("CREATE USER bob PASSWORD 'a long password'")

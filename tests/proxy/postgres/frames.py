@@ -34,12 +34,14 @@ def cancel(process_id: int, key: bytes) -> bytes:
 
 def query(sql: str) -> bytes:
     """Encode a simple Query message, which may have several statements."""
-    return message(b"Q", _text(sql))
+    return message(b"Q", _c_string(sql))
 
 
 def parse(sql: str, name: str = "", types: Sequence[int] = ()) -> bytes:
     """Encode a Parse message, which prepares a statement."""
-    return message(b"P", _text(name) + _text(sql) + struct.pack(f"!H{len(types)}I", len(types), *types))
+    return message(
+        b"P", _c_string(name) + _c_string(sql) + struct.pack(f"!H{len(types)}I", len(types), *types)
+    )
 
 
 def bind(
@@ -50,24 +52,24 @@ def bind(
     result_formats: Sequence[int] = (),
 ) -> bytes:
     """Encode a Bind message, which creates a portal."""
-    parts = [_text(portal), _text(statement), _codes(formats), struct.pack("!H", len(values))]
+    parts = [_c_string(portal), _c_string(statement), _format_codes(formats), struct.pack("!H", len(values))]
     parts += [struct.pack("!i", -1) if one is None else struct.pack("!i", len(one)) + one for one in values]
-    return message(b"B", b"".join(parts) + _codes(result_formats))
+    return message(b"B", b"".join(parts) + _format_codes(result_formats))
 
 
 def describe(kind: str, name: str = "") -> bytes:
     """Encode a Describe message for a statement or portal."""
-    return message(b"D", kind.encode() + _text(name))
+    return message(b"D", kind.encode() + _c_string(name))
 
 
 def execute(portal: str = "", max_rows: int = 0) -> bytes:
     """Encode an Execute message, which runs a portal."""
-    return message(b"E", _text(portal) + struct.pack("!i", max_rows))
+    return message(b"E", _c_string(portal) + struct.pack("!i", max_rows))
 
 
 def close(kind: str, name: str = "") -> bytes:
     """Encode a Close message for a statement or portal."""
-    return message(b"C", kind.encode() + _text(name))
+    return message(b"C", kind.encode() + _c_string(name))
 
 
 def password(data: bytes) -> bytes:
@@ -82,12 +84,12 @@ def copy_data(data: bytes) -> bytes:
 
 def copy_fail(reason: str) -> bytes:
     """Encode a CopyFail message, which aborts a COPY."""
-    return message(b"f", _text(reason))
+    return message(b"f", _c_string(reason))
 
 
-def _text(text: str) -> bytes:
+def _c_string(text: str) -> bytes:
     return text.encode() + b"\0"
 
 
-def _codes(formats: Sequence[int]) -> bytes:
+def _format_codes(formats: Sequence[int]) -> bytes:
     return struct.pack(f"!H{len(formats)}H", len(formats), *formats)

@@ -518,10 +518,10 @@ def test_on_a_replica_its_catalog_is_read_inside_of_a_transaction(replica: Clien
 
 @pytest.mark.slow
 def test_on_a_replica_rows_are_copied_in_and_out(replica: Client) -> None:
-    replica.coming.extend([m.CopyData(b"4\td\n5\t\\N\n"), m.CopyDone()])
+    replica.inbox.extend([m.CopyData(b"4\td\n5\t\\N\n"), m.CopyDone()])
     replica.backend.handle(m.Query("COPY t FROM STDIN"))
     assert replica.answer() == "G C(COPY 2) ZI"
-    replica.coming.extend([m.CopyData(b"five\td\n"), m.CopyDone()])
+    replica.inbox.extend([m.CopyData(b"five\td\n"), m.CopyDone()])
     replica.backend.handle(m.Query("COPY t FROM STDIN"))
     assert replica.answer() == "G E(22P02) ZI"
     assert replica.say(m.Query("SELECT count(*), count(n) FROM t")) == "T D(5) C(SELECT 1) ZI"

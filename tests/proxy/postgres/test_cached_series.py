@@ -15,9 +15,9 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.proxy.postgres.backend import Backend
 from duckraft.proxy.postgres.connection import PostgresConnection
-from duckraft.proxy.postgres.reader import lone_execution
+from duckraft.proxy.postgres.reader import match_single_execution
 from tests.engine.executor.support import until
-from tests.proxy.server_thread import Serving, serving
+from tests.proxy.server_thread import RunningServer, serving
 
 from . import frames
 
@@ -39,7 +39,7 @@ def database() -> Iterator[Database]:
 
 
 @pytest.fixture
-def server(database: Database) -> Iterator[Serving]:
+def server(database: Database) -> Iterator[RunningServer]:
     with serving(database, PostgresConnection) as running:
         yield running
 
@@ -52,7 +52,7 @@ def asked(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
 
     def try_cached(backend: Backend, data: bytes) -> bytes | None:
         answer = usual(backend, data)
-        if answer is not None and (series := lone_execution(data)):
+        if answer is not None and (series := match_single_execution(data)):
             values.append(series[0].values)
         return answer
 
@@ -64,7 +64,7 @@ def asked(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
 class Client:
     """Sends frames, and reads up to the answer to Sync."""
 
-    def __init__(self, server: Serving) -> None:
+    def __init__(self, server: RunningServer) -> None:
         self.socket = socket.create_connection(("127.0.0.1", server.port), timeout=60)
         self.is_hasty = False
         self._server = server.server
@@ -102,7 +102,7 @@ class Client:
 
 
 @pytest.fixture
-def client(server: Serving) -> Iterator[Client]:
+def client(server: RunningServer) -> Iterator[Client]:
     with closing(Client(server)) as client:
         yield client
 
@@ -132,7 +132,7 @@ def test_a_lookup_counts_as_a_statement(database: Database, client: Client, aske
 
 
 def test_a_row_is_looked_up_by_its_uuid(
-    database: Database, server: Serving, client: Client, asked: list[Any]
+    database: Database, server: RunningServer, client: Client, asked: list[Any]
 ) -> None:
     session = database.session()
     session.execute("CREATE TABLE parcel (id UUID PRIMARY KEY, n INTEGER)")
@@ -226,7 +226,7 @@ def test_a_table_that_is_gone_is_an_error(database: Database, client: Client) ->
     assert b"42P01" in client.look_up(3)[-2][1]
 
 
-def test_a_right_that_was_taken_away_is_missed_at_once(database: Database, server: Serving) -> None:
+def test_a_privilege_that_was_taken_away_is_missed_at_once(database: Database, server: RunningServer) -> None:
     admin = database.session()
     for sql in ("CREATE USER ada PASSWORD 'secret'", "GRANT SELECT ON account TO ada"):
         admin.execute(sql)
@@ -248,7 +248,7 @@ def test_a_value_that_cannot_be_a_key_goes_the_usual_way(client: Client, asked: 
     assert asked == []
 
 
-def test_a_paused_server_looks_nothing_up(server: Serving, client: Client, asked: list[Any]) -> None:
+def test_a_paused_server_looks_nothing_up(server: RunningServer, client: Client, asked: list[Any]) -> None:
     client.prepare()
     server.server.may_run.clear()
     client.socket.sendall(frames.bind([b"1"], "s") + LOOKUP)
@@ -270,7 +270,7 @@ def test_a_cached_row_needs_no_worker_and_follows_writes(database, client, monke
     assert b"42" in client.look_up(1)[2][1]
 
 
-def test_a_server_that_stops_answers_the_lookups_under_way(server: Serving, client: Client) -> None:
+def test_a_server_that_stops_answers_the_lookups_under_way(server: RunningServer, client: Client) -> None:
     client.prepare()
     for key in range(20):
         client.socket.sendall(frames.bind([str(key).encode()], "s") + LOOKUP)
@@ -279,7 +279,7 @@ def test_a_server_that_stops_answers_the_lookups_under_way(server: Serving, clie
     assert b"57P01" in client._file.read()
 
 
-def test_many_clients_get_their_own_rows(server: Serving, asked: list[Any]) -> None:
+def test_many_clients_get_their_own_rows(server: RunningServer, asked: list[Any]) -> None:
     wrong: list[object] = []
 
     def work(first: int) -> None:

@@ -31,7 +31,7 @@ from duckraft.proxy.tls import server_context
 from tests.engine.executor.support import cancelling
 from tests.proxy.certificates import make_certificate
 from tests.proxy.postgres.frames import password, startup
-from tests.proxy.server_thread import Serving, serving
+from tests.proxy.server_thread import RunningServer, serving
 
 pytestmark = pytest.mark.slow
 
@@ -43,17 +43,17 @@ def database() -> Iterator[Database]:
 
 
 @pytest.fixture
-def server(database: Database) -> Iterator[Serving]:
+def server(database: Database) -> Iterator[RunningServer]:
     with serving(database, PostgresConnection) as running:
         yield running
 
 
-def connect(running: Serving, **options: Any) -> psycopg.Connection[Any]:
+def connect(running: RunningServer, **options: Any) -> psycopg.Connection[Any]:
     given = {"host": "127.0.0.1", "user": "bob", "dbname": "duckraft", "sslmode": "disable", **options}
     return psycopg.connect(port=running.port, autocommit=True, connect_timeout=30, **given)
 
 
-def refusal(running: Serving, **options: Any) -> str:
+def refusal(running: RunningServer, **options: Any) -> str:
     """What a client is told that is not let in."""
     with pytest.raises(psycopg.OperationalError) as raised:
         connect(running, **options)
@@ -66,20 +66,20 @@ def certificate(tmp_path: Path) -> tuple[Path, Path]:
     return make_certificate(tmp_path)
 
 
-def test_without_users_everybody_of_this_machine_comes_in(server: Serving) -> None:
+def test_without_users_everybody_of_this_machine_comes_in(server: RunningServer) -> None:
     with connect(server) as client:
         assert client.execute("SELECT 42").fetchall() == [(42,)]
         assert client.info.parameter_status("server_encoding") == "UTF8"
 
 
-def test_the_number_to_cancel_by_is_that_of_the_catalog(database: Database, server: Serving) -> None:
+def test_the_number_to_cancel_by_is_that_of_the_catalog(database: Database, server: RunningServer) -> None:
     with database.session(), connect(server) as first, connect(server) as second:
         for client in (first, second):
             told = client.execute("SELECT pg_backend_pid()").fetchone()
             assert told == (client.info.backend_pid,)
 
 
-def test_an_unknown_database_is_refused(server: Serving) -> None:
+def test_an_unknown_database_is_refused(server: RunningServer) -> None:
     assert "does not exist" in refusal(server, dbname="nowhere")
     with connect(server, dbname="bob") as client:  # What libpq asks for where none is named.
         assert client.execute("SELECT 1").fetchone() == (1,)
@@ -102,7 +102,7 @@ def test_who_fails_too_often_has_to_wait(database: Database) -> None:
     with database.session() as session:
         session.execute("CREATE USER bob PASSWORD 'secret'")
     with serving(database, PostgresConnection) as running:
-        running.server.log_ins = Logins(database, now=lambda: 0.0)
+        running.server.logins = Logins(database, now=lambda: 0.0)
         told = [refusal(running, password="wrong") for _ in range(4)]
         assert "too many failed login attempts" in told[-1]
         assert [one.refused for one in running.server.listener_states] == [4]
@@ -115,7 +115,7 @@ def test_many_guesses_at_once_are_too_many_all_the_same(database: Database) -> N
     with database.session() as session:
         session.execute("CREATE USER bob PASSWORD 'secret'")
     with serving(database, PostgresConnection) as running, ExitStack() as stack:
-        running.server.log_ins = Logins(database, now=lambda: 0.0)
+        running.server.logins = Logins(database, now=lambda: 0.0)
         guesses = []
         for _ in range(FREE_FAILURES_OF_USER + 5):
             client = stack.enter_context(socket.create_connection(("127.0.0.1", running.port), 30))
@@ -172,7 +172,7 @@ def test_a_client_may_begin_with_tls(database: Database, certificate: tuple[Path
             assert stranger.recv(1) == b""  # It has not said that it means this protocol.
 
 
-def test_a_client_is_told_who_it_is(database: Database, server: Serving) -> None:
+def test_a_client_is_told_who_it_is(database: Database, server: RunningServer) -> None:
     def told(**options: Any) -> list[Any]:
         with connect(server, **options) as client:
             names = ("is_superuser", "session_authorization")
@@ -190,7 +190,7 @@ def test_a_client_is_told_who_it_is(database: Database, server: Serving) -> None
 
 
 @pytest.mark.quick
-def test_options_may_have_escaped_blanks(server: Serving) -> None:
+def test_options_may_have_escaped_blanks(server: RunningServer) -> None:
     with connect(server, options=r"-c application_name=a\ b\\c --search-path=public\,\ main") as client:
         assert client.execute("SHOW application_name").fetchone() == ("a b\\c",)
         assert client.execute("SHOW search_path").fetchone() == ("public, main",)
@@ -213,7 +213,7 @@ def test_log_ins_are_bound_to_a_certificate_that_was_renewed(
             assert client.execute("SELECT 1").fetchone() == (1,)
 
 
-def test_a_server_without_certificate_says_so(server: Serving) -> None:
+def test_a_server_without_certificate_says_so(server: RunningServer) -> None:
     assert "does not support SSL" in refusal(server, sslmode="require")
     with connect(server, sslmode="prefer") as client:
         assert client.execute("SELECT 1").fetchone() == (1,)
@@ -233,7 +233,7 @@ def test_a_certificate_that_does_not_fit_its_key_is_refused(certificate: tuple[P
         server_context(*certificate)
 
 
-def test_a_statement_is_cancelled_over_another_connection(server: Serving) -> None:
+def test_a_statement_is_cancelled_over_another_connection(server: RunningServer) -> None:
     with connect(server) as client:
         with cancelling(client.cancel_safe), pytest.raises(psycopg.errors.QueryCanceled):
             client.execute("SELECT count(*) FROM range(100000000000) r(i) WHERE hash(i) = 1")
@@ -253,7 +253,7 @@ def test_where_no_more_clients_are_taken_statements_can_be_cancelled_still(datab
             )
 
 
-def test_only_who_knows_the_key_cancels(server: Serving) -> None:
+def test_only_who_knows_the_key_cancels(server: RunningServer) -> None:
     with connect(server) as client:
         number = client.pgconn.backend_pid
         with socket.create_connection(("127.0.0.1", server.port), timeout=30) as other:
@@ -262,7 +262,7 @@ def test_only_who_knows_the_key_cancels(server: Serving) -> None:
         assert client.execute("SELECT 1").fetchone() == (1,)
 
 
-def test_a_statement_of_a_client_that_is_gone_ends_and_is_rolled_back(server: Serving) -> None:
+def test_a_statement_of_a_client_that_is_gone_ends_and_is_rolled_back(server: RunningServer) -> None:
     with connect(server) as witness, closing(connect(server)) as client:
         witness.execute("CREATE TABLE t (id INTEGER PRIMARY KEY)")
         client.execute("BEGIN")
@@ -315,14 +315,14 @@ def test_a_unix_socket_needs_no_port(database: Database, tmp_path: Path) -> None
         assert client.execute("SELECT 1").fetchone() == (1,)
 
 
-def test_the_database_admin_takes_admin_statements_only(server: Serving) -> None:
+def test_the_database_admin_takes_admin_statements_only(server: RunningServer) -> None:
     with connect(server, dbname="admin") as client:
         assert client.execute("SHOW STATE").fetchall()
         with pytest.raises(psycopg.Error):
             client.execute("CREATE TABLE t (a INTEGER)")
 
 
-def test_statements_wait_while_the_server_is_paused(server: Serving) -> None:
+def test_statements_wait_while_the_server_is_paused(server: RunningServer) -> None:
     with connect(server) as client, connect(server, dbname="admin") as admin:
         server.server.may_run.clear()
         waiting = threading.Thread(target=lambda: client.execute("CREATE TABLE made (a INTEGER)"))
@@ -334,7 +334,7 @@ def test_statements_wait_while_the_server_is_paused(server: Serving) -> None:
 
 
 @pytest.mark.parametrize("binary", [False, True])
-def test_rows_of_changes_have_months_and_infinity(server: Serving, binary: bool) -> None:
+def test_rows_of_changes_have_months_and_infinity(server: RunningServer, binary: bool) -> None:
     with connect(server) as client:
         client.execute("CREATE TABLE t (i INTERVAL, d DATE)")
         sql = b"INSERT INTO t VALUES ('1 month', 'infinity') RETURNING i, d"

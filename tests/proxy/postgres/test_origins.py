@@ -34,7 +34,7 @@ def test_numbers_are_those_of_the_catalog(ask: Asking, sql: str, relation: str, 
 
 
 @pytest.mark.slow
-def test_a_table_that_was_altered_is_told_anew(empty: Asking) -> None:
+def test_a_table_that_was_altered_is_told_again(empty: Asking) -> None:
     empty("CREATE TABLE t (a INTEGER, b INTEGER)")
     assert [number for _, number in _told(empty, "SELECT b FROM t")] == [2]
     empty("ALTER TABLE t DROP COLUMN a")

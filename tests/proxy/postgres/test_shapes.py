@@ -22,9 +22,9 @@ def test_results_tell_where_their_columns_come_from(client: Client) -> None:
         [m.Query("FETCH c")],
     ]
     for asked in ways:
-        client.coming.extend(asked)
-        while client.coming:
-            client.backend.handle(client.coming.popleft())
+        client.inbox.extend(asked)
+        while client.inbox:
+            client.backend.handle(client.inbox.popleft())
         told.add(client.row_description()[2 + len("n\0") :][:6])
     with client.database.session() as session:
         text = translated(session.context, "SELECT oid FROM pg_class WHERE relname = 't'")

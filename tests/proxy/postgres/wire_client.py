@@ -8,20 +8,20 @@ from duckraft.engine.session import Session
 from duckraft.proxy.postgres import messages as m
 from duckraft.proxy.postgres.backend import Backend
 from duckraft.proxy.postgres.state import ClientState
-from duckraft.proxy.server import Address, Listening
+from duckraft.proxy.server import Address, ListenerState
 
 
 class Client:
     """This fake connection passes messages to a backend and buffers its responses."""
 
     def __init__(self, session: Session) -> None:
-        self.coming: deque[m.Message] = deque()
+        self.inbox: deque[m.Message] = deque()
         self.skipping = False
         self.waited = 0
         self._sent = bytearray()
         self.session, self.database = session, session.database
         state = ClientState(session.database, lambda: session, {})
-        self.backend = Backend(self, state, Listening("postgres", Address()))
+        self.backend = Backend(self, state, ListenerState("postgres", Address()))
 
     def send(self, data: bytes) -> None:
         self._sent += data
@@ -29,13 +29,13 @@ class Client:
     def flush(self) -> None: ...
 
     def receive(self) -> m.Message:
-        return self.coming.popleft()
+        return self.inbox.popleft()
 
     def put_first(self, messages) -> None:
-        self.coming.extendleft(reversed(messages))
+        self.inbox.extendleft(reversed(messages))
 
     def peek(self, ahead: int = 0) -> m.Message | None:
-        return self.coming[ahead] if ahead < len(self.coming) else None
+        return self.inbox[ahead] if ahead < len(self.inbox) else None
 
     def wait_while_paused(self) -> None:
         self.waited += 1
@@ -49,9 +49,9 @@ class Client:
 
     def say(self, *messages: m.Message) -> str:
         """Send messages, and return the response types, such as `T D C Z`, with tags, SQLSTATEs and status."""
-        self.coming.extend(messages)
-        while self.coming:
-            message = self.coming.popleft()
+        self.inbox.extend(messages)
+        while self.inbox:
+            message = self.inbox.popleft()
             if isinstance(message, m.Sync | m.Query):
                 self.skipping = False
             if not self.skipping:
@@ -72,11 +72,11 @@ class Client:
         while data:
             kind, length = chr(data[0]), int.from_bytes(data[1:5], "big")
             body, data = data[5 : length + 1], data[length + 1 :]
-            words.append(kind + _told(kind, body))
+            words.append(kind + _summarize_body(kind, body))
         return " ".join(words)
 
 
-def _told(kind: str, body: bytes) -> str:
+def _summarize_body(kind: str, body: bytes) -> str:
     """Summarize a backend message's body by its tag, SQLSTATE, transaction status or first value."""
     if kind == "C":
         return f"({body[:-1].decode()})"

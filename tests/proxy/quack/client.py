@@ -11,13 +11,13 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from duckraft.proxy.quack import wire
-from tests.proxy.quack.wire.captured import capture
+from tests.proxy.quack.wire.capture_files import capture
 
-PATIENCE_S = 60.0
+TIMEOUT_S = 60.0
 ENDLESS = "SELECT count(*) FROM range(1000000000000000) WHERE hash(range) = 0"
 
 _CONSTRUCTED = {item["name"]: item["message"] for item in capture("v3-constructed")["items"]}
-ASKS_SCHEMAS, ASKS_TABLES = (_CONSTRUCTED[name]["sql"] for name in ("catalog_schemas", "catalog_tables"))
+SCHEMAS_QUERY, TABLES_QUERY = (_CONSTRUCTED[name]["sql"] for name in ("catalog_schemas", "catalog_tables"))
 """DuckDB 2.0 sends these catalog queries at ATTACH."""
 
 Row = tuple[Any, ...]
@@ -35,9 +35,9 @@ class RefusedError(Exception):
 def post(port: int, body: bytes, tls: ssl.SSLContext | None = None) -> bytes:
     """POST a Quack message on a new connection, and return the response body."""
     if tls is None:
-        connection = http.client.HTTPConnection("127.0.0.1", port, timeout=PATIENCE_S)
+        connection = http.client.HTTPConnection("127.0.0.1", port, timeout=TIMEOUT_S)
     else:
-        connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=PATIENCE_S, context=tls)
+        connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=TIMEOUT_S, context=tls)
     try:
         connection.request("POST", "/quack", body)
         response = connection.getresponse()
@@ -136,8 +136,8 @@ def rows_in(chunks: Sequence[Any]) -> list[Row]:
 
 
 def until(holds: Callable[[], object]) -> None:
-    """Poll until a condition holds, and fail the test after `PATIENCE_S`."""
-    end = time.monotonic() + PATIENCE_S
+    """Poll until a condition holds, and fail the test after `TIMEOUT_S`."""
+    end = time.monotonic() + TIMEOUT_S
     while not holds():
         assert time.monotonic() < end
         time.sleep(0.01)

@@ -10,7 +10,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from duckraft.proxy.quack.connection import QuackConnection
 from tests.proxy.quack.client import Client
-from tests.proxy.server_thread import Serving, serving
+from tests.proxy.server_thread import RunningServer, serving
 
 
 @pytest.fixture
@@ -29,12 +29,12 @@ def session(database: Database) -> Iterator[Session]:
 
 
 @pytest.fixture
-def running(session: Session) -> Iterator[Serving]:
+def running(session: Session) -> Iterator[RunningServer]:
     with serving(session.database, QuackConnection) as found:
         yield found
         found.server.loop.call_soon_threadsafe(found.server.hurry)
 
 
 @pytest.fixture
-def client(running: Serving) -> Client:
+def client(running: RunningServer) -> Client:
     return Client(running.port)

@@ -13,8 +13,8 @@ from duckraft.proxy.control import Control
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.quack import attachment, wire
 from duckraft.proxy.quack.connection import QuackConnection
-from tests.proxy.quack.client import ASKS_TABLES, ENDLESS, PATIENCE_S, Client, RefusedError, sent, until
-from tests.proxy.server_thread import Serving, serving
+from tests.proxy.quack.client import ENDLESS, TABLES_QUERY, TIMEOUT_S, Client, RefusedError, sent, until
+from tests.proxy.server_thread import RunningServer, serving
 
 pytestmark = pytest.mark.slow
 
@@ -31,7 +31,7 @@ def _ask(session: Session, sql: str) -> list[tuple[object, ...]]:
     return session.execute(sql).fetchall()
 
 
-def test_tokens_are_of_users_with_their_rights(running: Serving, session: Session) -> None:
+def test_tokens_are_of_users_with_their_privileges(running: RunningServer, session: Session) -> None:
     session.execute("CREATE USER ada PASSWORD 'a: secret' CONNECTION LIMIT 1")
     session.execute("GRANT SELECT ON t TO ada")
     session.execute("CREATE TABLE hidden AS SELECT 1 AS a")
@@ -40,7 +40,7 @@ def test_tokens_are_of_users_with_their_rights(running: Serving, session: Sessio
             Client(running.port, token)
         assert raised.value.sqlstate == "28P01"
     client = Client(running.port, "ada:a: secret")
-    assert len(client.own(ASKS_TABLES)) == 2
+    assert len(client.own(TABLES_QUERY)) == 2
     assert len(client("SELECT #1 FROM main.t")) == 3
     assert client.feed("SELECT count(*) FROM t JOIN {} ON col0 = i", ["INTEGER"], [(1,)]) == [(1,)]
     for sql in (
@@ -65,18 +65,18 @@ def test_tokens_are_of_users_with_their_rights(running: Serving, session: Sessio
 
 def test_who_came_before_the_first_user_may_do_nothing_behind_it(client: Client, session: Session) -> None:
     session.execute("CREATE USER ada PASSWORD 'secret'")
-    for sql in ("FROM t", ASKS_TABLES):
+    for sql in ("FROM t", TABLES_QUERY):
         with pytest.raises(RefusedError, match=r"SQLSTATE: (28000|42501)"):
             client(sql)
 
 
 @pytest.mark.quick
 def test_who_leaves_while_it_logs_in_takes_no_place(
-    running: Serving, session: Session, monkeypatch: pytest.MonkeyPatch
+    running: RunningServer, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     session.execute("CREATE USER ada PASSWORD 'secret'")
     has_left = threading.Event()
-    monkeypatch.setattr(running.server.log_ins.authentication, "check", lambda *_: has_left.wait(PATIENCE_S))
+    monkeypatch.setattr(running.server.logins.authentication, "check", lambda *_: has_left.wait(TIMEOUT_S))
     with sent(running.port, wire.encode(wire.ConnectionRequest("ada:secret", "", "", 3, 3), 3)):
         until(lambda: any(one._running for one in list(running.server.connections)))
         (one,) = running.server.connections
@@ -87,9 +87,9 @@ def test_who_leaves_while_it_logs_in_takes_no_place(
 
 
 @pytest.mark.quick
-def test_who_fails_often_must_wait(running: Serving, session: Session) -> None:
+def test_who_fails_often_must_wait(running: RunningServer, session: Session) -> None:
     session.execute("CREATE USER ada PASSWORD 'secret'")
-    running.server.log_ins._limit._now = lambda: 0.0
+    running.server.logins._limit._now = lambda: 0.0
     for _ in range(3):
         with pytest.raises(RefusedError, match="28P01"):
             Client(running.port, "ada:wrong")
@@ -101,7 +101,7 @@ def test_who_fails_often_must_wait(running: Serving, session: Session) -> None:
 def test_a_token_names_a_further_database(client: Client) -> None:
     client("CREATE DATABASE shop")
     other = Client(client.port, "/shop:")
-    assert other.own(ASKS_TABLES) == []
+    assert other.own(TABLES_QUERY) == []
     with pytest.raises(RefusedError, match="3D000"):
         Client(client.port, "/nosuch:")
     client("DROP DATABASE shop WITH (FORCE)")
@@ -110,7 +110,7 @@ def test_a_token_names_a_further_database(client: Client) -> None:
 
 
 @pytest.mark.quick
-def test_a_version_that_is_not_spoken_is_refused(running: Serving) -> None:
+def test_a_version_that_is_not_spoken_is_refused(running: RunningServer) -> None:
     first = Client(running.port, version=1)
     assert (first.granted.version, first.granted.lease_s) == (1, 0)
     with pytest.raises(RefusedError, match="Unsupported Quack version"):
@@ -149,7 +149,9 @@ def test_a_silent_client_of_version_1_makes_way(session: Session, monkeypatch: p
             silent.own("SELECT 1")
 
 
-def test_a_lease_that_is_not_renewed_ends_session_and_transaction(running: Serving, session: Session) -> None:
+def test_a_lease_that_is_not_renewed_ends_session_and_transaction(
+    running: RunningServer, session: Session
+) -> None:
     client = Client(running.port)
     client("BEGIN")
     client("DELETE FROM t WHERE i = 1")
@@ -172,7 +174,7 @@ def test_heartbeats_keep_a_lease_but_are_no_use_of_the_session(session: Session)
 
 
 @pytest.mark.quick
-def test_a_session_is_killed(client: Client, running: Serving, session: Session) -> None:
+def test_a_session_is_killed(client: Client, running: RunningServer, session: Session) -> None:
     session.database.gateway.server = Control(running.server, lambda: None)
     with ThreadPoolExecutor(1) as pool:
         asked = pool.submit(client, ENDLESS)
@@ -184,7 +186,7 @@ def test_a_session_is_killed(client: Client, running: Serving, session: Session)
     until(lambda: not running.server.connections)
 
 
-def test_statements_wait_while_the_server_is_paused(client: Client, running: Serving) -> None:
+def test_statements_wait_while_the_server_is_paused(client: Client, running: RunningServer) -> None:
     running.server.may_run.clear()
     (one,) = running.server.connections
     with ThreadPoolExecutor(1) as pool:
@@ -197,7 +199,7 @@ def test_statements_wait_while_the_server_is_paused(client: Client, running: Ser
 
 
 def test_a_server_that_stops_lets_a_transaction_end_over_new_sockets(
-    running: Serving, session: Session
+    running: RunningServer, session: Session
 ) -> None:
     idle, working = Client(running.port), Client(running.port)
     working("BEGIN")
@@ -210,7 +212,7 @@ def test_a_server_that_stops_lets_a_transaction_end_over_new_sockets(
         Client(running.port)
     assert len(working("FROM range(100000)")) == 100000
     working("COMMIT")
-    stopped.result(PATIENCE_S)
+    stopped.result(TIMEOUT_S)
     assert _ask(session, "FROM t") == []
     with pytest.raises(ConnectionRefusedError):
         Client(running.port)

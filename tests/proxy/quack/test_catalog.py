@@ -8,7 +8,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from duckraft.proxy.quack.connection import QuackConnection
-from tests.proxy.quack.client import ASKS_SCHEMAS, ASKS_TABLES, Client, RefusedError
+from tests.proxy.quack.client import SCHEMAS_QUERY, TABLES_QUERY, Client, RefusedError
 from tests.proxy.quack.kinds_of_tables import TABLES, make_tables
 from tests.proxy.server_thread import serving
 
@@ -21,10 +21,10 @@ def test_a_plain_duckdb_binds_every_table_and_gets_the_types_that_it_expects(dat
     make_tables(database)
     with serving(database, QuackConnection) as running, duckdb.connect() as plain:
         client = Client(running.port)
-        schemas = {oid: path for oid, _, path, _ in client.own(ASKS_SCHEMAS)}
+        schemas = {oid: path for oid, _, path, _ in client.own(SCHEMAS_QUERY)}
         assert sorted(schemas.values()) == [["Odd Schema"], ["main"]]
         plain.execute('CREATE SCHEMA "Odd Schema"')
-        listed = client.own(ASKS_TABLES)
+        listed = client.own(TABLES_QUERY)
         assert [(schemas[oid], name) for oid, name, kind in listed if kind == "view"] == [(["main"], "names")]
         for _, sql, kind in listed:
             if kind == "table":
@@ -44,20 +44,20 @@ def test_a_plain_duckdb_binds_every_table_and_gets_the_types_that_it_expects(dat
 def test_oids_are_the_same_in_every_process_and_further_conditions_hold(
     client: Client, session: Session
 ) -> None:
-    assert client.own(ASKS_SCHEMAS) == [(80631172487624, "memory", ["main"], "memory")]
+    assert client.own(SCHEMAS_QUERY) == [(80631172487624, "memory", ["main"], "memory")]
     session.execute("CREATE SCHEMA s")
     session.execute("CREATE TABLE s.u (a INTEGER)")
-    narrowed = ASKS_TABLES.replace("()", "() WHERE schema_name = 's'")
+    narrowed = TABLES_QUERY.replace("()", "() WHERE schema_name = 's'")
     assert [sql for _, sql, _ in client.own(narrowed)] == ['CREATE TABLE "s"."u"("a" INTEGER);']
     for sql in ("DROP TABLE t", "DROP TABLE s.u"):
         session.execute(sql)
-    assert client.own(ASKS_TABLES) == []
+    assert client.own(TABLES_QUERY) == []
 
 
 def test_a_table_that_has_changed_is_refused_until_the_client_asks_again(
     client: Client, session: Session
 ) -> None:
-    client.own(ASKS_TABLES)
+    client.own(TABLES_QUERY)
     session.execute("CREATE TABLE other (a INTEGER)")
     session.execute("ALTER TABLE t ALTER s SET DEFAULT 'new'")
     assert sorted(client("SELECT #2, #1 FROM main.t")) == [("a", 1), ("b", 2), ("c", 3)]
@@ -66,15 +66,15 @@ def test_a_table_that_has_changed_is_refused_until_the_client_asks_again(
     session.execute("ALTER TABLE t ALTER s TYPE BLOB")
     with pytest.raises(RefusedError, match="quack_clear_cache"):
         client("SELECT #2 FROM main.t")
-    client.own(ASKS_TABLES.replace("()", "() WHERE schema_name = 'another'"))
+    client.own(TABLES_QUERY.replace("()", "() WHERE schema_name = 'another'"))
     with pytest.raises(RefusedError, match="quack_clear_cache"):
         client("SELECT #2 FROM main.t")
-    client.own(ASKS_TABLES)
+    client.own(TABLES_QUERY)
     assert sorted(client("SELECT #2 FROM main.t")) == [(b"a",), (b"b",), (b"c",)]
 
 
 def test_a_client_knows_the_tables_that_it_has_made_without_asking(client: Client, session: Session) -> None:
-    client.own(ASKS_TABLES)
+    client.own(TABLES_QUERY)
     client.own("BEGIN TRANSACTION")
     client.own("CREATE OR REPLACE TABLE main.t(a DOUBLE);")
     client.own("CREATE TABLE main.u(a DOUBLE);")
@@ -93,7 +93,7 @@ def test_a_null_that_stands_for_a_default_is_never_stored(client: Client) -> Non
         "CREATE OR REPLACE TABLE t (i INTEGER NOT NULL DEFAULT nextval('n'), s VARCHAR DEFAULT 'a' || 'b',"
         " g INTEGER AS (i + 1))"
     )
-    client.own(ASKS_TABLES)
+    client.own(TABLES_QUERY)
     types = ["INTEGER", "VARCHAR", "INTEGER"]
     assert client.feed(INSERT, types, [(None, "x", None)]) == [(1,)]
     assert client.feed(INSERT, types, [(7, "y", None)]) == [(1,)]

@@ -17,12 +17,12 @@ from duckraft.proxy.quack import connection, wire
 from duckraft.proxy.quack.connection import QuackConnection
 from duckraft.proxy.tls import server_context
 from tests.proxy.certificates import make_certificate
-from tests.proxy.quack.client import PATIENCE_S, Client, RefusedError, post, until
-from tests.proxy.server_thread import Serving, serving
+from tests.proxy.quack.client import TIMEOUT_S, Client, RefusedError, post, until
+from tests.proxy.server_thread import RunningServer, serving
 
 
 def _http(port: int) -> closing[http.client.HTTPConnection]:
-    return closing(http.client.HTTPConnection("127.0.0.1", port, timeout=PATIENCE_S))
+    return closing(http.client.HTTPConnection("127.0.0.1", port, timeout=TIMEOUT_S))
 
 
 def _asked(
@@ -55,7 +55,7 @@ def test_what_is_no_message_gets_an_error_that_every_client_reads(client: Client
 
 
 def test_what_is_no_http_is_told_so(client: Client) -> None:
-    with socket.create_connection(("127.0.0.1", client.port), PATIENCE_S) as one, one.makefile("rb") as lines:
+    with socket.create_connection(("127.0.0.1", client.port), TIMEOUT_S) as one, one.makefile("rb") as lines:
         one.sendall(b"SELECT 1;\r\n\r\n")
         assert lines.read().startswith(b"HTTP/1.1 400")
 
@@ -68,7 +68,7 @@ def test_only_a_session_may_send_much_and_not_beyond_the_limit(session: Session)
             Client(running.port)(f"SELECT '{'x' * (4 << 20)}'")
 
 
-def test_browsers_come_in_only_where_there_are_users(running: Serving, session: Session) -> None:
+def test_browsers_come_in_only_where_there_are_users(running: RunningServer, session: Session) -> None:
     body, origin = wire.encode(wire.ConnectionRequest("ada:secret", "", "", 3, 3), 3), {"Origin": "null"}
     with _http(running.port) as one:
         assert _asked(one, "POST", "/quack", body, origin)[::2] == (403, None)
@@ -104,7 +104,7 @@ def test_what_is_sent_right_behind_the_handshake_stays_in_order(session: Session
             assert b"08P01" in post(running.port, bytes(300_000), trusting)
 
 
-def test_a_server_without_a_certificate_hangs_up_on_tls(running: Serving) -> None:
+def test_a_server_without_a_certificate_hangs_up_on_tls(running: RunningServer) -> None:
     with pytest.raises((ssl.SSLError, ConnectionError)):
         Client(running.port, tls=ssl.create_default_context())
 
@@ -128,7 +128,7 @@ def test_silent_sockets_make_way_and_are_not_waited_for(
     monkeypatch.setattr(Limits, "quack_sockets", 3)
     with serving(session.database, QuackConnection) as running, ExitStack() as held:
         address = ("127.0.0.1", running.port)
-        silent = [held.enter_context(socket.create_connection(address, PATIENCE_S)) for _ in range(3)]
+        silent = [held.enter_context(socket.create_connection(address, TIMEOUT_S)) for _ in range(3)]
         until(
             lambda: len(running.server.shared.get("quack").sockets) == 3 if running.server.shared else False
         )

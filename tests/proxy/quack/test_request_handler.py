@@ -10,10 +10,10 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from duckraft.proxy.quack import wire
-from duckraft.proxy.quack.request_handler import MOST_OPEN
+from duckraft.proxy.quack.request_handler import MAX_OPEN_QUERIES
 from tests.proxy.quack.client import ENDLESS, Client, RefusedError, post, rows_in, sent, until
-from tests.proxy.quack.wire.captured import MESSAGES, capture
-from tests.proxy.server_thread import Serving
+from tests.proxy.quack.wire.capture_files import MESSAGES, capture
+from tests.proxy.server_thread import RunningServer
 
 pytestmark = pytest.mark.slow
 
@@ -45,7 +45,7 @@ def test_batches_are_asked_for_at_once_in_any_order_and_again(client: Client) ->
 
 
 @pytest.mark.quick
-def test_version_1_gets_each_batch_once_and_the_end_as_often_as_it_asks(running: Serving) -> None:
+def test_version_1_gets_each_batch_once_and_the_end_as_often_as_it_asks(running: RunningServer) -> None:
     client = Client(running.port, version=1)
     begun = client.send(wire.PrepareRequest(NUMBERS))
     with ThreadPoolExecutor(4) as pool:
@@ -82,7 +82,7 @@ def test_the_end_of_a_result_is_told_behind_the_next_statement(client: Client) -
 
 
 def test_the_oldest_open_result_makes_way(client: Client) -> None:
-    begun = [client.prepare("FROM range(10)", 0) for _ in range(MOST_OPEN + 1)]
+    begun = [client.prepare("FROM range(10)", 0) for _ in range(MAX_OPEN_QUERIES + 1)]
     with pytest.raises(RefusedError, match="Result has been closed"):
         client.rest(begun[0])
     assert len(client.rest(begun[1])) == 10
@@ -135,7 +135,9 @@ def test_a_statement_ends_when_its_socket_is_gone(client: Client, database: Data
 
 
 @pytest.mark.quick
-def test_the_end_of_a_commit_that_nobody_has_heard_is_recorded(running: Serving, session: Session) -> None:
+def test_the_end_of_a_commit_that_nobody_has_heard_is_recorded(
+    running: RunningServer, session: Session
+) -> None:
     client = Client(running.port)
     client("BEGIN")
     client("INSERT INTO t VALUES (4, 'd')")
@@ -154,7 +156,7 @@ def test_the_end_of_a_commit_that_nobody_has_heard_is_recorded(running: Serving,
     assert session.execute("SELECT count(*) FROM t").fetchall() == [(4,)]
 
 
-def test_answers_are_the_bytes_of_a_real_duckdb_2(running: Serving) -> None:
+def test_answers_are_the_bytes_of_a_real_duckdb_2(running: RunningServer) -> None:
     client = Client(running.port, lease_s=60)
 
     def answer(request: wire.Request) -> bytes:
@@ -210,7 +212,7 @@ def test_the_requests_of_version_3_get_the_answers_that_were_written_down(
     ],
 )
 def test_a_recorded_session_of_version_1_gets_the_same_bytes(
-    running: Serving, session: Session, name: str, others: set[int]
+    running: RunningServer, session: Session, name: str, others: set[int]
 ) -> None:
     for sql in (
         "DROP TABLE t",

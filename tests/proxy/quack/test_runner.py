@@ -6,8 +6,8 @@ import pytest
 
 from duckraft.engine.session import Session
 from duckraft.proxy.quack.connection import QuackConnection
-from tests.proxy.quack.client import ASKS_TABLES, Client, RefusedError
-from tests.proxy.server_thread import Serving, serving
+from tests.proxy.quack.client import TABLES_QUERY, Client, RefusedError
+from tests.proxy.server_thread import RunningServer, serving
 
 pytestmark = pytest.mark.slow
 
@@ -39,15 +39,15 @@ def test_of_several_statements_all_run_and_the_first_rows_are_answered(client: C
         client("SELECT 1; SELECT CASE WHEN range = 900000 THEN error('late') END FROM range(1000000)")
 
 
-def test_rows_are_counted_and_not_read(client: Client, running: Serving) -> None:
-    client.own(ASKS_TABLES)
+def test_rows_are_counted_and_not_read(client: Client, running: RunningServer) -> None:
+    client.own(TABLES_QUERY)
     assert client("SELECT NULL::BOOLEAN FROM main.t") == [(None,)] * 3
     (attachment,) = running.server.connections
     assert attachment.session.statement == 'SELECT count(*) FROM "main"."t"'
 
 
 def test_the_begin_of_a_client_waits_for_the_first_change(
-    client: Client, running: Serving, session: Session
+    client: Client, running: RunningServer, session: Session
 ) -> None:
     (attachment,) = running.server.connections
     client.own("BEGIN TRANSACTION")
@@ -87,9 +87,9 @@ def test_a_session_keeps_its_settings_and_speaks_duckdb_whatever_the_server_says
         client = Client(running.port)
         assert client("SELECT 1 / 2") == [(0.5,)]
         client("CREATE SCHEMA s; USE s; CREATE TABLE t AS SELECT 42 AS a")
-        client.own(ASKS_TABLES)
+        client.own(TABLES_QUERY)
         assert client("FROM t") == [(42,)]
         client("CREATE TEMP TABLE u AS SELECT 1; CREATE TABLE main.u AS SELECT 2")
-        client.own(ASKS_TABLES)
+        client.own(TABLES_QUERY)
         assert client("SELECT #1 FROM u") == [(1,)]
         assert sorted(client("SELECT #1 FROM main.t")) == [(1,), (2,), (3,)]

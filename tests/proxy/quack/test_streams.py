@@ -11,7 +11,7 @@ from duckraft.engine.executor.remote.failover_wait import no_primary_error
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.session import Session
 from duckraft.proxy.quack import streams, wire
-from tests.proxy.quack.client import ASKS_TABLES, Client, RefusedError, stream_call
+from tests.proxy.quack.client import TABLES_QUERY, Client, RefusedError, stream_call
 
 TYPES = ("INTEGER", "VARCHAR")
 INSERT = f"INSERT INTO main.t SELECT * FROM {stream_call('s', TYPES)}"
@@ -59,7 +59,7 @@ def test_a_stream_stands_wherever_a_table_may(client: Client) -> None:
 def test_rows_are_inserted_once_more_if_their_primary_was_lost(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    client.own(ASKS_TABLES)
+    client.own(TABLES_QUERY)
     execute, refusals = Session.execute, [no_primary_error("the primary was lost")]
 
     def losing(self: Session, sql: str, parameters: Any = None, rows: Any = None, **more: Any) -> Result:

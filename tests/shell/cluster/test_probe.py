@@ -12,16 +12,16 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
 from duckraft.proxy.lines.connection import LinesConnection
-from duckraft.shell.cluster.probe import ask
+from duckraft.shell.cluster.probe import query_node
 from tests.proxy.server_thread import serving
 
 
 def test_it_has_the_rows_or_the_error() -> None:
     with Database.open(shards=1) as database, serving(database, LinesConnection) as running:
         address = f"127.0.0.1:{running.port}"
-        assert ask(address, "SELECT a, 'x' FROM range(2) t(a)", 30) == [[0, "x"], [1, "x"]]
+        assert query_node(address, "SELECT a, 'x' FROM range(2) t(a)", 30) == [[0, "x"], [1, "x"]]
         with pytest.raises(OperationalError, match="nosuch") as caught:
-            ask(address, "SELECT nosuch", 30)
+            query_node(address, "SELECT nosuch", 30)
         assert caught.value.sqlstate == "42703"
 
 
@@ -52,10 +52,10 @@ def server(answer: bytes | None) -> Iterator[str]:
 @pytest.mark.parametrize("answer", [None, b"", b"not json\n", b'{"duckraft":"1"}\n'])
 def test_whoever_does_not_answer_is_not_waited_for(answer: bytes | None) -> None:
     with server(answer) as address, pytest.raises(OperationalError, match="no response from") as caught:
-        ask(address, "SELECT 1", 0.05)
+        query_node(address, "SELECT 1", 0.05)
     assert caught.value.sqlstate == "08001"
 
 
 def test_where_nobody_listens_there_is_no_answer() -> None:
     with pytest.raises(OperationalError, match="no response from"):
-        ask("127.0.0.1:1", "SELECT 1", 1)
+        query_node("127.0.0.1:1", "SELECT 1", 1)

@@ -5,12 +5,14 @@ from __future__ import annotations
 import pytest
 
 from duckraft.shell.commands.arguments import UnfinishedQuoteError, split_arguments
-from duckraft.shell.commands.command import Reading
+from duckraft.shell.commands.command import ArgumentStyle
 
 VARIABLES = {"x": "1 2", "file": "a.sql"}
 
 
-def split(text: str, reading: Reading = Reading.WORDS, several: bool = True) -> tuple[list[str], str]:
+def split(
+    text: str, reading: ArgumentStyle = ArgumentStyle.WORDS, several: bool = True
+) -> tuple[list[str], str]:
     return split_arguments(text, reading, several, VARIABLES, lambda program: f"<{program}>")
 
 
@@ -45,12 +47,12 @@ def test_variables_and_programs_are_replaced_outside_of_quotes(text: str, words:
 
 
 def test_names_keep_their_double_quotes() -> None:
-    assert split('"a b"."c" \'d\'', Reading.NAMES) == (['"a b"."c"', "d"], "")
+    assert split('"a b"."c" \'d\'', ArgumentStyle.NAMES) == (['"a b"."c"', "d"], "")
 
 
 def test_a_line_is_one_word() -> None:
-    assert split(" ls ':x  \\ b", Reading.LINE) == (["ls ':x  \\ b"], "")
-    assert split("  ", Reading.LINE) == ([], "")
+    assert split(" ls ':x  \\ b", ArgumentStyle.LINE) == (["ls ':x  \\ b"], "")
+    assert split("  ", ArgumentStyle.LINE) == ([], "")
 
 
 def test_a_backslash_begins_the_next_command_outside_of_quotes() -> None:

@@ -137,7 +137,7 @@ def test_a_view_of_what_is_gone_stays_as_a_comment(shell: Interpreter, capsys: C
 
 
 @pytest.mark.slow
-def test_a_dump_has_tables_over_groups_beside_others(database: Database, capsys: Capture) -> None:
+def test_a_dump_has_distributed_tables_beside_others(database: Database, capsys: Capture) -> None:
     with Database.open(None, shards=1) as east, Database.open(None, shards=1) as west:
         database.gateway.groups = InProcess({"east": east, "west": west})
         script = dump(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.shell.commands.patterns import matching
+from duckraft.shell.commands.patterns import pattern_condition
 from duckraft.shell.exceptions import CommandError
 
 
@@ -18,9 +18,9 @@ from duckraft.shell.exceptions import CommandError
     ],
 )
 def test_a_pattern_is_a_condition(pattern: str, condition: str) -> None:
-    assert matching(pattern, "s", "t") == condition
+    assert pattern_condition(pattern, "s", "t") == condition
 
 
 def test_too_many_parts_are_refused() -> None:
     with pytest.raises(CommandError, match="too many dotted names"):
-        matching("a.b.c", "s", "t")
+        pattern_condition("a.b.c", "s", "t")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.shell.formats.cells import cut, display_width, pad, show_controls
+from duckraft.shell.formats.cells import display_width, pad, show_controls, truncate
 
 
 @pytest.mark.parametrize(
@@ -16,11 +16,11 @@ def test_texts_are_as_wide_as_a_terminal_shows_them(text: str, width: int) -> No
 
 
 def test_a_cut_text_has_a_mark_and_no_half_characters() -> None:
-    assert cut("duck", 4) == "duck"
-    assert cut("ducks", 4) == "duc…"
-    assert cut("日本語", 4) == "日…"
-    assert cut("👩‍👩‍👧👩‍👩‍👧", 3) == "👩‍👩‍👧…"
-    assert cut("ducks", 1) == "…"
+    assert truncate("duck", 4) == "duck"
+    assert truncate("ducks", 4) == "duc…"
+    assert truncate("日本語", 4) == "日…"
+    assert truncate("👩‍👩‍👧👩‍👩‍👧", 3) == "👩‍👩‍👧…"
+    assert truncate("ducks", 1) == "…"
 
 
 def test_what_a_terminal_would_do_something_for_is_shown() -> None:

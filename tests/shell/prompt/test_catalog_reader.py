@@ -20,7 +20,7 @@ def reader(database: Database) -> Iterator[CatalogReader]:
 
 def tables(reader: CatalogReader) -> list[str]:
     """The user's tables, once the thread has looked."""
-    reader.look()
+    reader.refresh()
     assert reader.wait(60)
     return [one.name for one in reader.names.relations if one.kind != "system table"]
 
@@ -73,7 +73,7 @@ def test_another_database_has_other_names(database: Database) -> None:
             other_session.execute("CREATE TABLE geese (id INTEGER)")
         assert tables(reader) == ["ducks"]
         databases[0] = other
-        reader.start_over()
+        reader.invalidate()
         assert tables(reader) == ["geese"]
         reader.close()
 

@@ -26,7 +26,7 @@ def completer(shell: Interpreter) -> Iterator[ShellCompleter]:
         'create table geese (id int, age int, "flies far" boolean); create schema pond; create table pond.fish (a int)'
     )
     reader = CatalogReader(lambda: shell.database)
-    reader.look()
+    reader.refresh()
     assert reader.wait(60)
     yield ShellCompleter(shell, reader)
     reader.close()

@@ -9,7 +9,7 @@ from prompt_toolkit.buffer import Buffer
 from prompt_toolkit.document import Document
 from prompt_toolkit.history import InMemoryHistory
 
-from duckraft.shell.prompt.editor import FromHistory, readline_has_vi
+from duckraft.shell.prompt.editor import HistorySuggester, readline_has_vi
 
 
 @pytest.mark.parametrize(
@@ -30,7 +30,7 @@ def test_the_latest_statement_that_begins_so_is_suggested_up_to_its_line_break(
     for entry in ("select 0;", "from t;", "from  t;", "select 1,\n  2;", "insert " + "x" * 1000):
         history.append_string(entry)
     document = Document(typed)
-    suggestion = FromHistory().get_suggestion(Buffer(document=document, history=history), document)
+    suggestion = HistorySuggester().get_suggestion(Buffer(document=document, history=history), document)
     assert (suggestion and suggestion.text) == rest
 
 

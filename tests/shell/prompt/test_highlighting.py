@@ -6,7 +6,7 @@ import pytest
 from prompt_toolkit.document import Document
 
 from duckraft.shell.formats.theme import THEMES
-from duckraft.shell.prompt.highlighting import LONGEST_TEXT, STYLES, SqlLexer
+from duckraft.shell.prompt.highlighting import MAX_HIGHLIGHTED_CHARS, STYLES, SqlLexer
 from duckraft.shell.prompt.known_names import Function, Names
 
 LEXER = SqlLexer(lambda: Names(functions=(Function("sum", "(arg)", "", gives_table=False),)))
@@ -40,10 +40,10 @@ def test_a_command_is_no_sql() -> None:
 
 
 def test_a_long_text_stays_plain_and_whole() -> None:
-    text = "select 1;\n" * LONGEST_TEXT
+    text = "select 1;\n" * MAX_HIGHLIGHTED_CHARS
     line = LEXER.lex_document(Document(text))
     assert line(7) == [("", "select 1;")]
-    assert line(LONGEST_TEXT + 7) == []
+    assert line(MAX_HIGHLIGHTED_CHARS + 7) == []
 
 
 @pytest.mark.parametrize("theme", THEMES)

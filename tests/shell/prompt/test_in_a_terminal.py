@@ -157,5 +157,5 @@ def test_a_window_of_one_column_can_be_used(tmp_path: Path) -> None:
 def test_a_lost_terminal_ends_the_shell(tmp_path: Path) -> None:
     terminal = Terminal(state=tmp_path)
     terminal.wait_for_end("duckraft>")
-    terminal.hang_up()
+    terminal.terminate()
     assert terminal.end() == 128 + signal.SIGHUP

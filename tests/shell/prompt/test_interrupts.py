@@ -28,7 +28,7 @@ def test_what_runs_is_stopped_and_nothing_else() -> None:
     assert signal.getsignal(signal.SIGINT) is before
 
 
-def test_a_second_one_does_not_strike_while_the_first_is_dealt_with() -> None:
+def test_a_second_one_does_not_strike_while_the_first_is_distributed_with() -> None:
     done: list[str] = []
 
     def struck() -> None:

@@ -9,7 +9,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 
 
-class OneDatabase:
+class FakeStage:
     """This class replaces `Stage` in tests. It records commands in `commands` instead of running them."""
 
     def __init__(self, folder: Path | None = None, *, keeps: bool = False) -> None:
@@ -28,7 +28,7 @@ class OneDatabase:
         for who in [who for who in self._sessions if who]:
             self._sessions.pop(who).close()
 
-    def __enter__(self) -> OneDatabase:
+    def __enter__(self) -> FakeStage:
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -13,16 +13,16 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
-from duckraft.shell.tour.chapters import Stop, chapters, preparation
+from duckraft.shell.tour.chapters import TourStep, chapters, preparation
 from duckraft.shell.tour.flights import TABLES, FlightFiles, find_flights
 
 SHARDS = 3
 NO_FILES = FlightFiles({table: Path(f"{table}.csv") for table in TABLES})
 
 
-def stops(files: FlightFiles = NO_FILES) -> list[Stop]:
+def stops(files: FlightFiles = NO_FILES) -> list[TourStep]:
     everything = [stop for chapter in chapters(files, SHARDS) for stop in chapter.stops]
-    return [stop for stop in everything if isinstance(stop, Stop)]
+    return [stop for stop in everything if isinstance(stop, TourStep)]
 
 
 QUERIES = [stop for stop in stops() if stop.sql.startswith("SELECT") and "duckraft." not in stop.sql]
@@ -44,7 +44,9 @@ def test_there_are_queries() -> None:
 
 
 @pytest.mark.parametrize("stop", QUERIES, ids=lambda stop: re.sub(r"\W+", "-", stop.sql[:40]))
-def test_a_query_gives_the_rows_of_plain_duckdb(sharded_and_plain: tuple[Session, Any], stop: Stop) -> None:
+def test_a_query_gives_the_rows_of_plain_duckdb(
+    sharded_and_plain: tuple[Session, Any], stop: TourStep
+) -> None:
     session, plain = sharded_and_plain
     result = session.execute(stop.sql)
     expected = plain.execute(stop.sql)

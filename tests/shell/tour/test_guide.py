@@ -8,29 +8,29 @@ from typing import Any
 import pytest
 
 from duckraft.engine.errors import Error
-from duckraft.shell.tour.chapters import Chapter, ClusterCommand, Stop
+from duckraft.shell.tour.chapters import Chapter, ClusterCommand, TourStep
 from duckraft.shell.tour.guide import Guide
 from duckraft.shell.tour.page import PlainPage
 
-from .stages import OneDatabase
+from .stages import FakeStage
 
 
 @pytest.fixture
 def stage() -> Iterator[Any]:
-    with OneDatabase() as stage:
+    with FakeStage() as stage:
         yield stage
 
 
-def show(stage: Any, *stops: Stop | ClusterCommand) -> None:
+def show(stage: Any, *stops: TourStep | ClusterCommand) -> None:
     Guide(stage, PlainPage()).show(1, Chapter("First", "The beginning.", stops))
 
 
 def test_plans_first_rows_and_times_are_shown(stage: Any, capsys: pytest.CaptureFixture[str]) -> None:
     show(
         stage,
-        Stop("A table.", "CREATE TABLE t (a INTEGER) SHARD BY HASH (a) SHARDS 2"),
-        Stop("Its rows.", "SELECT a FROM t", plan=True),
-        Stop("Twenty rows.", "SELECT * FROM range(20)"),
+        TourStep("A table.", "CREATE TABLE t (a INTEGER) SHARD BY HASH (a) SHARDS 2"),
+        TourStep("Its rows.", "SELECT a FROM t", plan=True),
+        TourStep("Twenty rows.", "SELECT * FROM range(20)"),
     )
     out = capsys.readouterr().out
     assert "\n1. First\n========\nThe beginning.\n" in out
@@ -50,17 +50,17 @@ def test_a_statement_that_waits_is_told_of_when_its_session_goes_on(
 ) -> None:
     show(
         stage,
-        Stop("", "CREATE TABLE t (a INTEGER PRIMARY KEY) SHARD BY HASH (a) SHARDS 2"),
-        Stop("", "INSERT INTO t VALUES (1), (2)"),
-        Stop("", "BEGIN", who="Ada"),
-        Stop("", "DELETE FROM t WHERE a = 1", who="Ada"),
-        Stop("", "BEGIN", who="Alan"),
-        Stop("", "DELETE FROM t WHERE a = 2", who="Alan"),
-        Stop("", "DELETE FROM t WHERE a = 2", who="Ada", waits=True),
-        Stop("", "DELETE FROM t WHERE a = 1", who="Alan", fails="40P01"),
-        Stop("", "ROLLBACK", who="Alan"),
-        Stop("", "COMMIT", who="Ada"),
-        Stop("", "SELECT count(*) AS left_over FROM t"),
+        TourStep("", "CREATE TABLE t (a INTEGER PRIMARY KEY) SHARD BY HASH (a) SHARDS 2"),
+        TourStep("", "INSERT INTO t VALUES (1), (2)"),
+        TourStep("", "BEGIN", who="Ada"),
+        TourStep("", "DELETE FROM t WHERE a = 1", who="Ada"),
+        TourStep("", "BEGIN", who="Alan"),
+        TourStep("", "DELETE FROM t WHERE a = 2", who="Alan"),
+        TourStep("", "DELETE FROM t WHERE a = 2", who="Ada", waits=True),
+        TourStep("", "DELETE FROM t WHERE a = 1", who="Alan", fails="40P01"),
+        TourStep("", "ROLLBACK", who="Alan"),
+        TourStep("", "COMMIT", who="Ada"),
+        TourStep("", "SELECT count(*) AS left_over FROM t"),
     )
     lines = [line.strip() for line in capsys.readouterr().out.splitlines()]
     assert "(ERROR 40P01: deadlock detected)" in lines
@@ -73,10 +73,10 @@ def test_a_statement_is_asked_again_until_it_has_what_is_waited_for(
     stage: Any, capsys: pytest.CaptureFixture[str]
 ) -> None:
     stage.session().execute("CREATE SEQUENCE s")
-    show(stage, Stop("", "SELECT 'try ' || nextval('s') AS n", until="try 3"))
+    show(stage, TourStep("", "SELECT 'try ' || nextval('s') AS n", until="try 3"))
     assert "try 3" in capsys.readouterr().out
 
 
 def test_an_error_that_nobody_expects_ends_the_chapter(stage: Any) -> None:
     with pytest.raises(Error, match="missing"):
-        show(stage, Stop("Wrong.", "SELECT * FROM missing", fails="40P01"))
+        show(stage, TourStep("Wrong.", "SELECT * FROM missing", fails="40P01"))

@@ -8,22 +8,22 @@ import pytest
 
 from duckraft.shell import cli, exit_codes
 from duckraft.shell.tour import run, tour_cluster
-from duckraft.shell.tour.chapters import Chapter, ClusterCommand, Stop
+from duckraft.shell.tour.chapters import Chapter, ClusterCommand, TourStep
 from duckraft.shell.tour.flights import FlightsMissingError
 from tests.shell.support import run_process
 
-from .stages import OneDatabase
+from .stages import FakeStage
 
 SMALL = (
     Chapter("First", "It starts.", (ClusterCommand("Nodes.", ("up",)),)),
-    Chapter("Second", "It loads.", (Stop("A table.", "CREATE TABLE t AS SELECT 42 AS a"),)),
-    Chapter("Third", "It asks.", (Stop("Its rows.", "SELECT a FROM t"),)),
+    Chapter("Second", "It loads.", (TourStep("A table.", "CREATE TABLE t AS SELECT 42 AS a"),)),
+    Chapter("Third", "It asks.", (TourStep("Its rows.", "SELECT a FROM t"),)),
 )
 
 
 @pytest.fixture
 def small_tour(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(tour_cluster, "TourCluster", OneDatabase)
+    monkeypatch.setattr(tour_cluster, "TourCluster", FakeStage)
     monkeypatch.setattr(run, "find_flights", lambda scratch: None)
     monkeypatch.setattr(run, "chapters", lambda files, shards: SMALL)
     monkeypatch.setattr(run, "preparation", lambda files, shards: ("CREATE TABLE t AS SELECT 42 AS a",))
@@ -89,7 +89,7 @@ def test_without_the_flights_it_tells_how_to_get_them(
 def test_a_statement_that_fails_is_told_like_any_other(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    bad = (Chapter("Bad", "It fails.", (Stop("Wrong.", "SELECT * FROM missing"),)),)
+    bad = (Chapter("Bad", "It fails.", (TourStep("Wrong.", "SELECT * FROM missing"),)),)
     monkeypatch.setattr(run, "chapters", lambda files, shards: bad)
     assert cli.run(["tour"]) == exit_codes.SQL_ERROR
     assert capsys.readouterr().err.startswith("ERROR 42P01: ")

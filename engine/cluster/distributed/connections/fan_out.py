@@ -12,25 +12,25 @@ Given = TypeVar("Given")
 Found = TypeVar("Found")
 
 
-def run_in_parallel(run: Callable[[Given], Found], given: Sequence[Given]) -> list[Found]:
+def run_in_parallel(run: Callable[[Given], Found], items: Sequence[Given]) -> list[Found]:
     """Call `run` on all items in parallel and return the results. The first error is raised once all calls end."""
-    found: dict[int, Found] = {}
+    results: dict[int, Found] = {}
     errors: list[BaseException] = []
 
-    def keep(place: int) -> None:
+    def keep(index: int) -> None:
         try:
-            found[place] = run(given[place])
+            results[index] = run(items[index])
         except BaseException as error:  # Raised again below.
             errors.append(error.with_traceback(None))
 
     threads = [
-        start_thread(contextvars.copy_context().run, keep, place, name="duckraft-group")
-        for place in range(1, len(given))
+        start_thread(contextvars.copy_context().run, keep, index, name="duckraft-group")
+        for index in range(1, len(items))
     ]
-    if given:
+    if items:
         keep(0)
     for thread in threads:
         thread.join()
     if errors:
         raise errors[0]
-    return [found[place] for place in range(len(given))]
+    return [results[index] for index in range(len(items))]

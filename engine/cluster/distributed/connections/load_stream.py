@@ -41,7 +41,7 @@ class LoadStream:
         import pyarrow as pa
 
         self._batches: Channel[pa.RecordBatch] = Channel(_QUEUED_BATCHES, senders=1)
-        self._is_cut_off = False
+        self._is_aborted = False
         self._is_started = threading.Event()
         self._count: Future[int] = Future()
         rows = pa.RecordBatchReader.from_batches(first.schema, self._read(first))
@@ -67,12 +67,12 @@ class LoadStream:
 
     def abort(self) -> None:
         """Make the statement fail, and wait until it has ended."""
-        self._cut_off()
+        self._abort_input()
         self._thread.join()
 
-    def _cut_off(self) -> None:
+    def _abort_input(self) -> None:
         """Close the queue of batches, so that the statement fails instead of seeing a complete stream."""
-        self._is_cut_off = True
+        self._is_aborted = True
         self._batches.close()
 
     def _read(self, first: pa.RecordBatchReader) -> Iterator[pa.RecordBatch]:
@@ -80,19 +80,19 @@ class LoadStream:
         self._is_started.set()
         yield from first
         yield from self._batches
-        if self._is_cut_off:
+        if self._is_aborted:
             raise QueryCanceledError("canceling load: its rows stopped arriving")
 
     def _run(
         self, context: Context, execute: Callable[[pa.RecordBatchReader], Result], rows: pa.RecordBatchReader
     ) -> None:
         """Run the statement in the load's thread, and store its row count or error for `finish`."""
-        context.connections.on_interrupt.add(self._cut_off)
+        context.connections.on_interrupt.add(self._abort_input)
         try:
             self._count.set_result(execute(rows).rowcount)
         except BaseException as error:  # Raised again by `finish`.
             self._count.set_exception(error.with_traceback(None))
         finally:
-            context.connections.on_interrupt.discard(self._cut_off)
-            self._cut_off()
+            context.connections.on_interrupt.discard(self._abort_input)
+            self._abort_input()
             self._is_started.set()

@@ -15,7 +15,7 @@ from ....errors import Error
 from ....executor.remote.group_sessions import GroupSessions
 from ....executor.remote.session import primary_changed
 from ....node_requests import Execute
-from ....storage.rows import parts, without_views
+from ....storage.rows import slice_batch, without_views
 from ....tasks import complete_all
 from .fan_out import run_in_parallel
 
@@ -74,7 +74,7 @@ def _receiving(sessions: GroupSessions, groups: Sequence[str]) -> Iterator[Seque
         lost = [group for group, session in zip(groups, receivers, strict=True) if session.closed]
         for session in receivers:
             with suppress(Error):
-                session.hand_in(None)
+                session.upload_rows(None)
         if lost and isinstance(error, Error) and error.sqlstate == "08006":
             raise primary_changed(lost[0]) from None  # The client's own connection is fine.
         raise
@@ -82,11 +82,11 @@ def _receiving(sessions: GroupSessions, groups: Sequence[str]) -> Iterator[Seque
 
 def _parts(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
     """Split Arrow batches into parts without view types that fit a connection's flow control window."""
-    return (part for batch in batches for part in parts(without_views(batch), _PART_BYTES))
+    return (part for batch in batches for part in slice_batch(without_views(batch), _PART_BYTES))
 
 
 def _send(receivers: Sequence[GroupSession], part: pa.RecordBatch | None) -> None:
     """Send a batch of input rows to each group's session. None discards the rows sent so far."""
     for session in receivers:
         interruption.check()
-        session.hand_in(part)
+        session.upload_rows(part)

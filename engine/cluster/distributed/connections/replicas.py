@@ -36,13 +36,13 @@ Found = TypeVar("Found")
 
 LARGE_BYTES = 32 << 20
 """From this size on, the read takes longer than synchronizing a replica with the primary's snapshot."""
-_WAITS = "SELECT 1"
+_CATCH_UP_SQL = "SELECT 1"
 """Any query will do: a replica catches up before each query that it runs for another node."""
-_ZONES_S = 5.0
+_ZONE_CACHE_S = 5.0
 """The list of nodes in this node's zone is cached for this long."""
 
 
-class ReadTurns:
+class ReadRoundRobin:
     """This class keeps a database's round-robin position among the nodes of each group."""
 
     def __init__(self, _gateway: Gateway) -> None:
@@ -67,7 +67,7 @@ class OwnZone:
         if cluster is not None and time.monotonic() > self._until_s:
             zones = {node.name: node.zone for node in cluster.nodes()}
             self._nodes = {name for name, zone in zones.items() if zone and zone == zones.get(cluster.node)}
-            self._until_s = time.monotonic() + _ZONES_S
+            self._until_s = time.monotonic() + _ZONE_CACHE_S
         return [node for node in nodes if node in self._nodes] or nodes
 
 
@@ -79,7 +79,10 @@ def choose_round_robin(context: Context, sessions: GroupSessions, groups: Collec
         near = context.gateway.shared(OwnZone).preferred(nodes)
         # This node also merges the results, so it gets half as many turns.
         turns = [*near, *(node for node in near if cluster is None or node != cluster.node)]
-        if turns and (node := turns[context.gateway.shared(ReadTurns).next(group, len(turns))]) != nodes[0]:
+        if (
+            turns
+            and (node := turns[context.gateway.shared(ReadRoundRobin).next(group, len(turns))]) != nodes[0]
+        ):
             chosen[group] = node
     return chosen
 
@@ -116,7 +119,7 @@ def read_from_replica(
     return found
 
 
-def begin_at(sessions: GroupSessions, group: str, node_sessions: GroupSessions) -> GroupSessions:
+def begin_snapshot_on(sessions: GroupSessions, group: str, node_sessions: GroupSessions) -> GroupSessions:
     """Begin a snapshot on one node of a group, redirect the group's reads to it, and return its sessions.
 
     Raises errors.Error.
@@ -130,16 +133,20 @@ def begin_at(sessions: GroupSessions, group: str, node_sessions: GroupSessions) 
 def catch_up(context: Context, sessions: GroupSessions, group: str, node: str) -> bool:
     """Wait until a node has caught up with the group's primary, and return whether it could. Raises errors.Error."""
     node_sessions = _sessions_on_node(context, sessions, node, Consistency.STRONG)
-    return _try_replica(sessions, group, node_sessions, lambda: node_sessions.execute(group, _WAITS).close())
+    return _try_replica(
+        sessions, group, node_sessions, lambda: node_sessions.execute(group, _CATCH_UP_SQL).close()
+    )
 
 
-def follow(context: Context, sessions: GroupSessions, group: str, node: str) -> bool:
+def redirect_reads(context: Context, sessions: GroupSessions, group: str, node: str) -> bool:
     """Redirect a group's reads to an up-to-date snapshot on `node`, and return whether that worked.
 
     Raises errors.Error.
     """
     node_sessions = _sessions_on_node(context, sessions, node, Consistency.STRONG)
-    return _try_replica(sessions, group, node_sessions, partial(begin_at, sessions, group, node_sessions))
+    return _try_replica(
+        sessions, group, node_sessions, partial(begin_snapshot_on, sessions, group, node_sessions)
+    )
 
 
 def _try_replica(

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from ....executor.context import Context
-from ....gateway.results.query_start import Always
+from ....gateway.results.query_start import AlwaysArrow
 
 
-def arrow_wanted(context: Context) -> Always | None:
+def arrow_wanted(context: Context) -> AlwaysArrow | None:
     """Return the client's Arrow format if another node can produce it, or None to request Python values."""
     wants = context.wants_arrow
-    return wants if isinstance(wants, Always) and not wants.types else None
+    return wants if isinstance(wants, AlwaysArrow) and not wants.types else None

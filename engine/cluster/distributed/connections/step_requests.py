@@ -42,49 +42,49 @@ DECISIONS = (
 )
 _DECISION = "INSERT INTO group_decisions VALUES (?, ?, now())"
 """With the default for the time, the row would take the bulk path."""
-_BUSY_S, _AGAIN_S = 5.0, 0.002
+_BUSY_TIMEOUT_S, _RETRY_INTERVAL_S = 5.0, 0.002
 
 
-def drive_blocking(steps: Generator[Asked, Any, Answered], asking: Callable[[Asked], object]) -> Answered:
-    """Run a generator of protocol steps in this thread, answering each by `asking`, and return its result."""
+def drive_blocking(steps: Generator[Asked, Any, Answered], perform: Callable[[Asked], object]) -> Answered:
+    """Run a generator of protocol steps in this thread, answering each by `perform`, and return its result."""
 
-    def ask_here(wanted: Asked) -> Task[object]:
+    def ask_here(step: Asked) -> Task[object]:
         yield BLOCKING
-        return asking(wanted)
+        return perform(step)
 
     return complete(drive(steps, ask_here))
 
 
-def drive(steps: Generator[Any, Any, Answered], asking: Callable[[Any], Task[object]]) -> Task[Answered]:
+def drive(steps: Generator[Any, Any, Answered], perform: Callable[[Any], Task[object]]) -> Task[Answered]:
     """Run a commit or snapshot protocol to its end, and return its result. Raises errors.Error.
 
-    `asking` (`perform_step` or a wrapper) performs each step, whose answer or error goes back to the protocol.
+    `perform` (`perform_step` or a wrapper) performs each step, whose answer or error goes back to the protocol.
     """
     try:
-        wanted = next(steps)
+        step = next(steps)
         while True:
             try:
-                if isinstance(wanted, Parallel):
+                if isinstance(step, Parallel):
                     yield BLOCKING
-                    answer: object = complete_all([*map(asking, wanted.asks)])
+                    answer: object = complete_all([*map(perform, step.asks)])
                 else:
-                    answer = yield from asking(wanted)
+                    answer = yield from perform(step)
             except Error as error:
                 yield BLOCKING
-                wanted = steps.throw(error)
+                step = steps.throw(error)
             else:
-                wanted = steps.send(answer)
+                step = steps.send(answer)
     except StopIteration as end:
         answered: Answered = end.value
         return answered
 
 
-def perform_step(sessions: GroupSessions, wanted: StepRequest) -> Task[object]:
+def perform_step(sessions: GroupSessions, step: StepRequest) -> Task[object]:
     """Send one step of a commit or snapshot protocol to its group, and return the group's answer.
 
     `PauseCommits` is left to the caller. Raises errors.Error.
     """
-    match wanted:
+    match step:
         case RecordDecision(group, name):
             yield from sessions.submit(group, node_requests.Execute(_DECISION, [name, True]))
         case Prepare(group, name):
@@ -92,7 +92,7 @@ def perform_step(sessions: GroupSessions, wanted: StepRequest) -> Task[object]:
         case Commit(group) | Vote(group):
             yield from sessions.end(group, node_requests.End(commits=True))
         case End(group, name, commits):
-            return (yield from _end(sessions, group, node_requests.EndPrepared(name, commits)))
+            return (yield from _end_prepared(sessions, group, node_requests.EndPrepared(name, commits)))
         case RollBack(group):
             yield from sessions.abort(group)
         case ResumeCommits(group):
@@ -100,19 +100,19 @@ def perform_step(sessions: GroupSessions, wanted: StepRequest) -> Task[object]:
         case IsDecided(group, name):
             yield BLOCKING
             with _outside_transaction(sessions, group) as free:
-                return _is_decided(free, group, name) is True
+                return _read_decision(free, group, name) is True
         case AbortIfUndecided(group, name):
             yield BLOCKING
-            return _refuse(sessions, group, name)
+            return _abort_if_undecided(sessions, group, name)
     return None
 
 
-def _end(sessions: GroupSessions, group: str, request: node_requests.EndPrepared) -> Task[bool]:
+def _end_prepared(sessions: GroupSessions, group: str, request: node_requests.EndPrepared) -> Task[bool]:
     """Commit or roll back a prepared transaction in a group. Return False if it has already ended.
 
     Raises LockTimeoutError if another session takes too long to end it.
     """
-    retry = Retry(_BUSY_S, _AGAIN_S)
+    retry = Retry(_BUSY_TIMEOUT_S, _RETRY_INTERVAL_S)
     with _outside_transaction(sessions, group) as free:
         while True:
             try:
@@ -129,7 +129,7 @@ def _end(sessions: GroupSessions, group: str, request: node_requests.EndPrepared
             retry.pause()
 
 
-def _is_decided(sessions: GroupSessions, group: str, name: str) -> bool | None:
+def _read_decision(sessions: GroupSessions, group: str, name: str) -> bool | None:
     """Return whether a group has recorded a two-phase commit as committed, or None if it is undecided."""
     found = sessions.execute(
         group, "SELECT is_committed FROM group_decisions WHERE id = ?", [name]
@@ -137,13 +137,13 @@ def _is_decided(sessions: GroupSessions, group: str, name: str) -> bool | None:
     return bool(found[0][0]) if found else None
 
 
-def _refuse(sessions: GroupSessions, group: str, name: str) -> bool:
+def _abort_if_undecided(sessions: GroupSessions, group: str, name: str) -> bool:
     """Record an abort decision unless a decision exists, and return whether the transaction has committed."""
     with with_lock_timeout(sessions) as free:
         try:
             free.execute(group, _DECISION, [name, False]).close()
         except IntegrityError:
-            is_decided = _is_decided(free, group, name)
+            is_decided = _read_decision(free, group, name)
             if is_decided is None:
                 raise OperationalError(
                     "a distributed transaction is being resolved by another session",

@@ -18,7 +18,7 @@ from ....node_requests import Call
 from ....parser.alter import parse_alter
 from ....parser.clauses import parse_sort_change
 from ....parser.declared_types import as_duckdb
-from ....parser.sequences import from_groups
+from ....parser.sequences import unmask_group_nextval
 from ....storage.state_types import STATE
 from ....tasks import complete
 from ....types import Column, quote_identifier, quote_string
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 _OF_TABLE = "WHERE schema_name = $1 AND table_name = $2"
 _CREATE_TABLE = f"SELECT 1 AS part, NULL AS name, sql FROM duckdb_tables() {_OF_TABLE}"
 # Binding each catalog function takes 20 ms, during which writers wait, so none is called twice.
-_MADE_BY = f"""
+_TABLE_DDL_SQL = f"""
     FROM (
         SELECT unnest([1, 3]) AS part, NULL AS name, unnest([sql, comment]) AS text FROM duckdb_tables() {_OF_TABLE}
         UNION ALL SELECT unnest([2, 5]), index_name, unnest([sql, comment]) FROM duckdb_indexes() {_OF_TABLE}
@@ -51,7 +51,7 @@ def fetch_table_ddl(
     """
     target = ".".join(map(quote_identifier, (table.schema, table.name)))
     found = sessions.execute(
-        group, _CREATE_TABLE if is_new else _MADE_BY, [table.schema, table.name], is_harmless=True
+        group, _CREATE_TABLE if is_new else _TABLE_DDL_SQL, [table.schema, table.name], is_harmless=True
     ).fetchall()
     statements = []
     for part, name, text in found:
@@ -63,9 +63,9 @@ def fetch_table_ddl(
             index = f"{quote_identifier(table.schema)}.{quote_identifier(name)}"
             text = f"COMMENT ON INDEX {index} IS {quote_string(text)}"
         if part == 1 and STATE in text and (nulls := _call(sessions, group, "typed_nulls", table)):
-            statements += create_statements(from_groups(str(text)), target, dict(nulls))
+            statements += create_statements(unmask_group_nextval(str(text)), target, dict(nulls))
         else:
-            statements.append(from_groups(str(text)))
+            statements.append(unmask_group_nextval(str(text)))
     return tuple(statements)
 
 
@@ -94,7 +94,7 @@ def refresh(gateway: Gateway, sessions: GroupSessions, one: DistributedTable) ->
         table = replace(table, sort_key=sort_key)
     after = replace(one, table=table, made_by=fetch_table_ddl(sessions, group, table), change=None)
     if after != one:
-        catalog = gateway.catalog.without_grouped(one).with_grouped(after).with_table(table)
+        catalog = gateway.catalog.without_distributed(one).with_distributed(after).with_table(table)
         if renamed is not None:
             catalog = with_column_renamed(catalog, table, *renamed)
         gateway.views.publish(

@@ -14,7 +14,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ....commands.ddl.definitions import locked_for_ddl
-from ....commands.ddl.foreign_keys import keys_to
+from ....commands.ddl.foreign_keys import foreign_keys_to
 from ....commands.ddl.lock_scope import scope_of
 from ....commands.ddl.unique_keys import is_global, is_global_index
 from ....executor.remote.group_sessions import sessions_of
@@ -54,7 +54,7 @@ def fenced_tables(context: Context, statement: Statement) -> list[DistributedTab
         one
         for one in distributed_tables_of(context, statement)
         if _adds_unique(one.table, statement)
-        or (may_change and (one.table.enforced_keys or keys_to(catalog, one.table)))
+        or (may_change and (one.table.enforced_keys or foreign_keys_to(catalog, one.table)))
     ]
 
 

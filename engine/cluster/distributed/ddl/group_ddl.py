@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ....commands.ddl.distributed_tables import uncovers_built_in
+from ....commands.ddl.distributed_tables import drops_shadowing_macro
 from ....commands.ddl.sequences import dependents_of
 from ....commands.ddl.user_types import inline_user_types
 from ....executor.layout_changes import MovedError
@@ -18,7 +18,7 @@ from . import schema_changes
 from .catalog_sync import refresh
 from .fence import fenced_tables
 from .macros import check_macro, macro_change, share_macros, tables_calling, update_macro
-from .tables import sweep
+from .tables import drop_leftovers
 from .transactional_ddl import ddl_in_groups
 
 if TYPE_CHECKING:
@@ -35,9 +35,9 @@ def affected_tables(context: Context, statement: Statement) -> list[DistributedT
     name = statement.target or ("",)
     if kind == "TRIGGER" or statement.is_temporary or gateway.is_elsewhere(name):
         return []
-    if uncovers_built_in(gateway, statement):
+    if drops_shadowing_macro(gateway, statement):
         return list(catalog.grouped.values())
-    if _is_about_macro(statement):
+    if _is_macro_ddl(statement):
         return tables_calling(catalog, name[-1])
     if statement.kind is not StatementKind.DROP:
         return distributed_tables_of(context, statement) if statement.kind in _ALTERS else []
@@ -49,7 +49,7 @@ def affected_tables(context: Context, statement: Statement) -> list[DistributedT
     return found
 
 
-def _is_about_macro(statement: Statement) -> bool:
+def _is_macro_ddl(statement: Statement) -> bool:
     """Return whether a statement creates or drops a scalar macro."""
     if statement.kind is StatementKind.CREATE_DEFINITION:
         return statement.definition_kind == "MACRO"
@@ -86,8 +86,8 @@ class DistributedDdl:
                 "SEQUENCE",
             ):
                 yield
-                sweep(self._gateway, self._sessions)
-            elif _is_about_macro(statement):
+                drop_leftovers(self._gateway, self._sessions)
+            elif _is_macro_ddl(statement):
                 with self._changing_macro(self._current_tables()):
                     yield
             else:

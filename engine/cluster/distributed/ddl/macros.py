@@ -37,7 +37,7 @@ _COPIES = (
 def share_macros(context: Context, groups: Iterable[str], sql: str) -> None:
     """Give groups the macros that DDL for one of their tables calls. Raises errors.Error."""
     gateway, catalog = context.gateway, context.gateway.catalog
-    macros = _macros(catalog, _calls(sql)) if gateway.has_macros else []
+    macros = _macros(catalog, _called_functions(sql)) if gateway.has_macros else []
     for macro in macros:
         check_macro(macro.name, macro.sql)
     for group in sorted(set(groups).difference(groups_of(context))):
@@ -62,8 +62,8 @@ def tables_calling(catalog: Catalog, name: str) -> list[DistributedTable]:
     """Return the distributed tables that call the function `name`, directly or through macros."""
 
     def calls_it(one: DistributedTable) -> bool:
-        names = _calls(*one.made_by)
-        return name.lower() in names | _calls(*(macro.sql for macro in _macros(catalog, names)))
+        names = _called_functions(*one.made_by)
+        return name.lower() in names | _called_functions(*(macro.sql for macro in _macros(catalog, names)))
 
     return list(filter(calls_it, catalog.grouped.values()))
 
@@ -136,13 +136,13 @@ def _macros(catalog: Catalog, names: set[str]) -> list[Definition]:
         for one in catalog.definitions:
             if one.kind == "MACRO" and one.name.lower() in called and one not in seen:
                 seen.add(one)
-                yield from visit(_calls(one.sql))
+                yield from visit(_called_functions(one.sql))
                 yield one
 
     return list(visit(names))
 
 
-def _calls(*texts: str) -> set[str]:
+def _called_functions(*texts: str) -> set[str]:
     """Return the case-folded names of the functions that these statements call."""
     used = (one for text in texts for one in references_in(text).names)
     return {one.name[-1].lower() for one in used if one.sort is ReferenceKind.FUNCTION}

@@ -17,13 +17,13 @@ from typing import TYPE_CHECKING
 from ....admin.cluster_lookup import cluster_of
 from ....admin.replication import Replication
 from ....admin.system_tables.distributed import groups_of
-from ....catalog.colocation import are_alike
+from ....catalog.colocation import are_equivalent
 from ....consensus.coordination.cluster_settings import replicas_of
 from ....consensus.coordination.group_placement import new_groups
 from ....consensus.coordination.groups import GroupRecords
 from ....errors import ProgrammingError
 from ....executor.context import Context
-from ....gateway.services.group_queries import ask_groups
+from ....gateway.services.group_queries import query_available_groups
 from ....gateway.services.groups import GroupState, tables_in
 from ....parser.clauses import CreateTable, ShardClause
 
@@ -38,14 +38,14 @@ _LOAD_SQL = """
     SELECT (SELECT coalesce(system.main.sum(bytes), 0)::DOUBLE FROM duckraft.shards),
         (SELECT coalesce(system.main.sum(total_ms), 0) FROM duckraft.statements_window WHERE "window" = 'minute')
 """
-_ASK_S = 3.0
-_LITTLE_BYTES, _LITTLE_MS = 1 << 20, 60_000
+_LOAD_TIMEOUT_S = 3.0
+_MIN_TOTAL_BYTES, _MIN_TOTAL_MS = 1 << 20, 60_000
 """Shares are computed from at least these totals, so that noise in nearly empty or idle groups is ignored."""
 
 
-def groups_for(context: Context, made: CreateTable) -> tuple[str, ...]:
+def groups_for(context: Context, parsed: CreateTable) -> tuple[str, ...]:
     """Return the groups that will store a new table, or () if it is not distributed. Raises errors.Error."""
-    clause = made.clause
+    clause = parsed.clause
     places = sum(map(bool, (clause.groups, clause.nodes, clause.on_all_nodes)))
     if places > 1:
         raise ProgrammingError(
@@ -58,11 +58,11 @@ def groups_for(context: Context, made: CreateTable) -> tuple[str, ...]:
     if places:
         return named_groups(context, clause)
     groups, cluster = context.gateway.groups, context.gateway.cluster
-    if made.temporary or clause.kind is None or groups is None or cluster is None:
+    if parsed.temporary or clause.kind is None or groups is None or cluster is None:
         return ()
     if replicas_of(cluster.configuration()["replicas"]) is None:
         return ()
-    names, shards = groups.names(), _shards(clause)
+    names, shards = groups.names(), _shard_count(clause)
     if shards is None or shards >= len(names):
         return tuple(names)
     chosen = least_loaded(context.gateway, names)[:shards]
@@ -76,10 +76,10 @@ def named_groups(context: Context, clause: ShardClause) -> tuple[str, ...]:
     """
     if clause.on_all_nodes:
         return ()
-    return _existing_groups(context, clause) if clause.groups else _of_nodes(context, clause)
+    return _existing_groups(context, clause) if clause.groups else _groups_of_nodes(context, clause)
 
 
-def parts_in(
+def assign_partitions(
     strategy: Strategy, groups: Sequence[str], others: Iterable[DistributedTable]
 ) -> tuple[str, ...]:
     """Return the group for each partition of a sharding strategy: as for a compatible table, or by round robin.
@@ -88,7 +88,7 @@ def parts_in(
     determines the assignment.
     """
     for one in others:
-        if set(one.groups) == set(groups) and strategy.key and are_alike(one.table.strategy, strategy):
+        if set(one.groups) == set(groups) and strategy.key and are_equivalent(one.table.strategy, strategy):
             return one.groups
     return tuple(groups[part % len(groups)] for part in range(strategy.shard_count))
 
@@ -97,7 +97,7 @@ def _colocated_groups(
     context: Context, clause: ShardClause, name: tuple[str, ...], *, is_placed: bool
 ) -> tuple[str, ...]:
     """Return the groups of a COLOCATE WITH table. Raises ProgrammingError if an ON clause names other ones."""
-    other = context.gateway.find_grouped(name)
+    other = context.gateway.find_distributed(name)
     theirs = () if other is None else tuple(groups_of(other))
     is_there = other is not None or context.gateway.find_table(name) is not None
     if is_there and is_placed and set(named_groups(context, clause)) != set(theirs):
@@ -116,14 +116,17 @@ def least_loaded(gateway: Gateway, names: Sequence[str]) -> list[str]:
 
     Groups that do not answer come last.
     """
-    loads = {name: rows[0] for name, rows in ask_groups(gateway.groups, names, _LOAD_SQL, _ASK_S).items()}
-    all_bytes = max(_LITTLE_BYTES, sum(size for size, _ in loads.values()))
-    all_ms = max(_LITTLE_MS, sum(busy_ms for _, busy_ms in loads.values()))
+    loads = {
+        name: rows[0]
+        for name, rows in query_available_groups(gateway.groups, names, _LOAD_SQL, _LOAD_TIMEOUT_S).items()
+    }
+    all_bytes = max(_MIN_TOTAL_BYTES, sum(size for size, _ in loads.values()))
+    all_ms = max(_MIN_TOTAL_MS, sum(busy_ms for _, busy_ms in loads.values()))
     shares = {name: round(size / all_bytes + busy_ms / all_ms, 1) for name, (size, busy_ms) in loads.items()}
     return sorted(names, key=lambda name: (shares.get(name, inf), len(tables_in(gateway.catalog, name))))
 
 
-def _shards(clause: ShardClause) -> int | None:
+def _shard_count(clause: ShardClause) -> int | None:
     """Return the number of shards that a clause specifies, or None if it can have one for each group."""
     if clause.kind == "range":
         return len(clause.bounds) + clause.has_maxvalue
@@ -149,7 +152,7 @@ def _existing_groups(context: Context, clause: ShardClause) -> tuple[str, ...]:
     return tuple(spelled[group.lower()] for group in clause.groups)
 
 
-def _of_nodes(context: Context, clause: ShardClause) -> tuple[str, ...]:
+def _groups_of_nodes(context: Context, clause: ShardClause) -> tuple[str, ...]:
     """Return the groups of the named nodes, creating any that are missing, or none if every node stores everything."""
     cluster = cluster_of(context.gateway)
     known = {node.name: node.zone for node in cluster.nodes()}
@@ -166,10 +169,12 @@ def _of_nodes(context: Context, clause: ShardClause) -> tuple[str, ...]:
     groups = replication.groups()
     if not groups and len(known) <= replicas:
         return ()
-    kept = {node for group in groups for node in group.nodes}
-    if alone := [node for node in dict.fromkeys(clause.nodes) if node not in kept]:
+    assigned = {node for group in groups for node in group.nodes}
+    if unassigned := [node for node in dict.fromkeys(clause.nodes) if node not in assigned]:
         names = GroupRecords(cluster.store).read().free_names()
-        for nodes in new_groups(alone, known, [group.nodes for group in groups], min(replicas, len(known))):
+        for nodes in new_groups(
+            unassigned, known, [group.nodes for group in groups], min(replicas, len(known))
+        ):
             groups.append(replication.create_group(next(names), nodes))
     return tuple(dict.fromkeys(_group_of(node, groups) for node in clause.nodes))
 

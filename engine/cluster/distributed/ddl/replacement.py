@@ -22,10 +22,10 @@ if TYPE_CHECKING:
     from ....gateway.gateway import Gateway
 
 
-def renaming(table: Table) -> DistributedDdl:
+def rename_change(table: Table) -> DistributedDdl:
     """Return the pending change that gives a replacement table its final name."""
-    aside = ".".join(map(quote_identifier, (table.schema, staging_name(table))))
-    return DistributedDdl(f"ALTER TABLE {aside} RENAME TO {quote_identifier(table.name)}")
+    staging = ".".join(map(quote_identifier, (table.schema, staging_name(table))))
+    return DistributedDdl(f"ALTER TABLE {staging} RENAME TO {quote_identifier(table.name)}")
 
 
 def finish_replacement(gateway: Gateway, sessions: GroupSessions, one: DistributedTable) -> None:
@@ -40,7 +40,7 @@ def finish_replacement(gateway: Gateway, sessions: GroupSessions, one: Distribut
         for group in sorted(set(one.groups)):
             if fetch_table_ddl(sessions, group, replace(table, name=staging_name(table))):
                 sessions.execute(group, f"DROP TABLE IF EXISTS {target}").close()
-                sessions.execute(group, renaming(table).sql).close()
+                sessions.execute(group, rename_change(table).sql).close()
         refresh(gateway, sessions, one)
     except Error as error:
         if gateway.catalog.uncommitted is not None:

@@ -26,18 +26,18 @@ from ....gateway.connections.table_locks import DdlScope
 from ....gateway.shards.names import user_table
 from ....parser.alter import CONSTRAINT_ACTIONS, SORT_ACTIONS, Action, parse_alter
 from ....parser.classify import StatementKind
-from ....parser.constraints import columns_at, without_unique_keys
+from ....parser.constraints import column_list_offset, without_unique_keys
 from ....parser.declared_types import as_duckdb
 from ....parser.lexer import significant
 from ....parser.names import object_name
-from ....parser.sequences import in_groups
+from ....parser.sequences import mask_group_nextval
 from ....parser.statement import Statement
 from ....retry import Retry
 from ....types import quote_identifier
 from .catalog_sync import fetch_table_ddl, refresh
 from .macros import is_macro_change, update_macro
-from .replacement import finish_replacement, renaming
-from .tables import sweep
+from .replacement import finish_replacement, rename_change
+from .tables import drop_leftovers
 
 if TYPE_CHECKING:
     from ....gateway.gateway import Gateway
@@ -48,7 +48,7 @@ _LOCKED_WAIT_S = 1.0
 """The wait is shorter for a transaction with locks in a group, because the schema change may be waiting for it."""
 _FAILOVER_S = 10.0
 """A schema change is retried for this long while a group fails over."""
-_STEP_S = 0.02
+_POLL_S = 0.02
 
 
 def alter(gateway: Gateway, sessions: GroupSessions, one: DistributedTable, sql: str) -> None:
@@ -61,7 +61,7 @@ def alter(gateway: Gateway, sessions: GroupSessions, one: DistributedTable, sql:
     crashpoints.reach("ddl-recorded")
     if gateway.catalog.uncommitted is not None:  # If one group refuses, ROLLBACK undoes the others.
         for group in sorted(set(one.groups)):
-            sessions.execute(group, in_groups(sql)).close()
+            sessions.execute(group, mask_group_nextval(sql)).close()
         refresh(gateway, sessions, pending)
     elif (refusal := _finish(gateway, sessions, pending, is_new=True)) is not None:
         raise refusal
@@ -103,19 +103,19 @@ def wait_until_applied(context: Context, tables: list[DistributedTable]) -> list
     """
     gateway, sessions = context.gateway, context.group_sessions
     has_locks = sessions is not None and bool(sessions.changed)
-    retry = Retry(_LOCKED_WAIT_S if has_locks else _WAIT_S, _STEP_S)
-    while unsettled := _unsettled(gateway, tables, has_locks=has_locks):
+    retry = Retry(_LOCKED_WAIT_S if has_locks else _WAIT_S, _POLL_S)
+    while unsettled := _first_pending(gateway, tables, has_locks=has_locks):
         if unsettled.change is not None and context.connections.transactions.explicit is None:
             finish(context)
         tables = [gateway.catalog.grouped.get(one.table.key, one) for one in tables]
-        if unsettled := _unsettled(gateway, tables, has_locks=has_locks):
+        if unsettled := _first_pending(gateway, tables, has_locks=has_locks):
             if retry.is_over:
                 raise _blocks_ddl_error(unsettled) if has_locks else _pending_change_error(unsettled)
             retry.pause()
     return tables
 
 
-def _unsettled(
+def _first_pending(
     gateway: Gateway, tables: list[DistributedTable], *, has_locks: bool
 ) -> DistributedTable | None:
     """Return the first table with a pending schema change or an outdated view to wait for, or None."""
@@ -154,7 +154,7 @@ def finish(context: Context) -> None:
 def finish_all(gateway: Gateway, sessions: GroupSessions) -> None:
     """Finish interrupted schema changes, and drop leftover tables in groups. The caller holds the write lock."""
     if gateway.catalog.strays:
-        sweep(gateway, sessions)
+        drop_leftovers(gateway, sessions)
     for key in list(gateway.catalog.grouped):
         _finish(gateway, sessions, gateway.catalog.grouped[key], is_new=False)
 
@@ -169,7 +169,7 @@ def _finish(
     change = one.change
     if change is None:
         return None
-    if change == renaming(one.table):
+    if change == rename_change(one.table):
         finish_replacement(gateway, sessions, one)
     elif is_macro_change(change):
         update_macro(gateway, sessions, one, change)
@@ -180,8 +180,8 @@ def _finish(
             try:
                 _apply(sessions, group, one, change.sql, is_new=is_new)
             except Error as error:
-                if _is_lost(error) or (number and not change.undoing):
-                    raise _unfinished(group, error) from None
+                if _is_unanswered(error) or (number and not change.undoing):
+                    raise _unfinished_error(group, error) from None
                 _undo(gateway, sessions, one, change)
                 return error
             crashpoints.reach("ddl-forwarded")
@@ -196,9 +196,9 @@ def _apply(sessions: GroupSessions, group: str, one: DistributedTable, sql: str,
     while True:
         try:
             if is_new or not _has_changed(sessions, group, one):
-                sessions.execute(group, in_groups(sql)).close()
+                sessions.execute(group, mask_group_nextval(sql)).close()
         except Error as error:
-            retry = retry or Retry(_FAILOVER_S, _STEP_S)
+            retry = retry or Retry(_FAILOVER_S, _POLL_S)
             if error.outcome_known or retry.is_over:  # `execute` has waited out a refusal.
                 raise
             is_new = False
@@ -217,7 +217,7 @@ def _undo(gateway: Gateway, sessions: GroupSessions, one: DistributedTable, chan
                     record(gateway, [replace(one, change=change)])
                 sessions.execute(group, change.undoing).close()
         except Error as error:
-            raise _unfinished(group, error) from None
+            raise _unfinished_error(group, error) from None
     record(gateway, [replace(one, change=None)])
 
 
@@ -237,17 +237,17 @@ def _comparable(sql: str) -> tuple[str, ...]:
     in a transaction, and is never left pending.
     """
     if sql.startswith("CREATE TABLE"):
-        start = columns_at(sql)
+        start = column_list_offset(sql)
         sql = sql[:start] + without_unique_keys(sql[start:].rstrip("; "), lambda _: True)[0]
     return tuple(one.text for one in significant(sql))
 
 
-def _is_lost(error: Error) -> bool:
+def _is_unanswered(error: Error) -> bool:
     """Return whether an error means that a group did not answer, as opposed to refusing."""
     return not error.outcome_known or error.sqlstate.startswith("08") or error.sqlstate.startswith("57P")
 
 
-def _unfinished(group: str, error: Error) -> OperationalError:
+def _unfinished_error(group: str, error: Error) -> OperationalError:
     """Return the error for a schema change that is committed but that a group has not applied yet."""
     return OperationalError(
         f'the schema change is committed, but replication group "{group}" could not apply it yet',

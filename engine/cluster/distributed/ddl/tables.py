@@ -22,13 +22,13 @@ from typing import TYPE_CHECKING
 from .... import interruption
 from ....admin.system_tables.population import fill_system_tables
 from ....catalog.definition import Shape
-from ....catalog.distributed import placed
+from ....catalog.distributed import executor_table
 from ....catalog.model import DistributedTable, Stray, Table, TableState
 from ....commands.ddl.definitions import define
 from ....commands.ddl.distributed_tables import staging_name, without_distributed_table
-from ....commands.ddl.tables import Creation, created, plan_table, should_create
+from ....commands.ddl.tables import Creation, create_table_result, plan_table, should_create
 from ....commands.ddl.tables import sweep as sweep_shards
-from ....commands.ddl.triggers import following_triggers
+from ....commands.ddl.triggers import maintaining_triggers
 from ....commands.ddl.user_types import inline_user_types
 from ....errors import Error, NotSupportedError, ProgrammingError, QueryCanceledError
 from ....executor.context import Context
@@ -41,7 +41,7 @@ from ....gateway.results.result import Result
 from ....gateway.shards.names import user_table
 from ....parser.clauses import CreateTable, ShardClause, parse_create_table
 from ....parser.declared_types import as_duckdb
-from ....parser.sequences import in_groups
+from ....parser.sequences import mask_group_nextval
 from ....parser.sort_keys import sort_clause
 from ....parser.statement import Statement
 from ....sharding import Strategy
@@ -49,8 +49,8 @@ from ....types import Parameters, quote_identifier
 from ..connections.step_requests import DECISIONS
 from .catalog_sync import fetch_table_ddl, refresh
 from .macros import share_macros
-from .placement import groups_for, parts_in
-from .replacement import finish_replacement, renaming
+from .placement import assign_partitions, groups_for
+from .replacement import finish_replacement, rename_change
 from .transactional_ddl import ddl_in_groups, enlist_groups
 
 if TYPE_CHECKING:
@@ -74,22 +74,24 @@ def create(context: Context, statement: Statement, parameters: Parameters) -> Re
         elif made.temporary or should_create(gateway, made):
             groups = groups_for(context, made)
         else:
-            return created(None)
-        existing = None if made.temporary else gateway.find_grouped(made.name)
+            return create_table_result(None)
+        existing = None if made.temporary else gateway.find_distributed(made.name)
         replaced = () if existing is None else existing.groups
         if groups:
             _check(made, groups)
             fill_system_tables(gateway, sql)
             with (
                 ddl_in_groups(context, statement, (*groups, *replaced)),
-                following_triggers(gateway, statement),
+                maintaining_triggers(gateway, statement),
             ):
                 # Another session may have taken the name while this one waited.
                 if not should_create(gateway, made):
-                    return created(None)
+                    return create_table_result(None)
                 creation = Creation(gateway, context.connections, made, parameters)
-                return created(
-                    _create(context, *plan_table(creation, declared, partial(_in_parts, groups)), groups)
+                return create_table_result(
+                    _create(
+                        context, *plan_table(creation, declared, partial(_with_partitions, groups)), groups
+                    )
                 )
     if replaced:
         enlist_groups(context, replaced)
@@ -97,7 +99,7 @@ def create(context: Context, statement: Statement, parameters: Parameters) -> Re
     result = define(context, statement, parameters)
     if made.or_replace and not made.temporary and gateway.catalog.strays - strays:
         with gateway.write_lock:
-            sweep(gateway, sessions_of(context))
+            drop_leftovers(gateway, sessions_of(context))
     return result
 
 
@@ -132,17 +134,15 @@ def _create(context: Context, creation: Creation, table: Table, groups: tuple[st
         )
     places = groups
     if strategy.kind != "reference":
-        colocated = gateway.find_grouped(made.clause.colocate_with) if made.clause.colocate_with else None
+        colocated = gateway.find_distributed(made.clause.colocate_with) if made.clause.colocate_with else None
         others = () if table.is_pinned else gateway.catalog.grouped.values()
-        places = parts_in(strategy, groups, others if colocated is None else [colocated])
+        places = assign_partitions(strategy, groups, others if colocated is None else [colocated])
     shards = None if made.clause.shards is None else ceil(made.clause.shards / len(groups))
     definition = sort_clause(table.sort_key) + _group_shard_clause(strategy, shards)
     if made.clause.replication:
         definition += f" REPLICATION {made.clause.replication}"
     if creation.pattern is None:
-        definition = (
-            f"{in_groups(inline_user_types(gateway, made.columns_sql, is_columns=True))} {definition}"
-        )
+        definition = f"{mask_group_nextval(inline_user_types(gateway, made.columns_sql, is_columns=True))} {definition}"
     else:
         definition += f" AS {creation.pattern}"
     share_macros(context, groups, f"CREATE TABLE t {made.columns_sql}")
@@ -160,22 +160,22 @@ def _build(
     """
     gateway, sessions, table = context.gateway, sessions_of(context), one.table
     replaces = table.key in gateway.catalog.grouped
-    there = replace(table, name=staging_name(table)) if replaces else table
-    new = {Stray(group, there.schema, there.name) for group in one.groups}
+    group_table = replace(table, name=staging_name(table)) if replaces else table
+    new = {Stray(group, group_table.schema, group_table.name) for group in one.groups}
     gateway.catalogs.publish(gateway.catalog.with_strays(gateway.catalog.strays | new))
     try:
-        with shown_as(there.name, table.name):
+        with shown_as(group_table.name, table.name):
             # One at a time: waiting for the locks of two groups at once could deadlock with writers.
             for group in dict.fromkeys(one.groups):
-                _make_in(sessions, group, there, definition)
-            count = _fill(context, replace(one, table=there), made, parameters)
+                _create_in_group(sessions, group, group_table, definition)
+            count = _fill(context, replace(one, table=group_table), made, parameters)
         if replaces:
-            one = replace(one, change=renaming(table))
+            one = replace(one, change=rename_change(table))
         else:
             one = replace(one, made_by=fetch_table_ddl(sessions, one.groups[0], table, is_new=True))
     except Error:
         with interruption.uninterruptible(), suppress(Error):
-            sweep(gateway, sessions)
+            drop_leftovers(gateway, sessions)
         raise
     # Nothing is swept if this fails: the catalog may have been saved all the same.
     _publish(gateway, sessions, one, new)
@@ -184,7 +184,7 @@ def _build(
     return count
 
 
-def _make_in(sessions: GroupSessions, group: str, table: Table, definition: str) -> None:
+def _create_in_group(sessions: GroupSessions, group: str, table: Table, definition: str) -> None:
     """Create a table in one group, replacing any leftover, along with its schema and `group_decisions`."""
     target = user_table(table)
     for sql in (
@@ -209,11 +209,11 @@ def _fill(context: Context, one: DistributedTable, made: CreateTable, parameters
         for name, column in zip(names, one.table.columns, strict=True)
     )
     query = f"SELECT {', '.join(casts)} FROM ({made.query}\n) AS source({', '.join(names)})"
-    table, connections = placed(one, sorted(set(one.groups))), context.connections
+    table, connections = executor_table(one, sorted(set(one.groups))), context.connections
     job = Load(table, tuple(column.name for column in table.columns), query, parameters)
     with at_position(None):
         done = load(connections, participant_of(context.gateway, connections, table), job)
-    if context.gateway.sequences.may_draw(made.query):
+    if context.gateway.sequences.may_advance(made.query):
         context.gateway.sequences.settle()  # Make the values durable before they are visible.
     return done.count
 
@@ -224,28 +224,28 @@ def _publish(gateway: Gateway, sessions: GroupSessions, one: DistributedTable, m
     `made` holds its tables in the groups, which are taken off the list of leftovers to drop.
     """
     catalog, table = gateway.catalog, one.table
-    here, over_groups = catalog.table(table.schema, table.name), catalog.grouped.get(table.key)
-    if here is not None:
-        catalog = catalog.with_table(replace(here, state=TableState.DROPPING))
-    if over_groups is not None:
-        catalog = without_distributed_table(catalog, over_groups)
+    old_local, old_distributed = catalog.table(table.schema, table.name), catalog.grouped.get(table.key)
+    if old_local is not None:
+        catalog = catalog.with_table(replace(old_local, state=TableState.DROPPING))
+    if old_distributed is not None:
+        catalog = without_distributed_table(catalog, old_distributed)
     left = {
         stray
         for stray in catalog.strays - made
         if stray.group not in one.groups or (stray.schema.lower(), stray.name.lower()) != table.key
     }
-    gateway.catalogs.publish(catalog.with_grouped(one).with_strays(left))
-    if here is not None:
-        gateway.views.hide(here)
+    gateway.catalogs.publish(catalog.with_distributed(one).with_strays(left))
+    if old_local is not None:
+        gateway.views.hide(old_local)
     gateway.views.create_stubs([one])
-    if here is not None:
-        sweep_shards(gateway, [here])
-    if over_groups is not None:
+    if old_local is not None:
+        sweep_shards(gateway, [old_local])
+    if old_distributed is not None:
         finish_replacement(gateway, sessions, one)
-        sweep(gateway, sessions)
+        drop_leftovers(gateway, sessions)
 
 
-def sweep(gateway: Gateway, sessions: GroupSessions) -> None:
+def drop_leftovers(gateway: Gateway, sessions: GroupSessions) -> None:
     """Drop in the groups the tables left over from a DROP or a failed CREATE, as listed in the catalog.
 
     Unreachable groups are left for a later sweep.
@@ -271,7 +271,7 @@ def sweep(gateway: Gateway, sessions: GroupSessions) -> None:
             gateway.catalogs.publish(gateway.catalog.with_strays(left))
 
 
-def _in_parts(groups: tuple[str, ...], clause: ShardClause, shape: Shape) -> ShardClause:
+def _with_partitions(groups: tuple[str, ...], clause: ShardClause, shape: Shape) -> ShardClause:
     """Return a sharding clause with `groups` filled in, and the number of partitions to spread over them."""
     if clause.kind in ("range", "directory", "reference") or clause.colocate_with is not None:
         return replace(clause, groups=groups, shards=None)

@@ -20,7 +20,7 @@ from ....gateway.shards.names import user_table
 from ....node_requests import Hint
 from ....parser.statement import Statement
 from ..connections.step_requests import DECISIONS
-from ..transactions.consistent_snapshots import enter
+from ..transactions.consistent_snapshots import enlist
 
 
 @contextmanager
@@ -60,5 +60,5 @@ def enlist_groups(context: Context, groups: Iterable[str]) -> None:
         if not any(group in one.groups for one in context.gateway.catalog.grouped.values()):
             # Other sessions need this table even after a rollback.
             sessions.execute(group, DECISIONS).close()
-        enter(context, sessions, transaction, group)
+        enlist(context, sessions, transaction, group)
         sessions.changed.add(group)

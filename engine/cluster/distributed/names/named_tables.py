@@ -75,7 +75,7 @@ def read_by_query(context: Context, query: str) -> list[DistributedTable]:
     catalog, has_own = context.gateway.catalog, context.connections.transactions.definitions.temporary_texts
     if not has_own and not reachable_tables(query, catalog, (one.table for one in catalog.grouped.values())):
         return []
-    texts = texts_reached(context, query)
+    texts = reachable_sql(context, query)
     return list({one.table.key: one for text in texts for one, _ in scans_in(context, text)}.values())
 
 
@@ -90,7 +90,7 @@ def scans_in(context: Context, text: str) -> list[tuple[DistributedTable, bool]]
     return scans + [(one, False) for one in context.gateway.catalog.grouped.values() if used.computes_names]
 
 
-def texts_reached(context: Context, query: str, *, expands: bool = False) -> Iterator[str]:
+def reachable_sql(context: Context, query: str, *, expands: bool = False) -> Iterator[str]:
     """Yield a query and the SQL of the views, macros and `query()` calls that it uses, transitively.
 
     With `expands`, a macro call yields a query with its arguments substituted, if possible, instead of the CREATE
@@ -134,9 +134,9 @@ def find(context: Context, name: tuple[str, ...]) -> DistributedTable | None:
     """Return the distributed table `name`, or None if there is none or a temporary object shadows it."""
     if len(name) == 1 and folded(name[0]) in context.temporaries:
         return None
-    if name[-1].startswith(ROWS_PREFIX):  # `numbered_view`
+    if name[-1].startswith(ROWS_PREFIX):  # `rowid_view`
         name = tuple(one.identifier for one in significant(name[-1].removeprefix(ROWS_PREFIX))[:3:2]) or name
-    return context.gateway.find_grouped(name)
+    return context.gateway.find_distributed(name)
 
 
 def calls_sequence(sql: str) -> bool:

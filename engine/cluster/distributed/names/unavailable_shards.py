@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from ....admin.system_tables.distributed import groups_of, holds
+from ....admin.system_tables.distributed import describe_group_keys, groups_of
 from ....errors import Error
 from ....executor.context import Context
 from ....parser.statement import Statement
@@ -18,7 +18,7 @@ def add_missing_shards(context: Context, statement: Statement, error: Error) -> 
     """If an error names a group, add the statement's shards in that group to its detail."""
     with suppress(Error):  # The original error is more useful.
         shards = [
-            f"shard {number} of {one.table.name} ({holds(one, group)})"
+            f"shard {number} of {one.table.name} ({describe_group_keys(one, group)})"
             for one in distributed_tables_of(context, statement)
             for number, group in enumerate(groups_of(one))
             if f'the group "{group}"' in error.message

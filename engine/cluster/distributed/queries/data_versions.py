@@ -13,7 +13,7 @@ from ....parser.statement import Statement
 from ....tasks import complete_all
 from ....types import Parameters
 from ..names.named_tables import distributed_tables_of
-from .group_plans import known_group
+from .group_plans import cached_group
 
 
 def data_versions(context: Context, statement: Statement, parameters: Parameters) -> Hashable | None:
@@ -23,7 +23,7 @@ def data_versions(context: Context, statement: Statement, parameters: Parameters
     """
     if not (tables := distributed_tables_of(context, statement)):
         return None
-    routed = known_group(context, tables, statement.text, parameters)
+    routed = cached_group(context, tables, statement.text, parameters)
     groups, sessions = groups_for(tables) if routed is None else [routed], sessions_of(context)
     try:
         versions = complete_all(

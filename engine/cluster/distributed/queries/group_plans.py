@@ -20,18 +20,18 @@ from ....executor.queries.planner_environment import SessionEnvironment, has_sta
 from ....executor.remote.group_sessions import GroupSessions
 from ....gateway.connections.transport import are_plain
 from ....gateway.gateway import Gateway
-from ....gateway.shards.stub_tables import numbered_name, with_rowid
+from ....gateway.shards.stub_tables import rowid_view_name, with_rowid
 from ....lazy import dataclass
 from ....node_requests import Hint
 from ....parser.fingerprint import number_parameters
-from ....planner.cache import CAPACITY, LONGEST_TEXT, plan_key
-from ....planner.distributed.environment import Exchanges
+from ....planner.cache import CAPACITY, MAX_CACHED_LENGTH, plan_key
+from ....planner.distributed.environment import ExchangeContext
 from ....planner.fallback import Source, Sources, plan_fallback
 from ....planner.plan import Plan
 from ....planner.planner import Shards, plan_query
 from ....planner.tier import Tier
 from ....types import Parameters
-from ..names.named_tables import called_macro, calls_sequence, scans_in, texts_reached
+from ..names.named_tables import called_macro, calls_sequence, reachable_sql, scans_in
 from .statistics import GroupStatistics
 
 if TYPE_CHECKING:
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 _NOT_ROUTED = re.compile("rowid|current_setting", re.IGNORECASE)
 """A group has row numbers and global settings of its own."""
-_MARK = "OVER GROUPS "
+_CACHE_KEY_PREFIX = "OVER GROUPS "
 """This prefix separates these shapes in the plan cache, because their placements are groups and not local shards."""
 
 
@@ -130,10 +130,10 @@ def _plan(
         and sizes == GroupStatistics(context, sessions, groups, _tables_of(plan)).size_classes()
     ):
         return _group_plan(context, sessions, plan, groups)
-    in_force = context.gateway.catalog
-    catalog = planner_catalog(in_force, groups, with_others=True)
+    current = context.gateway.catalog
+    catalog = planner_catalog(current, groups, with_others=True)
     samples = GroupStatistics(context, sessions, groups, [catalog.tables[one.table.key] for one in tables])
-    environment = SessionEnvironment(context, catalog, len(groups), texts_reached(context, sql))
+    environment = SessionEnvironment(context, catalog, len(groups), reachable_sql(context, sql))
     may_route = called_macro(context, sql) is None and not calls_sequence(sql) and not _NOT_ROUTED.search(sql)
 
     def sources() -> Sources:
@@ -143,16 +143,16 @@ def _plan(
 
     with context.binder.given(parameters) as binder:
         shards = Shards(
-            planner_catalog(in_force, groups, context.temporaries),
+            planner_catalog(current, groups, context.temporaries),
             binder,
             frozenset(Tier) if may_route else frozenset(Tier) - {Tier.ROUTE},
-            exchanges=Exchanges(environment, samples, with_estimates=is_explained),
+            exchanges=ExchangeContext(environment, samples, with_estimates=is_explained),
             remote_sources=sources,
         )
         planned = plan_query(sql, parameters, shards)
     plan = planned.plan
-    if planned.shape is not None and _is_shared(context, tables):
-        context.plans.keep(_MARK + sql, planned.shape)
+    if planned.shape is not None and _may_share_plan(context, tables):
+        context.plans.keep(_CACHE_KEY_PREFIX + sql, planned.shape)
     if (
         key is not None
         and plan.is_bound
@@ -182,7 +182,7 @@ def plan_gather(
 def _sources(context: Context, groups: Sequence[str], sql: str, parameters: Parameters) -> Sources:
     """Return the fallback planner's input: each SQL text that a query reaches with its scans, and a catalog."""
     catalog, sources = planner_catalog(context.gateway.catalog, groups), []
-    texts = list(texts_reached(context, number_parameters(sql), expands=True))
+    texts = list(reachable_sql(context, number_parameters(sql), expands=True))
     # A computed name may mean any table. Rather than copy all, take those whose names occur: others fail if read.
     words = " ".join([*texts, repr(parameters)]).lower()
     likely = {key for key in catalog.tables if key[1] in words or not key[1].isidentifier()} or set(
@@ -193,17 +193,19 @@ def _sources(context: Context, groups: Sequence[str], sql: str, parameters: Para
         for one, is_numbered in scans_in(context, text):
             if one.table.key in likely:
                 table = catalog.tables[one.table.key]
-                scans.append(("main", numbered_name(table).lower()) if is_numbered else table.key)
+                scans.append(("main", rowid_view_name(table).lower()) if is_numbered else table.key)
                 catalog.tables[scans[-1]] = with_rowid(table) if is_numbered else table
         sources.append(Source(inline_user_types(context.gateway, text), scans))
     return sources, catalog
 
 
-def _is_shared(context: Context, tables: Sequence[DistributedTable]) -> bool:
+def _may_share_plan(context: Context, tables: Sequence[DistributedTable]) -> bool:
     """Return whether the session may use the shared plan caches for a query on these tables."""
     # A plan's placements index the groups of its tables, which may have moved since they were resolved.
     return (
-        context.plans_are_shared and not context.temporaries and context.gateway.catalog.has_grouped(tables)
+        context.plans_are_shared
+        and not context.temporaries
+        and context.gateway.catalog.has_distributed(tables)
     )
 
 
@@ -212,12 +214,14 @@ def _key(context: Context, tables: Sequence[DistributedTable], sql: str, paramet
     gateway = context.gateway
     typed = plan_key(sql, parameters)
     if (
-        not _is_shared(context, tables)
+        not _may_share_plan(context, tables)
         or typed is None
-        or len(values := repr(parameters)) + len(sql) > LONGEST_TEXT
+        or len(values := repr(parameters)) + len(sql) > MAX_CACHED_LENGTH
     ):
         return None
-    settings = context.connections.deviating(gateway.settings_version) if gateway.settings_version else ()
+    settings = (
+        context.connections.nondefault_settings(gateway.settings_version) if gateway.settings_version else ()
+    )
     return typed, values, gateway.catalog.version, settings
 
 
@@ -226,19 +230,21 @@ def _tables_of(plan: Plan) -> list[Table]:
     return [route.table for route in plan.routes]
 
 
-def known_group(
+def cached_group(
     context: Context, tables: Sequence[DistributedTable], sql: str, parameters: Parameters
 ) -> str | None:
     """Return the single group to which the plan cache routes this query, or None if there is no such route."""
     if context.temporaries or not context.plans_are_shared:
         return None
-    place = context.plans.shard(_MARK + sql, parameters, context.gateway.catalog.version)
+    place = context.plans.shard(_CACHE_KEY_PREFIX + sql, parameters, context.gateway.catalog.version)
     return None if place is None else groups_for(tables)[0 if place == REFERENCE_SHARD else place]
 
 
-def known_keys(context: Context, table: Table, sql: str) -> tuple[PinnedRows, Sequence[str]] | None:
+def cached_shard_keys(context: Context, table: Table, sql: str) -> tuple[PinnedRows, Sequence[str]] | None:
     """Return the shard keys to which a routed query of one table is limited, and the literals that they may need."""
-    shape, literals = context.plans.routed_shape(_MARK + sql, context.gateway.catalog.version) or (None, ())
+    shape, literals = context.plans.routed_shape(
+        _CACHE_KEY_PREFIX + sql, context.gateway.catalog.version
+    ) or (None, ())
     if shape is None or shape.unique is not None or len(shape.routers) != 1:
         return None
     pinned = PinnedRows.of_conditions(
@@ -253,11 +259,11 @@ def _group_plan(context: Context, sessions: GroupSessions, plan: Plan, groups: S
     return GroupPlan(plan, groups, _reads_here(groups, plan), forms)
 
 
-def _is_here(groups: Sequence[str], table: Table) -> bool:
+def _is_local(groups: Sequence[str], table: Table) -> bool:
     """Return whether a plan's table is stored in the coordinator's own database, and is not distributed."""
     return table.placements == (len(groups),)
 
 
 def _reads_here(groups: Sequence[str], plan: Plan) -> bool:
     """Return whether a plan reads local tables or other data that is not in the groups."""
-    return plan.reads_more or any(_is_here(groups, route.table) for route in plan.routes)
+    return plan.reads_more or any(_is_local(groups, route.table) for route in plan.routes)

@@ -25,7 +25,7 @@ from ....executor.queries.cardinality_feedback import learn_from_run
 from ....executor.remote.failover_wait import is_no_primary_error
 from ....executor.remote.group_sessions import GroupSessions, is_node_unavailable
 from ....gateway.composed import at_position
-from ....gateway.results.query_start import exactly
+from ....gateway.results.query_start import exact_arrow
 from ....gateway.results.result import Result
 from ....lazy import logger
 from ....monitoring.recorder import recording
@@ -39,8 +39,8 @@ from ..connections import replicas
 from ..connections.result_format import arrow_wanted
 from ..transactions import consistent_snapshots
 from ..transactions.local_tables import read_with_local_tables
-from .group_plans import GroupPlan, known_group, plan_distributed, plan_gather
-from .moved_rows import MovedRows, stand_in
+from .exchanges import GroupExchanges, stand_in
+from .group_plans import GroupPlan, cached_group, plan_distributed, plan_gather
 from .statistics import GroupStatistics
 
 if TYPE_CHECKING:
@@ -53,9 +53,9 @@ if TYPE_CHECKING:
 
 log = logger("duckraft.planner")
 
-_NOT_BOUND = frozenset({"42601", "42703", "42803", "42804", "42883", "42000"})
+_BIND_ERRORS = frozenset({"42601", "42703", "42803", "42804", "42883", "42000"})
 """DuckDB raises these SQLSTATEs for SQL that it cannot parse or bind."""
-_TRIES = 4
+_MAX_ATTEMPTS = 4
 _WAITED_S = 2.0
 """A query that is refused after this long has already waited for a group's new primary."""
 
@@ -85,9 +85,9 @@ class GroupReads:
         self._planned = planned
         self._lender = lender
         self._is_in_transaction = lender is None
-        self._moved = MovedRows(context, sessions, planned, parameters, is_lent=lender is not None)
+        self._exchanges = GroupExchanges(context, sessions, planned, parameters, is_lent=lender is not None)
 
-    def look(
+    def take_snapshots(
         self, connections: SessionConnections, numbers: Collection[int], *, moves: bool
     ) -> dict[int, duck.Connection]:
         """Return an empty mapping of snapshot connections, since the groups take their own snapshots."""
@@ -96,13 +96,13 @@ class GroupReads:
 
     def text(self, fragment: Fragment, shard: int) -> str:
         """Return the SQL that a group runs for a fragment. Tables have their user-visible names there."""
-        return self._moved.text(fragment, shard)
+        return self._exchanges.text(fragment, shard)
 
     are_groups = True
 
     def bring(self, fragment: Fragment) -> None:
         """Run the exchanges that deliver a fragment's inputs to its groups. Raises errors.Error."""
-        self._moved.bring(fragment)
+        self._exchanges.bring(fragment)
 
     def stand_in(self, fragment: Fragment) -> str:
         """Return a query that the coordinator can bind to find the columns of a plan fragment."""
@@ -138,8 +138,8 @@ class GroupReads:
         reader = self._sessions.reader(group)
         try:
             with (
-                self._moved.profiled(group, self._planned.hints, run) as hints,
-                closing(reader.execute(group, sql, parameters, arrow=exactly, hints=hints)) as result,
+                self._exchanges.profiled(group, self._planned.hints, run) as hints,
+                closing(reader.execute(group, sql, parameters, arrow=exact_arrow, hints=hints)) as result,
             ):
                 yield from result.batches()
         except Error as error:
@@ -151,7 +151,7 @@ class GroupReads:
         if lender is not None:
             lender.give_back(self._sessions)  # Their rollback drops the exchanged rows.
         elif self._is_in_transaction:
-            self._moved.drop()
+            self._exchanges.drop()
 
 
 def run_query(
@@ -162,30 +162,32 @@ def run_query(
     parameters: Parameters,
 ) -> Result:
     """Run a query that reads these distributed tables. Raises errors.Error."""
-    if (group := known_group(context, tables, sql, parameters)) is not None:
+    if (group := cached_group(context, tables, sql, parameters)) is not None:
         context.execution.tier, context.execution.was_known = Tier.ROUTE, True
-        return _run_in(context, sessions, group, sql, parameters)
+        return _run_in_group(context, sessions, group, sql, parameters)
     fill_system_tables(context.gateway, sql)
     sql = with_pivot_values(context, sql)
     planned = plan_distributed(context, sessions, tables, sql, parameters)
     try:
-        return _first_rows(context, sessions, planned, sql, parameters)
+        return _run_with_retries(context, sessions, planned, sql, parameters)
     except ProgrammingError as error:
         # The text binds, so the plan has a fault. Once a transaction has failed, nothing can run in it any more.
-        is_alone = context.connections.transactions.current is None
-        if not planned.plan.is_bound or not is_alone or error.sqlstate not in _NOT_BOUND:
+        is_autocommit = context.connections.transactions.current is None
+        if not planned.plan.is_bound or not is_autocommit or error.sqlstate not in _BIND_ERRORS:
             raise
         log.warning("distributed plan failed, running the query without it: %s", error.message)
         planned = plan_gather(context, sessions, tables, sql, parameters, error.message)
-        return _first_rows(context, sessions, planned, sql, parameters)
+        return _run_with_retries(context, sessions, planned, sql, parameters)
 
 
 def with_pivot_values(context: Context, sql: str) -> str:
     """Add explicit value lists to a query's PIVOTs, since DuckDB cannot find them in groups. Raises errors.Error."""
-    return with_values(sql, lambda query: [value for (value,) in context.run_for(None, query).fetchall()])
+    return with_values(
+        sql, lambda query: [value for (value,) in context.run_with_format(None, query).fetchall()]
+    )
 
 
-def _first_rows(
+def _run_with_retries(
     context: Context, sessions: GroupSessions, planned: GroupPlan, sql: str, parameters: Parameters
 ) -> Result:
     """Run a query until it produces rows, retrying on the remaining nodes if one is lost before then."""
@@ -194,7 +196,7 @@ def _first_rows(
         sessions.begun or sessions.reads_to_write or not transaction.isolation.has_statement_snapshots
     )
     is_once = is_bound or INPUT_ROWS in sql or (transaction is not None and planned.reads_here)
-    left = 1 if is_once else _TRIES
+    left = 1 if is_once else _MAX_ATTEMPTS
     while True:
         began_s, left = time.monotonic(), left - 1
         try:
@@ -229,7 +231,7 @@ def run_plan(
     plan = planned.plan
     context.execution.plan, context.execution.tier = plan, plan.tier
     if plan.tier is Tier.ROUTE and plan.shard is not None:
-        return _run_in(context, sessions, planned.group_of(plan.shard), sql, parameters)
+        return _run_in_group(context, sessions, planned.group_of(plan.shard), sql, parameters)
     start = partial(_start, context, sessions, planned, None if plan.is_bound else parameters)
     has_rowid = "rowid" in sql.lower()
     is_over_views = plan.is_bound and not has_rowid
@@ -249,7 +251,7 @@ def run_plan(
     return start(read_by, {})
 
 
-def _run_in(
+def _run_in_group(
     context: Context, sessions: GroupSessions, group: str, sql: str, parameters: Parameters
 ) -> Result:
     """Run the user's SQL unchanged in one group."""

@@ -1,6 +1,6 @@
 """This module stores the rows of a distributed query for INSERT … SELECT, CREATE TABLE … AS and COPY … TO.
 
-`forwarding/fed_statements.py` splits the statement into its query and the rest. Both may need the session's connection,
+`forwarding/source_queries.py` splits the statement into its query and the rest. Both may need the session's connection,
 so the query's rows are buffered until the rest reads them as the table `storage.rows.INPUT_ROWS`. Large results spill
 to disk, which bounds memory.
 """
@@ -16,7 +16,7 @@ from ....executor.context import Context
 from ....executor.dml.uploaded_rows import with_uploaded_rows
 from ....gateway.connections.transport import decoding_list, select_lists
 from ....gateway.connections.unions import has_union
-from ....gateway.results.query_start import exactly
+from ....gateway.results.query_start import exact_arrow
 from ....gateway.results.result import Result
 from ....gateway.results.row_source import BATCH_ROWS
 from ....gateway.shards.aggregate_states import has_states
@@ -26,28 +26,28 @@ from ....parser.parameters import parameters_in
 from ....parser.statement import Statement
 from ....storage.rows import INPUT_ROWS
 from ....types import Parameters, quote_identifier
-from ...forwarding.fed_statements import ALL_ROWS, SplitStatement, collated_rest, split_off_query
+from ...forwarding.source_queries import ALL_ROWS, SplitStatement, split_off_query, storing_sql
 
 
-def run_fed(context: Context, statement: Statement, parameters: Parameters) -> Result:
+def run_with_buffered_query(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run INSERT, CREATE TABLE AS or COPY TO by buffering its distributed query's rows and then writing them.
 
     Raises errors.Error.
     """
     is_copy = statement.kind is StatementKind.COPY_TO
-    fed = _copy(statement, parameters) if is_copy else split_off_query(context, statement, parameters)
-    if fed is None:
+    split = _split_copy(statement, parameters) if is_copy else split_off_query(context, statement, parameters)
+    if split is None:
         raise InternalError(f"{statement.kind.value.upper()} reads distributed tables but has no query")
     arriving, result = buffer_query(
-        context, fed.query, fed.query_parameters, partial(context.run_for, exactly)
+        context, split.query, split.query_parameters, partial(context.run_with_format, exact_arrow)
     )
     with closing(result), result.fetch_record_batch() as rows:
         source = f"SELECT {arriving} FROM {quote_identifier(INPUT_ROWS)}"
-        rest = collated_rest(context, statement, fed).replace(ALL_ROWS, source)
-        return with_uploaded_rows(context, rows, partial(context.run, rest, fed.rest_parameters))
+        rest = storing_sql(context, statement, split).replace(ALL_ROWS, source)
+        return with_uploaded_rows(context, rows, partial(context.run, rest, split.rest_parameters))
 
 
-def _copy(statement: Statement, parameters: Parameters) -> SplitStatement | None:
+def _split_copy(statement: Statement, parameters: Parameters) -> SplitStatement | None:
     """Split COPY … TO into its query and a COPY of that query's rows. Return None if it cannot be parsed."""
     parts = statement.numbered.copy_to
     if parts is None:

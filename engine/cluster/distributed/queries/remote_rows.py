@@ -28,11 +28,11 @@ from ....executor.dml.volatility import volatile_call
 from ....executor.queries.row_numbers import with_rowids
 from ....executor.remote.group_sessions import sessions_of
 from ....gateway.composed import ComposedSql, at_position, check, numbered_from
-from ....gateway.connections.row_transfer import make_like
-from ....gateway.results.query_start import WantsArrow, exactly
+from ....gateway.connections.row_transfer import create_table_like
+from ....gateway.results.query_start import WantsArrow, exact_arrow
 from ....gateway.results.row_source import BATCH_ROWS
 from ....gateway.shards.names import user_table
-from ....gateway.shards.stub_tables import empty_table
+from ....gateway.shards.stub_tables import stub_name
 from ....gateway.table_inspection import inspection_sql
 from ....parser.classify import StatementKind
 from ....parser.dml import Match, parse_dml
@@ -46,13 +46,13 @@ from ....parser.references import BEGINS_QUERY, ReferenceKind
 from ....parser.statement import Statement
 from ....planner.analysis import analyse
 from ....planner.gather import mentioned_names, needed_columns
-from ....planner.row_numbers import with_row_numbers
-from ....planner.target_keys import member_condition, needed_rows
+from ....planner.rowids import with_table_rowids
+from ....planner.target_keys import member_condition, semi_join_filters
 from ....storage import duck
 from ....storage.input_stream import registered_stream
 from ....storage.rows import ROWS_NAME
 from ....types import Parameters, quote_identifier, quote_string
-from ...forwarding.carried_collations import collations_of, with_collations
+from ...forwarding.collations import collations_of, with_collations
 from ..connections.metadata_group import is_primary
 from ..names.named_tables import called_macro, read_by_query
 from ..transactions.consistent_snapshots import one_snapshot
@@ -80,7 +80,7 @@ def is_remote(context: Context, text: str, target: Table | None = None) -> bool:
     return not is_current and bool(local_tables_in(context, text))
 
 
-def needs_rows(context: Context, statement: Statement, target: Table | None) -> bool:
+def needs_remote_rows(context: Context, statement: Statement, target: Table | None) -> bool:
     """Return whether DML reads rows of other nodes that must be fetched to the coordinator before it runs."""
     if not context.gateway.catalog.grouped or statement.kind in (
         StatementKind.TRUNCATE,
@@ -97,7 +97,9 @@ def needs_rows(context: Context, statement: Statement, target: Table | None) -> 
     return is_remote(context, parts.query, target)
 
 
-def run_within(context: Context, sql: str, parameters: Parameters, wants: WantsArrow | None = None) -> Result:
+def run_nested_query(
+    context: Context, sql: str, parameters: Parameters, wants: WantsArrow | None = None
+) -> Result:
     """Run a query for the running statement, whose privileges cover it, on the primaries. Raises errors.Error."""
     sessions, execution = sessions_of(context), context.execution
     text = inline_user_types(context.gateway, sql)
@@ -117,7 +119,7 @@ def fetched(context: Context, query: str, parameters: Parameters) -> Iterator[st
 
     `parameters` are those of the whole statement. Raises errors.Error.
     """
-    run, name = partial(run_within, context, wants=exactly), _new_name()
+    run, name = partial(run_nested_query, context, wants=exact_arrow), _new_name()
     listed, result = buffer_query(context, query, parameters_in(query, parameters), run)
     with (
         closing(result),
@@ -134,9 +136,11 @@ def run_listing(context: Context, sql: str, parameters: Parameters) -> Result | 
     def fetch(table: Table, call: str) -> str:
         name = f"temp.{quote_identifier(_new_name())}"
         stack.callback(duck.drop_table, connection, name)
-        make_like(connection, name, f"FROM {call.partition('(')[0]}({quote_string(empty_table(table))})")
+        create_table_like(
+            connection, name, f"FROM {call.partition('(')[0]}({quote_string(stub_name(table))})"
+        )
         for group in table.groups[: len(table.placements)]:
-            with closing(sessions_of(context).execute(group, f"FROM {call}", arrow=exactly)) as part:
+            with closing(sessions_of(context).execute(group, f"FROM {call}", arrow=exact_arrow)) as part:
                 rows = part.fetch_record_batch()
                 with registered_stream(connection, ROWS_NAME, rows.schema, rows):
                     duck.execute(connection, f"INSERT INTO {name} FROM {ROWS_NAME}")
@@ -145,7 +149,7 @@ def run_listing(context: Context, sql: str, parameters: Parameters) -> Result | 
     with ExitStack() as stack:
         if (text := inspection_sql(context.gateway, sql, fetch)) is None:
             return None
-        result = run_within(context, text, parameters, context.wants_arrow)
+        result = run_nested_query(context, text, parameters, context.wants_arrow)
         if not result.keep(BATCH_ROWS):
             result.move(context.gateway.scratch.path)
         return result
@@ -221,7 +225,7 @@ class _Rewrite:
             return text
         context, placed = self._context, self._context.gateway.placed
         remote = replace(placed, tables={key: placed.tables[key] for key in placed.grouped})
-        return with_row_numbers(text, remote, context.connections.transactions.numbered, context.temporaries)
+        return with_table_rowids(text, remote, context.connections.transactions.numbered, context.temporaries)
 
     def source(self, text: str) -> str:
         """Fetch the rows of an INSERT's query if it is remote, and return the INSERT rewritten to read them."""
@@ -269,7 +273,7 @@ class _Rewrite:
             rows = (
                 {}
                 if context.is_secured
-                else needed_rows(analysis, context.gateway.placed, binder, context.temporaries)
+                else semi_join_filters(analysis, context.gateway.placed, binder, context.temporaries)
             )
         names = mentioned_names(analysis)
         needed = {

@@ -1,6 +1,6 @@
 """This module is the source side of a shuffle, which partitions a fragment's rows for other groups to fetch.
 
-`moved_rows.py` requests the shuffle, and `gateway/results/shuffle_output.py` buffers the rows.
+`exchanges.py` requests the shuffle, and `gateway/results/shuffle_output.py` buffers the rows.
 """
 
 from __future__ import annotations

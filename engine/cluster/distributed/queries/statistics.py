@@ -21,16 +21,16 @@ if TYPE_CHECKING:
     from ....executor.context import Context
     from ....executor.remote.group_sessions import GroupSessions
 
-_KNOWN_S = 30.0
+_CACHE_TTL_S = 30.0
 """Sizes are cached for this long, or until the catalog changes."""
 
-_ASKED = "SELECT table_schema, table_name, sum(rows), sum(bytes) FROM duckraft.shards GROUP BY ALL"
+_SIZES_SQL = "SELECT table_schema, table_name, sum(rows), sum(bytes) FROM duckraft.shards GROUP BY ALL"
 
 Sizes = Mapping[tuple[str, str], tuple[int, int]]
 """This maps the key of each table to its (rows, bytes)."""
 
 
-class KnownSizes:
+class SizeCache:
     """This thread-safe cache holds the table sizes that the groups last reported, for all sessions of a database."""
 
     def __init__(self, _gateway: Gateway) -> None:
@@ -41,13 +41,13 @@ class KnownSizes:
         """Return the table sizes of a group, refreshing them if they have expired or the catalog `version` differs."""
         with self._lock:
             asked_s, known_version, sizes = self._reported.get(group, (0.0, -1, {}))
-            if known_version == version and time.monotonic() - asked_s < _KNOWN_S:
+            if known_version == version and time.monotonic() - asked_s < _CACHE_TTL_S:
                 return sizes
             # Concurrent callers use the old sizes during the refresh.
             self._reported[group] = (time.monotonic(), version, sizes)
         lent = sessions.lend()  # This query is not part of the user's transaction.
         try:
-            rows = lent.execute(group, _ASKED).fetchall()
+            rows = lent.execute(group, _SIZES_SQL).fetchall()
         except Error:
             return sizes  # A query that reads this group will report the error.
         finally:
@@ -69,11 +69,11 @@ class GroupStatistics(Samples):
     ) -> None:
         super().__init__(context, tables)
         self._gateway = context.gateway
-        self._known = self._gateway.shared(KnownSizes)
+        self._known = self._gateway.shared(SizeCache)
         self._version = self._gateway.catalog.version
         self._sessions = sessions
         self._groups = groups
-        self._may_ask = not sessions.changed
+        self._may_sample = not sessions.changed
 
     def shard_rows(self, table: Table, shard: int) -> int:
         """Estimate the number of a table's rows in one group."""
@@ -94,10 +94,10 @@ class GroupStatistics(Samples):
             )
         return self._known.of(self._sessions, self._groups[place], self._version).get(table.key, (0, 0))
 
-    def _ask(self, table: Table, question: SampleQuery) -> list[Counts] | None:
+    def _sample_shards(self, table: Table, question: SampleQuery) -> list[Counts] | None:
         """Run a sampling query on each shard, and return its (rows seen, rows found), or None on an error."""
         if table.placements == (len(self._groups),):
-            return self._ask_gateway([question(0, view_name(table))])
+            return self._sample_locally([question(0, view_name(table))])
         lent = self._sessions.lend()  # Sampling is not part of the user's transaction.
 
         def ask(shard: int) -> Counts:
@@ -110,7 +110,7 @@ class GroupStatistics(Samples):
             return run_in_parallel(ask, range(table.strategy.shard_count))
         except Error as error:
             interruption.check()
-            self._may_ask = not is_node_unavailable(error)
+            self._may_sample = not is_node_unavailable(error)
             return None
         finally:
             self._sessions.give_back(lent)

@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING
 
 from .... import interruption
 from ....errors import Notice, OperationalError, ProgrammingError
-from ....executor.dml.pinned_keys import MOST_KEYS
+from ....executor.dml.pinned_keys import MAX_KEYS
 from ....parser.isolation import Isolation
 from ....tasks import BLOCKING, Task, complete
 from ....transactions.distributed.names import PREFIX, decider_of, others_of, public_name
 from ....transactions.distributed.steps import HOME, Commit, Prepare, StepRequest
-from ....transactions.distributed.two_phase_commit import commit, end_prepared, prepare, settle
+from ....transactions.distributed.two_phase_commit import commit, end_prepared, prepare, resolve_in_doubt
 from ....types import quote_string
 from ..connections.metadata_group import is_participant, is_primary, transact_in_metadata_group
 from ..connections.step_requests import drive, perform_step, with_lock_timeout
@@ -36,7 +36,7 @@ def commit_groups(context: Context, sessions: GroupSessions, transaction: Transa
     yield from _before_end(context, sessions, transaction)
     changed = sessions.changed | ({HOME} if is_participant(context) else set())
     steps = commit(transaction.id, sorted(changed), sorted(sessions.begun - changed))
-    _warn_of(context, (yield from drive(steps, partial(_ask, context, sessions))))
+    _warn_of_unreachable(context, (yield from drive(steps, partial(_perform_commit_step, context, sessions))))
 
 
 def prepare_groups(
@@ -46,15 +46,16 @@ def prepare_groups(
     yield from _before_end(context, sessions, transaction)
     if sessions.begun:
         yield from drive(
-            prepare(transaction.id, [HOME, *sessions.begun], name), partial(_ask, context, sessions)
+            prepare(transaction.id, [HOME, *sessions.begun], name),
+            partial(_perform_commit_step, context, sessions),
         )
     else:
-        yield from _ask(context, sessions, Prepare(HOME, name))
+        yield from _perform_commit_step(context, sessions, Prepare(HOME, name))
 
 
 def end_prepared_groups(context: Context, sessions: GroupSessions, name: str, *, commits: bool) -> None:
     """Run COMMIT PREPARED or ROLLBACK PREPARED, given the transaction's internal name. Raises errors.Error."""
-    interruption.decide()
+    interruption.forbid_cancel()
     is_committed, left = complete(drive(end_prepared(name, commits=commits), partial(perform_step, sessions)))
     if is_committed != commits:
         raise ProgrammingError(
@@ -63,7 +64,7 @@ def end_prepared_groups(context: Context, sessions: GroupSessions, name: str, *,
             hint=f"It has already been {'committed' if is_committed else 'rolled back'}.",
         )
     if commits:
-        _warn_of(context, left)
+        _warn_of_unreachable(context, left)
 
 
 def _before_end(context: Context, sessions: GroupSessions, transaction: Transaction) -> Task[None]:
@@ -75,10 +76,10 @@ def _before_end(context: Context, sessions: GroupSessions, transaction: Transact
         for group in sessions.begun - sessions.changed:  # The outcome does not depend on these groups.
             yield from sessions.abort(group)
     if sessions.changed or is_participant(context):
-        interruption.decide()  # A cancel from here on would report a committed transaction as failed.
+        interruption.forbid_cancel()  # A cancel from here on would report a committed transaction as failed.
 
 
-def _warn_of(context: Context, left: Sequence[str]) -> None:
+def _warn_of_unreachable(context: Context, left: Sequence[str]) -> None:
     """Warn the client that its commit is not yet visible in these unreachable groups, if there are any."""
     if left:
         names = ", ".join(group or "the metadata group" for group in left)
@@ -91,15 +92,15 @@ def _warn_of(context: Context, left: Sequence[str]) -> None:
         )
 
 
-def _ask(context: Context, sessions: GroupSessions, wanted: StepRequest) -> Task[object]:
+def _perform_commit_step(context: Context, sessions: GroupSessions, step: StepRequest) -> Task[object]:
     """Perform one step of two-phase commit, and return the group's answer.
 
     The metadata group prepares or commits in the session's own transaction.
     """
-    if wanted.group != HOME or not isinstance(wanted, Prepare | Commit):
-        return (yield from perform_step(sessions, wanted))
+    if step.group != HOME or not isinstance(step, Prepare | Commit):
+        return (yield from perform_step(sessions, step))
     yield BLOCKING
-    sql = f"PREPARE TRANSACTION {quote_string(wanted.name)}" if isinstance(wanted, Prepare) else "COMMIT"
+    sql = f"PREPARE TRANSACTION {quote_string(step.name)}" if isinstance(step, Prepare) else "COMMIT"
     if transact_in_metadata_group(context, sql).tag == "ROLLBACK":
         raise OperationalError(
             "transaction failed and was rolled back",
@@ -109,7 +110,7 @@ def _ask(context: Context, sessions: GroupSessions, wanted: StepRequest) -> Task
     return None
 
 
-def settle_group(
+def resolve_abandoned(
     sessions: GroupSessions, group: str, older_than_s: float = 10.0, orphans: Collection[str] = ()
 ) -> int:
     """Commit or roll back a group's abandoned prepared transactions, as decided, and return their number.
@@ -122,7 +123,7 @@ def settle_group(
     for name in sorted(parts.union(_prepared(sessions, group, older_than_s))):
         awaits_user = bool(others_of(name)) and name in _prepared(sessions, decider_of(name))
         if not awaits_user:
-            complete(drive(settle(group, name), partial(perform_step, sessions)))
+            complete(drive(resolve_in_doubt(group, name), partial(perform_step, sessions)))
             count += 1
     return count
 
@@ -146,11 +147,11 @@ def forget_decisions(
     }  # These must be read after the decisions.
     with with_lock_timeout(sessions) as free:
         for group, names in old.items():
-            over = sorted(names - prepared)
-            for start in range(0, len(over), MOST_KEYS):  # More would lock the table.
-                listed = ", ".join(map(quote_string, over[start : start + MOST_KEYS]))
+            obsolete = sorted(names - prepared)
+            for start in range(0, len(obsolete), MAX_KEYS):  # More would lock the table.
+                listed = ", ".join(map(quote_string, obsolete[start : start + MAX_KEYS]))
                 free.execute(group, f"DELETE FROM group_decisions WHERE id IN ({listed})").close()
-            left[group].difference_update(over)
+            left[group].difference_update(obsolete)
     return left
 
 

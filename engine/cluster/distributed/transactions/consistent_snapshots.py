@@ -22,7 +22,7 @@ from ....executor.remote.group_sessions import GroupSessions, groups_of, is_node
 from ....executor.remote.stale_plans import OutdatedPlanError
 from ....parser.consistency import Consistency
 from ....parser.isolation import Isolation
-from ....parser.transaction import HOLD_MS_MAX
+from ....parser.transaction import MAX_HOLD_MS
 from ....settings import REVOCABLE_READS
 from ....tasks import Task, complete
 from ....transactions.distributed.consistent_snapshot import take_consistent_snapshot
@@ -67,16 +67,16 @@ def read_sessions(
     lent = sessions.lend(is_over_views=is_over_views)
     try:
         if snapshotters or len(groups) > 1:
-            _read_together(context, lent, groups, snapshotters, is_large=is_large)
+            _snapshot_together(context, lent, groups, snapshotters, is_large=is_large)
         else:
-            _read_apart(context, lent, groups)
+            _snapshot_separately(context, lent, groups)
     except BaseException:
         sessions.give_back(lent)
         raise
     return lent
 
 
-def _read_together(
+def _snapshot_together(
     context: Context,
     lent: GroupSessions,
     groups: Collection[str],
@@ -92,7 +92,9 @@ def _read_together(
     for group, node in replicas.choose_round_robin(context, lent, groups).items() if is_large else ():
         # The replica catches up before commits are paused, and once more during the pause.
         if replicas.catch_up(context, lent, group, node):
-            snapshotters = snapshotters | {group: partial(replicas.follow, context, lent, group, node)}
+            snapshotters = snapshotters | {
+                group: partial(replicas.redirect_reads, context, lent, group, node)
+            }
     try:
         _SnapshotDriver(lent, snapshotters).run(lambda: wanted)
     except Error as error:
@@ -103,7 +105,7 @@ def _read_together(
         ):
             raise
         lent.roll_back()
-        _read_apart(context, lent, groups)
+        _snapshot_separately(context, lent, groups)
         context.notices.append(
             Notice(
                 "could not take a consistent snapshot across replication groups: the result may include part "
@@ -114,10 +116,13 @@ def _read_together(
         )
 
 
-def _read_apart(context: Context, lent: GroupSessions, groups: Collection[str]) -> None:
+def _snapshot_separately(context: Context, lent: GroupSessions, groups: Collection[str]) -> None:
     """Take an independent snapshot in each group. Raises errors.Error."""
     for group in groups:
-        if replicas.read_from_replica(context, lent, group, partial(replicas.begin_at, lent, group)) is None:
+        if (
+            replicas.read_from_replica(context, lent, group, partial(replicas.begin_snapshot_on, lent, group))
+            is None
+        ):
             lent.begin(group, Isolation.REPEATABLE_READ)
 
 
@@ -131,7 +136,7 @@ def hold_snapshot(context: Context, sessions: GroupSessions, transaction: Transa
             HOME: partial(transact_in_metadata_group, context, "HOLD SNAPSHOT")
         }
         for group in groups_of(context):
-            enter(context, sessions, transaction, group)
+            enlist(context, sessions, transaction, group)
             snapshotters[group] = partial(_hold_snapshot, sessions, group)
         _take_snapshots(sessions, snapshotters)
         sessions.snapshot_of = transaction
@@ -145,7 +150,7 @@ def one_snapshot(context: Context, groups: Collection[str]) -> Iterator[None]:
         yield
         return
     for group in groups:
-        enter(context, sessions, transaction, group)
+        enlist(context, sessions, transaction, group)
     _take_snapshots(sessions, {group: partial(_hold_snapshot, sessions, group) for group in groups})
     sessions.snapshot_of = transaction
     try:
@@ -157,8 +162,8 @@ def one_snapshot(context: Context, groups: Collection[str]) -> Iterator[None]:
 def _take_snapshots(sessions: GroupSessions, snapshotters: dict[str, Callable[[], object]]) -> None:
     """Take mutually consistent snapshots for a READ COMMITTED transaction."""
     if len(snapshotters) < 2:
-        for look in snapshotters.values():
-            look()
+        for take_snapshot in snapshotters.values():
+            take_snapshot()
         return
     snapshot_consistently(sessions, snapshotters)
 
@@ -205,7 +210,10 @@ class _SnapshotDriver:
                     self._holders.open(group)  # Connect before any group has paused its commits.
                 by_name = self._holders.has_legacy_nodes
                 complete(
-                    drive(take_consistent_snapshot(sorted(found), self._slow_s, by_name=by_name), self._ask)
+                    drive(
+                        take_consistent_snapshot(sorted(found), self._slow_s, by_name=by_name),
+                        self._perform_step,
+                    )
                 )
             except Error as error:
                 if error.reason_code is Reason.CHECKPOINTING:
@@ -219,7 +227,7 @@ class _SnapshotDriver:
                 self._holders.roll_back([HOME])
                 return found
 
-    def _ask(self, wanted: StepRequest) -> Task[object]:
+    def _perform_step(self, wanted: StepRequest) -> Task[object]:
         """Perform one step of the snapshot protocol, and return the group's answer.
 
         `PauseCommits` takes the group's snapshot, records a slow answer, and returns its prepared transactions.
@@ -244,7 +252,7 @@ class _SnapshotDriver:
         if not hold.attempt:
             return 0
         slow_s = sum(self._slow_s.values()) if hold.group in self._slow_s else 0.0
-        return min(round(1000 * (PAUSE_S * (1 << hold.attempt - 1) + 3 * slow_s)), HOLD_MS_MAX)
+        return min(round(1000 * (PAUSE_S * (1 << hold.attempt - 1) + 3 * slow_s)), MAX_HOLD_MS)
 
     def _take_snapshot(self, group: str) -> None:
         """Call a group's snapshot function. If it fails, prevent any retry of the protocol."""
@@ -315,13 +323,13 @@ def enlist_if_needed(context: Context, sessions: GroupSessions, groups: Collecti
     ):
         return False
     for group in groups:
-        enter(context, sessions, transaction, group)
+        enlist(context, sessions, transaction, group)
         # Connect now, because forwarding a variable needs the connection that will run the query.
         sessions.open(group)
     return True
 
 
-def enter(context: Context, sessions: GroupSessions, transaction: Transaction, group: str) -> None:
+def enlist(context: Context, sessions: GroupSessions, transaction: Transaction, group: str) -> None:
     """Open the session's transaction in a group, unless it is open already. Raises errors.Error."""
     _forward_privileges(context, sessions, transaction)
     if group in sessions.snapshot_groups and not sessions.holds_snapshot:

@@ -54,7 +54,7 @@ class SessionWaits:
     blockers: set[str] = field(default_factory=set)
 
 
-def end_deadlocks(context: Context) -> int:
+def break_deadlocks(context: Context) -> int:
     """Break deadlocks across groups by aborting each cycle's youngest session, if it is on this node.
 
     Return the number of aborted sessions. Raises errors.Error.
@@ -70,11 +70,11 @@ def end_deadlocks(context: Context) -> int:
     }
     if not running or not any(_has_waiters(context, group) for group in groups_of(context)):
         return 0
-    waits = _waits(context)
+    waits = _wait_for_graph(context)
     found = {victim for who in running if who in waits and (victim := _victim(waits, who)) in running}
     if not found:
         return 0
-    again = _waits(
+    again = _wait_for_graph(
         context
     )  # The groups answered at different times, so only an unchanged cycle is a deadlock.
     count = 0
@@ -95,14 +95,15 @@ def end_deadlocks(context: Context) -> int:
 def _has_waiters(context: Context, group: str) -> bool:
     """Return whether any session waits in a group.
 
-    This is far cheaper than `_waits`, which would otherwise query each group once a second during every long statement.
+    This is far cheaper than `_wait_for_graph`, which would otherwise query each group once a second during every long
+    statement.
     """
     with suppress(Error):
         return bool(complete(sessions_of(context).value(group, HasWaiters())))
     return False
 
 
-def _waits(context: Context) -> dict[str, SessionWaits]:
+def _wait_for_graph(context: Context) -> dict[str, SessionWaits]:
     """Return the wait-for graph of all nodes' sessions, by label. Unreachable groups are left out."""
     found: dict[str, SessionWaits] = {}
     for group in (HOME, *groups_of(context)):

@@ -15,20 +15,20 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ....errors import Error
-from ....executor.queries.own_rows import own_writes_overlay
+from ....executor.queries.own_writes import own_writes_overlay
 from ....executor.remote.group_sessions import open_metadata_session
 from ....executor.remote.read_consistency import wait_for_rows
 from ....executor.used_tables import lock_queried
 from ....gateway.connections.referenced_names import reachable_tables
-from ....gateway.connections.row_transfer import make_like
+from ....gateway.connections.row_transfer import create_table_like
 from ....gateway.connections.transport import decoding_list, encoding_list
-from ....gateway.results.query_start import exactly
+from ....gateway.results.query_start import exact_arrow
 from ....gateway.results.row_source import BATCH_ROWS
-from ....gateway.shards.binding import rows_name, view_name
+from ....gateway.shards.binding import row_view_name, view_name
 from ....gateway.shards.names import shard_table, user_table
-from ....gateway.shards.stub_tables import numbered_name, with_rowid
+from ....gateway.shards.stub_tables import rowid_view_name, with_rowid
 from ....parser.isolation import Isolation
-from ....planner.row_numbers import numbered_rows
+from ....planner.rowids import rowid_subquery
 from ....storage import duck
 from ....storage.input_stream import registered_stream
 from ....transactions.distributed.steps import HOME
@@ -48,7 +48,7 @@ if TYPE_CHECKING:
     _Start = Callable[[GroupSessions, Mapping[str, str]], Result]
 
 _FETCHED = "duckraft fetched"
-_OWN_TEXTS = (
+_TEMPORARY_DEFINITIONS_SQL = (
     "SELECT sql FROM system.main.duckdb_views() WHERE temporary AND NOT internal UNION ALL"
     " SELECT macro_definition FROM system.main.duckdb_functions() WHERE $1 AND database_name = 'temp'"
 )
@@ -58,7 +58,7 @@ def local_tables_in(context: Context, sql: str) -> list[Table]:
     """Return the non-distributed tables that `sql` may read, also through the session's views and macros."""
     catalog = context.gateway.catalog
     if catalog.tables and (context.temporaries or context.has_own_macros):
-        own = duck.rows(context.connections.gateway, _OWN_TEXTS, [context.has_own_macros])
+        own = duck.rows(context.connections.gateway, _TEMPORARY_DEFINITIONS_SQL, [context.has_own_macros])
         sql = "\n".join([sql, *(str(text) for (text,) in own)])
     return reachable_tables(sql, catalog, catalog.ready_tables())
 
@@ -86,7 +86,7 @@ def read_with_local_tables(
     # Each node numbers rows in its own way, and a write by rowid goes by the primary's numbers.
     needs_primary = not is_primary(context) and bool(_rowid_scans(tables, sql))
     if transaction is not None and tables:
-        _enter(context, transaction, tables, sql)
+        _prepare_local_reads(context, transaction, tables, sql)
     reading = partial(
         consistent_snapshots.read_sessions, context, sessions, groups, is_over_views=is_over_views
     )
@@ -94,13 +94,13 @@ def read_with_local_tables(
     if tables and (fetches or (transaction is not None and transactions.writers())):
         with _own_snapshot(context, fetches, has_statement_snapshots) as (primary, hold):
             read_by = reading(hold)
-            return _read_own(context, sessions, read_by, primary, sql, start)
-    look = partial(_take_snapshot, context)
+            return _read_with_own_writes(context, sessions, read_by, primary, sql, start)
+    take_snapshot = partial(_take_snapshot, context)
     try:
         if tables and has_statement_snapshots and not may_lag(context):
             wait_for_rows(context)  # Do most of the waiting before commits are paused.
-            return start(reading(look), {})
-        look()
+            return start(reading(take_snapshot), {})
+        take_snapshot()
         return start(reading(), {})
     except BaseException:
         context.connections.snapshots.end_reading()
@@ -110,10 +110,12 @@ def read_with_local_tables(
 def _take_snapshot(context: Context) -> None:
     """Wait until this node has caught up, and begin a snapshot of its shards on the session's connection."""
     wait_for_rows(context)
-    context.connections.snapshots.begin_together(list(context.gateway.transactions.stores))
+    context.connections.snapshots.begin_statement_snapshot(list(context.gateway.transactions.stores))
 
 
-def _enter(context: Context, transaction: Transaction, tables: Sequence[Table], sql: str) -> None:
+def _prepare_local_reads(
+    context: Context, transaction: Transaction, tables: Sequence[Table], sql: str
+) -> None:
     """Make a transaction's writes to non-distributed tables readable, and take a query's read locks on them.
 
     Raises errors.Error.
@@ -127,7 +129,7 @@ def _enter(context: Context, transaction: Transaction, tables: Sequence[Table], 
         transactions.write_sets.spill()
         lock_queried(context, sql)
         if is_serializable:
-            transactions.lock_read((table, shard) for table in tables for shard in table.homes)
+            transactions.lock_read((table, shard) for table in tables for shard in table.shard_numbers)
     elif is_serializable:
         begin_at_primary(context, cluster, transaction)  # The primary locks the rows that are fetched.
 
@@ -136,7 +138,7 @@ def _rowid_scans(tables: Sequence[Table], sql: str) -> dict[str, Table]:
     """Map the subqueries in `sql` that read `rowid` from this node's committed shards to their tables."""
     if "rowid" not in sql:
         return {}
-    scans = {numbered_rows(one, lambda *shard: (shard_table(*shard), "rowid")): one for one in tables}
+    scans = {rowid_subquery(one, lambda *shard: (shard_table(*shard), "rowid")): one for one in tables}
     return {scan: table for scan, table in scans.items() if scan in sql}
 
 
@@ -166,7 +168,7 @@ def _own_snapshot(
         transact_in_metadata_group(context, "HOLD SNAPSHOT OFF")
 
 
-def _read_own(
+def _read_with_own_writes(
     context: Context,
     sessions: GroupSessions,
     read_by: GroupSessions,
@@ -185,12 +187,14 @@ def _read_own(
             if primary is None:
                 copies.enter_context(own_writes_overlay(context))
                 transactions.overlay_own_writes(sql)
-                substitutes = {scan: numbered_rows(one, transactions.numbered) for scan, one in scans}
+                substitutes = {scan: rowid_subquery(one, transactions.numbered) for scan, one in scans}
             else:
                 fetch = partial(_fetch, context.connections.gateway, primary, copies)
                 for table in tables:
-                    fetch(table, rows_name(table), view_name(table))
-                substitutes = {scan: fetch(with_rowid(one), numbered_name(one), scan) for scan, one in scans}
+                    fetch(table, row_view_name(table), view_name(table))
+                substitutes = {
+                    scan: fetch(with_rowid(one), rowid_view_name(one), scan) for scan, one in scans
+                }
         except BaseException:
             if read_by is not sessions:
                 sessions.give_back(read_by)
@@ -216,9 +220,11 @@ def _fetch(
     """
     copy = f"temp.{quote_identifier(name)}"
     columns = ", ".join(quote_identifier(column.name) for column in table.columns)
-    make_like(connection, copy, f"SELECT {columns} FROM {like}")
+    create_table_like(connection, copy, f"SELECT {columns} FROM {like}")
     copies.callback(_drop, connection, copy)
-    result = primary.execute(f"SELECT {encoding_list(table.columns)} FROM {user_table(table)}", arrow=exactly)
+    result = primary.execute(
+        f"SELECT {encoding_list(table.columns)} FROM {user_table(table)}", arrow=exact_arrow
+    )
     with (
         closing(result),
         result.fetch_record_batch() as rows,

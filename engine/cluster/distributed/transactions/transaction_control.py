@@ -11,7 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from .... import interruption
-from ....commands.transactions import may_end, snapshot_under_locks
+from ....commands.transactions import may_end, snapshot_with_locks_error
 from ....errors import Error, ProgrammingError
 from ....executor.remote.group_sessions import sessions_of
 from ....gateway.results.result import Result
@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from ....transactions.transaction import Transaction
 
 
-def is_about_groups(context: Context, statement: Statement) -> bool:
+def involves_groups(context: Context, statement: Statement) -> bool:
     """Return whether a transaction control statement involves groups, so that `transact` must run it."""
     sessions = context.group_sessions
     if sessions is not None and sessions.begun:
@@ -96,7 +96,7 @@ def transact(context: Context, statement: Statement) -> Result:
             return _savepoint(context, sessions, transaction, statement.text)
         case HoldSnapshot(is_on) if transaction is not None and not context.at_primary.has_groups:
             if is_on and sessions.changed and transaction.isolation is Isolation.REPEATABLE_READ:
-                raise snapshot_under_locks()
+                raise snapshot_with_locks_error()
             sessions.snapshot_of = None
             result = transact_in_metadata_group(context, statement.text)
             if is_on:

@@ -44,7 +44,7 @@ from .steps import (
 
 FEW_KEYS = 64
 """This many keys are always few enough to copy while the tables are fenced."""
-KEYS_AT_ONCE = 8192
+KEYS_PER_BATCH = 8192
 WHOLE_HASH = 64
 _PIECES_PER_COMPARISON = 8
 """A row-by-row comparison covers this many pieces at a time."""
@@ -63,19 +63,19 @@ def catch_up(move: Move) -> Steps[None]:
 
     This covers all writes from before the attempt began tracking them. Raises errors.Error.
     """
-    written = yield from _take(move)
+    written = yield from _collect_written_keys(move)
     yield from _repair(move, {family: keys for family, keys in written.items() if keys is not None})
     yield from _repair(move, dict.fromkeys(range(move.families)))
 
 
-def follow(move: Move) -> Steps[float]:
+def copy_recent_writes(move: Move) -> Steps[float]:
     """Yield the steps that copy recently written rows to the new shards, and return their number of keys.
 
     The number is infinity if the keys are unknown. Raises errors.Error.
     """
-    written = yield from _take(move)
+    written = yield from _collect_written_keys(move)
     yield from _repair(move, written)
-    return _size(written)
+    return _key_count(written)
 
 
 def switch(move: Move) -> Steps[None]:
@@ -83,18 +83,18 @@ def switch(move: Move) -> Steps[None]:
 
     The cutover is also tried once the backlog stops shrinking, and is retried until it succeeds. Raises errors.Error.
     """
-    surprises = 0
+    large_backlogs = 0
     while True:
-        before, size = inf, (yield from follow(move))
+        before, size = inf, (yield from copy_recent_writes(move))
         if size == inf:
-            size = yield from follow(move)
+            size = yield from copy_recent_writes(move)
         while FEW_KEYS < size < 0.8 * before:
-            before, size = size, (yield from follow(move))
+            before, size = size, (yield from copy_recent_writes(move))
         # A large write that has slipped in is better copied without fences, unless that keeps happening.
-        left = yield from _decide(move, 4 * max(size, FEW_KEYS) if surprises < 3 else inf)
+        left = yield from _try_cutover(move, 4 * max(size, FEW_KEYS) if large_backlogs < 3 else inf)
         if left is None:
             return
-        surprises += bool(left)
+        large_backlogs += bool(left)
         yield from _repair(move, left)
         yield BackOff()
 
@@ -108,10 +108,10 @@ def finish(groups: Sequence[str]) -> Steps[None]:
     yield Conclude()
 
 
-def _decide(move: Move, most_keys: float) -> Steps[Written | None]:
+def _try_cutover(move: Move, max_keys: float) -> Steps[Written | None]:
     """Yield the steps that block writes everywhere, copy the last writes and commit the cutover; return None.
 
-    If writes cannot be blocked, or more than `most_keys` keys remain, unblock them and return the keys still to copy.
+    If writes cannot be blocked, or more than `max_keys` keys remain, unblock them and return the keys still to copy.
     """
     fenced: list[str] = []
     written: Written = {}
@@ -123,8 +123,8 @@ def _decide(move: Move, most_keys: float) -> Steps[Written | None]:
                 fenced.pop()
                 break
         else:
-            written = yield from _take(move)
-            if is_ready := _size(written) <= most_keys:
+            written = yield from _collect_written_keys(move)
+            if is_ready := _key_count(written) <= max_keys:
                 yield from _repair(move, written)
     except Error:
         with suppress(Error):  # The next claim lifts any remaining fences.
@@ -152,7 +152,7 @@ def _ask_all(ask: Callable[[str], Ask], sites: Sequence[str]) -> Steps[None]:
         raise failure
 
 
-def _take(move: Move) -> Steps[Written]:
+def _collect_written_keys(move: Move) -> Steps[Written]:
     """Collect from all source groups the shard keys written since the last call, per set of linked tables.
 
     None in place of the keys means that any row may have changed.
@@ -166,7 +166,7 @@ def _take(move: Move) -> Steps[Written]:
     return written
 
 
-def _size(written: Written) -> float:
+def _key_count(written: Written) -> float:
     """Return the total number of written shard keys, or infinity if those of any table are unknown."""
     return sum(inf if keys is None else len(keys) for keys in written.values())
 
@@ -180,7 +180,7 @@ def _repair(move: Move, written: Written) -> Steps[None]:
         if keys is None:
             yield from _compare(move, Scope(family))
             continue
-        for some in _in_parts(tuple(keys), KEYS_AT_ONCE):
+        for some in _chunks(tuple(keys), KEYS_PER_BATCH):
             scope = Scope(family, some)
             if not (yield from _replace(move, scope, move.piece_rows)):
                 # A key such as a country has many rows, and few have changed.
@@ -204,14 +204,14 @@ def _replace_buckets(move: Move, scope: Scope, buckets: Mapping[int, int]) -> St
         yield from _replace(move, replace(scope, hashes=some), None)
 
 
-def _replace(move: Move, scope: Scope, most_rows: int | None) -> Steps[bool]:
+def _replace(move: Move, scope: Scope, max_rows: int | None) -> Steps[bool]:
     """Yield the steps that read selected rows from all sources and replace their resharded copies.
 
-    Return False, without writing, if a source has more than `most_rows`; otherwise True.
+    Return False, without writing, if a source has more than `max_rows`; otherwise True.
     """
     pieces: list[Any] = []
     for site in move.sources:
-        read = yield Read(site, scope, most_rows)
+        read = yield Read(site, scope, max_rows)
         if read is None:
             return False
         pieces += read
@@ -220,12 +220,12 @@ def _replace(move: Move, scope: Scope, most_rows: int | None) -> Steps[bool]:
     return True
 
 
-def _bucket_batches(buckets: Mapping[int, int], most_rows: int) -> Iterator[tuple[int, ...]]:
-    """Yield batches of buckets with at most `most_rows` rows each, or with a single bucket."""
+def _bucket_batches(buckets: Mapping[int, int], max_rows: int) -> Iterator[tuple[int, ...]]:
+    """Yield batches of buckets with at most `max_rows` rows each, or with a single bucket."""
     part: list[int] = []
     rows = 0
     for bucket, count in buckets.items():
-        if part and rows + count > most_rows:
+        if part and rows + count > max_rows:
             yield tuple(part)
             part, rows = [], 0
         part.append(bucket)
@@ -234,6 +234,6 @@ def _bucket_batches(buckets: Mapping[int, int], most_rows: int) -> Iterator[tupl
         yield tuple(part)
 
 
-def _in_parts(keys: tuple[Hashable, ...], size: int) -> Iterator[tuple[Hashable, ...]]:
+def _chunks(keys: tuple[Hashable, ...], size: int) -> Iterator[tuple[Hashable, ...]]:
     """Split keys into consecutive chunks of at most `size`."""
     return (keys[start : start + size] for start in range(0, len(keys), size))

@@ -16,11 +16,11 @@ from ....gateway.connections.table_locks import Uses
 from ....gateway.shards.names import shard_table, table_on
 from ....storage import duck, settings
 from ....storage.operations import Operation
-from ....storage.rows import ROWS_NAME, Rows, arrow_carries, arrow_rows, rows_of, without_views
+from ....storage.rows import ROWS_NAME, Rows, arrow_rows, round_trips_in_arrow, rows_of, without_views
 from ....transactions.prepared import MAJORITY_MODE
 from ....types import quote_identifier
 from ..protocol.steps import Scope
-from .routes import KEPT_PLACE, NO_PLACE, Leg, Route, no_shard_error, outdated_task_error
+from .routes import KEPT_PLACE, NO_PLACE, MovedTable, Route, no_shard_error, outdated_task_error
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -56,7 +56,7 @@ class Cursor(NamedTuple):
     end: int
 
 
-class Copies:
+class RowCopier:
     """This class reads and writes rows for one request.
 
     `live` and `shadows` are indexed by leg, and are empty if this site has none. `files` maps each shadow shard that is
@@ -106,13 +106,13 @@ class Copies:
             pieces = self._pieces(connection, number, self._moving_rows_sql(leg, sources, "true"))
         return Cursor(part, row, end), pieces
 
-    def read(self, scope: Scope, most_rows: int | None) -> list[Piece] | None:
+    def read(self, scope: Scope, max_rows: int | None) -> list[Piece] | None:
         """Read the rows with given keys or hashes that resharding moves, and return them batched by destination.
 
-        Return None if there are more than `most_rows` (`steps.Read`).
+        Return None if there are more than `max_rows` (`steps.Read`).
         """
         pieces: list[Piece] = []
-        limit = "" if most_rows is None else f" LIMIT {most_rows + 1}"
+        limit = "" if max_rows is None else f" LIMIT {max_rows + 1}"
         with self._reading() as connection:
             for number in self._route.families[scope.family]:
                 leg, table = self._route.legs[number], self._live[number]
@@ -124,7 +124,7 @@ class Copies:
                         leg, sources, leg.within(scope) if routed is None else "true"
                     )
                     pieces += self._pieces(connection, number, rows + limit)
-        return None if most_rows is not None and sum(one.rows for one in pieces) > most_rows else pieces
+        return None if max_rows is not None and sum(one.rows for one in pieces) > max_rows else pieces
 
     def digests(self, scope: Scope, bits: int, *, of_shadows: bool) -> list[bytes]:
         """Return Arrow streams of (hash bucket, row count, checksum) for the rows to move, or for their copies."""
@@ -161,23 +161,24 @@ class Copies:
         for number in sorted({piece.leg for piece in pieces}):
             self._commit([], [piece for piece in pieces if piece.leg == number])
 
-    def _moving_rows_sql(self, leg: Leg, sources: Sequence[tuple[int, str, str]], where: str) -> str:
+    def _moving_rows_sql(self, leg: MovedTable, sources: Sequence[tuple[int, str, str]], where: str) -> str:
         """Return FROM and WHERE for the rows that must move. `sources` holds (shard, relation, condition) triples.
 
         Common conditions appear only once, or DuckDB would take longer to parse the query than to run it.
         """
         needs_rowid = "rowid" in leg.place_sql + leg.shard_sql and "rowid" not in map(str.lower, leg.stored)
-        listed = _listed(leg) + ", rowid" * needs_rowid
+        listed = _column_list(leg) + ", rowid" * needs_rowid
         selects = (
             f"SELECT {listed}, {self._route.stays_sql(shard)} FROM {name} WHERE {own}"
             for shard, name, own in sources
         )
-        return f"FROM ({' UNION ALL '.join(selects)}) WHERE {where} AND {self._route.travels_sql(leg)}"
+        return f"FROM ({' UNION ALL '.join(selects)}) WHERE {where} AND {self._route.must_move_sql(leg)}"
 
-    def _shadow_rows_sql(self, leg: Leg, scope: Scope) -> str:
+    def _shadow_rows_sql(self, leg: MovedTable, scope: Scope) -> str:
         """Return FROM and WHERE for selected rows in all shard files of a shadow table, with each file's number."""
         selects = (
-            f"SELECT {_listed(leg)}, {file} AS {SHARD} FROM {_on(file, leg)}" for file in self._files.values()
+            f"SELECT {_column_list(leg)}, {file} AS {SHARD} FROM {_table_in_file(file, leg)}"
+            for file in self._files.values()
         )
         return f"FROM ({' UNION ALL '.join(selects)}) WHERE {leg.within(scope)}"
 
@@ -187,13 +188,13 @@ class Copies:
         `rows` comes from `_moving_rows_sql`. Raises errors.Error for a row that cannot move.
         """
         leg = self._route.legs[number]
-        query = f"SELECT {_listed(leg)}, {self._route.cell_sql(leg)} AS {SHARD} {rows}"
+        query = f"SELECT {_column_list(leg)}, {self._route.destination_sql(leg)} AS {SHARD} {rows}"
         pieces: list[Piece] = []
         types = [column.type for column in leg.columns(leg.stored)]
-        if not arrow_carries(types):
+        if not round_trips_in_arrow(types):
             for cell, count in duck.rows(connection, f"SELECT {SHARD}, count(*) FROM ({query}) GROUP BY 1"):
                 _check_cell(leg, cell)
-                some = f"SELECT {_listed(leg)} FROM ({query}) WHERE {SHARD} = {cell}"
+                some = f"SELECT {_column_list(leg)} FROM ({query}) WHERE {SHARD} = {cell}"
                 files = rows_of(connection, some, types, whole=True)
                 pieces += [Piece(number, cell, count, one.format, one.data) for one in files]
             return pieces
@@ -211,7 +212,7 @@ class Copies:
         if routed is not None:
             files = {self._files[shard]: where for shard, where in routed.items() if shard in self._files}
             return [
-                (file, Operation(f"DELETE FROM {_on(file, leg)} WHERE {where}"))
+                (file, Operation(f"DELETE FROM {_table_in_file(file, leg)} WHERE {where}"))
                 for file, where in files.items()
             ]
         names = [f'"duckraft identity {at}"' for at in range(len(leg.identity))]
@@ -228,7 +229,8 @@ class Copies:
             (
                 file,
                 Operation(
-                    f"DELETE FROM {_on(file, leg)} USING {ROWS_NAME} WHERE {same}", rows=arrow_rows(batches)
+                    f"DELETE FROM {_table_in_file(file, leg)} USING {ROWS_NAME} WHERE {same}",
+                    rows=arrow_rows(batches),
                 ),
             )
             for file, batches in found.items()
@@ -239,7 +241,7 @@ class Copies:
         operations = list(deletes)
         for piece in pieces:
             leg, file = self._route.legs[piece.leg], self._files[piece.cell]
-            sql = f"INSERT INTO {_on(file, leg)} ({_listed(leg)}) SELECT * FROM {ROWS_NAME}"
+            sql = f"INSERT INTO {_table_in_file(file, leg)} ({_column_list(leg)}) SELECT * FROM {ROWS_NAME}"
             operations.append((file, Operation(sql, rows=Rows(piece.format, piece.data))))
         if operations:
             with writing(
@@ -248,7 +250,7 @@ class Copies:
                 self._check,
                 [leg.table for leg in self._route.legs],
             ) as writers:
-                run_on(self._context, writers, operations)
+                apply_operations(self._context, writers, operations)
 
     @contextmanager
     def _reading(self) -> Iterator[duck.Connection]:
@@ -284,11 +286,11 @@ def writing(
             yield writers
 
 
-def run_on(
+def apply_operations(
     context: Context, writers: Mapping[int, ShardWriter], operations: Sequence[tuple[int, Operation]]
 ) -> None:
     """Apply and log operations, each in its file, as WAL replay would. Raises errors.Error."""
-    deviating = context.connections.transactions.deviating()
+    deviating = context.connections.transactions.nondefault_settings()
     for file, operation in operations:
         writers[file].keyed.apply(operation, deviating)
         writers[file].record(operation)
@@ -309,7 +311,7 @@ def _by_cell(connection: duck.Connection, query: str) -> dict[int, list[pa.Recor
     return found
 
 
-def _check_cell(leg: Leg, cell: int) -> None:
+def _check_cell(leg: MovedTable, cell: int) -> None:
     """Raise an error if a row's destination says that it has no shard, or that the plan is out of date."""
     if cell == KEPT_PLACE:
         raise outdated_task_error("found rows to move that were expected to stay in place")
@@ -317,11 +319,11 @@ def _check_cell(leg: Leg, cell: int) -> None:
         raise no_shard_error(leg.table)
 
 
-def _on(file: int, leg: Leg) -> str:
+def _table_in_file(file: int, leg: MovedTable) -> str:
     """Return the qualified SQL name, in one shard file, of a table that is being resharded."""
     return table_on(file, leg.table.schema, leg.table.name)
 
 
-def _listed(leg: Leg) -> str:
+def _column_list(leg: MovedTable) -> str:
     """Return the quoted, comma-separated names of a table's non-generated columns."""
     return ", ".join(map(quote_identifier, leg.stored))

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 _INTEGERS = re.compile(r"U?(?:TINYINT|SMALLINT|INTEGER|BIGINT|HUGEINT)")
 
 
-def can_be_named(table: Table, keys: Collection[Hashable]) -> bool:
+def have_literals(table: Table, keys: Collection[Hashable]) -> bool:
     """Return whether shard key values can be written as SQL literals; False for a table without a shard key."""
     if not table.shard_key:
         return False
@@ -33,13 +33,13 @@ def can_be_named(table: Table, keys: Collection[Hashable]) -> bool:
     return True
 
 
-def joined(table: Table, keys: Collection[Hashable]) -> str:
+def join_condition(table: Table, keys: Collection[Hashable]) -> str:
     """Return an SQL condition for the rows with these shard keys, which DuckDB runs as a join.
 
     8,000 keys then take as long as 1,000 in an IN list, which DuckDB copies for each shard.
     """
     literals, kind = _literals(table, _values(table, keys)), table.strategy.key[0].type
-    firsts = f"[{_firsts(literals)}]"
+    firsts = f"[{_first_column_list(literals)}]"
     if _INTEGERS.fullmatch(kind):
         firsts = f"TRY_CAST('{firsts}' AS {kind}[])"
     return _condition(table, literals, f"SELECT unnest({firsts})")
@@ -56,7 +56,7 @@ def by_shard(table: Table, keys: Collection[Hashable], strategy: Strategy) -> di
             shard = strategy.shard_of([values[table.shard_key.index(name)] for name in names]) if names else 0
             found.setdefault(shard, []).append(values)
     literals = {shard: _literals(table, some) for shard, some in found.items()}
-    return {shard: _condition(table, some, _firsts(some)) for shard, some in literals.items()}
+    return {shard: _condition(table, some, _first_column_list(some)) for shard, some in literals.items()}
 
 
 def in_shards(table: Table, keys: Collection[Hashable], shards: Collection[int]) -> tuple[Hashable, ...]:
@@ -90,7 +90,7 @@ def _literals(table: Table, keys: Sequence[Sequence[Value]]) -> list[list[str]]:
     ]
 
 
-def _firsts(literals: Sequence[Sequence[str]]) -> str:
+def _first_column_list(literals: Sequence[Sequence[str]]) -> str:
     """Return the distinct literals of the keys' first column, separated by commas."""
     return ", ".join(dict.fromkeys(values[0] for values in literals))
 

@@ -35,8 +35,8 @@ from ....transactions.transactions import CATALOG
 from ....types import Column, Parameters
 from ..protocol.steps import Scope
 from . import shadows
-from .copies import Copies, Cursor, Piece
-from .keys import can_be_named
+from .copies import Cursor, Piece, RowCopier
+from .keys import have_literals
 from .routes import Route, outdated_task_error
 
 if TYPE_CHECKING:
@@ -46,11 +46,11 @@ if TYPE_CHECKING:
     from ....transactions.watches import Watch
 
 STEP = "RESHARD STEP ?"
-_AT_WORK_S = 1.0
+_CLIENT_ACTIVE_S = 1.0
 """A client counts as active for this long after its last statement."""
-_LEFT_BYTES = 1 << 20
+_MAX_WAL_BYTES = 1 << 20
 """Up to this much WAL is left for a later checkpoint, which takes at most 20 ms for it."""
-_PROCESSORS = CpuHeadroom()
+_CPU_HEADROOM = CpuHeadroom()
 _FOR_CLIENTS = ("describe", "count", "legacy")
 """A node may send these requests to a group on behalf of a client, to plan a statement."""
 _ABOUT_ROWS = re.compile(
@@ -99,7 +99,7 @@ def serve(context: Context, parameters: Parameters) -> Result:
     site, begun_s = Site(context, task, epoch), time.thread_time()
     with context.gateway.shared(Claims).turns.setdefault(task, threading.RLock()):
         answer = getattr(site, name)(*arguments)
-    load = _has_clients_at_work(gateway), _PROCESSORS.idle_share()
+    load = _has_active_clients(gateway), _CPU_HEADROOM.idle_share()
     rows = [(packed((answer, time.thread_time() - begun_s, *load)),)]
     return Result((Column("answer", "BLOB"),), "RESHARD", rows=rows, rowcount=1)
 
@@ -113,16 +113,16 @@ def _not_for_clients() -> ProgrammingError:
     )
 
 
-def _has_clients_at_work(gateway: Gateway) -> bool:
+def _has_active_clients(gateway: Gateway) -> bool:
     """Return whether any client has read or written table rows within the last second."""
-    recent = time.time() - _AT_WORK_S
+    recent = time.time() - _CLIENT_ACTIVE_S
     return any(
-        session.since > recent and session.client.protocol != "alerts" and _is_work(session.statement)
+        session.since > recent and session.client.protocol != "alerts" and _uses_rows(session.statement)
         for session in gateway.sessions.members()
     )
 
 
-def _is_work(statement: str) -> bool:
+def _uses_rows(statement: str) -> bool:
     """Return whether a statement uses table rows. Monitoring or waiting for a task must not throttle it."""
     return _ABOUT_ROWS.match(statement) is not None and "duckraft." not in statement
 
@@ -189,7 +189,7 @@ class Site:
         """
         gateway, made = self._gateway, [table_from_json(table) for table in tables]
         with shadows.changing_catalog(gateway):
-            self._check_may_make()
+            self._check_may_create()
             files = (made[0].placements or shadows.choose_files(gateway.catalog, made, kept)) if made else ()
             wanted = [
                 replace(Blueprint.unpacked(one), table=replace(table, placements=files))
@@ -202,7 +202,7 @@ class Site:
     def keep(self, names: tuple[TableKey, ...]) -> None:
         """Record in the catalog that this group takes part in a resharding task, but keeps its tables in place."""
         with shadows.changing_catalog(self._gateway):
-            self._check_may_make()
+            self._check_may_create()
             self._save_shadow(Shadow(self._task, names, tuple(self._tables(names)), self._epoch))
 
     def claim(self, packed_route: tuple[Any, ...]) -> None:
@@ -232,7 +232,7 @@ class Site:
         claim = self.check()
         tables = [claim.route.legs[legs[0]].table for legs in claim.route.families]
         return {
-            family: list(keys) if keys is not None and can_be_named(tables[family], keys) else None
+            family: list(keys) if keys is not None and have_literals(tables[family], keys) else None
             for family, keys in claim.watch.take().items()
         }
 
@@ -240,7 +240,7 @@ class Site:
         self, leg: int, shards: Sequence[int], at: tuple[int, int, int], rows: int
     ) -> tuple[tuple[int, ...], list[tuple[Any, ...]]]:
         """Read the next rows of a resharding backfill; return the new cursor and the rows, batched by destination."""
-        following, pieces = self._copies().fill(leg, shards, Cursor(*at), rows)
+        following, pieces = self._copier().fill(leg, shards, Cursor(*at), rows)
         return tuple(following), list(map(tuple, pieces))
 
     def add(self, pieces: Sequence[tuple[Any, ...]]) -> None:
@@ -249,29 +249,29 @@ class Site:
         The later checksum comparison finds missing and duplicate rows.
         """
         with suppress(IntegrityError):
-            self._copies().write(None, [Piece(*piece) for piece in pieces])
+            self._copier().write(None, [Piece(*piece) for piece in pieces])
 
     def checkpoint(self) -> None:
         """Checkpoint shadow files that have much WAL, so that commits need not wait for that after the switch."""
         self.check()
         for file in shadows.own_files(self._gateway.catalog, self._shadow().tables[0]).values():
             store = self._gateway.transactions.stores[file]
-            if store.log is not None and store.log.size_bytes > _LEFT_BYTES:
+            if store.log is not None and store.log.size_bytes > _MAX_WAL_BYTES:
                 with suppress(Error):  # The rows are still in the WAL.
                     store.checkpoint()
 
     def digests(self, scope: tuple[Any, ...], bits: int, of_shadows: bool) -> list[bytes]:
         """Return row counts and checksums per hash bucket, for the rows to move or for their resharded copies."""
-        return self._copies().digests(Scope(*scope), bits, of_shadows=of_shadows)
+        return self._copier().digests(Scope(*scope), bits, of_shadows=of_shadows)
 
-    def read(self, scope: tuple[Any, ...], most_rows: int | None) -> list[tuple[Any, ...]] | None:
+    def read(self, scope: tuple[Any, ...], max_rows: int | None) -> list[tuple[Any, ...]] | None:
         """Return the rows with given keys or hashes that resharding moves, serialized, or None if too many."""
-        pieces = self._copies().read(Scope(*scope), most_rows)
+        pieces = self._copier().read(Scope(*scope), max_rows)
         return None if pieces is None else list(map(tuple, pieces))
 
     def write(self, scope: tuple[Any, ...], pieces: Sequence[tuple[Any, ...]]) -> None:
         """Replace the shadow tables' rows that have given keys or hashes with these batches of rows."""
-        self._copies().write(Scope(*scope), [Piece(*piece) for piece in pieces])
+        self._copier().write(Scope(*scope), [Piece(*piece) for piece in pieces])
 
     def fence(self, timeout_s: float) -> str:
         """Wait for open transactions, and then block new statements on the tables for a resharding cutover.
@@ -356,17 +356,17 @@ class Site:
             raise outdated_task_error("the schema has changed")
         return claim
 
-    def _check_may_make(self) -> None:
+    def _check_may_create(self) -> None:
         """Refuse to create shadow tables if the task already has some here, or this attempt has been cleaned up."""
         resharding = self._gateway.catalog.resharding
         if self._epoch <= resharding.dropped_epoch or resharding.shadow(self._task) is not None:
             raise _superseded()
 
-    def _copies(self) -> Copies:
+    def _copier(self) -> RowCopier:
         """Check that this resharding attempt is current, and return the object that reads and writes its rows."""
         route, catalog, shadow = self.check().route, self._gateway.catalog, self._shadow()
         files = shadows.own_files(catalog, shadow.tables[0]) if shadow.tables else {}
-        return Copies(
+        return RowCopier(
             self._context, route, shadows.live_tables(catalog, shadow), shadow.tables, files, self.check
         )
 
@@ -390,7 +390,7 @@ class Site:
 
     def _save_shadow(self, shadow: Shadow) -> None:
         """Save in the catalog a task's shadow tables, its attempt number, and whether its tables are blocked."""
-        shadows.amend(self._gateway, lambda resharding: resharding.with_shadow(shadow))
+        shadows.update_resharding(self._gateway, lambda resharding: resharding.with_shadow(shadow))
 
     def _release(self) -> None:
         """Forget the task's current resharding attempt here, if any, and stop tracking the keys that commits write."""

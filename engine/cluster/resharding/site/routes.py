@@ -31,7 +31,7 @@ NO_PLACE, KEPT_PLACE = -1, -2
 STAYS = '"duckraft stays"'
 """This column holds the new place of a row's shard if that is retained, and NULL if it is rewritten."""
 
-_LISTED_KEYS = 1024
+_MAX_IN_LIST_KEYS = 1024
 """For more keys than this, a join is faster than an IN list."""
 _HASHED_WHOLE = re.compile(
     r"U?(?:TINY|SMALL|BIG)INT|U?INTEGER|BOOLEAN|BLOB|DATE|TIME|TIMESTAMP(?:_S|_MS|_NS| WITH TIME ZONE)?"
@@ -41,8 +41,8 @@ _HASHED_WHOLE = re.compile(
 
 
 @dataclass(frozen=True, slots=True)
-class Leg:
-    """A `Leg` is one table of a route.
+class MovedTable:
+    """A `MovedTable` is one table of a route.
 
     `table` has the live strategy, and `stored` names its non-generated columns. The `identity` columns assign rows to
     buckets, and are equal in rows that a constraint relates to each other. `place_sql` and `shard_sql` are expressions
@@ -65,7 +65,7 @@ class Leg:
 
         Their values are equal exactly if their hashes are.
         """
-        return [_exact(column, _as_equal(column)) for column in self.columns(self.identity)]
+        return [_exact(column, _normalized(column)) for column in self.columns(self.identity)]
 
     @property
     def digest_sql(self) -> str:
@@ -83,7 +83,7 @@ class Leg:
 
     def within(self, scope: Scope) -> str:
         """Return an SQL condition that selects the rows with given shard keys or hash buckets, by a full scan."""
-        conditions = [] if scope.keys is None else [keys.joined(self.table, scope.keys)]
+        conditions = [] if scope.keys is None else [keys.join_condition(self.table, scope.keys)]
         if scope.bits:
             # DuckDB parses a list in a string many times faster than the same number of literals.
             listed = f"SELECT unnest('[{','.join(map(str, scope.hashes))}]'::UBIGINT[])"
@@ -95,7 +95,7 @@ class Leg:
 
         Return None unless the selection consists of a few keys that determine the shard under `strategy`.
         """
-        if scope.keys is None or scope.bits or len(scope.keys) > _LISTED_KEYS:
+        if scope.keys is None or scope.bits or len(scope.keys) > _MAX_IN_LIST_KEYS:
             return None
         return keys.by_shard(self.table, scope.keys, strategy)
 
@@ -111,7 +111,7 @@ class Route:
     - `stays` has the new place of each local shard that is retained, or None.
     """
 
-    legs: tuple[Leg, ...]
+    legs: tuple[MovedTable, ...]
     families: tuple[tuple[int, ...], ...]
     shards: int
     kept: tuple[int, ...]
@@ -122,11 +122,11 @@ class Route:
         """Return a select item with a shard's number in the new layout if it stays in place, or else NULL."""
         return f"{'NULL' if self.stays[shard] is None else self.stays[shard]}::INTEGER AS {STAYS}"
 
-    def travels_sql(self, leg: Leg) -> str:
+    def must_move_sql(self, leg: MovedTable) -> str:
         """Return the SQL condition for rows that resharding must copy, since they do not stay in a retained shard."""
         return f"({STAYS} IS NULL OR {leg.place_sql} IS DISTINCT FROM {STAYS})" if self.kept else "true"
 
-    def cell_sql(self, leg: Leg) -> str:
+    def destination_sql(self, leg: MovedTable) -> str:
         """Return SQL for a moving row's destination shard, numbered across all target groups.
 
         It is negative if the row has no shard, or the plan did not foresee its move.
@@ -149,7 +149,9 @@ class Route:
     @classmethod
     def unpacked(cls, values: tuple[Any, ...]) -> Route:
         """Rebuild a resharding route, with its tables and destination SQL, from a tuple of serialized values."""
-        return cls(tuple(Leg(table_from_json(table), *rest) for table, *rest in values[0]), *values[1:])
+        return cls(
+            tuple(MovedTable(table_from_json(table), *rest) for table, *rest in values[0]), *values[1:]
+        )
 
 
 def outdated_task_error(why: str) -> OperationalError:
@@ -177,7 +179,7 @@ def _listed(places: Collection[int]) -> str:
     return ", ".join(map(str, places)) or "NULL"
 
 
-def _as_equal(column: Column) -> str:
+def _normalized(column: Column) -> str:
     """Return SQL for a column that normalizes equal floats and intervals, such as -0.0 and 0.0, for hashing.
 
     Replicas may store different ones (`storage/checksum.py`).

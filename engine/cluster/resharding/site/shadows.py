@@ -21,9 +21,9 @@ from ....errors import Error
 from ....gateway import table_format
 from ....gateway.names import full_type_names
 from ....gateway.shards.names import schema_on, table_on
-from ....parser.sequences import in_groups, on_shards
+from ....parser.sequences import mask_group_nextval, mask_nextval
 from ....storage.operations import Operation
-from .copies import run_on, writing
+from .copies import apply_operations, writing
 
 if TYPE_CHECKING:
     from ....commands.ddl.blueprints import Blueprint
@@ -38,7 +38,7 @@ def changing_catalog(gateway: Gateway) -> Iterator[None]:
         yield
 
 
-def amend(gateway: Gateway, amended: Callable[[Resharding], Resharding]) -> None:
+def update_resharding(gateway: Gateway, amended: Callable[[Resharding], Resharding]) -> None:
     """Apply a function to the catalog's resharding state under the write lock, and save any change.
 
     The function may raise. Raises errors.Error.
@@ -107,16 +107,16 @@ def make(context: Context, shadow: Shadow, blueprints: Sequence[Blueprint], *, i
     for file in files:
         # Create them one at a time, since a replica pauses replay meanwhile.
         gateway.shard_files.ensure([file])
-    amend(gateway, lambda resharding: resharding.with_shadow(shadow))
+    update_resharding(gateway, lambda resharding: resharding.with_shadow(shadow))
     operations = []
     for file in files:
         for blueprint in blueprints:
             schema = schema_on(file, blueprint.table.schema)
             for sql in (f"CREATE SCHEMA IF NOT EXISTS {schema}", *blueprint.statements(schema)):
-                text = in_groups(sql) if is_group else full_type_names(gateway, on_shards(sql))
+                text = mask_group_nextval(sql) if is_group else full_type_names(gateway, mask_nextval(sql))
                 operations.append((file, Operation(text)))
     with writing(context, files) as writers:
-        run_on(context, writers, operations)
+        apply_operations(context, writers, operations)
     gateway.expression_indexes.forget()
 
 
@@ -172,10 +172,12 @@ def open_swapped(context: Context, task: int, trims: Sequence[tuple[int | None, 
             for file in (table.placements if shard is None else table.placements[shard : shard + 1])
         ]
         with writing(context, sorted(file for file, _ in deletes)) as writers:
-            run_on(context, writers, deletes)
+            apply_operations(context, writers, deletes)
     with changing_catalog(gateway):
         if live and live[0].placements == (REFERENCE_SHARD,):
-            _drop_files(context, shadow)  # On its shards, the old table would come first in the search path.
+            _drop_from_files(
+                context, shadow
+            )  # On its shards, the old table would come first in the search path.
         catalog = gateway.catalog
         resharding = catalog.resharding.with_shadow(replace(shadow, is_closed=False))
         for table in live:
@@ -192,15 +194,15 @@ def drop(context: Context, task: int, epoch: int) -> None:
     with changing_catalog(gateway):
         shadow = gateway.catalog.resharding.shadow(task)
         if shadow is not None:
-            _drop_files(context, shadow)
-        amend(gateway, lambda resharding: resharding.without_shadow(task, epoch))
+            _drop_from_files(context, shadow)
+        update_resharding(gateway, lambda resharding: resharding.without_shadow(task, epoch))
     used = {file for table in gateway.catalog.tables.values() for file in table.placements}
     for file in {file for table in (shadow.tables if shadow else ()) for file in table.placements} - used:
         with suppress(Error):  # Nothing else would checkpoint this file and free its disk space.
             gateway.transactions.stores[file].checkpoint()
 
 
-def _drop_files(context: Context, shadow: Shadow) -> None:
+def _drop_from_files(context: Context, shadow: Shadow) -> None:
     """Drop a task's shadow tables from the shard files that their live tables do not use."""
     for table in reversed(shadow.tables):
         files = sorted(own_files(context.gateway.catalog, table).values())

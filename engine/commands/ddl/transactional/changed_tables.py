@@ -14,7 +14,7 @@ from ....gateway.shards.definitions import owners_of_index
 from ....parser.alter import CONSTRAINT_ACTIONS, OPTION_ACTIONS, SORT_ACTIONS, Action, Alteration
 from ....parser.classify import StatementKind
 from ....parser.statement import Statement
-from ..index_rebuild import tables_naming
+from ..index_rebuild import tables_with_indexes_using
 
 _LOSSLESS = (
     CONSTRAINT_ACTIONS
@@ -38,7 +38,9 @@ def changed_by(gateway: Gateway, statement: Statement) -> tuple[list[Table], boo
     if statement.kind is StatementKind.CREATE_DEFINITION:
         # An index's entries depend on a macro's old definition, so it must be rebuilt although its SQL is the same.
         kind = "MACRO" if statement.object_kind == "FUNCTION" else statement.object_kind
-        return tables_naming(gateway, Definition(kind, *gateway.schema_and_name(name), statement.text)), True
+        return tables_with_indexes_using(
+            gateway, Definition(kind, *gateway.schema_and_name(name), statement.text)
+        ), True
     if statement.targets_index:
         with gateway.internal_connection(about_rows=False) as connection:
             return owners_of_index(connection, gateway.catalog, gateway.schema_and_name(name)), False
@@ -49,7 +51,7 @@ def changed_by(gateway: Gateway, statement: Statement) -> tuple[list[Table], boo
         StatementKind.COMMENT,
     ):
         return [], False
-    return [table], statement.kind is StatementKind.ALTER and not _loses_nothing(statement.alteration)
+    return [table], statement.kind is StatementKind.ALTER and not _is_lossless(statement.alteration)
 
 
 def keys_affected_by(gateway: Gateway, statement: Statement) -> Callable[[str], bool]:
@@ -57,7 +59,7 @@ def keys_affected_by(gateway: Gateway, statement: Statement) -> Callable[[str], 
     words = statement.keywords
     if statement.cascades and statement.object_kind != "TABLE":
         return lambda _: True
-    keeps_keys = statement.kind is StatementKind.ALTER and _loses_nothing(statement.alteration)
+    keeps_keys = statement.kind is StatementKind.ALTER and _is_lossless(statement.alteration)
     if keeps_keys and not words & {"PRIMARY", "DROP", "RENAME"}:
         return lambda _: False
     if statement.kind in (StatementKind.ALTER, StatementKind.DROP) or statement.or_replace:
@@ -65,7 +67,7 @@ def keys_affected_by(gateway: Gateway, statement: Statement) -> Callable[[str], 
     return lambda _: False
 
 
-def _loses_nothing(alteration: Alteration) -> bool:
+def _is_lossless(alteration: Alteration) -> bool:
     """Return whether an ALTER TABLE keeps the table's name and the names and values of all its columns."""
     return (
         alteration.action in _LOSSLESS and not alteration.is_field

@@ -27,7 +27,7 @@ def failing_checks(gateway: Gateway, blueprint: Blueprint, rows_on: Callable[[in
 
     `rows_on` gives the name of the table that has a shard's rows.
     """
-    text, homes = blueprint.columns_sql.removesuffix(")"), blueprint.table.homes
+    text, homes = blueprint.columns_sql.removesuffix(")"), blueprint.table.shard_numbers
     items = (item for item in items_of(significant(text)) if item[0].upper == "CHECK")
     checks = (text[item[0].start : item[-1].end] for item in items)
     return [check for check in checks if any(_fails(gateway, check, home, rows_on(home)) for home in homes)]
@@ -35,7 +35,7 @@ def failing_checks(gateway: Gateway, blueprint: Blueprint, rows_on: Callable[[in
 
 def failing_columns(gateway: Gateway, blueprint: Blueprint, rows_on: Callable[[int], str]) -> list[str]:
     """Return the generated columns that cannot be evaluated for some row."""
-    homes = blueprint.table.homes
+    homes = blueprint.table.shard_numbers
     return [
         name
         for name in blueprint.generated

@@ -21,7 +21,7 @@ from ....catalog.uncommitted import Image, Key, Uncommitted
 from ....errors import NotSupportedError, ProgrammingError
 from ....gateway.gateway import Gateway
 from ....gateway.names import full_type_names
-from ....gateway.shards.definitions import children_of, tables_with_prefix
+from ....gateway.shards.definitions import referencing_tables, tables_with_prefix
 from ....gateway.shards.names import schema_on, table_on, use_shard
 from ....storage import duck
 from ....types import quote_identifier
@@ -50,7 +50,7 @@ def with_images(
             continue
         seen.add(table.key)
         if all(image.key != table.key for image in level.images):
-            blueprint, linked = _taken(gateway, table)
+            blueprint, linked = _capture_definition(gateway, table)
             image = Image(table.schema, table.name, json.dumps(blueprint.packed()))
             uncommitted = uncommitted.with_last(replace(level, images=(*level.images, image)))
             # DuckDB cannot drop a table that its own foreign keys reference, so linked tables are restored together.
@@ -69,7 +69,7 @@ def with_copy(gateway: Gateway, uncommitted: Uncommitted, table: Table) -> Uncom
         return uncommitted
     names = ", ".join(quote_identifier(column.name) for column in _blueprint(relying[-1]).table.columns)
     copy = 1 + max(image.copy for image in images)
-    with gateway.writing() as transactions, transactions.atomic(table.homes) as writers:
+    with gateway.writing() as transactions, transactions.atomic(table.shard_numbers) as writers:
         for home, writer in writers.items():
             rows = table_on(home, table.schema, table.name)
             writer.execute(f"CREATE OR REPLACE TABLE {_copy_on(home, copy)} AS SELECT {names} FROM {rows}")
@@ -98,8 +98,8 @@ def restore_statements(gateway: Gateway, images: Collection[Image]) -> Iterator[
         names = ", ".join(
             quote_identifier(one.name) for one in table.columns if one.name.lower() not in generated
         )
-        for home in table.homes:
-            schema, create, *rest = _making(gateway, blueprint, schema_on(home, table.schema))
+        for home in table.shard_numbers:
+            schema, create, *rest = _create_statements(gateway, blueprint, schema_on(home, table.schema))
             target = table_on(home, table.schema, table.name)
             fill = f"INSERT INTO {target} ({names}) SELECT {names} FROM {_copy_on(home, copy)}"
             yield from ((home, sql) for sql in (schema, create, fill, *rest))
@@ -118,7 +118,7 @@ def _without_failing_checks(gateway: Gateway, blueprint: Blueprint, copy: int) -
     return blueprint
 
 
-def dropping_copies(gateway: Gateway, kept: Uncommitted | None) -> list[tuple[int, str]]:
+def drop_copy_statements(gateway: Gateway, kept: Uncommitted | None) -> list[tuple[int, str]]:
     """Return (shard, SQL) pairs that drop the backup tables for DDL rollback, except those that `kept` needs."""
     needed = set() if kept is None else {f"{_COPY}{image.copy}" for image in kept.all_images()}
     with gateway.internal_connection(about_rows=False) as connection:
@@ -130,7 +130,7 @@ def dropping_copies(gateway: Gateway, kept: Uncommitted | None) -> list[tuple[in
     ]
 
 
-def _taken(gateway: Gateway, table: Table) -> tuple[Blueprint, list[Table]]:
+def _capture_definition(gateway: Gateway, table: Table) -> tuple[Blueprint, list[Table]]:
     """Check that ROLLBACK could recreate a table; return its definition and the tables to restore with it.
 
     These are the tables linked by DuckDB's own foreign keys. Raises errors.Error.
@@ -142,18 +142,18 @@ def _taken(gateway: Gateway, table: Table) -> tuple[Blueprint, list[Table]]:
                 table, "The table has a self-referencing foreign key that DuckDB enforces."
             )
         if not blueprint.parents:
-            _try(gateway, connection, blueprint)
+            _check_can_recreate(gateway, connection, blueprint)
         rows_on = partial(table_on, schema=table.schema, name=table.name)
         for what in (
             *failing_checks(gateway, blueprint, rows_on),
             *failing_columns(gateway, blueprint, rows_on),
         ):
             raise _not_restorable_error(table, f"Some of its rows could not be reinserted because of {what}.")
-        names = [*blueprint.parents, *children_of(connection, table)]
+        names = [*blueprint.parents, *referencing_tables(connection, table)]
     return blueprint, [one for name in names if (one := gateway.catalog.table(table.schema, name))]
 
 
-def _try(gateway: Gateway, connection: duck.Connection, blueprint: Blueprint) -> None:
+def _check_can_recreate(gateway: Gateway, connection: duck.Connection, blueprint: Blueprint) -> None:
     """Create a table from its saved definition on trial, and raise NotSupportedError if that fails.
 
     The definition may call a dropped macro, for example.
@@ -162,7 +162,7 @@ def _try(gateway: Gateway, connection: duck.Connection, blueprint: Blueprint) ->
     use_shard(connection, home)
     duck.begin(connection)
     try:
-        for sql in _making(gateway, blueprint, schema_on(home, _TRIAL)):
+        for sql in _create_statements(gateway, blueprint, schema_on(home, _TRIAL)):
             duck.execute(connection, sql)
     except ProgrammingError as error:
         raise _not_restorable_error(blueprint.table, error.message) from None
@@ -180,7 +180,7 @@ def _not_restorable_error(table: Table, why: str) -> NotSupportedError:
     )
 
 
-def _making(gateway: Gateway, blueprint: Blueprint, schema: str) -> list[str]:
+def _create_statements(gateway: Gateway, blueprint: Blueprint, schema: str) -> list[str]:
     """Return the statements that create a shard's schema, then the table, and then its indexes and comments."""
     statements = (full_type_names(gateway, sql) for sql in blueprint.statements(schema))
     return [f"CREATE SCHEMA IF NOT EXISTS {schema}", *statements]

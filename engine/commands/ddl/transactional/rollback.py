@@ -16,20 +16,28 @@ from dataclasses import replace
 
 from .... import crashpoints
 from ....catalog.model import REFERENCE_SHARD, Catalog, DistributedTable, Sequence
-from ....catalog.uncommitted import Image, Key, Level, Uncommitted, is_confined, locked_names, redefined
+from ....catalog.uncommitted import (
+    Image,
+    Key,
+    Level,
+    Uncommitted,
+    affects_only_locked_names,
+    locked_names,
+    redefined_objects,
+)
 from ....errors import SerializationError
 from ....executor.layout_changes import MovedError
 from ....gateway.catalog_sync import sync_with_catalog
 from ....gateway.composed import ComposedSql
 from ....gateway.connections import SessionConnections
 from ....gateway.gateway import Gateway
-from ....gateway.shards.definitions import last_committed, record_ddl_commit
+from ....gateway.shards.definitions import last_ddl_commit, record_ddl_commit
 from ....transactions.transaction import Transaction
 from ....transactions.writer import ShardWriter
 from ..objects import checkpoint_before_drop
 from ..shard_changes import change_shards, redo
 from ..tables import sweep, without_tables
-from .images import dropping_copies, matches_image, restore_statements, with_copy
+from .images import drop_copy_statements, matches_image, restore_statements, with_copy
 
 
 class CatalogUndo:
@@ -47,8 +55,8 @@ class CatalogUndo:
         catalog = self._gateway.catalog
         if catalog.uncommitted is None:
             return
-        if self._is_due() and not (
-            is_confined(catalog) and locked_names(catalog).isdisjoint(name for _, name in keys)
+        if self._has_unresolved_ddl() and not (
+            affects_only_locked_names(catalog) and locked_names(catalog).isdisjoint(name for _, name in keys)
         ):
             self.settle()
             catalog = self._gateway.catalog
@@ -67,9 +75,9 @@ class CatalogUndo:
 
     def go_back(self, transaction: Transaction, level: int) -> None:
         """Roll a transaction's DDL back to a savepoint `level`."""
-        contextvars.Context().run(self._go_back, transaction, level)
+        contextvars.Context().run(self._roll_back_to, transaction, level)
 
-    def _go_back(self, transaction: Transaction, level: int) -> None:
+    def _roll_back_to(self, transaction: Transaction, level: int) -> None:
         """Undo a transaction's DDL since savepoint `level`, under the write lock.
 
         Raises SerializationError if a new primary has undone the DDL before that level too.
@@ -83,11 +91,11 @@ class CatalogUndo:
 
     def settle(self) -> None:
         """Commit or undo the DDL of a transaction that has ended. This does nothing on a replica or a standby."""
-        if self._is_due() and self._gateway.accepts_writes:
+        if self._has_unresolved_ddl() and self._gateway.accepts_writes:
             # A fresh context keeps a cancel from stopping this, and the statement's user from owning restored objects.
             contextvars.Context().run(self._settle)
 
-    def _is_due(self) -> bool:
+    def _has_unresolved_ddl(self) -> bool:
         """Return whether the catalog has uncommitted DDL whose transaction has already ended."""
         uncommitted = self._gateway.catalog.uncommitted
         return uncommitted is not None and uncommitted.transaction not in self._gateway.transactions.active
@@ -95,7 +103,7 @@ class CatalogUndo:
     def _settle(self) -> None:
         """Take the write lock, and commit or undo an ended transaction's DDL if that is still to be done."""
         with self._gateway.write_lock:
-            if self._is_due():
+            if self._has_unresolved_ddl():
                 self.end()
 
     def end(self) -> None:
@@ -126,7 +134,7 @@ def _is_committed(gateway: Gateway) -> bool:
     uncommitted = gateway.catalog.uncommitted
     gateway.transactions.stores[REFERENCE_SHARD].check()
     with gateway.internal_connection() as connection:
-        return uncommitted is not None and last_committed(connection) == uncommitted.transaction
+        return uncommitted is not None and last_ddl_commit(connection) == uncommitted.transaction
 
 
 def _conclude(gateway: Gateway, kept: Uncommitted | None) -> None:
@@ -134,7 +142,7 @@ def _conclude(gateway: Gateway, kept: Uncommitted | None) -> None:
 
     All other DDL then counts as committed. Raises errors.Error.
     """
-    dropping = dropping_copies(gateway, kept)
+    dropping = drop_copy_statements(gateway, kept)
     if dropping:
         with gateway.writing() as transactions, transactions.atomic(sorted(dict(dropping))) as writers:
             for home, sql in dropping:
@@ -155,7 +163,7 @@ def _undo(gateway: Gateway, uncommitted: Uncommitted, level: int) -> None:
     gateway.transactions.watches.end()  # Watches that track written keys would miss these changes.
     # As an extra level, the current schema stays locked against other sessions until it has left the gateway.
     uncommitted = replace(uncommitted, levels=(*uncommitted.levels, Level.of(gateway.catalog)))
-    undone = redefined(gateway.catalog, before) | uncommitted.images_at(level).keys()
+    undone = redefined_objects(gateway.catalog, before) | uncommitted.images_at(level).keys()
     images = _drop_changed(gateway, uncommitted, level)
     crashpoints.reach("definitions-dropped")
     _restore_definitions(gateway, before, uncommitted.sequences_at(level))

@@ -17,7 +17,7 @@ from ....catalog.resharding import Stage
 from ....catalog.uncommitted import Level, Uncommitted
 from ....errors import InternalError, OperationalError
 from ....executor.context import Context
-from ....executor.uncommitted_ddl import check_seen
+from ....executor.uncommitted_ddl import check_visible
 from ....executor.used_tables import read_by
 from ....gateway.connections.table_locks import check_not_redefined
 from ....gateway.gateway import Gateway
@@ -40,21 +40,24 @@ def in_transaction(context: Context, transaction: Transaction, statement: Statem
     defining.prepare(transaction, keys_affected_by(gateway, statement))
     check_not_redefined(transaction, partial(read_by, context, statement.text))
     if transaction.unseen:
-        check_seen(context, transaction, statement)
+        check_visible(context, transaction, statement)
     with gateway.write_lock:
         # The reference shard will record whether the transaction has committed.
         gateway.shard_files.ensure([])
-        uncommitted = _prepared(context, transaction, statement)
+        uncommitted = _build_undo_record(context, transaction, statement)
         if uncommitted != gateway.catalog.uncommitted:
             gateway.catalogs.publish(replace(gateway.catalog.next_version(), uncommitted=uncommitted))
         ends_sequences = statement.kind in (StatementKind.DROP, StatementKind.ALTER) or statement.or_replace
-        sequences = gateway.sequences.as_drawn() if ends_sequences else gateway.catalog.sequences
-        with defining.alone(transaction), gateway.catalogs.watched(partial(_with_lost, gateway, sequences)):
+        sequences = gateway.sequences.trim_reservations() if ends_sequences else gateway.catalog.sequences
+        with (
+            defining.alone(transaction),
+            gateway.catalogs.watched(partial(_with_undo_for_dropped, gateway, sequences)),
+        ):
             yield
     context.connections.snapshots.retake(transaction)
 
 
-def _prepared(context: Context, transaction: Transaction, statement: Statement) -> Uncommitted:
+def _build_undo_record(context: Context, transaction: Transaction, statement: Statement) -> Uncommitted:
     """Save the tables that a transaction has written or its DDL will alter, and return its new undo record."""
     gateway, defining = context.gateway, context.connections.transactions.definitions
     catalog = gateway.catalog
@@ -80,7 +83,7 @@ def _prepared(context: Context, transaction: Transaction, statement: Statement) 
     return uncommitted
 
 
-def _with_lost(gateway: Gateway, sequences: Sequence[model.Sequence], after: Catalog) -> Catalog:
+def _with_undo_for_dropped(gateway: Gateway, sequences: Sequence[model.Sequence], after: Catalog) -> Catalog:
     """Add undo information for dropped tables and changed sequences to a catalog that is about to be saved.
 
     `sequences` holds the sequences and their positions from before the statement.

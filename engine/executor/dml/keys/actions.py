@@ -14,7 +14,7 @@ from ....gateway.constraints.finder import Finder, scans_for, shards_of
 from ....lazy import dataclass
 from ....parser.statement import Statement
 from ....types import Parameters, quote_identifier
-from ..pinned_keys import MOST_KEYS
+from ..pinned_keys import MAX_KEYS
 from ..write_target import WriteTarget
 
 _OLD = '"duckraft referred"'
@@ -40,8 +40,8 @@ class Action:
         if len(self.values) > MAX_LISTED_VALUES:
             return self._build_statement(None)
         locked: set[Value] = set()
-        while (rows := self._referring(finder)) and not rows <= locked:
-            if not table.shard_key or len(rows) > MOST_KEYS or any(None in row for row in rows):
+        while (rows := self._referencing_shard_keys(finder)) and not rows <= locked:
+            if not table.shard_key or len(rows) > MAX_KEYS or any(None in row for row in rows):
                 return self._build_statement(None)
             # Until the rows are locked, other transactions may move the references to other rows.
             locked |= rows
@@ -49,12 +49,12 @@ class Action:
                 finder.participant(target.table).lock(target)
         return self._build_statement(rows) if rows else None
 
-    def _referring(self, finder: Finder) -> set[Value]:
-        """Return the shard keys of the referencing rows. A result larger than `MOST_KEYS` may be incomplete."""
+    def _referencing_shard_keys(self, finder: Finder) -> set[Value]:
+        """Return the shard keys of the referencing rows. A result larger than `MAX_KEYS` may be incomplete."""
         child = self.link.child
         texts = shard_key_of(child.table).texts or ("''",)
         parameters: list[object] = []
-        condition = f"{child.among(self.values, parameters)} LIMIT {MOST_KEYS + 1}"
+        condition = f"{child.among(self.values, parameters)} LIMIT {MAX_KEYS + 1}"
         queries = scans_for(shards_of(child, self.values), f"DISTINCT {', '.join(texts)}", condition)
         return set(finder.rows(child.table, queries, parameters))
 
@@ -66,26 +66,28 @@ class Action:
         child, table = self.link.child, self.link.child.table
         parameters: list[object] = []
         is_few = len(self.values) <= MAX_LISTED_VALUES
-        source, condition, news = self._listed(parameters) if is_few else self._joined(parameters)
+        source, condition, new_values = (
+            self._clauses_by_list(parameters) if is_few else self._clauses_by_join(parameters)
+        )
         if rows is not None:
             condition += f" AND {shard_key_of(table).among(rows, parameters)}"
         name = ".".join(map(quote_identifier, (table.schema, table.name)))
-        if self.verb == "CASCADE" and not news:
+        if self.verb == "CASCADE" and not new_values:
             return Statement(
                 f"DELETE FROM {name} {source and f'USING {source}'} WHERE {condition}"
             ), parameters
-        news = news or [self.verb.removeprefix("SET ")] * len(child.parts)
-        sets = ", ".join(f"{part} = {new}" for part, new in zip(child.parts, news, strict=True))
+        new_values = new_values or [self.verb.removeprefix("SET ")] * len(child.parts)
+        sets = ", ".join(f"{part} = {new}" for part, new in zip(child.parts, new_values, strict=True))
         return Statement(
             f"UPDATE {name} SET {sets} {source and f'FROM {source}'} WHERE {condition}"
         ), parameters
 
     @property
-    def _renewed(self) -> dict[Value, tuple[str | None, ...]]:
+    def _updated_keys(self) -> dict[Value, tuple[str | None, ...]]:
         """Map each updated parent key to its new value if the action is CASCADE. Otherwise the result is empty."""
         return {old: new for old, new in self.values.items() if new is not None and self.verb == "CASCADE"}
 
-    def _listed(self, parameters: list[object]) -> tuple[str, str, list[str]]:
+    def _clauses_by_list(self, parameters: list[object]) -> tuple[str, str, list[str]]:
         """Return the SQL parts of a foreign key action on few keys: "" for FROM, the WHERE condition, the SET values.
 
         The key values are appended to `parameters`.
@@ -96,14 +98,14 @@ class Action:
             parameters.append(text)
             return child.read(at, f"${len(parameters)}")
 
-        cases = [(child.among([old], parameters), new) for old, new in self._renewed.items()]
-        news = [
+        cases = [(child.among([old], parameters), new) for old, new in self._updated_keys.items()]
+        new_values = [
             f"CASE {' '.join(f'WHEN {case} THEN {given(at, new[at])}' for case, new in cases)} END"
             for at in range(len(child.parts) if cases else 0)
         ]
-        return "", child.among(self.values, parameters), news
+        return "", child.among(self.values, parameters), new_values
 
-    def _joined(self, parameters: list[object]) -> tuple[str, str, list[str]]:
+    def _clauses_by_join(self, parameters: list[object]) -> tuple[str, str, list[str]]:
         """Return a relation of the old and new keys, its join condition with the child, and SQL for the new values.
 
         The values are appended to `parameters` as arrays, so that the SQL stays short however many there are.
@@ -117,10 +119,12 @@ class Action:
             columns.append(f"{child.read(at, f'unnest(CAST(${len(parameters)} AS VARCHAR[]))')} AS {name}")
             return name
 
-        renewed = self._renewed.values()
+        renewed = self._updated_keys.values()
         terms = [
             f"{part} = {column(at, [old[at] for old in self.values])}"
             for at, part in enumerate(child.compared)
         ]
-        news = [column(at, [new[at] for new in renewed]) for at in range(len(child.parts) if renewed else 0)]
-        return f"(SELECT {', '.join(columns)}) AS {_OLD}", " AND ".join(terms), news
+        new_values = [
+            column(at, [new[at] for new in renewed]) for at in range(len(child.parts) if renewed else 0)
+        ]
+        return f"(SELECT {', '.join(columns)}) AS {_OLD}", " AND ".join(terms), new_values

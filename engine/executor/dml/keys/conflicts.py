@@ -25,7 +25,7 @@ from ....gateway.participants.upserts import WHOLE_ROW
 from ....gateway.shards.binding import view_name
 from ....gateway.shards.definitions import Constraint, find_constraint
 from ....gateway.shards.names import user_table
-from ....gateway.shards.stub_tables import empty_table
+from ....gateway.shards.stub_tables import stub_name
 from ....parser.constraints import IndexClause, index_clause
 from ....parser.dml import without_schema
 from ....parser.insert import InsertParts, parse_conflict, parse_insert
@@ -45,7 +45,7 @@ def arbiter_keys(gateway: Gateway, table: Table, parts: InsertParts) -> Sequence
 
     They cannot if a key spans shards, or is given by name or expression. Raises ProgrammingError.
     """
-    if not parts.resolves or not (table.global_keys or _NOT_ONLY_COLUMNS.search(parts.tail)):
+    if not parts.handles_conflicts or not (table.global_keys or _NOT_ONLY_COLUMNS.search(parts.tail)):
         return ()
     uniques = gateway.shared(EnforcedKeys).of(table).uniques
     lexemes = significant(parts.tail)
@@ -54,7 +54,7 @@ def arbiter_keys(gateway: Gateway, table: Table, parts: InsertParts) -> Sequence
     if words[2:4] == ["ON", "CONSTRAINT"] and len(named) == 3:
         found = [one for one in uniques if one.definition.name.lower() == named[2].identifier.lower()]
         if not found:
-            return [_key_called(gateway, table, named[2].identifier)]
+            return [_key_by_name(gateway, table, named[2].identifier)]
     elif named:
         target = index_clause(parts.tail, named)
         found = [
@@ -90,10 +90,10 @@ def as_bindable(gateway: Gateway, sql: str) -> str:
     The returned SQL must not be run. Raises ProgrammingError.
     """
     parts = parse_insert(sql) if "INSERT" in sql.upper() else None
-    table = None if parts is None or not parts.resolves else gateway.find_placed(parts.name)
+    table = None if parts is None or not parts.handles_conflicts else gateway.find_placed(parts.name)
     if parts is None or table is None or not (arbiter_keys(gateway, table, parts) or table.local_keys):
         return sql
-    name = empty_table(table) if table.is_distributed else user_table(table)
+    name = stub_name(table) if table.is_distributed else user_table(table)
     target = f"{name} AS {quote_identifier(parts.alias or table.name)}"
     parts = replace(parts, tail=without_schema(parts.tail, table.schema, table.name))
     prefix, conflict = parts.prefix, parse_conflict(parts.tail)
@@ -125,11 +125,11 @@ def without_conflicts(
             taken = f"SELECT number FROM {numbers} AS new JOIN ({old}) AS old ON {same}"
             with participant.reading(ComposedSql(((taken, None),)), None, table) as source:
                 duck.execute(connection, f"DELETE FROM {rows} WHERE rowid IN ({source.sql})")
-    keep_first(connection, keys, rows)
+    delete_duplicates(connection, keys, rows)
     return replace(parts, verb="INSERT INTO", tail=_returning(parts))
 
 
-def keep_first(connection: duck.Connection, keys: Sequence[Key], rows: str) -> int:
+def delete_duplicates(connection: duck.Connection, keys: Sequence[Key], rows: str) -> int:
     """Delete the staged rows that conflict with an earlier surviving row, and count them. Raises errors.Error."""
     firsts = ", ".join(
         f"CASE WHEN {key.present} THEN system.main.min(rowid) OVER (PARTITION BY {', '.join(key.texts)})"
@@ -154,7 +154,7 @@ def _returning(parts: InsertParts) -> str:
     return parts.tail[len(parts.on_conflict) :].lstrip()
 
 
-def _key_called(gateway: Gateway, table: Table, name: str) -> Key:
+def _key_by_name(gateway: Gateway, table: Table, name: str) -> Key:
     """Return the shard-local primary key or unique constraint of this name. Raises ProgrammingError."""
     found: UniqueKey | Constraint | None = next(
         (one for one in table.local_keys if one.name.lower() == name.lower()), None
@@ -181,12 +181,16 @@ def _indexed_key(gateway: Gateway, table: Table, target: IndexClause) -> Key:
 
 def _matches_target(table: Table, key: UniqueKey, target: IndexClause) -> bool:
     """Return whether an ON CONFLICT target matches a key, including the condition of a partial key."""
-    if key.condition and _bare(table, key.condition) != _bare(table, target.condition):
+    if key.condition and _normalized_tokens(table, key.condition) != _normalized_tokens(
+        table, target.condition
+    ):
         return False
-    return {_bare(table, one) for one in key.parts} == {_bare(table, one) for one in target.parts}
+    return {_normalized_tokens(table, one) for one in key.parts} == {
+        _normalized_tokens(table, one) for one in target.parts
+    }
 
 
-def _bare(table: Table, expression: str) -> tuple[str, ...]:
+def _normalized_tokens(table: Table, expression: str) -> tuple[str, ...]:
     """Return the words of an expression without quotes, parentheses, qualifiers and casts of strings to text.
 
     pg_dump writes such a cast for each use of a varchar column.

@@ -23,10 +23,10 @@ from ....sharding.keys import types_of
 from ....types import quote_identifier
 from ..write_target import WriteTarget
 
-Placed = tuple[int, Value]
+ShardValue = tuple[int, Value]
 """This type pairs a shard of the table with the key value of a row on it."""
 
-_MOST_READ = 4 * MAX_LISTED_VALUES
+_MAX_ROWS_READ = 4 * MAX_LISTED_VALUES
 """Up to this many rows are compared in Python."""
 
 
@@ -51,7 +51,7 @@ class Difference:
         shards = [shard for shard, number in enumerate(table.placements) if number in target.shards]
         self.newer = finder.participant(table).marks(table, shards) if only_inserts else None
         """If the statement only inserts, this maps each shard to the mark after which the new rows begin."""
-        region = None if only_inserts or target.keys is None else rows_with(table, target.keys)
+        region = None if only_inserts or target.keys is None else shard_key_condition(table, target.keys)
         self._queries = {
             shard: Scan(
                 f"{shard} AS shard, {numbered(self._texts)}", region or "true", (self.newer or {}).get(shard)
@@ -61,8 +61,8 @@ class Difference:
         self._before = [] if only_inserts else self._read(self._queries)
         self._after: list[tuple[Any, ...]] | None = None
         if self._before is None:
-            self._gathering = stack.enter_context(finder.workspace())
-            self._relations = [self._gathering.relation(table, self._queries, is_kept=True)]
+            self._workspace = stack.enter_context(finder.workspace())
+            self._relations = [self._workspace.relation(table, self._queries, is_kept=True)]
 
     def finish(self, rows: int) -> None:
         """Read the table's key values after the statement, to compare them with the old ones.
@@ -70,23 +70,25 @@ class Difference:
         `rows` is its row count.
         """
         if self._before is None:
-            self._relations.append(self._gathering.relation(self._table, self._queries))
+            self._relations.append(self._workspace.relation(self._table, self._queries))
         elif self.newer is not None:
-            if rows > _MOST_READ:
+            if rows > _MAX_ROWS_READ:
                 return
             written = self._finder.written(self._table)
             self._after = self._read({shard: sql for shard, sql in self._queries.items() if shard in written})
         else:
             self._after = self._read(self._queries)
 
-    def come(self, key: Key) -> tuple[Placed, ...] | None:
+    def come(self, key: Key) -> tuple[ShardValue, ...] | None:
         """Return a (shard, value) pair for each key value that the statement added, or None if there are too many."""
         if self._before is None:
             found = self._except(key, *reversed(self._relations), limit=MAX_LISTED_VALUES + 1)
         elif self._after is None:
             return None
         else:
-            found = list((self._counted(key, self._after) - self._counted(key, self._before)).elements())
+            found = list(
+                (self._count_values(key, self._after) - self._count_values(key, self._before)).elements()
+            )
         return tuple(found) if len(found) <= MAX_LISTED_VALUES else None
 
     def gone(self, key: Key, *, are_all_wanted: bool) -> frozenset[Value] | None:
@@ -99,9 +101,9 @@ class Difference:
                 key, *self._relations, limit=None if are_all_wanted else MAX_LISTED_VALUES + 1
             )
         elif self._after is None:  # The statement also inserted, so any value may be gone.
-            found = list(self._counted(key, self._before))
+            found = list(self._count_values(key, self._before))
         else:
-            found = list(self._counted(key, self._before) - self._counted(key, self._after))
+            found = list(self._count_values(key, self._before) - self._count_values(key, self._after))
         return (
             frozenset(value for _, value in found)
             if are_all_wanted or len(found) <= MAX_LISTED_VALUES
@@ -111,27 +113,27 @@ class Difference:
     def _read(self, scans: Scans) -> list[tuple[Any, ...]] | None:
         """Return the rows of the scans, or None if there are too many."""
         limited = {
-            shard: replace(one, condition=f"{one.condition} LIMIT {_MOST_READ + 1}")
+            shard: replace(one, condition=f"{one.condition} LIMIT {_MAX_ROWS_READ + 1}")
             for shard, one in scans.items()
         }
         found = self._finder.rows(self._table, limited)
-        return found if len(found) <= _MOST_READ else None
+        return found if len(found) <= _MAX_ROWS_READ else None
 
-    def _counted(self, key: Key, rows: Iterable[tuple[Any, ...]]) -> Counter[Placed]:
+    def _count_values(self, key: Key, rows: Iterable[tuple[Any, ...]]) -> Counter[ShardValue]:
         """Count the rows for each pair of shard and key value, skipping values that contain NULL."""
         places = [1 + self._texts.index(text) for text in key.texts]
         placed = ((row[0], tuple(row[at] for at in places)) for row in rows)
         return Counter(one for one in placed if None not in one[1])
 
-    def _except(self, key: Key, one: str, other: str, *, limit: int | None) -> list[Placed]:
+    def _except(self, key: Key, one: str, other: str, *, limit: int | None) -> list[ShardValue]:
         """Return the (shard, key value) pairs of the relation `one` EXCEPT ALL those of `other`, skipping NULL keys."""
         names = [f"v{self._texts.index(text)}" for text in key.texts]
         select = f"SELECT shard, {', '.join(names)} FROM {{}} WHERE {' AND '.join(f'{n} IS NOT NULL' for n in names)}"
         query = f"{select.format(one)} EXCEPT ALL {select.format(other)} LIMIT {limit or 'ALL'}"
-        return [(row[0], row[1:]) for row in self._gathering.rows(query)]
+        return [(row[0], row[1:]) for row in self._workspace.rows(query)]
 
 
-def rows_with(table: Table, keys: Iterable[PinnedKey]) -> str | None:
+def shard_key_condition(table: Table, keys: Iterable[PinnedKey]) -> str | None:
     """Return an SQL condition for the rows with these shard keys, or None if it cannot be expressed."""
     kinds = types_of(table.strategy.key)
     names = [

@@ -22,7 +22,7 @@ from ....gateway.results.result import Result
 from ....parser.statement import Statement
 from ....types import Parameters
 from ...context import Context
-from ..policy_checks import unguarded
+from ..policy_checks import without_row_security
 from ..targets import WriteTargets
 from ..write_target import WriteTarget
 from .actions import Action
@@ -149,16 +149,16 @@ class _Enforcer:
         values = gone if gone is not None and len(gone) <= MAX_LISTED_VALUES else None
         check = ForeignKeyCheck(self._finder, link, values, are_gone=True, is_restricted="RESTRICT" in verbs)
         check.lock()  # Lock now even if the check is deferred, so that no new row references these values.
-        self._work.actions += [partial(self._act, action) for action in actions]
+        self._work.actions += [partial(self._run_action, action) for action in actions]
         self._work.checks.append(check)
 
-    def _act(self, action: Action) -> None:
+    def _run_action(self, action: Action) -> None:
         """Run a foreign key action on the child table, if any row references the changed keys."""
         context = self._context
         found = action.statement(self._finder, context.gateway.shared(WriteTargets).of)
         if found is not None:
             wants_exact, shards = context.connections.wants_exact, context.execution.shards
-            with unguarded(context.connections):
+            with without_row_security(context.connections):
                 self._change(context, *found)
             context.connections.wants_exact = wants_exact
             context.execution.shards = {*shards, *context.execution.shards}

@@ -29,19 +29,24 @@ class KeyUpdates:
         """Record for each foreign key the parent keys that a staged write deletes or updates. Raises errors.Error."""
         for link in self.links:
             key, count = link.parent, len(link.parent.columns)
-            olds = [key.text_of(at, old_name(name)) for at, name in enumerate(key.columns)]
+            old_values = [key.text_of(at, old_name(name)) for at, name in enumerate(key.columns)]
             known = " AND ".join(f"{old_name(name)} IS NOT NULL" for name in key.columns)
             for step in steps:
                 rows = f"FROM {stage} WHERE {STEP} = {step.number} AND {known}"
                 if step.action is Action.DELETE:
-                    self.deleted[link].update(duck.rows(connection, f"SELECT {', '.join(olds)} {rows}"))
+                    self.deleted[link].update(duck.rows(connection, f"SELECT {', '.join(old_values)} {rows}"))
                 elif step.action is Action.UPDATE:
-                    news = [
-                        key.text_of(at, value_name(step.number, name)) if name in step.columns else olds[at]
+                    new_values = [
+                        key.text_of(at, value_name(step.number, name))
+                        if name in step.columns
+                        else old_values[at]
                         for at, name in enumerate(key.columns)
                     ]
                     changes = " OR ".join(
-                        f"{old} IS DISTINCT FROM {new}" for old, new in zip(olds, news, strict=True)
+                        f"{old} IS DISTINCT FROM {new}"
+                        for old, new in zip(old_values, new_values, strict=True)
                     )
-                    found = duck.rows(connection, f"SELECT {', '.join(olds + news)} {rows} AND ({changes})")
+                    found = duck.rows(
+                        connection, f"SELECT {', '.join(old_values + new_values)} {rows} AND ({changes})"
+                    )
                     self.renewed[link].update((row[:count], row[count:]) for row in found)

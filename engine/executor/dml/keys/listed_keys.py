@@ -19,7 +19,7 @@ from ....parser.insert import InsertParts
 from ....planner.analysis import analyse
 from ....planner.comparison import Constant, constant_of
 from ....types import Parameters
-from ..pinned_keys import MOST_KEYS
+from ..pinned_keys import MAX_KEYS
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +53,7 @@ class ListedRows:
         )
         analysis = analyse(sql, gateway.placed) if parts.is_values and not parts.by_name else None
         found = None if analysis is None or len(analysis.refs) != 1 else analysis.root.args.get("expression")
-        is_short = isinstance(found, exp.Values) and len(found.expressions) <= MOST_KEYS
+        is_short = isinstance(found, exp.Values) and len(found.expressions) <= MAX_KEYS
         self.values: exp.Values | None = found if is_short else None
 
     def given(self, key: Key) -> KeyConstants | None:

@@ -21,23 +21,23 @@ from ....parser.classify import StatementKind
 from ....parser.insert import InsertParts
 from ....parser.isolation import Isolation
 from ....parser.statement import Statement
-from ....planner.unique_keys import named_values
+from ....planner.unique_keys import lookup_values
 from ....sharding import UNDECIDED
 from ....sharding.keys import types_of
 from ....types import Parameters
 from ...context import Context
-from ..conflict import moving_conflict
+from ..conflict import shard_key_conflict_update
 from ..dml import planned_change
 from ..insert import keys_of_values
 from ..write_target import WriteTarget
 from .conflicts import arbiter_keys
-from .differences import rows_with
+from .differences import shard_key_condition
 from .listed_keys import ListedRows
 
-Named = Sequence[tuple[BoundUniqueKey, Collection[Value]]]
+UniqueValues = Sequence[tuple[BoundUniqueKey, Collection[Value]]]
 
 
-def narrowed(
+def narrow_targets(
     context: Context, statement: Statement, parameters: Parameters, targets: tuple[WriteTarget, ...]
 ) -> tuple[WriteTarget, ...]:
     """Lock only the rows that a write selects by a unique key, and return its lock targets reduced to those rows.
@@ -81,7 +81,7 @@ def _narrow_insert(
     acting = [
         one for one in target.breaks.parents if one.by_value and (one.acts_on_delete or one.acts_on_update)
     ]
-    if parts is None or not (acting or parts.resolves):
+    if parts is None or not (acting or parts.handles_conflicts):
         return target
     rows = ListedRows(gateway, table, parts, statement.text)
     named = _narrow_upsert(finder, target, parts, rows, parameters)
@@ -104,7 +104,12 @@ def _narrow_upsert(
     """Lock an upsert's new rows and those they may conflict with, and return them as a target, or None if unknown."""
     table = target.table
     keys = arbiter_keys(finder.gateway, table, parts)
-    if not keys or rows.values is None or not table.shard_key or moving_conflict(table, parts) is not None:
+    if (
+        not keys
+        or rows.values is None
+        or not table.shard_key
+        or shard_key_conflict_update(table, parts) is not None
+    ):
         return None
     pinned = keys_of_values(table, rows.names, rows.values)
     own = None if pinned is None else pinned.keys(parameters)
@@ -118,7 +123,7 @@ def _narrow_upsert(
             if values is None:
                 return None
             named.append((unique, values))
-    return _with_rows(finder, target, named, own)
+    return _lock_matching_rows(finder, target, named, own)
 
 
 def _narrow_modify(
@@ -133,12 +138,12 @@ def _narrow_modify(
         return target
     key, comparisons = planned.by_unique
     unique = finder.gateway.shared(EnforcedKeys).of(target.table).unique(key)
-    values = unique.key.values_of(named_values(comparisons, parameters))
-    return target if values is None else _with_rows(finder, target, [(unique, values)], ()) or target
+    values = unique.key.values_of(lookup_values(comparisons, parameters))
+    return target if values is None else _lock_matching_rows(finder, target, [(unique, values)], ()) or target
 
 
-def _with_rows(
-    finder: Finder, target: WriteTarget, named: Named, own: Sequence[PinnedKey]
+def _lock_matching_rows(
+    finder: Finder, target: WriteTarget, named: UniqueValues, own: Sequence[PinnedKey]
 ) -> WriteTarget | None:
     """Lock the rows with the unique key values `named` or the shard keys `own`, and any value that no row has.
 
@@ -153,13 +158,13 @@ def _with_rows(
     while True:
         keys, missing = set(own), set[tuple[BoundUniqueKey, Value]]()
         for unique, values in named:
-            found = _rows_with(finder, unique, values)
+            found = _locate_rows(finder, unique, values)
             if found is None:
                 return None
             keys.update(found.values())
             missing.update((unique, value) for value in values if value not in found)
         narrow = replace(target, keys=tuple(sorted(keys | locked, key=lock_order)), is_narrowed=True)
-        if rows_with(target.table, narrow.keys or ()) is None:
+        if shard_key_condition(target.table, narrow.keys or ()) is None:
             return None
         # Until the rows and absent values are locked, other transactions may reassign the values, so read again.
         if not keys <= locked:
@@ -174,7 +179,7 @@ def _with_rows(
             return narrow
 
 
-def _rows_with(
+def _locate_rows(
     finder: Finder, unique: BoundUniqueKey, values: Collection[Value]
 ) -> dict[Value, PinnedKey] | None:
     """Map each unique key value that a row has to that row's shard and shard key, or return None if one is

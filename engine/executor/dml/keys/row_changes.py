@@ -19,16 +19,16 @@ def change_of(statement: Statement) -> RowChange:
         case StatementKind.DELETE:
             return RowChange(deletes=True)
         case StatementKind.INSERT:
-            return _of_insert(statement.numbered.insert)
+            return _insert_effects(statement.numbered.insert)
         case _:
-            return _of_change(statement.numbered.change)
+            return _update_effects(statement.numbered.change)
 
 
-def _of_insert(parts: InsertParts | None) -> RowChange:
+def _insert_effects(parts: InsertParts | None) -> RowChange:
     """Return the possible effects of an INSERT, including the columns that an upsert may set."""
     if parts is None:
         return RowChange(inserts=True, sets=None)
-    if not parts.resolves or parts.ignores:
+    if not parts.handles_conflicts or parts.ignores:
         return RowChange(inserts=True)
     if parts.verb == "INSERT OR REPLACE INTO":  # The table has one unique key, which does not change.
         return RowChange(inserts=True, sets=None, renews=False)
@@ -38,7 +38,7 @@ def _of_insert(parts: InsertParts | None) -> RowChange:
     )
 
 
-def _of_change(change: DmlParts | None) -> RowChange:
+def _update_effects(change: DmlParts | None) -> RowChange:
     """Return the possible effects of an UPDATE or MERGE, or all effects if it could not be parsed."""
     if change is None:
         return RowChange(inserts=True, deletes=True, sets=None)

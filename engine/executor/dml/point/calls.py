@@ -23,7 +23,7 @@ from .values import UnsupportedError, checked, double_of, text_of
 
 _PARAMETER = "parameter"
 """This is the type of a statement's parameter, also after it has passed through a struct."""
-_MOST_ITERATIONS = 1024
+_MAX_ITERATIONS = 1024
 """This bounds how often a lambda runs, nested ones included. Python cannot be canceled, and DuckDB is faster then."""
 _ARROWS = (exp.JSONExtract, exp.JSONExtractScalar)
 
@@ -65,7 +65,7 @@ class StatementCompiler(Compiler):
         self.is_lazy = True
         return compile_node(self, node)
 
-    def _typed(self, node: exp.Expr) -> Term:
+    def _typed_argument(self, node: exp.Expr) -> Term:
         """Compile a function argument, typing a bare literal as INTEGER or VARCHAR. NULL and `error()` stay untyped."""
         term, inner = self._term(node), node.unnest()
         if term.type is not None or term is NULL or term.evaluate is _decline:
@@ -76,7 +76,7 @@ class StatementCompiler(Compiler):
             return self._cast(term, "VARCHAR")
         return Term(term.evaluate, _PARAMETER, term.slot, is_constant=True)
 
-    def _passed(self, term: Term, parameter: str) -> Term:
+    def _convert_argument(self, term: Term, parameter: str) -> Term:
         """Return a compiled argument converted for a function's parameter.
 
         Raises UnsupportedError if it needs a cast.
@@ -88,16 +88,16 @@ class StatementCompiler(Compiler):
         _, convert = CONVERSIONS.get(parameter, ((), None))
         return term if convert is None else self._converted(convert, term, parameter)
 
-    def _alike(self, nodes: Sequence[exp.Expr]) -> tuple[list[Evaluate], str]:
+    def _compile_same_type(self, nodes: Sequence[exp.Expr]) -> tuple[list[Evaluate], str]:
         """Compile expressions that must have the same type, and return them with that type."""
-        terms = [*map(self._typed, nodes)]
+        terms = [*map(self._typed_argument, nodes)]
         kinds = {term.type for term in terms if term.type and term.type != _PARAMETER}
         if kinds == {"UBIGINT", "INTEGER"} and nodes[-1].is_number and len(nodes) == len(kinds):
             return [self._cast(term, "UBIGINT").evaluate for term in terms], "UBIGINT"
         if len(kinds) != 1:
             raise UnsupportedError("the types of two operands differ, or are unknown")
         kind = kinds.pop()
-        return [(self._passed(term, kind) if term.type else term).evaluate for term in terms], kind
+        return [(self._convert_argument(term, kind) if term.type else term).evaluate for term in terms], kind
 
     def _function(self, node: exp.Expr) -> Term:
         """Compile a function call, with special handling for `if`, `error` and the functions that take a lambda."""
@@ -107,7 +107,7 @@ class StatementCompiler(Compiler):
             case "list_transform" | "list_filter" as name, [values, function]:
                 return self._iteration(name, values, function, NULL)
             case "list_reduce", [values, function, initial]:
-                return self._iteration("list_reduce", values, function, self._typed(initial))
+                return self._iteration("list_reduce", values, function, self._typed_argument(initial))
             case "error", [exp.Literal()]:
                 return Term(_decline)
             # Only a number with an exponent reaches the next two, and it is left to DuckDB.
@@ -126,11 +126,11 @@ class StatementCompiler(Compiler):
             and (wildcard := WILDCARDS.get(self._literal_text(operands[-1])))
         ):
             overloads, operands = [Signature("text", "JSON[]", wildcard)], operands[:-1]
-        terms = [*map(self._typed, operands)]
+        terms = [*map(self._typed_argument, operands)]
         for signature in overloads:
             parameters = signature.parameters.split()
             if len(parameters) == len(terms) and all(map(_fits, terms, parameters)):
-                return _applied(signature, [*map(self._passed, terms, parameters)])
+                return _call_term(signature, [*map(self._convert_argument, terms, parameters)])
         raise self._unsupported(node)
 
     def _arrow(self, node: exp.Expr) -> Term:
@@ -148,7 +148,7 @@ class StatementCompiler(Compiler):
         results = [*(one.args["true"] for one in branches), node.args.get("default") or exp.Null()]
         if node.this is None:
             return self._choice([self.condition(one.this) for one in branches], results)
-        (subject, *labels), kind = self._alike([node.this, *(one.this for one in branches)])
+        (subject, *labels), kind = self._compile_same_type([node.this, *(one.this for one in branches)])
         if kind != "VARCHAR":
             raise self._unsupported(node)
         return self._choice(labels, results, subject)
@@ -158,7 +158,7 @@ class StatementCompiler(Compiler):
     ) -> Term:
         """Compile the branches of a CASE or `if`: the first label equal to the subject wins, or else the last
         result."""
-        (*values, default), kind = self._alike(results)
+        (*values, default), kind = self._compile_same_type(results)
         branches = [*zip(labels, values, strict=True)]
 
         def evaluate(arguments: Arguments, row: Row) -> Any:
@@ -174,7 +174,7 @@ class StatementCompiler(Compiler):
         """Compile COALESCE. `COALESCE(x, error(…))` falls back to DuckDB when x is NULL."""
         if [*map(_function_name, node.expressions)] != ["error"]:
             return super()._term(node)
-        (value, _), kind = self._alike([node.this, *node.expressions])
+        (value, _), kind = self._compile_same_type([node.this, *node.expressions])
         return Term(lambda arguments, row: checked(one := value(arguments, row), one is not None), kind)
 
     def _is_distinct(self, node: exp.Expr) -> Term:
@@ -187,11 +187,13 @@ class StatementCompiler(Compiler):
         """Compile a TRY_CAST of JSON text to DOUBLE. Any other raises UnsupportedError."""
         if not node.to.is_type("double"):
             raise self._unsupported(node)
-        return unary(_json_number, self._passed(self._typed(node.this), "VARCHAR"), "DOUBLE")
+        return unary(
+            _json_number, self._convert_argument(self._typed_argument(node.this), "VARCHAR"), "DOUBLE"
+        )
 
     def _iteration(self, name: str, values: exp.Expr, function: exp.Expr, initial: Term) -> Term:
         """Compile `list_transform`, `list_filter` or `list_reduce` into a bounded loop over the list."""
-        source, outer = self._typed(values), self._variables
+        source, outer = self._typed_argument(values), self._variables
         if source.type is None or not source.type.endswith("[]"):
             raise self._unsupported(values)
         body = self._lambda(function, [initial.type or ""] * (name == "list_reduce") + [source.type[:-2]])
@@ -209,7 +211,7 @@ class StatementCompiler(Compiler):
             if items is None:
                 return None
             count = len(items) * (row[-1] if outer else 1)
-            checked(items, count <= _MOST_ITERATIONS)
+            checked(items, count <= _MAX_ITERATIONS)
             if name == "list_transform":
                 return [run(arguments, (*row, item, count)) for item in items]
             if name == "list_filter":
@@ -225,7 +227,7 @@ class StatementCompiler(Compiler):
         if not isinstance(node, exp.Lambda) or len(names) != len(kinds) or is_ambiguous:
             raise self._unsupported(node)
         self._variables = (*outer, *zip(names, kinds, strict=True), ("", ""))
-        body = self._typed(node.this)
+        body = self._typed_argument(node.this)
         self._variables = outer
         return body
 
@@ -239,18 +241,18 @@ class StatementCompiler(Compiler):
 
     def _list(self, node: exp.Expr) -> Term:
         """Compile a list literal, whose elements must have the same type."""
-        values, kind = self._alike(node.expressions)
+        values, kind = self._compile_same_type(node.expressions)
         return Term(lambda arguments, row: [value(arguments, row) for value in values], f"{kind}[]")
 
     def _struct(self, node: exp.Expr) -> Term:
         """Compile a struct literal into a term that evaluates to the tuple of its fields."""
         if not all(isinstance(one, exp.PropertyEQ) for one in node.expressions):
             raise self._unsupported(node)
-        fields = {self._name(one.this): self._typed(one.expression) for one in node.expressions}
+        fields = {self._name(one.this): self._typed_argument(one.expression) for one in node.expressions}
         values = [term.evaluate for term in fields.values()]
         for term in fields.values():
             if term.type == _PARAMETER:  # Its uses may all be skipped, but DuckDB would still bind them.
-                self._passed(term, "JSON")
+                self._convert_argument(term, "JSON")
         return Term(
             lambda arguments, row: tuple([value(arguments, row) for value in values]),
             json.dumps({name: term.type for name, term in fields.items()}),
@@ -265,7 +267,7 @@ class StatementCompiler(Compiler):
 
     def _subscript(self, node: exp.Expr) -> Term:
         """Compile `x[…]`: a string slice in `_SLICES`, a list's first element, or a numbered struct field."""
-        term, index = self._typed(node.this), ",".join(map(self.written, node.expressions))
+        term, index = self._typed_argument(node.this), ",".join(map(self.written, node.expressions))
         if term.type == "VARCHAR" and index in _SLICES:
             return unary(itemgetter(_SLICES[index]), term, "VARCHAR")
         if term.type and term.type.endswith("[]") and index == "1":
@@ -300,7 +302,7 @@ def _fits(term: Term, parameter: str) -> bool:
     return term.type in CONVERSIONS[parameter][0] if parameter in CONVERSIONS else term.type == parameter
 
 
-def _applied(signature: Signature, terms: Sequence[Term]) -> Term:
+def _call_term(signature: Signature, terms: Sequence[Term]) -> Term:
     """Return a term that calls a signature's function on the operands.
 
     A NULL operand gives NULL if the function is strict, and otherwise falls back to DuckDB.

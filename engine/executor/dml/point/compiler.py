@@ -35,9 +35,9 @@ Values = Callable[[Arguments], Sequence[Any]]
 Describe = Callable[[str], list[Column]]
 """This callback returns the result columns of a query."""
 
-MOST_READ_KEYS = 256
+MAX_READ_KEYS = 256
 """DuckDB is faster for a query of more keys than this."""
-_MOST_DOCUMENTS = 8
+_MAX_JSON_ROWS = 8
 """DuckDB is faster at applying JSON operators to more rows than this."""
 
 _CLAUSES: dict[type, tuple[str, ...]] = {
@@ -129,7 +129,7 @@ def compile_shape(
         _order_and_limit(plan, compiler, root)
     if plan.key_set is not None and root.find(exp.Lambda, exp.JSONExtract, exp.JSONExtractScalar):
         at, keys = plan.key_set
-        plan.key_set = at, lambda arguments: checked(found := keys(arguments), len(found) <= _MOST_DOCUMENTS)
+        plan.key_set = at, lambda arguments: checked(found := keys(arguments), len(found) <= _MAX_JSON_ROWS)
     if compiler.constants:
         plan.rows[0][0] = partial(_after_constants, compiler.constants, plan.rows[0][0])
     plan.has_plain_output = are_exact(plan.columns, [])
@@ -244,14 +244,14 @@ def _key_values(compiler: Compiler, condition: exp.Expr, kind: str) -> Values:
     if not all(node and not node.find(exp.Column, exp.Predicate) for node in nodes):
         raise UnsupportedError(_NO_POINT)
     operands = [compiler.operand(node, kind) for node in nodes]
-    if isinstance(condition, exp.In) and len(operands) <= MOST_READ_KEYS:
+    if isinstance(condition, exp.In) and len(operands) <= MAX_READ_KEYS:
         return lambda arguments: list(dict.fromkeys([value(arguments, ()) for value in operands]))
     if isinstance(condition, exp.In) or kind.removeprefix("U") not in SIGNED:
         raise UnsupportedError(_NO_POINT)
 
     def between(arguments: Arguments) -> range:
         low, high = (value(arguments, ()) for value in operands)
-        if low is None or high is None or high - low >= MOST_READ_KEYS:
+        if low is None or high is None or high - low >= MAX_READ_KEYS:
             raise UnsupportedError(_NO_POINT)
         return range(low, high + 1)
 
@@ -310,7 +310,9 @@ def _column_name(describe: Describe, sql: str, table: str, number: int) -> str:
         raise UnsupportedError("DuckDB rejects a result column") from None
 
 
-def _computed(plan: PointPlan, compiler: StatementCompiler, item: exp.Expr, name: Callable[[], str]) -> None:
+def _add_computed_column(
+    plan: PointPlan, compiler: StatementCompiler, item: exp.Expr, name: Callable[[], str]
+) -> None:
     """Compile a result expression that is not a plain column, and append it to the plan's output."""
     used = set(compiler.used)
     value, kind = compiler.output(item.unalias())
@@ -331,7 +333,7 @@ def _output(plan: PointPlan, compiler: StatementCompiler, root: exp.Expr, name: 
         if item.alias.isdigit():  # The alias may be a literal's marker.
             raise UnsupportedError("an alias is a string")
         if not isinstance(item.unalias(), exp.Star | exp.Column):
-            _computed(plan, compiler, item, partial(name, number))
+            _add_computed_column(plan, compiler, item, partial(name, number))
             continue
         is_star = isinstance(item, exp.Star) and not any(item.args.values())
         for one in [exp.column(column.name) for column in plan.table.table.columns] if is_star else [item]:

@@ -15,7 +15,7 @@ from ....catalog.model import Catalog
 from ....errors import Error, ProgrammingError
 from ....gateway.connections.locked_rows import LockedRows, PinnedKey, lock_order
 from ....gateway.connections.table_locks import Uses
-from ....gateway.results.query_start import Always
+from ....gateway.results.query_start import AlwaysArrow
 from ....gateway.results.result import Result
 from ....monitoring.recorder import recording
 from ....parser.fingerprint import fingerprint, literal_value
@@ -38,14 +38,14 @@ from ...context import Context
 from ...queries.memory import limit_bytes
 from ...used_tables import reach_of
 from ..generated_keys import with_generated_keys
-from ..pinned_keys import MOST_KEYS
+from ..pinned_keys import MAX_KEYS
 from ..returning import needs_exact, wants_exact
-from ..round_robin import MOST_ROWS, RoundRobin
+from ..round_robin import MAX_ROWS, RoundRobin
 from ..shapes import WriteShapes
 from ..write_target import WriteTarget
 from .compiler import PointPlan
 from .expressions import Arguments
-from .plans import LONGEST_SHAPE, PointPlans
+from .plans import MAX_SHAPE_LENGTH, PointPlans
 from .value_lists import as_single_rows
 from .values import UnsupportedError
 
@@ -55,7 +55,7 @@ _CACHE_BYTES_MAX = 1 << 30
 _MISSES_PER_SHARD = 2
 """A statement with more cache misses per shard than this runs faster in DuckDB."""
 _KEY_SET_OR_JSON = re.compile(r"(?i)\b(?:between|in|json_type)\b")
-_MORE_THAN_ROWS = re.compile(r"(?i)\b(?:join|group|over)\b|\(\s*(?:select|from)\b")
+_COMPLEX_QUERY = re.compile(r"(?i)\b(?:join|group|over)\b|\(\s*(?:select|from)\b")
 
 _Write = tuple[int, Key, Row | None, Row | None, Collection[int] | None]
 """A write consists of a shard, a key, the old row, the new row, and the positions that an update sets."""
@@ -83,7 +83,7 @@ def run_point(context: Context, sql: str, parameters: Parameters) -> Result | No
         if plan.fixed and any(literals[at] != text for at, text in plan.fixed.items()):
             return None
         bindings = [[*given, *map(literal_value, literals)]]
-    if plan is None or _obstacle(context, plan, sql):
+    if plan is None or _fallback_reason(context, plan, sql):
         return None
     execution = _Execution(context, catalog, plan)
     try:
@@ -108,7 +108,7 @@ def find_point(context: Context, sql: str) -> tuple[PointPlan, list[Any]] | None
         not found
         or not plan
         or plan.checks_keys
-        or len(plan.rows) > MOST_KEYS
+        or len(plan.rows) > MAX_KEYS
         or any(found[1][at] != text for at, text in plan.fixed.items())
     ):
         return None
@@ -124,7 +124,7 @@ def try_point(
     """
     execution = _Execution(context, catalog, plan, waits=False)
     try:
-        if _obstacle(context, plan, sql):
+        if _fallback_reason(context, plan, sql):
             return None
         return execution.select(arguments) if plan.verb == "SELECT" else execution.try_write(arguments, uses)
     except (UnsupportedError, Error):  # The path that may wait hits the error again, and handles it.
@@ -139,7 +139,7 @@ def write_task(
     It returns the result, or None, without any effect, if it would have to wait for anything else. Raises errors.Error.
     """
     transactions = context.connections.transactions
-    if _obstacle(context, plan, sql):
+    if _fallback_reason(context, plan, sql):
         return None
     write = _Execution(context, catalog, plan, waits=False).write_when_locked(arguments, uses)
     if transactions.current is not None:
@@ -154,7 +154,7 @@ def write_task(
     return result
 
 
-def accept(context: Context, sql: str, *, draws_keys: bool = False) -> None:
+def accept_shape(context: Context, sql: str, *, draws_keys: bool = False) -> None:
     """Record that DuckDB has run this statement, so that the next one of its shape may take the fast path."""
     if not context.has_own_macros and (found := fingerprint(sql)) is not None:
         context.gateway.shared(PointPlans).accept(found[0], draws_keys=draws_keys)
@@ -165,11 +165,13 @@ def accept_query(context: Context, sql: str) -> None:
 
     Other queries would only evict candidates.
     """
-    if len(sql) <= LONGEST_SHAPE and _KEY_SET_OR_JSON.search(sql) and not _MORE_THAN_ROWS.search(sql):
-        accept(context, sql)
+    if len(sql) <= MAX_SHAPE_LENGTH and _KEY_SET_OR_JSON.search(sql) and not _COMPLEX_QUERY.search(sql):
+        accept_shape(context, sql)
 
 
-def run_serial(context: Context, statement: Statement, run: Callable[[Statement], Result]) -> Result | None:
+def run_with_generated_keys(
+    context: Context, statement: Statement, run: Callable[[Statement], Result]
+) -> Result | None:
     """Run an INSERT with its generated keys drawn in advance as literals, so that it may take the fast path.
 
     Return its result, or None if its shape is not known to generate keys or they cannot be inlined.
@@ -184,29 +186,29 @@ def run_serial(context: Context, statement: Statement, run: Callable[[Statement]
         return None if keyed is statement else run(Statement(keyed.text))
 
 
-def path_of(context: Context, sql: str) -> str:
+def explain_path(context: Context, sql: str) -> str:
     """Describe for EXPLAIN which path runs a statement when it is repeated, and why. Raises errors.Error."""
     found = fingerprint(sql.strip())
     plan = context.gateway.shared(PointPlans).compile(*found) if found else "its text has no cacheable shape"
     if isinstance(plan, str):
         return f"DuckDB ({plan})"
-    if obstacle := _obstacle(context, plan, sql):
+    if obstacle := _fallback_reason(context, plan, sql):
         return f"DuckDB ({obstacle})"
     return "row cache" if plan.verb == "SELECT" else "write set"
 
 
-def _obstacle(context: Context, plan: PointPlan, sql: str) -> str:
+def _fallback_reason(context: Context, plan: PointPlan, sql: str) -> str:
     """Return why the session cannot run a plan on the primary key fast path now, or "" if it can."""
     if context.own_settings.get(FAST_PATH) == "off":
         return f"{FAST_PATH} is off"
-    settings = context.connections.deviating(context.gateway.settings_version)
+    settings = context.connections.nondefault_settings(context.gateway.settings_version)
     if not context.plans_are_shared or (settings and (plan.is_zoned or without_time(settings))):
         return "the session has macros or settings that may change its meaning"
-    if plan.columns and (context.kept or _needs_arrow(context, plan, sql)):
+    if plan.columns and (context.emulated_settings or _needs_arrow(context, plan, sql)):
         return "the session wants the result in a form that only DuckDB gives"
     catalog = context.gateway.catalog
     may_be_derived = (catalog.subscriptions or catalog.options) and plan.verb != "SELECT"
-    if may_be_derived and derived_tables.is_guarded(context, plan.table.table):
+    if may_be_derived and derived_tables.is_write_protected(context, plan.table.table):
         return "the table is a mirror or a materialized view"
     transactions = context.connections.transactions
     watches = transactions.shared.watches
@@ -228,12 +230,12 @@ def _obstacle(context: Context, plan: PointPlan, sql: str) -> str:
 def _needs_arrow(context: Context, plan: PointPlan, sql: str) -> bool:
     """Return whether the session wants these result columns as Arrow or text from DuckDB."""
     if plan.verb != "SELECT":
-        returned = context.wants_returned
+        returned = context.returning_as_arrow
         return (
             needs_exact(returned, plan.columns) and wants_exact(returned, sql, plan.table.table) is not None
         )
     wants = context.wants_arrow
-    return wants is not None and isinstance(wants, Always | Texts) and bool(wants(plan.columns))
+    return wants is not None and isinstance(wants, AlwaysArrow | Texts) and bool(wants(plan.columns))
 
 
 class _KeyLockedError(UnsupportedError):
@@ -314,7 +316,7 @@ class _Execution:
     def _read_one(self, transaction: Transaction | None, number: int, key: Key) -> Row | None:
         """Return the row for a primary key, or None, after waiting for any commit that is being applied."""
         if not (gate := self._transactions.shared.gate).quiet:
-            self._before_waiting()
+            self._check_may_block()
             with gate.snapshot(()):  # The session may have seen that commit on another shard.
                 pass
         return self._lookup(transaction, number, key)
@@ -330,8 +332,8 @@ class _Execution:
             for number, key in places:
                 self._lookup(transaction, number, key)
         if missed := [place for place, row in zip(places, rows, strict=True) if row is UNKNOWN]:
-            self._before_waiting()
-            self._fill(missed)
+            self._check_may_block()
+            self._fill_cache(missed)
             rows = self._cached_rows(transaction, places)
         if any(row is UNKNOWN or row is INEXACT for row in rows):
             raise UnsupportedError
@@ -353,11 +355,11 @@ class _Execution:
             rows = [read(*place) for place in places]
             if gate.commits == commits:
                 return rows
-        self._before_waiting()
+        self._check_may_block()
         with gate.snapshot(()):
             return [read(*place) for place in places]
 
-    def _fill(self, missed: Sequence[tuple[int, Key]]) -> None:
+    def _fill_cache(self, missed: Sequence[tuple[int, Key]]) -> None:
         """Load the pages of these keys into the row cache. Raises UnsupportedError if futile or slower than DuckDB."""
         pages = {(number, page_of(key)): (number, key) for number, key in missed}
         caches = {number: self._transactions.shared.stores[number].memtable.cache for number, _ in pages}
@@ -370,21 +372,21 @@ class _Execution:
 
     def _limit_cache(self, number: int) -> None:
         """Set the size limit of a shard's row cache to its share of `memory_limit`."""
-        most_bytes, stores = _CACHE_SHARE * _CACHE_BYTES_MAX, self._transactions.shared.stores
-        memory_bytes = min(limit_bytes(self._context.connections) or most_bytes, most_bytes)
+        max_bytes, stores = _CACHE_SHARE * _CACHE_BYTES_MAX, self._transactions.shared.stores
+        memory_bytes = min(limit_bytes(self._context.connections) or max_bytes, max_bytes)
         stores[number].memtable.cache.limit_bytes = memory_bytes // _CACHE_SHARE // max(1, len(stores) - 1)
 
     def write(self, bindings: Sequence[list[Any]], sql: str, parameters: Parameters) -> Result:
         """Lock the rows of a point write and put it in the write sets, committing if no transaction is open."""
         plan, transactions = self._plan, self._transactions
-        is_own = transactions.current is None
+        is_autocommit = transactions.current is None
         with transactions.changing(sql) as transaction:
             try:
                 transaction.check_may_write(plan.verb)
                 transactions.lock_tables(self._uses)
-                writes, rows = self._writes(transaction, bindings, sql, parameters)
+                writes, rows = self._prepare_writes(transaction, bindings, sql, parameters)
             except UnsupportedError:
-                transaction.is_counted &= not is_own
+                transaction.is_counted &= not is_autocommit
                 raise
             self._put(transaction, writes)
             if writes and not transaction.implicit:
@@ -422,7 +424,7 @@ class _Execution:
             uses, lambda: self._context.gateway.catalog is self._catalog
         ):
             raise UnsupportedError
-        writes, rows = self._writes(transaction, [arguments], "", None)
+        writes, rows = self._prepare_writes(transaction, [arguments], "", None)
         self._put(transaction, writes)
         return self._result(rows)
 
@@ -430,7 +432,7 @@ class _Execution:
         """Return the tables that a write to the plan's table must lock against DDL."""
         return reach_of(self._context.gateway, self._plan.table.table.key).uses
 
-    def _before_waiting(self) -> None:
+    def _check_may_block(self) -> None:
         """Raise UnsupportedError if this execution is not allowed to block."""
         if not self._waits:
             raise UnsupportedError
@@ -451,7 +453,7 @@ class _Execution:
         returned = [tuple([row[at] for at in plan.output]) for row in rows] if plan.output else ()
         return Result(plan.columns, tag, rows=returned, rowcount=len(rows))
 
-    def _writes(
+    def _prepare_writes(
         self, transaction: Transaction, bindings: Sequence[list[Any]], sql: str, parameters: Parameters
     ) -> tuple[list[_Write], list[Row]]:
         """Lock the statement's rows, and return its writes and the rows for RETURNING."""
@@ -519,13 +521,13 @@ class _Execution:
         context, table = self._context, self._plan.table
         if table.shard_key:
             places = [*map(table.place, rows)]
-        elif len(rows) <= MOST_ROWS:
+        elif len(rows) <= MAX_ROWS:
             places = [context.gateway.shared(RoundRobin).next(table.table, len(rows))] * len(rows)
         else:
             raise UnsupportedError
         keys = tuple(sorted(set(places), key=lock_order) if self._is_list else places)
         shards = context.execution.shards = tuple(dict(keys))
-        locked = keys if len(keys) <= MOST_KEYS else None
+        locked = keys if len(keys) <= MAX_KEYS else None
         if self._plan.checks_keys:
             target = WriteTarget(table.table, shards, locked)
             shape, literals = context.gateway.shared(WriteShapes).shape_of(sql) or (None, ())
@@ -541,7 +543,7 @@ class _Execution:
             self._try_lock(keys)
         for number in shards:
             if (memtable := self._transactions.shared.stores[number].memtable).is_full:
-                self._before_waiting()
+                self._check_may_block()
                 memtable.flush()
         return places
 
@@ -568,14 +570,14 @@ class _Execution:
         cache = self._transactions.write_sets.cache_of(writer) if writer else memtable.cache
         row = (cache if writer else memtable).get(layout, key)
         if row is UNKNOWN:
-            self._before_waiting()
+            self._check_may_block()
             self._misses += 1
             if self._misses > _MISSES_PER_SHARD * len(self._context.execution.shards or (number,)):
                 raise UnsupportedError
             self._limit_cache(number)
             row = cache.load(layout, key, expects_neighbors=self._is_list)
         elif self._context.own_settings.get(FAST_PATH) == "verify":
-            self._before_waiting()
+            self._check_may_block()
             cache.verify(layout, key)
         if row is INEXACT:
             raise UnsupportedError

@@ -207,14 +207,14 @@ class Compiler:
     def _between(self, node: exp.Expr) -> Term:
         """Compile BETWEEN as the three-valued AND of two comparisons."""
         value, low, high = self._unified(node.this, node.args["low"], node.args["high"])
-        return _connected(
+        return _and_or(
             [binary(operator.le, pair, "BOOLEAN") for pair in ((low, value), (value, high))], False
         )
 
     def _in(self, node: exp.Expr) -> Term:
         """Compile an IN list as the three-valued OR of equalities."""
         value, *listed = self._unified(node.this, *node.expressions)
-        return _connected([binary(operator.eq, (value, one), "BOOLEAN") for one in listed], True)
+        return _and_or([binary(operator.eq, (value, one), "BOOLEAN") for one in listed], True)
 
     def _is(self, node: exp.Expr) -> Term:
         """Compile IS NULL, IS TRUE or IS FALSE."""
@@ -350,7 +350,7 @@ def binary(function: Callable[[Any, Any], Any], terms: Sequence[Term], kind: str
     return Term(evaluate, kind)
 
 
-def _connected(terms: Sequence[Term], decisive: bool) -> Term:
+def _and_or(terms: Sequence[Term], decisive: bool) -> Term:
     """Combine terms with a three-valued OR if `decisive` is True, or AND if it is False."""
 
     def evaluate(arguments: Arguments, row: Row) -> bool | None:
@@ -379,8 +379,8 @@ _NODES: dict[type, Callable[[Compiler, Any], Term]] = {
     exp.Paren: lambda self, node: self._term(node.this),
     exp.Cast: lambda self, node: self._cast(self._term(node.this), type_name(self.written(node.to))),
     exp.Not: lambda self, node: unary(operator.not_, self._boolean(node.this), "BOOLEAN"),
-    exp.And: lambda self, node: _connected([self._boolean(node.left), self._boolean(node.right)], False),
-    exp.Or: lambda self, node: _connected([self._boolean(node.left), self._boolean(node.right)], True),
+    exp.And: lambda self, node: _and_or([self._boolean(node.left), self._boolean(node.right)], False),
+    exp.Or: lambda self, node: _and_or([self._boolean(node.left), self._boolean(node.right)], True),
     **dict.fromkeys(_COMPARISONS, Compiler._comparison),
     **dict.fromkeys(_ARITHMETIC, Compiler._arithmetic),
 }

@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 from . import json_functions as json
 from .values import UnsupportedError, checked, json_parameter, text_of
 
-_LONGEST_TEXT = 1 << 16
+_MAX_LENGTH = 1 << 16
 """This bounds intermediate results, because the event loop may compute them."""
 _STRING = r'"(?:[^"\\]|\\.)*"'
 _PATTERNS = frozenset(
@@ -57,13 +57,13 @@ def _pattern(text: str) -> re.Pattern[str]:
 
 
 def _bounded(text: str) -> Any:
-    """Return a text unchanged, or raise UnsupportedError if it is longer than `_LONGEST_TEXT`."""
-    return checked(text, len(text) <= _LONGEST_TEXT)
+    """Return a text unchanged, or raise UnsupportedError if it is longer than `_MAX_LENGTH`."""
+    return checked(text, len(text) <= _MAX_LENGTH)
 
 
 def _replace(text: str, old: str, new: str) -> str:
     """Replace every `old` by `new`. Raises UnsupportedError if `old` is empty or the result may be too long."""
-    checked(text, bool(old) and len(text) + text.count(old) * len(new) <= _LONGEST_TEXT)
+    checked(text, bool(old) and len(text) + text.count(old) * len(new) <= _MAX_LENGTH)
     return text.replace(old, new)
 
 
@@ -82,7 +82,7 @@ def _printf(template: str, *values: Any) -> Any:
 
 def _concatenate(left: list[Any], right: list[Any]) -> Any:
     """Concatenate two lists. Raises UnsupportedError if the result would be too long."""
-    return checked(left, len(left) + len(right) <= _LONGEST_TEXT) + right
+    return checked(left, len(left) + len(right) <= _MAX_LENGTH) + right
 
 
 CONVERSIONS: dict[str, tuple[tuple[str, ...], Callable[[Any], Any] | None]] = {

@@ -17,7 +17,7 @@ Step = tuple[str | None, int | None]
 Path = tuple[Step, ...]
 
 _MISSING: Any = object()
-_MOST_STEPS = 32
+_MAX_PATH_STEPS = 32
 _KEY = re.compile(r"[^\W\d][\w -]*")
 _STEP = re.compile(r'\.(\w+)|\."([^"\\*]+)"|\[(0|[1-9][0-9]{0,8})\]')
 _PATH = re.compile(rf"\$(?:{_STEP.pattern})*")
@@ -39,13 +39,13 @@ def _integer(text: str) -> Any:
     return checked(value := int(text), abs(value) < 2**63 and text != "-0")
 
 
-def _fraction(text: str) -> Any:
+def _parse_float(text: str) -> Any:
     """Parse a float, if it is in the range that both Python and DuckDB write without an exponent."""
     return checked(value := float(text), 1e-4 <= abs(value) < 1e15 or not text.strip("0."))
 
 
 _DECODER = json.JSONDecoder(
-    object_pairs_hook=_object, parse_int=_integer, parse_float=_fraction, parse_constant=_fraction
+    object_pairs_hook=_object, parse_int=_integer, parse_float=_parse_float, parse_constant=_parse_float
 )
 _COMPACT = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"))
 _SORTED = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), sort_keys=True)
@@ -81,7 +81,7 @@ def path_of(path: Any) -> Path:
 @lru_cache(256)
 def _steps(path: str) -> Path:
     """Parse a JSON pointer, a JSONPath or a plain key into steps. Raises UnsupportedError."""
-    checked(path, path.isprintable() and sum(map(path.count, "/.[")) <= _MOST_STEPS)
+    checked(path, path.isprintable() and sum(map(path.count, "/.[")) <= _MAX_PATH_STEPS)
     if _POINTER.fullmatch(path):
         keys = [one.replace("~1", "/").replace("~0", "~") for one in path.split("/")[1:]]
         return tuple((key, int(key) if _INDEX.fullmatch(key) else None) for key in keys)
@@ -104,11 +104,11 @@ def _find(value: Any, path: Path) -> Any:
     return value
 
 
-def _with(value: Any, path: Path, new: Any) -> Any:
+def _copy_with(value: Any, path: Path, new: Any) -> Any:
     """Copy a parsed JSON value with `new` at a path whose parent exists. `_MISSING` removes the value there."""
     (key, index), copy = path[0], value.copy()
     at = key if type(value) is dict else index
-    copy[at] = _with(value[at], path[1:], new) if path[1:] else new
+    copy[at] = _copy_with(value[at], path[1:], new) if path[1:] else new
     if copy[at] is _MISSING:
         del copy[at]
     return copy
@@ -177,7 +177,7 @@ def set_member(document: str, path: Path, new: str) -> str:
     """Return a document with a member added or replaced, like `json_set`. Its parent object must exist."""
     value = _load(document)
     checked(path, bool(path) and path[-1][0] is not None and type(_find(value, path[:-1])) is dict)
-    return _dump(_with(value, path, _load(new)))
+    return _dump(_copy_with(value, path, _load(new)))
 
 
 def replace(document: str, path: Path, new: str | None = None) -> str:
@@ -187,4 +187,4 @@ def replace(document: str, path: Path, new: str | None = None) -> str:
     """
     value, replacement = _load(document), _MISSING if new is None else _load(new)
     is_there = _find(value, checked(path, bool(path))) is not _MISSING
-    return _dump(_with(value, path, replacement) if is_there else value)
+    return _dump(_copy_with(value, path, replacement) if is_there else value)

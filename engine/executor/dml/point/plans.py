@@ -26,7 +26,7 @@ from .compiler import PointPlan, compile_shape
 from .tables import PointTable, describe
 from .values import UnsupportedError
 
-LONGEST_SHAPE = 16_384
+MAX_SHAPE_LENGTH = 16_384
 """The translation of one `jsonb` operator has up to 5,000 characters."""
 
 
@@ -52,11 +52,11 @@ class PointPlans:
 
     def accept(self, shape: str, *, draws_keys: bool = False) -> None:
         """Record that DuckDB has run a statement, so that the same SQL with any literals may get a fast path plan."""
-        known = self._current()
-        if shape not in known.plans and len(shape) <= LONGEST_SHAPE:
-            known.plans[shape] = None
+        entries = self._current()
+        if shape not in entries.plans and len(shape) <= MAX_SHAPE_LENGTH:
+            entries.plans[shape] = None
             if draws_keys:
-                known.draws_keys[shape] = True
+                entries.draws_keys[shape] = True
 
     def draws_keys(self, shape: str) -> bool:
         """Return whether a statement shape was recorded as an INSERT whose generated keys can be drawn in advance."""
@@ -89,7 +89,7 @@ class PointPlans:
         if has_triggers(self._gateway, statement):
             return "it fires a trigger"
         change = change_of(statement)
-        plan.checks_keys = bool(self._gateway.shared(EnforcedKeys).of(plan.table.table).broken_by(change))
+        plan.checks_keys = bool(self._gateway.shared(EnforcedKeys).of(plan.table.table).violable_by(change))
         if plan.checks_keys and (
             plan.verb != "INSERT" or plan.resolves_conflicts or plan.rows[1:] or plan.is_random
         ):
@@ -103,10 +103,10 @@ class PointPlans:
 
     def _current(self) -> _CacheEntries:
         """Return the cache entries, after discarding them if the catalog version has changed."""
-        known, version = self._known, self._gateway.catalog.version
-        if known.version != version:
-            known = self._known = _CacheEntries(version)
-        return known
+        entries, version = self._known, self._gateway.catalog.version
+        if entries.version != version:
+            entries = self._known = _CacheEntries(version)
+        return entries
 
     def _table(self, known: _CacheEntries, name: tuple[str, ...]) -> PointTable:
         """Resolve a name to its cached `PointTable`. Raises UnsupportedError if the fast path cannot use it."""

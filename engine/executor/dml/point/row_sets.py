@@ -74,11 +74,11 @@ def aggregate_of(compiler: Compiler, node: exp.Expr) -> Aggregate:
         if not kind.startswith("DECIMAL") or decimal_size(kind)[0] > _SUMMED_DIGITS:
             raise UnsupportedError(f"only DuckDB can sum values of type {kind}")
         function = partial(reduce, EXACT.add)
-    of_none = 0 if isinstance(node, exp.Count) else None
+    empty_result = 0 if isinstance(node, exp.Count) else None
 
     def aggregate(rows: Sequence[Row]) -> Any:
         values = [row[at] for row in rows if row[at] is not None]
-        return function(values) if values else of_none
+        return function(values) if values else empty_result
 
     return aggregate
 

@@ -14,7 +14,7 @@ from ....gateway.columns import described_columns
 from ....gateway.connections.locked_rows import PinnedKey
 from ....gateway.gateway import Gateway
 from ....gateway.participants.unique_checks import keys_on_shards
-from ....gateway.shards.definitions import constraints_of, indexes_of, nullable_columns, text_of
+from ....gateway.shards.definitions import constraints_of, indexes_of, nullable_columns, table_ddl
 from ....gateway.shards.names import user_table
 from ....lazy import dataclass
 from ....parser.constraints import indexed_columns
@@ -89,10 +89,10 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
     described = described_columns(gateway, table)
     with gateway.internal_connection(about_rows=False) as connection:
         constraints, indexes = constraints_of(connection, table), indexes_of(connection, table)
-        nullable, text = nullable_columns(connection, table), text_of(connection, table) or ""
+        nullable, text = nullable_columns(connection, table), table_ddl(connection, table) or ""
     keys = keys_on_shards(gateway, table)
     key = [folded(name) for one in keys if one.kind is KeyKind.PRIMARY for name in one.columns]
-    held = {folded(one.name): one for one in table.columns if cast_to(type_name(one.type))}
+    supported = {folded(one.name): one for one in table.columns if cast_to(type_name(one.type))}
     shard_key = [folded(name) for name in table.shard_key]
     obstacles = {
         "a generated column": described.generated,
@@ -102,8 +102,10 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
         or gateway.shared(WriteTargets).related(table),
         "an index on an expression": any("" in indexed_columns(one.sql) for one in indexes),
         "a type that only DuckDB can hold or compare": described.like
-        or not held
-        or any(name not in held or held[name].type in ("DOUBLE", "JSON") for name in (*key, *shard_key)),
+        or not supported
+        or any(
+            name not in supported or supported[name].type in ("DOUBLE", "JSON") for name in (*key, *shard_key)
+        ),
         "a primary key that does not determine the shard": key and not (shard_key and {*shard_key} <= {*key}),
     }
     for obstacle, is_there in obstacles.items():
@@ -111,13 +113,13 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
             raise UnsupportedError(f"the table has {obstacle}")
     if any(map(gateway.has_macro, FUNCTIONS)):
         raise UnsupportedError("a macro has the name of a built-in function")
-    names = [*key, *(name for name in held if name not in key)]
-    columns = tuple(held[name] for name in names)
+    names = [*key, *(name for name in supported if name not in key)]
+    columns = tuple(supported[name] for name in names)
     fields = tuple((quote_identifier(one.name), type_name(one.type)) for one in columns)
     is_inexact = " OR ".join(filter(None, (is_inexact_sql(*one) for one in fields))) or "false"
     defaults = {one.column.name: one.default for one in described.insertable if one.default is not None}
     listed = ([folded(name) for name in one.columns] for one in table.global_keys)
-    global_keys = tuple(tuple(map(names.index, one)) for one in listed if held.keys() >= {*one})
+    global_keys = tuple(tuple(map(names.index, one)) for one in listed if supported.keys() >= {*one})
     capture = capture_of(gateway.catalog, table)
     return PointTable(
         table,
@@ -127,7 +129,7 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
             zip(map(names.index, shard_key), types_of(table.strategy.key) if shard_key else (), strict=True)
         ),
         tuple(at for at, one in enumerate(columns) if at < len(key) or one.name.lower() not in nullable),
-        tuple(_check(columns, one.text) for one in constraints if one.kind == "CHECK"),
+        tuple(_compile_check(columns, one.text) for one in constraints if one.kind == "CHECK"),
         defaults,
         all(
             one in columns or (one.name.lower() in nullable and one.name not in defaults)
@@ -140,8 +142,8 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
 def scope_of(
     columns: tuple[Column, ...], *qualifiers: str, first: int = 0
 ) -> dict[tuple[str, str], tuple[int, str]]:
-    """Map each folded (qualifier, column name) to the column's position in a row, counted from `first`, and its type.
-    """
+    """Map each folded (qualifier, column name) to the column's position in a row, counted from `first`, and its
+    type."""
     return {
         (folded(qualifier), folded(one.name)): (at, type_name(one.type))
         for at, one in enumerate(columns, first)
@@ -149,7 +151,7 @@ def scope_of(
     }
 
 
-def _check(columns: tuple[Column, ...], text: str) -> Evaluate:
+def _compile_check(columns: tuple[Column, ...], text: str) -> Evaluate:
     """Compile a CHECK constraint into a function of a row. Raises UnsupportedError if it depends on the time."""
     compiler, root = Compiler(scope_of(columns, "")), parsed(text.removeprefix("CHECK"))
     condition = compiler.condition(root)

@@ -17,7 +17,7 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 from ....storage import duck
-from ....transactions.row_cache import LONGEST_BYTES, is_long_sql
+from ....transactions.row_cache import MAX_VALUE_BYTES, is_long_sql
 
 Cast = Callable[[Any], Any]
 """A cast converts a value that is not None."""
@@ -35,7 +35,7 @@ _ALIASES = {
     "TEXT[]": "VARCHAR[]",
 }
 _DECIMAL = re.compile(r"DECIMAL\((\d+),(\d+)\)")
-_WHOLE = re.compile(r"-?[0-9]{1,18}")
+_INTEGER = re.compile(r"-?[0-9]{1,18}")
 _NUMBER = re.compile(r"-?[0-9]{1,38}(?:\.[0-9]{1,38})?")
 _UUID = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{32}")
 _DATE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
@@ -104,7 +104,7 @@ def _integer(low: int, high: int, value: Any) -> Any:
     """Cast a value to an integer in the range [low, high), or raise UnsupportedError."""
     if type(value) is int and low <= value < high:
         return value
-    value = _parsed(value, _WHOLE, int)
+    value = _parsed(value, _INTEGER, int)
     return checked(value, type(value) is int and low <= value < high)
 
 
@@ -137,7 +137,7 @@ def text_of(value: Any) -> Any:
     """Return a string as a VARCHAR. Raises UnsupportedError for other types, long texts, NUL or invalid Unicode."""
     try:
         return checked(
-            value, type(value) is str and len(value.encode()) <= LONGEST_BYTES and "\0" not in value
+            value, type(value) is str and len(value.encode()) <= MAX_VALUE_BYTES and "\0" not in value
         )
     except UnicodeEncodeError:  # The string contains a lone surrogate.
         return checked(value, False)
@@ -200,7 +200,7 @@ def _timestamptz(value: Any) -> Any:
 
 _CASTS: dict[str, Cast] = {
     "BOOLEAN": _boolean,
-    "BLOB": lambda value: checked(value, type(value) is bytes and len(value) <= LONGEST_BYTES),
+    "BLOB": lambda value: checked(value, type(value) is bytes and len(value) <= MAX_VALUE_BYTES),
     "DOUBLE": double_of,
     "VARCHAR": text_of,
     "JSON": _json,

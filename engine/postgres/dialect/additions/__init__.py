@@ -27,7 +27,7 @@ from .short_rows import with_column_lists
 from .time_offsets import ZONED
 
 _NOTHING: Mapping[str, str] = MappingProxyType({})
-_CONCERNED = re.compile(
+_NEEDS_REWRITE = re.compile(
     r"pg_|information_schema|::\s*\"?(?:reg|oid|name|char|int2vector|cstring|xid|jsonb|_)|\bas\s+(?:reg|jsonb)|\bbytea\b|\bpublic\b"
     r"|\b(?:version|to_reg\w+|set_config|current_(?:schemas?|setting|database|catalog|user|role)|session_user|format_type"
     r"|quote_\w+|has_\w+_privilege|(?:sh)?obj_description|col_description|inet_\w+|txid_current|getdatabaseencoding"
@@ -44,7 +44,7 @@ _CONCERNED = re.compile(
 
 _WITHOUT_COLUMNS = re.compile(r"select\s*(?:from\b|where\b|[);]|\Z)")
 _GROUPS = re.compile(r"\bgroup\s+by\b", re.IGNORECASE)
-_OF_CATALOG = (SCHEMA, INFORMATION, "UINTEGER", "USMALLINT", "UBIGINT")
+_CATALOG_MARKERS = (SCHEMA, INFORMATION, "UINTEGER", "USMALLINT", "UBIGINT")
 """These are the schemas of the emulated catalog, and the types that represent OIDs and their vectors."""
 
 _HINTS = (
@@ -91,7 +91,7 @@ _HINTS = (
     "oidvectortypes",
     *(f"{word.lower()}." for word in WORDS),
 )
-"""These substrings are a prefilter for `_CONCERNED`. The search takes a microsecond, a thirtieth of the regex."""
+"""These substrings are a prefilter for `_NEEDS_REWRITE`. The search takes a microsecond, a thirtieth of the regex."""
 
 
 def translated(
@@ -119,7 +119,7 @@ def translated(
         from .ctids import with_ctids
 
         sql = with_ctids(context, sql)
-    sql = _by_tables(context, sql)
+    sql = _rewrite_schema_dependent(context, sql)
     if context.dialect is Dialect.POSTGRESQL:
         sql = with_column_lists(context, sql, partial(translated, context, types=types))
     sql = with_operators(context, sql, partial(_rewritten, context), types, values)
@@ -135,7 +135,7 @@ def depends_on_values(sql: str) -> bool:
     return "$" in sql and ("@>" in sql or "<@" in sql)
 
 
-def _by_tables(context: Context, sql: str) -> str:
+def _rewrite_schema_dependent(context: Context, sql: str) -> str:
     """Return the SQL with the PostgreSQL constructs rewritten that depend on table definitions.
 
     These are identity values, TRUNCATE … CASCADE, GROUP BY a primary key, and `pg_get_serial_sequence`.
@@ -143,7 +143,7 @@ def _by_tables(context: Context, sql: str) -> str:
     folded = sql.lower()
     has_groups = "group" in folded and _GROUPS.search(sql) is not None
     has_serials = "pg_get_serial_sequence" in folded
-    has_identities = _may_give_identities(context, folded)
+    has_identities = _may_write_identity(context, folded)
     has_cascade = "truncate" in folded and ("cascade" in folded or "only" in folded)
     if not (has_groups or has_serials or has_identities or has_cascade):
         return sql
@@ -162,7 +162,7 @@ def _by_tables(context: Context, sql: str) -> str:
     return sql
 
 
-def _may_give_identities(context: Context, folded: str) -> bool:
+def _may_write_identity(context: Context, folded: str) -> bool:
     """Return whether a statement may write to a table with a GENERATED ALWAYS column, or uses OVERRIDING."""
     if "insert" not in folded and "update" not in folded:
         return False
@@ -175,11 +175,13 @@ def _may_give_identities(context: Context, folded: str) -> bool:
 def _rewritten(context: Context, sql: str) -> str:
     """Return `sql` with PostgreSQL's catalog names, functions and casts emulated, and refresh the tables it reads."""
     folded, database = sql.lower(), context.gateway.name
-    is_concerned = (_may_concern(folded) and _CONCERNED.search(sql)) or _WITHOUT_COLUMNS.search(folded)
+    is_concerned = (_may_need_rewrite(folded) and _NEEDS_REWRITE.search(sql)) or _WITHOUT_COLUMNS.search(
+        folded
+    )
     if not is_concerned and (database == MAIN or database.lower() not in folded):
         return sql
     from ...pg_catalog import population
-    from ...pg_catalog.activity import process
+    from ...pg_catalog.activity import backend_pid
     from . import catalog_queries
 
     catch_up(context)
@@ -190,7 +192,7 @@ def _rewritten(context: Context, sql: str) -> str:
         catalog_queries.RewriteContext(
             user,
             gateway.has_schema("public"),
-            process(context.connections.transactions.session),
+            backend_pid(context.connections.transactions.session),
             gateway.has_schema,
             gateway.has_macro,
             partial(_time_zone, context),
@@ -202,7 +204,7 @@ def _rewritten(context: Context, sql: str) -> str:
             context.client.user or "duckraft",
         ),
     )
-    if found is not sql and is_about_catalog(found):
+    if found is not sql and uses_pg_catalog(found):
         population.refresh(gateway, sql, context.connections.transactions.session)
     if context.temporaries and INFORMATION in found:
         from .temporaries import with_temporaries
@@ -211,9 +213,9 @@ def _rewritten(context: Context, sql: str) -> str:
     return found
 
 
-def is_about_catalog(text: str) -> bool:
+def uses_pg_catalog(text: str) -> bool:
     """Return whether a translated statement reads PostgreSQL's catalog or uses its types."""
-    return any(word in text for word in _OF_CATALOG)
+    return any(word in text for word in _CATALOG_MARKERS)
 
 
 def _time_zone(context: Context) -> str:
@@ -222,7 +224,7 @@ def _time_zone(context: Context) -> str:
         return str(duck.rows(connection, "SELECT system.main.current_setting('TimeZone')")[0][0])
 
 
-def _may_concern(folded: str) -> bool:
+def _may_need_rewrite(folded: str) -> bool:
     """Return whether a lowercased statement may need a catalog rewrite, by a fast substring search."""
     for hint in _HINTS:  # noqa: SIM110 - `any` takes twice the time.
         if hint in folded:

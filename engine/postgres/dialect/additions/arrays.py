@@ -16,9 +16,9 @@ from collections.abc import Iterator
 from ....parser.edits import Edit, commas, folded_at, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis
 from ..array_literals import array_items, list_literal
-from .forms import is_in_from, unnest_of_several
+from .forms import is_in_from, multi_unnest_edits
 
-_AMONG = {
+_IN_OPERATORS = {
     "= ANY ( )": "IN",
     "<> ALL ( )": "NOT IN",
     "!= ALL ( )": "NOT IN",
@@ -31,11 +31,11 @@ def arrays(lexemes: list[Lexeme]) -> Iterator[Edit]:
         if lexeme.kind is Kind.STRING:
             found = as_list(lexeme) if _is_array(lexemes, index) else None
             if found is not None:
-                yield _among(lexemes, index, found) or Edit(lexeme.start, lexeme.end, found)
+                yield _as_in_list(lexemes, index, found) or Edit(lexeme.start, lexeme.end, found)
         elif folded_at(lexemes, index) == "unnest" and text_at(lexemes, index + 1) == "(":
             closing = matching_parenthesis(lexemes, index + 1)
             if closing is not None and commas(lexemes, index + 1, closing) and is_in_from(lexemes, index):
-                yield from unnest_of_several(lexemes, index, closing)
+                yield from multi_unnest_edits(lexemes, index, closing)
 
 
 def as_list(lexeme: Lexeme) -> str | None:
@@ -49,9 +49,9 @@ def items_of(lexeme: Lexeme) -> list[str | None] | None:
     return array_items(lexeme.string or "")
 
 
-def _among(lexemes: list[Lexeme], index: int, found: str) -> Edit | None:
+def _as_in_list(lexemes: list[Lexeme], index: int, found: str) -> Edit | None:
     """Rewrite `= ANY` or `<> ALL` of a literal as [NOT] IN, so that its strings take the other operand's type."""
-    word = _AMONG.get(
+    word = _IN_OPERATORS.get(
         " ".join(text_at(lexemes, place).upper() for place in (index - 3, index - 2, index - 1, index + 1))
     )
     if word is None or found == "[]":
@@ -66,7 +66,7 @@ def _is_array(lexemes: list[Lexeme], index: int) -> bool:
     """
     before, after = index - 1, index + 1
     if text_at(lexemes, before).upper() == "DEFAULT" and text_at(lexemes, after) != "::":
-        return _is_of_arrays(lexemes, before)
+        return _is_array_column(lexemes, before)
     while text_at(lexemes, before) == "(" and text_at(lexemes, after) == ")":
         if text_at(lexemes, before - 1).upper() in ("ANY", "ALL"):
             return True
@@ -80,7 +80,7 @@ def _is_array(lexemes: list[Lexeme], index: int) -> bool:
     return text_at(lexemes, after + 1) == "["
 
 
-def _is_of_arrays(lexemes: list[Lexeme], index: int) -> bool:
+def _is_array_column(lexemes: list[Lexeme], index: int) -> bool:
     """Return whether the column definition before `index` has an array type."""
     depth = 0
     for place in range(index - 1, -1, -1):

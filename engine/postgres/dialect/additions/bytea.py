@@ -58,13 +58,13 @@ def literal(lexeme: Lexeme) -> Edit | None:
     """
     items = items_of(lexeme)
     if items is not None:
-        found = [None if item is None else _written(item, lexeme) for item in items]
+        found = [None if item is None else _to_blob_text(item, lexeme) for item in items]
         return Edit(lexeme.start, lexeme.end, list_literal(found))
     text = lexeme.string
-    return None if text is None else Edit(lexeme.start, lexeme.end, quote_string(_written(text, lexeme)))
+    return None if text is None else Edit(lexeme.start, lexeme.end, quote_string(_to_blob_text(text, lexeme)))
 
 
-def _written(text: str, lexeme: Lexeme) -> str:
+def _to_blob_text(text: str, lexeme: Lexeme) -> str:
     """Convert PostgreSQL's text for a `bytea` value to DuckDB's."""
     try:
         return read(text).decode("latin-1").translate(_AS_DUCKDB)

@@ -45,7 +45,7 @@ from ..column_names import aliases, implicit_aliases
 from ..operands import end_of_type
 from . import bytea
 from .arrays import arrays, as_list
-from .forms import fields, forms, functions_in_from, of_vector
+from .forms import catalog_syntax_edits, functions_in_from, has_vector_argument, select_list_edits
 from .missing_types import cast, is_cast
 from .renamed_functions import calls
 from .reserved_words import quote_reserved_names
@@ -55,7 +55,7 @@ _CATALOGS = frozenset({"pg_catalog", "information_schema"})
 _WITHOUT_PARENTHESES = {"current_catalog": "current_database", "current_schema": "current_schema"}
 _CLOCKS = frozenset({"statement_timestamp", "clock_timestamp"})
 """DuckDB lacks these functions. They become `now()`, which gives the statement's time here."""
-_IN_HOME = re.compile(rf"^'\"?{PUBLIC_SCHEMA}\"?[.]")
+_PUBLIC_PREFIX = re.compile(rf"^'\"?{PUBLIC_SCHEMA}\"?[.]")
 _USERS = frozenset({"session_user", "current_user", "current_role"})
 
 
@@ -94,27 +94,27 @@ class RewriteContext:
         return "main" if self.has_public else PUBLIC_SCHEMA
 
 
-def rewritten(sql: str, meaning: RewriteContext) -> str:
+def rewritten(sql: str, context: RewriteContext) -> str:
     """Return `sql` with PostgreSQL's catalog relations, functions, types and literals replaced by their emulations.
 
     If nothing changes, the result is the string `sql` itself. Raises errors.NotSupportedError.
     """
     lexemes = significant(sql)
-    edits = _without_database(lexemes, meaning)
+    edits = _without_database(lexemes, context)
     edits += [
-        *_edits(lexemes, meaning),
+        *_edits(lexemes, context),
         *arrays(lexemes),
         *bytea.casts(lexemes),
-        *calls(lexemes, meaning.has_macro, meaning.time_zone),
+        *calls(lexemes, context.has_macro, context.time_zone),
         *patterns(lexemes),
         *quote_reserved_names(lexemes),
-        *fields(lexemes),
+        *select_list_edits(lexemes),
     ]
     if any(
         lexeme.identifier.lower() in _CATALOGS or folded_at([lexeme], 0) in relations() for lexeme in lexemes
     ):
-        edits += _strings(lexemes, meaning)
-        edits += forms(lexemes)
+        edits += _strings(lexemes, context)
+        edits += catalog_syntax_edits(lexemes)
         edits += [Edit(alias.start, alias.end, alias.text.lower()) for alias in aliases(lexemes)]
     if not edits:
         return sql
@@ -122,7 +122,7 @@ def rewritten(sql: str, meaning: RewriteContext) -> str:
     return edited(sql, [*names, *edits, *functions_in_from(lexemes)])
 
 
-def _without_database(lexemes: list[Lexeme], meaning: RewriteContext) -> list[Edit]:
+def _without_database(lexemes: list[Lexeme], context: RewriteContext) -> list[Edit]:
     """Return the edits that remove the database from `duckraft.schema.name`, and remove it from `lexemes` too.
 
     `duckraft` is also a schema with its own tables, so `duckraft.tables.rows` is a column.
@@ -132,30 +132,30 @@ def _without_database(lexemes: list[Lexeme], meaning: RewriteContext) -> list[Ed
         dots = text_at(lexemes, index + 1) == text_at(lexemes, index + 3) == "."
         if (
             dots
-            and folded_at(lexemes, index).lower() == meaning.database.lower()
+            and folded_at(lexemes, index).lower() == context.database.lower()
             and text_at(lexemes, index - 1) != "."
         ):
             schema = folded_at(lexemes, index + 2)
-            if schema in _CATALOGS | {PUBLIC_SCHEMA, "main"} or meaning.has_schema(schema):
+            if schema in _CATALOGS | {PUBLIC_SCHEMA, "main"} or context.has_schema(schema):
                 edits.append(Edit(lexemes[index].start, lexemes[index + 2].start, ""))
                 del lexemes[index : index + 2]
     return edits
 
 
-def _edits(lexemes: list[Lexeme], meaning: RewriteContext) -> Iterator[Edit]:
+def _edits(lexemes: list[Lexeme], context: RewriteContext) -> Iterator[Edit]:
     """Yield the edits that map each PostgreSQL cast and name in a statement to its DuckDB equivalent."""
     index = 0
     while index < len(lexemes):
         lexeme = lexemes[index]
         if lexeme.text == "::" or (lexeme.upper == "AS" and is_cast(lexemes, index)):
-            index = yield from cast(lexemes, index, meaning.has_type)
+            index = yield from cast(lexemes, index, context.has_type)
         elif lexeme.kind in (Kind.WORD, Kind.QUOTED):
-            index = yield from _name(lexemes, index, meaning)
+            index = yield from _name(lexemes, index, context)
         else:
             index += 1
 
 
-def _name(lexemes: list[Lexeme], index: int, meaning: RewriteContext) -> Generator[Edit, None, int]:
+def _name(lexemes: list[Lexeme], index: int, context: RewriteContext) -> Generator[Edit, None, int]:
     """Yield the edits that map a PostgreSQL schema, relation or function name to DuckDB. Return the next index."""
     lexeme, name = lexemes[index], folded_at(lexemes, index)
     follows, before = text_at(lexemes, index + 1), text_at(lexemes, index - 1)
@@ -181,27 +181,27 @@ def _name(lexemes: list[Lexeme], index: int, meaning: RewriteContext) -> Generat
                 position=lexeme.start + 1,
             )
         is_lastval = folded_at(lexemes, last) == "lastval" and text_at(lexemes, last + 2) == ")"
-        if is_lastval and before.upper() not in ("MACRO", "FUNCTION") and not meaning.has_macro("lastval"):
+        if is_lastval and before.upper() not in ("MACRO", "FUNCTION") and not context.has_macro("lastval"):
             yield Edit(lexeme.start, lexemes[last + 2].end, PLACEHOLDER)
             return last + 3
-        if inlined := list(_inlined(lexemes, index, last, meaning)):
+        if inlined := list(_inlined(lexemes, index, last, context)):
             yield from inlined
             return last + 1
     if name in ("pg_catalog", "information_schema") and follows == ".":
         if folded_at(lexemes, index + 2) == "current_setting":
             return (yield from _setting(lexemes, index, index + 2))
-        yield from _implied(lexemes, index + 2, meaning)
+        yield from _implicit_arguments(lexemes, index + 2, context)
         yield from _qualified(lexemes, index, name)
         return index + 3
     if name == "pg_temp" and follows == ".":
         yield Edit(lexeme.start, lexeme.end, "temp")
         return index + 1
-    if name == PUBLIC_SCHEMA and not meaning.has_public and (follows == "." or _is_schema(lexemes, index)):
+    if name == PUBLIC_SCHEMA and not context.has_public and (follows == "." or _is_schema(lexemes, index)):
         yield Edit(lexeme.start, lexeme.end, "main")
         return index + 1
     if follows == "(":
-        yield from _implied(lexemes, index, meaning)
-        if name == "generate_subscripts" and of_vector(lexemes, index + 1):
+        yield from _implicit_arguments(lexemes, index, context)
+        if name == "generate_subscripts" and has_vector_argument(lexemes, index + 1):
             yield Edit(lexeme.start, lexeme.end, f"{SCHEMA}.vector_subscripts")
         elif name in MACROS or name in TABLE_MACROS:
             yield Edit(lexeme.start, lexeme.end, f"{SCHEMA}.{name}")
@@ -217,24 +217,24 @@ def _name(lexemes: list[Lexeme], index: int, meaning: RewriteContext) -> Generat
     ):
         yield Edit(lexeme.start, lexeme.end, f"{SCHEMA}.{quote_identifier(name)}")
     elif lexeme.kind is Kind.WORD and name in _USERS and before.upper() != "AS" and follows != ".":
-        yield Edit(lexeme.start, lexeme.end, _user(lexemes, index, meaning))
+        yield Edit(lexeme.start, lexeme.end, _user(lexemes, index, context))
     elif (
         lexeme.kind is Kind.WORD
         and name in _WITHOUT_PARENTHESES
         and before.upper() != "AS"
         and follows != "."
     ):
-        argument = meaning.schemas_sql if name in SEARCH_PATH_MACROS else ""
+        argument = context.schemas_sql if name in SEARCH_PATH_MACROS else ""
         call = f"{SCHEMA}.{_WITHOUT_PARENTHESES[name]}({argument})"
         yield Edit(
             lexeme.start,
             lexeme.end,
-            _constant(_WITHOUT_PARENTHESES[name], meaning) if _writes(lexemes) else call,
+            _constant(_WITHOUT_PARENTHESES[name], context) if _writes(lexemes) else call,
         )
     return index + 1
 
 
-def _user(lexemes: list[Lexeme], index: int, meaning: RewriteContext) -> str:
+def _user(lexemes: list[Lexeme], index: int, context: RewriteContext) -> str:
     """Return the SQL for `current_user` or `session_user`. Stored definitions evaluate it on each use."""
     is_session, head = lexemes[index].upper == "SESSION_USER", {one.upper for one in lexemes[:5]}
     is_body = (
@@ -245,7 +245,7 @@ def _user(lexemes: list[Lexeme], index: int, meaning: RewriteContext) -> str:
     before = next((one.upper for one in reversed(lexemes[:index]) if one.text != "("), "")
     if is_body or lexemes[0].upper == "PREPARE" or before == "DEFAULT":
         return f"coalesce(getvariable('{SESSION_USER if is_session else CURRENT_USER}'), 'duckraft')"
-    return quote_string((is_session and meaning.session_user) or meaning.user)
+    return quote_string((is_session and context.session_user) or context.user)
 
 
 def _writes(lexemes: list[Lexeme]) -> bool:
@@ -255,15 +255,15 @@ def _writes(lexemes: list[Lexeme]) -> bool:
     )
 
 
-def _constant(function: str, meaning: RewriteContext) -> str:
+def _constant(function: str, context: RewriteContext) -> str:
     """Return constant SQL for `current_schema` or `current_database`, for shards, which lack the catalog macros."""
     is_schema = function == "current_schema"
     return (
-        f"({meaning.schemas_sql})[1]" if is_schema else f"CAST({quote_string(meaning.database)} AS VARCHAR)"
+        f"({context.schemas_sql})[1]" if is_schema else f"CAST({quote_string(context.database)} AS VARCHAR)"
     )
 
 
-def _inlined(lexemes: list[Lexeme], first: int, last: int, meaning: RewriteContext) -> Iterator[Edit]:
+def _inlined(lexemes: list[Lexeme], first: int, last: int, context: RewriteContext) -> Iterator[Edit]:
     """Yield the edits that replace a call of a catalog macro by its body in DML or DDL, since shards lack the macro.
 
     Only macros that read no table are inlined. The name spans `first` to `last`.
@@ -276,7 +276,7 @@ def _inlined(lexemes: list[Lexeme], first: int, last: int, meaning: RewriteConte
     ):
         return
     if name not in PURE_MACROS:
-        yield Edit(lexemes[first].start, lexemes[closing].end, _constant(name, meaning))
+        yield Edit(lexemes[first].start, lexemes[closing].end, _constant(name, context))
         return
     ((parameters, body),) = MACROS[name]
     names = parameters.split(", ")
@@ -294,7 +294,7 @@ def _is_schema(lexemes: list[Lexeme], index: int) -> bool:
     return text_at(lexemes, index - 1).upper() == "SCHEMA"
 
 
-def _implied(lexemes: list[Lexeme], index: int, meaning: RewriteContext) -> Iterator[Edit]:
+def _implicit_arguments(lexemes: list[Lexeme], index: int, context: RewriteContext) -> Iterator[Edit]:
     """Yield the edit that passes a catalog function its implicit argument: the user, the search path or the PID.
 
     Also translate the schema in a sequence name, which is passed as a string.
@@ -305,15 +305,15 @@ def _implied(lexemes: list[Lexeme], index: int, meaning: RewriteContext) -> Iter
     if closing is None:
         return
     place = lexemes[index + 1].end
-    if name in SEQUENCE_FUNCTIONS and not meaning.has_public:
+    if name in SEQUENCE_FUNCTIONS and not context.has_public:
         sequence = lexemes[index + 2]
-        yield Edit(sequence.start, sequence.end, _IN_HOME.sub("'main.", sequence.text))
+        yield Edit(sequence.start, sequence.end, _PUBLIC_PREFIX.sub("'main.", sequence.text))
     if name in SEARCH_PATH_MACROS:
-        yield Edit(place, place, meaning.schemas_sql + (", " if closing > index + 2 else ""), closes=True)
+        yield Edit(place, place, context.schemas_sql + (", " if closing > index + 2 else ""), closes=True)
     elif name == "pg_backend_pid":
-        yield Edit(place, place, str(meaning.process), closes=True)
+        yield Edit(place, place, str(context.process), closes=True)
     elif full and len(commas(lexemes, index + 1, closing)) + 1 < full:
-        yield Edit(place, place, f"{quote_string(meaning.user)}, ", closes=True)
+        yield Edit(place, place, f"{quote_string(context.user)}, ", closes=True)
 
 
 def _qualified(lexemes: list[Lexeme], index: int, schema: str) -> Iterator[Edit]:
@@ -325,7 +325,7 @@ def _qualified(lexemes: list[Lexeme], index: int, schema: str) -> Iterator[Edit]
         if (is_call and name in INFORMATION_MACROS) or f"information_schema.{name}" in relations():
             yield Edit(start, end, f"{INFORMATION}.{quote_identifier(name)}")
     elif is_call:
-        if name == "generate_subscripts" and of_vector(lexemes, index + 3):
+        if name == "generate_subscripts" and has_vector_argument(lexemes, index + 3):
             name = "vector_subscripts"
         name = "formatted" if name == "format" else name
         ours = name in MACROS or name in TABLE_MACROS
@@ -373,7 +373,7 @@ def _setting(lexemes: list[Lexeme], first: int, last: int) -> Generator[Edit, No
     return last + 1
 
 
-def _strings(lexemes: list[Lexeme], meaning: RewriteContext) -> Iterator[Edit]:
+def _strings(lexemes: list[Lexeme], context: RewriteContext) -> Iterator[Edit]:
     """Convert array literals to DuckDB's syntax, and the schema name `main` to `public`.
 
     This applies only to catalog queries, because strings for user tables must not change.
@@ -382,7 +382,7 @@ def _strings(lexemes: list[Lexeme], meaning: RewriteContext) -> Iterator[Edit]:
         text = lexeme.text
         if lexeme.kind is not Kind.STRING:
             continue
-        if not meaning.has_public and (
+        if not context.has_public and (
             text == "'^(main)$'" or (text == "'main'" and _names_schema(lexemes, index))
         ):
             yield Edit(lexeme.start, lexeme.end, text.replace("main", PUBLIC_SCHEMA))

@@ -23,21 +23,21 @@ from ....parser.names import name_at
 from ....types import quote_identifier
 from ...pg_catalog.contents import PUBLIC_SCHEMA
 
-_OFFSETS = 32_767
+_ROWS_PER_PAGE = 32_767
 """A page has this many rows. Clients read the page number as a signed 32-bit value, and the offset as 16 bits."""
-_KEYS = 17_500_000_000_000
+_MAX_DIRECT_KEY = 17_500_000_000_000
 """Integer keys up to this magnitude are encoded directly. Hashes occupy the range above twice this value."""
-_HASHED = 2 * _KEYS
+_HASHED = 2 * _MAX_DIRECT_KEY
 _SHORT = frozenset({"TINYINT", "SMALLINT", "INTEGER", "UTINYINT", "USMALLINT", "UINTEGER"})
-_WHOLE = _SHORT | {"BIGINT", "UBIGINT"}
+_INTEGER_TYPES = _SHORT | {"BIGINT", "UBIGINT"}
 _TID = re.compile(r"\s*\(\s*(\d+)\s*,\s*(\d+)\s*\)\s*")
 _VERBS = frozenset({"UPDATE", "DELETE"})
 _COUNTED = frozenset({"LIMIT", "GROUP", "ORDER", "DISTINCT", "FETCH", "OFFSET", "JOIN", "OVER"})
-_TOO_ALIKE = "error('two rows have the same ctid: name them by their values')"
+_COLLISION_ERROR = "error('two rows have the same ctid: name them by their values')"
 
 
 @dataclass(frozen=True, slots=True)
-class _Rows:
+class _CtidBuilder:
     """This class builds ctid expressions for a table. `name` is as written, and `called` qualifies its columns."""
 
     table: Table
@@ -49,7 +49,7 @@ class _Rows:
         """Return the name of the primary key's column if the key is a single integer, or else an empty string."""
         kinds = {column.name: column.type for column in self.table.columns}
         names = self.table.primary_key
-        return names[0] if len(names) == 1 and kinds.get(names[0]) in _WHOLE else ""
+        return names[0] if len(names) == 1 and kinds.get(names[0]) in _INTEGER_TYPES else ""
 
     @property
     def is_exact(self) -> bool:
@@ -73,22 +73,25 @@ class _Rows:
             return f"({hashed})"
         key = f"{called}.{quote_identifier(self.key)}"
         if self.is_exact:
-            return f"({key} + {_KEYS})"
-        return f"(CASE WHEN {key} >= -{_KEYS} AND {key} < {_KEYS} THEN {key} + {_KEYS} ELSE {hashed} END)"
+            return f"({key} + {_MAX_DIRECT_KEY})"
+        return (
+            f"(CASE WHEN {key} >= -{_MAX_DIRECT_KEY} AND {key} < {_MAX_DIRECT_KEY}"
+            f" THEN {key} + {_MAX_DIRECT_KEY} ELSE {hashed} END)"
+        )
 
-    def has_numbers(self, numbers: list[int]) -> str:
+    def filter_sql(self, numbers: list[int]) -> str:
         """Return an SQL condition that selects the rows with these emulated ctids, which are given as integers."""
         listed = ", ".join(map(str, numbers))
         if self.key and max(numbers) < _HASHED:
-            keys = ", ".join(str(number - _KEYS) for number in numbers)
+            keys = ", ".join(str(number - _MAX_DIRECT_KEY) for number in numbers)
             return f"{self.called}.{quote_identifier(self.key)} IN ({keys})"
         return f"{self.number(self.called)} IN ({listed}){self._guard(listed)}"
 
-    def has_number_of(self, value: str, source: str) -> str:
+    def join_condition_sql(self, value: str, source: str) -> str:
         """Return a condition that selects the rows whose ctid is in the column `value` of `source`."""
         # DuckDB's extension quotes the ctids.
         parts = [f"CAST(split_part(trim({value}, '''() '), ',', {part}) AS BIGINT)" for part in (1, 2)]
-        number = f"({parts[0]} * {_OFFSETS} + {parts[1]} - 1)"
+        number = f"({parts[0]} * {_ROWS_PER_PAGE} + {parts[1]} - 1)"
         guard = "" if self.is_exact else self._guard(f"SELECT {number} FROM {source}")
         return f"{self.number(self.called)} = {number}{guard}"
 
@@ -98,9 +101,7 @@ class _Rows:
             f"SELECT count(DISTINCT {self.identity('one')}) AS alike FROM {self.name} AS one"
             f" WHERE {self.number('one')} IN ({numbers}) GROUP BY {self.number('one')}"
         )
-        return (
-            f" AND (SELECT CASE WHEN max(alike) > 1 THEN {_TOO_ALIKE} ELSE true END FROM ({alike}) AS found)"
-        )
+        return f" AND (SELECT CASE WHEN max(alike) > 1 THEN {_COLLISION_ERROR} ELSE true END FROM ({alike}) AS found)"
 
 
 def with_ctids(context: Context, sql: str) -> str:
@@ -110,7 +111,7 @@ def with_ctids(context: Context, sql: str) -> str:
     """
     lexemes = significant(sql)
     places = [index for index in range(len(lexemes)) if folded_at(lexemes, index) == "ctid"]
-    rows = _rows(context, sql, lexemes) if places else None
+    rows = _ctid_builder(context, sql, lexemes) if places else None
     if rows is None or any(column.name.lower() == "ctid" for column in rows.table.columns):
         return sql
     edits: list[Edit] = []
@@ -119,7 +120,7 @@ def with_ctids(context: Context, sql: str) -> str:
     return edited(sql, edits)
 
 
-def _rows(context: Context, sql: str, lexemes: list[Lexeme]) -> _Rows | None:
+def _ctid_builder(context: Context, sql: str, lexemes: list[Lexeme]) -> _CtidBuilder | None:
     """Return a ctid builder for the statement's first table, or None if that table is not in the catalog."""
     words = [lexeme.upper for lexeme in lexemes]
     verb = next((word for word in words if word in _VERBS or word == "SELECT"), "")
@@ -140,11 +141,11 @@ def _rows(context: Context, sql: str, lexemes: list[Lexeme]) -> _Rows | None:
     end += text_at(lexemes, end).upper() == "AS"
     is_alias = end < len(lexemes) and lexemes[end].kind in (Kind.WORD, Kind.QUOTED)
     if is_alias and lexemes[end].upper not in ("WHERE", "SET", "USING", "FROM", "JOIN", *_COUNTED):
-        return _Rows(table, text, sql[lexemes[end].start : lexemes[end].end])
-    return _Rows(table, text, quote_identifier(table.name))
+        return _CtidBuilder(table, text, sql[lexemes[end].start : lexemes[end].end])
+    return _CtidBuilder(table, text, quote_identifier(table.name))
 
 
-def _edits(sql: str, lexemes: list[Lexeme], index: int, rows: _Rows) -> Iterator[Edit]:
+def _edits(sql: str, lexemes: list[Lexeme], index: int, rows: _CtidBuilder) -> Iterator[Edit]:
     """Yield the edit that replaces one `ctid`, or a comparison with it, by SQL over the table's key or columns.
 
     Raises NotSupportedError.
@@ -162,18 +163,18 @@ def _edits(sql: str, lexemes: list[Lexeme], index: int, rows: _Rows) -> Iterator
                 ",0)'"
             )  # No row has offset 0, so start at the next one.
             condition = "true"
-            if low > 0 or upper[0] < _OFFSETS << 31:
+            if low > 0 or upper[0] < _ROWS_PER_PAGE << 31:
                 condition = f"({rows.number(rows.called)} BETWEEN {low} AND {upper[0]})"
             yield Edit(start, lexemes[upper[1] - 1].end, condition)
             return
     if follows == "=" and literal is not None:
-        yield Edit(start, lexemes[literal[1] - 1].end, rows.has_numbers([literal[0]]))
+        yield Edit(start, lexemes[literal[1] - 1].end, rows.filter_sql([literal[0]]))
         return
     if follows == "IN" and (closing := matching_parenthesis(lexemes, index + 2)) is not None:
         listed = [_literal(lexemes, place) for place in range(index + 3, closing, 2)]
         numbers = [one[0] for one in listed if one is not None]
         if numbers and len(numbers) == len(listed):
-            yield Edit(start, lexemes[closing].end, rows.has_numbers(numbers))
+            yield Edit(start, lexemes[closing].end, rows.filter_sql(numbers))
             return
     words = [lexeme.upper for lexeme in lexemes]
     if follows == "=" and folded_at(lexemes, index + 4) == "tid" and "FROM" in words[:index]:
@@ -181,14 +182,14 @@ def _edits(sql: str, lexemes: list[Lexeme], index: int, rows: _Rows) -> Iterator
         value = lexemes[index + 2]
         if source is not None and value.kind in (Kind.WORD, Kind.QUOTED):
             given = sql[lexemes[words.index("FROM") + 1].start : lexemes[source[1] - 1].end]
-            yield Edit(start, lexemes[index + 4].end, rows.has_number_of(value.text, given))
+            yield Edit(start, lexemes[index + 4].end, rows.join_condition_sql(value.text, given))
             return
     if not rows.is_exact and (not _VERBS.isdisjoint(words) or not _COUNTED.isdisjoint(words)):
         raise _refused(lexemes[index], "of a table without an integer key")
     number = rows.number(rows.called)
     shown = (
-        f"struct_pack(ctid_block := CAST({number} // {_OFFSETS} AS UINTEGER),"
-        f" ctid_offset := CAST({number} % {_OFFSETS} + 1 AS USMALLINT))"
+        f"struct_pack(ctid_block := CAST({number} // {_ROWS_PER_PAGE} AS UINTEGER),"
+        f" ctid_offset := CAST({number} % {_ROWS_PER_PAGE} + 1 AS USMALLINT))"
     )
     is_item = follows in ("", ",", "FROM") and text_at(lexemes, first - 1).upper() in (",", "SELECT")
     yield Edit(start, lexemes[index].end, f"{shown} AS ctid" if is_item else shown)
@@ -201,7 +202,7 @@ def _literal(lexemes: list[Lexeme], index: int) -> tuple[int, int] | None:
     if found is None:
         return None
     is_cast = text_at(lexemes, index + 1) == "::" and folded_at(lexemes, index + 2) == "tid"
-    return int(found[1]) * _OFFSETS + int(found[2]) - 1, index + (3 if is_cast else 1)
+    return int(found[1]) * _ROWS_PER_PAGE + int(found[2]) - 1, index + (3 if is_cast else 1)
 
 
 def _folded(called: str) -> str:

@@ -33,7 +33,7 @@ _SCALARS = (
     {"string_to_array", "regexp_split_to_array", "generate_subscripts"} | MACROS.keys()
 ) - TABLE_MACROS.keys()
 _VECTORS = frozenset({"indkey", "indclass", "indoption", "indcollation", "proargtypes"})
-_OF_TYPES = frozenset(
+_TYPE_FUNCTION_COLUMNS = frozenset(
     {
         *("typinput", "typoutput", "typreceive", "typsend"),
         *("typmodin", "typmodout", "typanalyze", "typsubscript"),
@@ -58,13 +58,13 @@ _NO_ALIASES = frozenset(
 )
 
 
-def forms(lexemes: list[Lexeme]) -> Iterator[Edit]:
+def catalog_syntax_edits(lexemes: list[Lexeme]) -> Iterator[Edit]:
     """Yield the edits for catalog query syntax that DuckDB lacks, such as 0-based vector subscripts and `xmin`."""
     for index, lexeme in enumerate(lexemes):
         name, follows = folded_at(lexemes, index), text_at(lexemes, index + 1)
         if name in _VECTORS and follows == "[":
             yield from _subscript(lexemes, index + 1)
-        elif name in _OF_TYPES:
+        elif name in _TYPE_FUNCTION_COLUMNS:
             yield from _function_of_type(lexemes, index)
         elif name == "xmin" and text_at(lexemes, index - 1) == ".":
             yield Edit(lexemes[index - 2].start, lexeme.end, "0")
@@ -75,7 +75,7 @@ def forms(lexemes: list[Lexeme]) -> Iterator[Edit]:
             yield from _call(lexemes, index, name, closing)
 
 
-def fields(lexemes: list[Lexeme]) -> Iterator[Edit]:
+def select_list_edits(lexemes: list[Lexeme]) -> Iterator[Edit]:
     """Yield the edits that turn `(value).*` into `value.*`, and add a placeholder column to an empty select list."""
     for index, lexeme in enumerate(lexemes):
         is_name = text_at(lexemes, index - 1).upper() in ("AS", ".")
@@ -98,7 +98,7 @@ def functions_in_from(lexemes: list[Lexeme]) -> Iterator[Edit]:
                 yield from _scalar_in_from(lexemes, index, name, closing)
 
 
-def of_vector(lexemes: list[Lexeme], opening: int) -> bool:
+def has_vector_argument(lexemes: list[Lexeme], opening: int) -> bool:
     """Return whether the first argument is a vector column, which PostgreSQL indexes from 0."""
     comma = next((i for i in range(opening, len(lexemes)) if lexemes[i].text == ","), opening)
     return folded_at(lexemes, comma - 1) in _VECTORS
@@ -141,7 +141,7 @@ def alias_after(lexemes: list[Lexeme], closing: int) -> int | None:
     return alias if folded_at(lexemes, alias) and lexemes[alias].upper not in _NO_ALIASES else None
 
 
-def unnest_of_several(lexemes: list[Lexeme], index: int, closing: int) -> Iterator[Edit]:
+def multi_unnest_edits(lexemes: list[Lexeme], index: int, closing: int) -> Iterator[Edit]:
     """Rewrite a multi-argument `unnest` as parallel columns, with row numbers for WITH ORDINALITY."""
     yield Edit(lexemes[index].start, lexemes[index].start, "(SELECT ")
     between = commas(lexemes, index + 1, closing)

@@ -46,15 +46,15 @@ def with_dependent_columns(sql: str, lookup: Lookup) -> str:
         edit
         for index in range(reader.end - 2)
         if (reader.word(index), reader.word(index + 1)) == ("GROUP", "BY")
-        for edit in _added(reader, index, lookup)
+        for edit in _group_by_edits(reader, index, lookup)
     ]
     return edited(sql, edits) if edits else sql
 
 
-def _added(reader: Reader, group: int, lookup: Lookup) -> Iterator[Edit]:
+def _group_by_edits(reader: Reader, group: int, lookup: Lookup) -> Iterator[Edit]:
     """Yield the edits that append to one GROUP BY the used columns of each table whose primary key it contains."""
-    before = _level(reader, range(group, -1, -1), frozenset({"SELECT"}))
-    select, end = before[-1] - 1, _level(reader, range(group, reader.end), _AFTER_GROUP_BY)[-1] + 1
+    before = _positions_until(reader, range(group, -1, -1), frozenset({"SELECT"}))
+    select, end = before[-1] - 1, _positions_until(reader, range(group, reader.end), _AFTER_GROUP_BY)[-1] + 1
     own = [at for at in range(select, end) if reader.depths[at] == reader.depths[group]]
     start = next((at for at in own if reader.word(at) == "FROM" and reader.word(at - 1) != "DISTINCT"), None)
     if reader.word(select) != "SELECT" or start is None or start > group:
@@ -65,8 +65,8 @@ def _added(reader: Reader, group: int, lookup: Lookup) -> Iterator[Edit]:
         return
     items = list(select_items(reader.lexemes, select + 1))
     grouped = {_column(reader, items, *span) for span in reader.listed(group + 2, end)}
-    last = _level(reader, range(group, reader.end), _AFTER_QUERY)[-1] + 1
-    named = {*_named(reader, select + 1, start), *_named(reader, end, last)}
+    last = _positions_until(reader, range(group, reader.end), _AFTER_QUERY)[-1] + 1
+    named = {*_referenced_columns(reader, select + 1, start), *_referenced_columns(reader, end, last)}
     is_shared = bool(words & {"USING", "NATURAL"})  # A bare name may then belong to several tables.
     for source in _sources(reader, [at for at in own if start <= at < group], lookup):
         known = {name for called, name in grouped if called == source.called or not (called or is_shared)}
@@ -109,7 +109,7 @@ def _begins_source(reader: Reader, at: int) -> bool:
     ) == ","
 
 
-def _level(reader: Reader, indexes: range, ends: frozenset[str]) -> list[int]:
+def _positions_until(reader: Reader, indexes: range, ends: frozenset[str]) -> list[int]:
     """Return the lexeme positions up to the enclosing parenthesis, or a keyword in `ends` at the same depth."""
     depth, found = reader.depths[indexes[0]], list[int]()
     for at in indexes:
@@ -134,7 +134,7 @@ def _column(reader: Reader, items: list[tuple[int, int]], first: int, last: int)
     return folded(lexemes[first].identifier) if last - first > 1 else "", folded(lexemes[last - 1].identifier)
 
 
-def _named(reader: Reader, start: int, end: int) -> Iterator[tuple[str, str]]:
+def _referenced_columns(reader: Reader, start: int, end: int) -> Iterator[tuple[str, str]]:
     """Yield (table, column) for the names and stars outside aggregates."""
     lexemes, index = reader.lexemes, start
     while index < end:

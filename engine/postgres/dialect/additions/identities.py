@@ -32,7 +32,7 @@ def without_overriding(context: Context, sql: str) -> str:
 
     OVERRIDING USER VALUE replaces those values by DEFAULT. Raises ProgrammingError (428C9) for a forbidden one.
     """
-    sql, overriding = _blanked(sql)
+    sql, overriding = _strip_overriding(sql)
     parts = parse_insert(sql)
     change = parse_dml(sql) if parts is None else None
     name = parts.name if parts is not None else None if change is None else change.target
@@ -45,7 +45,7 @@ def without_overriding(context: Context, sql: str) -> str:
     if parts is not None:
         inserted, updated = list(_inserted(parts, table)), list(_updated(parts))
     for clause in () if change is None else change.clauses:
-        given = _given(clause.columns or [column.name for column in table.columns], clause.values)
+        given = _explicit_values(clause.columns or [column.name for column in table.columns], clause.values)
         if clause.action is Action.INSERT:
             inserted += given
         else:
@@ -59,7 +59,7 @@ def without_overriding(context: Context, sql: str) -> str:
     return sql
 
 
-def _blanked(sql: str) -> tuple[str, str]:
+def _strip_overriding(sql: str) -> tuple[str, str]:
     """Return the statement with OVERRIDING … VALUE blanked out, and the clause's SYSTEM or USER."""
     lexemes = significant(sql)
     for first, whose, last in zip(lexemes, lexemes[1:], lexemes[2:], strict=False):
@@ -85,9 +85,11 @@ def _inserted(parts: InsertParts, table: Table) -> Iterator[tuple[str, Piece]]:
     start = body.find(0, "VALUES") if parts.is_values else None
     names = parts.columns or [column.name for column in table.columns]
     if start is None and not parts.is_values and not parts.by_name:
-        yield from _given(names, [Piece("", None)] * len(names))
+        yield from _explicit_values(names, [Piece("", None)] * len(names))
     for first, last in () if start is None else body.listed(start + 1, body.end):
-        for column, value in _given(names, [body.value(*span) for span in body.listed(first + 1, last - 1)]):
+        for column, value in _explicit_values(
+            names, [body.value(*span) for span in body.listed(first + 1, last - 1)]
+        ):
             yield column, Piece(value.text, (value.offset or 0) + parts.body_start)
 
 
@@ -101,7 +103,7 @@ def _updated(parts: InsertParts) -> Iterator[str]:
             yield folded(column)
 
 
-def _given(names: Sequence[str], values: Sequence[Piece | None]) -> list[tuple[str, Piece]]:
+def _explicit_values(names: Sequence[str], values: Sequence[Piece | None]) -> list[tuple[str, Piece]]:
     """Pair folded column names with their values, omitting those that are DEFAULT."""
     return [(folded(name), value) for name, value in zip(names, values, strict=False) if value is not None]
 

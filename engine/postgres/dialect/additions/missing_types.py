@@ -169,7 +169,7 @@ def _look_up(lexemes: list[Lexeme], index: int, last: int, kind: str) -> Iterato
     compares = before in _COMPARISONS or follows.upper() in _COMPARISONS
     if kind == "regproc":
         function = "regproc_oid" if follows == "::" and then in _NUMBERS else "regproc_name"
-    elif (wants_oid or compares or _is_asked_by_oid(lexemes, begin)) and not (
+    elif (wants_oid or compares or _is_oid_argument(lexemes, begin)) and not (
         follows == "::" and then not in _NUMBERS
     ):
         function = f"{kind}_oid"
@@ -184,7 +184,7 @@ def _look_up(lexemes: list[Lexeme], index: int, last: int, kind: str) -> Iterato
         yield Edit(lexemes[index].start, lexemes[last].end, "")
 
 
-def _is_asked_by_oid(lexemes: list[Lexeme], begin: int) -> bool:
+def _is_oid_argument(lexemes: list[Lexeme], begin: int) -> bool:
     """Return whether the expression at `begin` is an argument of a catalog function that expects an OID."""
     name = folded_at(lexemes, opening_of(lexemes, begin) - 1)
     return name in MACROS and (name.startswith(("pg_", "has_")) or name.endswith("_description"))

@@ -21,8 +21,8 @@ from ....parser.lexer import Kind, Lexeme, matching_parenthesis
 from ....types import quote_string
 from ..column_names import end_of_call
 from .forms import alias_after, is_in_from
-from .templates import AT_RUN_TIME, to_read, to_write
-from .zones import ZONE, abbreviating
+from .templates import AT_RUN_TIME, strftime_format, strptime_format
+from .zones import ZONE, abbreviation_wrapper
 
 _JSON_TYPES = "".join(
     f" WHEN '{ours}' THEN '{theirs}'"
@@ -48,7 +48,7 @@ class _Form:
     after: str = ""
 
 
-_OF_JSON = {
+_JSON_FORMS = {
     "build_object": _Form("json_object"),
     "build_array": _Form("json_array"),
     "agg": _Form("to_json(array_agg", after=")"),
@@ -59,7 +59,7 @@ _OF_JSON = {
     "object_keys": _Form("unnest(json_keys", after=")"),
     "typeof": _Form("CASE json_type", after=f"{_JSON_TYPES} END"),
 }
-_FORMS = {f"{kind}_{name}": form for name, form in _OF_JSON.items() for kind in ("json", "jsonb")}
+_FORMS = {f"{kind}_{name}": form for name, form in _JSON_FORMS.items() for kind in ("json", "jsonb")}
 _FORMS |= {"to_jsonb": _Form("to_json"), "btrim": _Form("trim"), "uuid_generate_v4": _Form("uuidv4")}
 del _FORMS["json_array_length"]  # DuckDB has it.
 _ESCAPED = (
@@ -75,7 +75,7 @@ _CODES = {
     ("decode", "'base64'"): _Form("from_base64"),
 }
 """These forms are keyed by the function and its format argument."""
-_INSTEAD_OF_PG_DUMP = (
+_PG_DUMP_HINT = (
     "pg_dump is not supported. Use .dump in the duckraft shell to print the database as SQL, or EXPORT "
     "DATABASE to write it to files."
 )
@@ -94,7 +94,7 @@ def calls(
     for index, lexeme in enumerate(lexemes):
         name = folded_at(lexemes, index)
         if name == "acldefault" and text_at(lexemes, index + 1) == "(":
-            raise _refused(name, lexeme, "this catalog", _INSTEAD_OF_PG_DUMP)
+            raise _unsupported(name, lexeme, "this catalog", _PG_DUMP_HINT)
         if name not in _FORMS and name not in _READ_AS and name not in ("to_char", "encode", "decode"):
             continue
         closing = matching_parenthesis(lexemes, index + 1) if text_at(lexemes, index + 1) == "(" else None
@@ -156,14 +156,14 @@ def _with_template(name: str, template: list[Lexeme], time_zone: Callable[[], st
         return AT_RUN_TIME.format("".join(lexeme.text for lexeme in template)), form
     if first.kind is not Kind.STRING or not first.text.startswith("'") or not is_alone:
         hint = "Use a string literal, such as 'YYYY-MM-DD'."
-        raise _refused(name, first, "a non-constant template", hint)
+        raise _unsupported(name, first, "a non-constant template", hint)
     text = first.text[1:-1].replace("''", "'")
-    found = to_write(text) if name == "to_char" else to_read(text)
+    found = strftime_format(text) if name == "to_char" else strptime_format(text)
     if found is None:
-        raise _refused(name, first, f"the template {first.text}", _hint(name, text))
+        raise _unsupported(name, first, f"the template {first.text}", _hint(name, text))
     known, function = found
     if ZONE in known:
-        before, after = abbreviating(time_zone())
+        before, after = abbreviation_wrapper(time_zone())
         form = _Form(f"{before}strftime", after=after)
     if function:
         form = _Form(f"{function}({form.name}", after=f"{form.after})")
@@ -182,6 +182,6 @@ def _hint(name: str, template: str) -> str:
     )
 
 
-def _refused(name: str, at: Lexeme, what: str, hint: str) -> NotSupportedError:
+def _unsupported(name: str, at: Lexeme, what: str, hint: str) -> NotSupportedError:
     """Return the error "name() with … is not supported", positioned at the lexeme."""
     return NotSupportedError(f"{name}() with {what} is not supported", hint=hint, position=at.start + 1)

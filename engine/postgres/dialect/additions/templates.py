@@ -42,10 +42,10 @@ _FORMATS = {
 }
 _READ = _FORMATS | {"MONTH": "%B", "DAY": "%A"}
 """MONTH and DAY can only be parsed, because `to_char` pads them with blanks."""
-_LACKING = ("SSSS", "IDDD", *_READ)
+_FIELDS = ("SSSS", "IDDD", *_READ)
 _PIECES = re.compile(
     r'"(?P<quoted>[^"\\]*)"'
-    rf"|(?P<item>{'|'.join(sorted(_LACKING, key=len, reverse=True))})(?!TH)"
+    rf"|(?P<item>{'|'.join(sorted(_FIELDS, key=len, reverse=True))})(?!TH)"
     r'|(?P<plain>[^A-Z0-9"\\])',
     re.IGNORECASE | re.DOTALL,
 )
@@ -70,7 +70,7 @@ class _Piece:
     wanted: str
 
 
-def to_write(template: str) -> tuple[str, str] | None:
+def strftime_format(template: str) -> tuple[str, str] | None:
     """Convert a `to_char` template to a `strftime` format, or return None if `strftime` cannot express it.
 
     The format is paired with the SQL function that fixes the case of its output: "upper", "lower" or "" for none.
@@ -84,7 +84,7 @@ def to_write(template: str) -> tuple[str, str] | None:
     return None
 
 
-def to_read(template: str) -> tuple[str, str] | None:
+def strptime_format(template: str) -> tuple[str, str] | None:
     """Convert a `to_date` or `to_timestamp` template to (`strptime` format, ""). None means unsupported.
 
     PostgreSQL and DuckDB interpret a missing or two-digit year differently.

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from ....catalog.model import Table
-from ....commands.ddl.foreign_keys import keys_to
+from ....commands.ddl.foreign_keys import foreign_keys_to
 from ....executor.context import Context
-from ....gateway.shards.definitions import children_of
+from ....gateway.shards.definitions import referencing_tables
 from ....parser.edits import Edit, edited
 from ....parser.words import Words
 from ....types import quote_identifier
@@ -42,9 +42,9 @@ def _referring(context: Context, tables: list[Table]) -> list[Table]:
     catalog, found, seen = context.gateway.catalog, list(tables), {table.key for table in tables}
     with context.gateway.internal_connection(about_rows=False) as connection:
         for table in found:  # The list grows during the loop.
-            of_duckdb = children_of(connection, table) if table.placements else []
+            of_duckdb = referencing_tables(connection, table) if table.placements else []
             children = [catalog.table(table.schema, name) for name in of_duckdb]
-            for child in (*children, *(child for child, _ in keys_to(catalog, table))):
+            for child in (*children, *(child for child, _ in foreign_keys_to(catalog, table))):
                 if child is not None and child.key not in seen:
                     seen.add(child.key)
                     found.append(child)

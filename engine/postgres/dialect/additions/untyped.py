@@ -33,7 +33,7 @@ from .arrays import arrays, as_list, items_of
 
 _BEGINS = frozenset({"SELECT", "WITH", "VALUES", "INSERT", "UPDATE", "DELETE", "MERGE", "EXECUTE"})
 
-_wide: WeakKeyDictionary[Gateway, tuple[int, frozenset[str]]] = WeakKeyDictionary()
+_relation_names_cache: WeakKeyDictionary[Gateway, tuple[int, frozenset[str]]] = WeakKeyDictionary()
 """This caches the result of `_names` for each gateway, with the catalog version that it is valid for."""
 
 
@@ -43,12 +43,12 @@ def with_types(context: Context, sql: str, rewritten: Callable[[str], str]) -> s
     Each string's type is inferred from its context. `rewritten` translates a client's statement for DuckDB. Raises
     errors.DataError for an invalid literal.
     """
-    if not _may_matter(context, sql) and time_offsets.ZONED.search(sql) is None:
+    if not _may_use_complex_types(context, sql) and time_offsets.ZONED.search(sql) is None:
         return sql
     lexemes = significant(sql)
     first = next((index for index, lexeme in enumerate(lexemes) if lexeme.upper in _BEGINS), None)
     if first is None:
-        return edited(sql, _of_default(context, lexemes)) if lexemes[0].upper == "ALTER" else sql
+        return edited(sql, _set_default_edits(context, lexemes)) if lexemes[0].upper == "ALTER" else sql
     times = list(time_offsets.casts(lexemes))
     cast = {edit.start for edit in (*bytea.casts(lexemes), *arrays(lexemes), *times)}
     found = {
@@ -59,12 +59,12 @@ def with_types(context: Context, sql: str, rewritten: Callable[[str], str]) -> s
     if not found:
         return edited(sql, times) if times else sql
     if lexemes[first].upper == "EXECUTE":
-        kinds = _of_arguments(context, lexemes, first)
+        kinds = _types_from_execute(context, lexemes, first)
     else:
-        kinds = _of_insert(context, sql, lexemes, first)
+        kinds = _types_from_insert(context, sql, lexemes, first)
         others = {index: lexeme for index, lexeme in found.items() if index not in kinds}
         if others:
-            kinds |= _of_places(context, sql, lexemes[first].start, others, rewritten)
+            kinds |= _types_from_binder(context, sql, lexemes[first].start, others, rewritten)
     edits = [_edit_for_type(kinds.get(index), lexeme) for index, lexeme in found.items()]
     joined = [
         Edit(lexeme.end, lexeme.end, "::BLOB", closes=True)  # Otherwise DuckDB casts both sides to text.
@@ -74,9 +74,9 @@ def with_types(context: Context, sql: str, rewritten: Callable[[str], str]) -> s
     return edited(sql, [*times, *(edit for edit in edits if edit is not None), *joined])
 
 
-def types_of_texts(context: Context, sql: str) -> dict[int, str]:
+def complex_parameter_types(context: Context, sql: str) -> dict[int, str]:
     """Return the inferred types of parameters used as bytes, lists or JSON, whatever the client declared."""
-    if not _may_matter(context, sql):
+    if not _may_use_complex_types(context, sql):
         return {}
     return {
         number: kind
@@ -85,7 +85,7 @@ def types_of_texts(context: Context, sql: str) -> dict[int, str]:
     }
 
 
-def _may_matter(context: Context, sql: str) -> bool:
+def _may_use_complex_types(context: Context, sql: str) -> bool:
     """Return whether a statement names anything that may have binary or nested columns."""
     folded = sql.lower()
     if context.temporaries or (context.prepared and "execute" in folded):
@@ -96,7 +96,7 @@ def _may_matter(context: Context, sql: str) -> bool:
 def _names(gateway: Gateway) -> frozenset[str]:
     """Return the folded names of all views, and of tables with binary or nested columns."""
     catalog = gateway.catalog
-    version, names = _wide.get(gateway, (-1, frozenset()))
+    version, names = _relation_names_cache.get(gateway, (-1, frozenset()))
     if version != catalog.version:
         names = frozenset(
             [
@@ -106,7 +106,7 @@ def _names(gateway: Gateway) -> frozenset[str]:
             ]
             + [one.name.lower() for one in catalog.definitions if one.kind == "VIEW"]
         )
-        _wide[gateway] = catalog.version, names
+        _relation_names_cache[gateway] = catalog.version, names
     return names
 
 
@@ -153,7 +153,7 @@ def _is_json(text: str | None) -> bool:
         return False
 
 
-def _of_places(
+def _types_from_binder(
     context: Context, sql: str, start: int, found: dict[int, Lexeme], rewritten: Callable[[str], str]
 ) -> dict[int, str]:
     """Return the types that the binder expects for these literals, by lexeme index."""
@@ -164,13 +164,13 @@ def _of_places(
         numbers[number] = index
         edits.append(Edit(lexeme.start, lexeme.end, f"${number}"))
     try:
-        asked = infer_parameter_types(context, rewritten(edited(sql, [Edit(0, start, ""), *edits])))
+        inferred = infer_parameter_types(context, rewritten(edited(sql, [Edit(0, start, ""), *edits])))
     except (NotSupportedError, ProgrammingError):
         return {}  # Running the original statement reports the error.
-    return {numbers[number]: kind for number, kind in asked.items() if number in numbers}
+    return {numbers[number]: kind for number, kind in inferred.items() if number in numbers}
 
 
-def _of_insert(context: Context, sql: str, lexemes: list[Lexeme], first: int) -> dict[int, str]:
+def _types_from_insert(context: Context, sql: str, lexemes: list[Lexeme], first: int) -> dict[int, str]:
     """Return the target column types of an INSERT's single-lexeme values, by lexeme index."""
     insert = parse_insert(sql[lexemes[first].start :]) if lexemes[first].upper == "INSERT" else None
     if insert is None:
@@ -184,7 +184,7 @@ def _of_insert(context: Context, sql: str, lexemes: list[Lexeme], first: int) ->
     word = "VALUES" if insert.is_values else "SELECT"
     begin = next((at for at in range(first, len(lexemes)) if lexemes[at].upper == word), len(lexemes))
     if insert.is_values:
-        return dict(_of_rows(lexemes, begin + 1, kinds))
+        return dict(_types_from_values(lexemes, begin + 1, kinds))
     tail_at = lexemes[first].start + insert.body_start + len(insert.body)
     items = select_items([lexeme for lexeme in lexemes if lexeme.start < tail_at], begin + 1)
     return {
@@ -194,7 +194,7 @@ def _of_insert(context: Context, sql: str, lexemes: list[Lexeme], first: int) ->
     }
 
 
-def _of_default(context: Context, lexemes: list[Lexeme]) -> Iterator[Edit]:
+def _set_default_edits(context: Context, lexemes: list[Lexeme]) -> Iterator[Edit]:
     """Yield the edit that converts the untyped literal of ALTER … SET DEFAULT for its column's type."""
     words = [lexeme.upper for lexeme in lexemes]
     at = next((at for at in range(len(words) - 2) if words[at : at + 2] == ["SET", "DEFAULT"]), None)
@@ -219,7 +219,7 @@ def _table(context: Context, name: tuple[str, ...]) -> Table | None:
     return context.gateway.find_listed(("main", last) if is_home else name)
 
 
-def _of_rows(lexemes: list[Lexeme], start: int, kinds: list[str]) -> Iterator[tuple[int, str]]:
+def _types_from_values(lexemes: list[Lexeme], start: int, kinds: list[str]) -> Iterator[tuple[int, str]]:
     """Yield the index and column type of each single-lexeme value in a VALUES list."""
     for at in outermost(lexemes, start):
         if lexemes[at].text == "(":
@@ -230,15 +230,15 @@ def _of_rows(lexemes: list[Lexeme], start: int, kinds: list[str]) -> Iterator[tu
             return
 
 
-def _of_arguments(context: Context, lexemes: list[Lexeme], first: int) -> dict[int, str]:
+def _types_from_execute(context: Context, lexemes: list[Lexeme], first: int) -> dict[int, str]:
     """Return a prepared statement's parameter types, by the lexeme index of each EXECUTE argument."""
     prepared = context.prepared.get(folded_at(lexemes, first + 1))
     closing = matching_parenthesis(lexemes, first + 2) if text_at(lexemes, first + 2) == "(" else None
     if prepared is None or closing is None:
         return {}
-    asked = infer_parameter_types(context, prepared.sql)
+    inferred = infer_parameter_types(context, prepared.sql)
     starts = [first + 3, *(lexemes.index(comma) + 1 for comma in commas(lexemes, first + 2, closing))]
-    return {index: asked.get(number, "") for number, index in enumerate(starts, start=1)}
+    return {index: inferred.get(number, "") for number, index in enumerate(starts, start=1)}
 
 
 def _edit_for_type(kind: str | None, lexeme: Lexeme) -> Edit | None:

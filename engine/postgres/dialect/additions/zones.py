@@ -19,7 +19,7 @@ ZONE = f"{_MARK}%Z%z{_MARK}"
 _YEARS = range(1970, 2038)
 
 
-def abbreviating(zone: str) -> tuple[str, str]:
+def abbreviation_wrapper(zone: str) -> tuple[str, str]:
     """Return the SQL prefix and suffix that make a `strftime` call show `zone` abbreviated, such as CET.
 
     The call's format must contain `ZONE`.

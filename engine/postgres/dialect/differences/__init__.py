@@ -22,7 +22,7 @@ from .patterns import like, similar
 from .statement import Rule, Statement
 
 
-def _included(statement: Statement, index: int) -> Iterator[Edit]:
+def _strip_include(statement: Statement, index: int) -> Iterator[Edit]:
     """Remove INCLUDE from a primary key or unique constraint. It only adds columns to PostgreSQL's index."""
     lexemes = statement.lexemes
     if text_at(lexemes, index - 1) != ")" or text_at(lexemes, index + 1) != "(":
@@ -47,7 +47,7 @@ _RULES: dict[str, Rule] = {
     "DESC": descending,
     "GENERATE_SERIES": series,
     "ILIKE": like,
-    "INCLUDE": _included,
+    "INCLUDE": _strip_include,
     "LIKE": like,
     "LIMIT": limit,
     "OFFSET": limit,
@@ -58,12 +58,12 @@ _RULES: dict[str, Rule] = {
     "!~~*": like,
 }
 _NAMES = (*CALLS, *sorted(WORDS - {"BY"}))
-_CONCERNED = re.compile(
+_MAY_DIFFER = re.compile(
     rf"/|::|~~|[.][*]|\b(?:all|any|desc|i?like|include|returning|similar|cast|{'|'.join(_NAMES).lower()})\b|\bselect\b[^']*\(",
     re.IGNORECASE,
 )
 """A statement that does not match this pattern means the same in both dialects."""
-_OTHERS = frozenset(
+_EXPRESSIONLESS_KINDS = frozenset(
     {
         StatementKind.SETTING,
         StatementKind.TRANSACTION,
@@ -79,7 +79,7 @@ _OTHERS = frozenset(
 
 def may_differ(sql: str) -> bool:
     """Return whether a statement may need translation. The check takes a microsecond or two."""
-    return _CONCERNED.search(sql) is not None
+    return _MAY_DIFFER.search(sql) is not None
 
 
 def edits(sql: str) -> Iterator[Edit]:
@@ -88,7 +88,7 @@ def edits(sql: str) -> Iterator[Edit]:
     Raises errors.Error for SQL that only PostgreSQL would reject.
     """
     kind = classify(sql).kind
-    if kind in _OTHERS:
+    if kind in _EXPRESSIONLESS_KINDS:
         return
     statement = Statement(sql, kind, _RULES)
     if kind is not StatementKind.ADMIN:  # Yield aliases first, so that they follow other closing edits.
@@ -103,7 +103,7 @@ def table_edits(sql: str) -> Iterator[Edit]:
     pg_dump writes `CHECK (state IN (…))` as `= ANY (ARRAY[…])`, and a column such as `at` without quotes.
     """
     statement = Statement(
-        sql, classify(sql).kind, {"ALL": quantified, "ANY": quantified, "INCLUDE": _included}
+        sql, classify(sql).kind, {"ALL": quantified, "ANY": quantified, "INCLUDE": _strip_include}
     )
     has_query = statement.kind is StatementKind.CREATE_TABLE and Reader(sql).find(0, "AS") is not None
     if statement.kind in (StatementKind.CREATE_TABLE, StatementKind.ALTER) and not has_query:

@@ -10,10 +10,10 @@ from ....parser.brackets import arguments, closing, outermost
 from ....parser.edits import Edit, text_at
 from ....parser.lexer import Kind
 from ....types import quote_string
-from .patterns import groups_of, substring_regex, text_of
+from .patterns import count_capture_groups, substring_regex, text_of
 from .statement import Rule, Statement
 
-_PLACE = re.compile(r"%(?:(\d+)\$)?(-?\d*)([sIL%])")
+_FORMAT_SPECIFIER = re.compile(r"%(?:(\d+)\$)?(-?\d*)([sIL%])")
 _PLAIN_NAME = "^[a-z_][a-z0-9_$]*$"
 _NUMERIC_PARTS = {
     "second": ("microseconds", 1_000_000, 6),
@@ -42,7 +42,7 @@ def _replacing_rule(replacement: Replacement) -> Rule:
     return rule
 
 
-def _named(name: str) -> Rule:
+def _renaming_rule(name: str) -> Rule:
     """Return a rule that only renames a function."""
 
     def rule(statement: Statement, index: int) -> Iterator[Edit]:
@@ -72,7 +72,7 @@ def _substring(statement: Statement, _: int, spans: list[tuple[int, int]]) -> st
     lexemes = statement.lexemes
     parts: dict[str, tuple[int, int]] = {}
     if len(spans) == 1:
-        parts = _by_words(statement, *spans[0])
+        parts = _split_at_keywords(statement, *spans[0])
     elif len(spans) in (2, 3):
         parts = dict(zip(("", "FROM", "FOR"), spans, strict=False))
     text, start, count = parts.get(""), parts.get("FROM"), parts.get("FOR")
@@ -85,7 +85,7 @@ def _substring(statement: Statement, _: int, spans: list[tuple[int, int]]) -> st
     return None if start is None else _substring_by_position(statement, written, start, count)
 
 
-def _by_words(statement: Statement, first: int, last: int) -> dict[str, tuple[int, int]]:
+def _split_at_keywords(statement: Statement, first: int, last: int) -> dict[str, tuple[int, int]]:
     """Split a call's arguments at FROM, FOR, SIMILAR and ESCAPE, and return each part's lexeme span by keyword.
 
     The first part has the key "".
@@ -115,7 +115,7 @@ def _substring_by_pattern(
             hint="Use regexp_extract for a non-constant pattern.",
         )
     regex = written if escape is None else substring_regex(written, escaping, lexeme)
-    return f"regexp_extract_all({text}, {quote_string(regex)}, {min(groups_of(regex), 1)})[1]"
+    return f"regexp_extract_all({text}, {quote_string(regex)}, {min(count_capture_groups(regex), 1)})[1]"
 
 
 def _substring_by_position(
@@ -159,7 +159,7 @@ def _format(statement: Statement, index: int, spans: list[tuple[int, int]]) -> s
             hint="Build the string with || or concat.",
         )
     pieces, place, number = [], 0, 0
-    for found in _PLACE.finditer(pattern):
+    for found in _FORMAT_SPECIFIER.finditer(pattern):
         if "%" in pattern[place : found.start()]:
             break
         pieces += [quote_string(pattern[place : found.start()])] if found.start() > place else []
@@ -219,7 +219,7 @@ def _regexp_match(statement: Statement, index: int, spans: list[tuple[int, int]]
             hint="Use regexp_extract for a non-constant pattern.",
         )
     value, regex = statement.written(*spans[0]), quote_string(pattern)
-    groups = range(1, groups_of(pattern) + 1) or [0]
+    groups = range(1, count_capture_groups(pattern) + 1) or [0]
     parts = ", ".join(f"regexp_extract({value}, {regex}, {group})" for group in groups)
     return f"CASE WHEN regexp_matches({value}, {regex}) THEN [{parts}] END"
 
@@ -229,7 +229,7 @@ def _regexp_match(statement: Statement, index: int, spans: list[tuple[int, int]]
 
 def _extract(statement: Statement, _: int, spans: list[tuple[int, int]]) -> str | None:
     """Translate `extract(part FROM time)`, which returns a NUMERIC that includes the fraction."""
-    parts = _by_words(statement, *spans[0]) if len(spans) == 1 else {}
+    parts = _split_at_keywords(statement, *spans[0]) if len(spans) == 1 else {}
     if "FROM" not in parts:
         return None
     field, value = statement.written(*parts[""]), statement.written(*parts["FROM"])
@@ -290,7 +290,7 @@ CALLS: dict[str, Rule] = {
     "CARDINALITY": _from_template("CAST(cardinality({0}) AS INTEGER)", 1),
     "DATE_PART": _replacing_rule(_date_part),
     "DIV": _from_template("trunc({0} // {1})", 2),
-    "EVERY": _named("bool_and"),
+    "EVERY": _renaming_rule("bool_and"),
     "EXTRACT": _replacing_rule(_extract),
     "FORMAT": _replacing_rule(_format),
     "INITCAP": _from_template(_INITCAP, 1),

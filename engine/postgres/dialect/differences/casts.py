@@ -41,7 +41,7 @@ _SPECIAL_TIMES = {
     "tomorrow": "(current_date + 1)",
     "yesterday": "(current_date - 1)",
 }
-_GIVE_TEXT = frozenset(
+_TEXT_FUNCTIONS = frozenset(
     {
         "btrim",
         "concat",
@@ -79,25 +79,25 @@ def cast(statement: Statement, index: int) -> Iterator[Edit]:
     first = operand_start(lexemes, index) if is_operator else _after_opening(lexemes, index)
     end = end_of_type(lexemes, index + 1)
     name, length = lexemes[index + 1].text.lower(), None
-    is_trial = not is_operator and lexemes[first - 2].upper == "TRY_CAST"
-    if text_at(lexemes, end - 1) == "]" or first >= index or is_trial:
+    is_try_cast = not is_operator and lexemes[first - 2].upper == "TRY_CAST"
+    if text_at(lexemes, end - 1) == "]" or first >= index or is_try_cast:
         return
     if text_at(lexemes, end - 1) == ")" and name in _TEXTS:
         length = lexemes[end - 2].text
     operand = lexemes[first]
     literal = text_of(operand) if first == index - 1 else None
     if literal is not None:
-        yield from _of_literal(operand, literal, name)
+        yield from _literal_edits(operand, literal, name)
     elif name in _INTEGERS:
         yield from _to_integer(statement, first, index, end, is_operator=is_operator)
     if literal is not None and length is not None and length.isdecimal():
         if len(literal) > int(length):
             yield Edit(operand.start, operand.end, quote_string(literal[: int(length)]))
     elif length is not None or (name in ("char", "character") and end == index + 2):
-        yield from _cut(lexemes, first, end, length or "1", is_operator=is_operator)
+        yield from _truncate(lexemes, first, end, length or "1", is_operator=is_operator)
 
 
-def _of_literal(operand: Lexeme, literal: str, name: str) -> Iterator[Edit]:
+def _literal_edits(operand: Lexeme, literal: str, name: str) -> Iterator[Edit]:
     """Validate a string literal cast to an integer, or rewrite one such as 'today' or 'yes' for a time or Boolean."""
     if name in _INTEGERS:
         _check_integer(operand, literal, _INTEGERS[name])
@@ -136,10 +136,12 @@ def _to_integer(
         column = statement.sql[start:stop]
         strict = f"translate(CAST({column} AS VARCHAR), '{_NO_DIGITS}', '{'?' * len(_NO_DIGITS)}')"
         made = f"CASE WHEN typeof({column}) = 'VARCHAR' THEN CAST({strict} AS {kind}) ELSE CAST({column} AS {kind}) END"
-        yield from _instead(lexemes, first, end, made, is_operator=is_operator)
+        yield from _replace_cast(lexemes, first, end, made, is_operator=is_operator)
 
 
-def _instead(lexemes: list[Lexeme], first: int, end: int, made: str, *, is_operator: bool) -> Iterator[Edit]:
+def _replace_cast(
+    lexemes: list[Lexeme], first: int, end: int, made: str, *, is_operator: bool
+) -> Iterator[Edit]:
     """Replace the whole cast by the expression `made`, in parentheses."""
     if is_operator:
         yield Edit(lexemes[first].start, lexemes[end - 1].end, f"({made})")
@@ -147,7 +149,9 @@ def _instead(lexemes: list[Lexeme], first: int, end: int, made: str, *, is_opera
         yield Edit(lexemes[first - 2].start, lexemes[end - 1].end, f"({made}")
 
 
-def _cut(lexemes: list[Lexeme], first: int, end: int, length: str, *, is_operator: bool) -> Iterator[Edit]:
+def _truncate(
+    lexemes: list[Lexeme], first: int, end: int, length: str, *, is_operator: bool
+) -> Iterator[Edit]:
     """Truncate the result of a cast to `varchar(n)` to n characters."""
     begin, after = (first, end - 1) if is_operator else (first - 2, end)
     yield Edit(lexemes[begin].start, lexemes[begin].start, "system.main.left(")
@@ -161,7 +165,7 @@ def _after_opening(lexemes: list[Lexeme], index: int) -> int:
 
 def _gives_text(lexemes: list[Lexeme], first: int, last: int) -> bool:
     """Return whether an expression is certain to be text: a string function, a cast to text, or `->>`."""
-    if lexemes[first].text.lower() in _GIVE_TEXT and text_at(lexemes, first + 1) == "(":
+    if lexemes[first].text.lower() in _TEXT_FUNCTIONS and text_at(lexemes, first + 1) == "(":
         return closing(lexemes, first + 1) == last - 1
     if text_at(lexemes, first) == "(" and closing(lexemes, first) == last - 1:
         return text_at(lexemes, last - 3) == "->>"

@@ -48,7 +48,7 @@ def similar(statement: Statement, index: int) -> Iterator[Edit]:
     end = end_of_operand(lexemes, index + 2)
     pattern = text_of(lexemes[index + 2]) if end == index + 3 else None
     if pattern is None:
-        raise _not_written(lexemes[min(index + 2, len(lexemes) - 1)])
+        raise _non_literal_error(lexemes[min(index + 2, len(lexemes) - 1)])
     escape = "\\"
     if end < len(lexemes) and lexemes[end].upper == "ESCAPE":
         escape = text_of(lexemes[end + 1]) or ""
@@ -57,7 +57,7 @@ def similar(statement: Statement, index: int) -> Iterator[Edit]:
     yield Edit(lexemes[index + 2].start, lexemes[end - 1].end, regex)
 
 
-def _not_written(lexeme: Lexeme) -> NotSupportedError:
+def _non_literal_error(lexeme: Lexeme) -> NotSupportedError:
     """Return the error for a SIMILAR TO pattern that is not a string literal."""
     return NotSupportedError(
         "the pattern of SIMILAR TO must be a string literal",
@@ -114,6 +114,6 @@ def substring_regex(pattern: str, escape: str, lexeme: Lexeme) -> str:
     return f"(?s)^(?:{before.replace('.*', '.*?')})({wanted})(?:{after})$"
 
 
-def groups_of(regex: str) -> int:
+def count_capture_groups(regex: str) -> int:
     """Return the number of capture groups in a regular expression."""
     return sum(found[1] is not None for found in _GROUP.finditer(regex))

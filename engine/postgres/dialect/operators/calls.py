@@ -153,6 +153,6 @@ def string(text: str) -> str:
     return quote_string(text) + ("::VARCHAR" if "\\" in text or text.startswith("{") else "")
 
 
-def substituted(value: str, pattern: str, replacement: str) -> str:
+def regexp_replace_sql(value: str, pattern: str, replacement: str) -> str:
     """Return SQL that replaces every match of a regular expression in `value`."""
     return f"regexp_replace({value}, {string(pattern)}, {string(replacement)}, 'g')"

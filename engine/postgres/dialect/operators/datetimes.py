@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 
-from .calls import UNTYPED, Call, Operand, substituted
+from .calls import UNTYPED, Call, Operand, regexp_replace_sql
 
-_ZONED = "TIMESTAMP WITH TIME ZONE"
+_TIMESTAMPTZ = "TIMESTAMP WITH TIME ZONE"
 _ONE_UNIT = re.compile(r"\s*[-+]?\d+\s*[a-zA-Z]*\s*")
 _ABBREVIATIONS = {
     "UTC": "+0",
@@ -41,7 +41,7 @@ _WITHIN_HOUR = "('hour', 'minute', 'second', 'milliseconds', 'microseconds')"
 def add(call: Call) -> str:
     """Translate date and time `+`: an untyped literal is an interval, and days are added before hours."""
     left, right = (_typed_addend(one, other) for one, other in (call.operands, call.operands[::-1]))
-    if left.type == "INTERVAL" and right.type == _ZONED:
+    if left.type == "INTERVAL" and right.type == _TIMESTAMPTZ:
         return _shifted(call, right, "+", left) or call.with_operands((left, right))
     return _shifted(call, left, "+", right) or call.with_operands((left, right))
 
@@ -67,9 +67,9 @@ def subtract(call: Call) -> str:
         )
     if kinds == {"TIME"}:
         return f"to_microseconds(epoch_us({left.sql}) - epoch_us({right.sql}))"
-    if _ZONED in kinds and all(kind and kind.startswith(("TIMESTAMP", "DATE")) for kind in kinds):
+    if _TIMESTAMPTZ in kinds and all(kind and kind.startswith(("TIMESTAMP", "DATE")) for kind in kinds):
         # Compute the elapsed time. DuckDB subtracts local days, which are not all 24 hours long.
-        return f"(timezone('UTC', {left.cast(_ZONED).sql}) - timezone('UTC', {right.cast(_ZONED).sql}))"
+        return f"(timezone('UTC', {left.cast(_TIMESTAMPTZ).sql}) - timezone('UTC', {right.cast(_TIMESTAMPTZ).sql}))"
     return _shifted(call, left, "-", right) or call.with_operands((left, right))
 
 
@@ -78,7 +78,11 @@ def _shifted(call: Call, timestamp: Operand, sign: str, interval: Operand) -> st
 
     That is PostgreSQL's order. DuckDB's reverse order differs across DST changes.
     """
-    if timestamp.type != _ZONED or interval.type != "INTERVAL" or _ONE_UNIT.fullmatch(interval.literal or ""):
+    if (
+        timestamp.type != _TIMESTAMPTZ
+        or interval.type != "INTERVAL"
+        or _ONE_UNIT.fullmatch(interval.literal or "")
+    ):
         return None
     days = "date_trunc('day', {1})"
     template = f"({{0}}) {sign} {days} {sign} ({{1}} - {days})"
@@ -103,7 +107,7 @@ def at_time_zone(call: Call) -> str:
     """Translate `AT TIME ZONE`, reading the zone as PostgreSQL does and an untyped value as a timestamptz."""
     timestamp, zone = call.operands
     return call.with_operands(
-        (timestamp.cast(_ZONED) if timestamp.type == UNTYPED else timestamp, _zone(call, zone))
+        (timestamp.cast(_TIMESTAMPTZ) if timestamp.type == UNTYPED else timestamp, _zone(call, zone))
     )
 
 
@@ -117,7 +121,7 @@ def truncate(call: Call) -> str | None:
     # Subtracting keeps the offset in the hour that occurs twice.
     is_short = f"lower({{0}}) IN {_WITHIN_HOUR} AND isfinite({{1}})"
     template = f"if({is_short}, {{1}} - ({local} - {truncated}), timezone({{2}}, {truncated}))"
-    return call.let((field.cast("VARCHAR"), timestamp.cast(_ZONED), _zone(call, zone)), template.format)
+    return call.let((field.cast("VARCHAR"), timestamp.cast(_TIMESTAMPTZ), _zone(call, zone)), template.format)
 
 
 def _zone(call: Call, zone: Operand) -> Operand:
@@ -130,7 +134,7 @@ def _zone(call: Call, zone: Operand) -> Operand:
     known = " ".join(f"WHEN '{name}' THEN 'GMT{hours}'" for name, hours in _ABBREVIATIONS.items())
 
     def write(name: str) -> str:
-        offset = f"'GMT' || translate({substituted(name, '^[A-Za-z]*', '')}, '+-', '-+')"
+        offset = f"'GMT' || translate({regexp_replace_sql(name, '^[A-Za-z]*', '')}, '+-', '-+')"
         refusal = (
             f"""error('time zone "' || {name} || '" is not supported: use a name such as Europe/Berlin')"""
         )

@@ -19,7 +19,7 @@ def unify(call: Call) -> str:
     Raises errors.Error, for example for a literal that is not a label.
     """
     kind = next(one.type or "" for one in call.operands if one.family is Family.ENUM)
-    _check(call, kind, (one.literal for one in call.operands if one.is_untyped))
+    _check_labels(call, kind, (one.literal for one in call.operands if one.is_untyped))
     if (
         call.operator == "BETWEEN"
         and call.operands[0].is_untyped
@@ -47,7 +47,7 @@ def quantified(call: Call) -> str | None:
     kind = (array.type or "").removesuffix("[]") if value.is_untyped else value.type or ""
     if not kind.startswith("ENUM("):
         return None
-    _check(call, kind, [value.literal, *(array_items(array.literal or "") or ())])
+    _check_labels(call, kind, [value.literal, *(array_items(array.literal or "") or ())])
     if call.detail in _EQUALITIES:
         return call.with_operands(call.operands)
     return call.with_operands([_typed(value, kind), as_array(array, f"{kind}[]")])
@@ -58,7 +58,7 @@ def _typed(operand: Operand, kind: str) -> Operand:
     return operand.cast(kind) if operand.is_untyped else operand
 
 
-def _check(call: Call, kind: str, literals: Iterable[str | None]) -> None:
+def _check_labels(call: Call, kind: str, literals: Iterable[str | None]) -> None:
     """Raise DataError (22P02) if one of the literals is not a label of the enum type `kind`."""
     labels = [lexeme.string for lexeme in significant(kind) if lexeme.string is not None]
     for literal in literals:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from ....parser.type_names import Type, parse_type
 from ....types import quote_identifier
-from .calls import UNKNOWN, UNTYPED, Call, Operand, bind, substituted
+from .calls import UNKNOWN, UNTYPED, Call, Operand, bind, regexp_replace_sql
 from .texts import as_text
 
 _WITH_KEYS = ("_build_object()", "_object_agg()")
@@ -59,7 +59,7 @@ def _converted(call: Call, value: str, kind: Type, depth: int) -> str | None:
         return as_text(call, Operand(value, kind.name)).sql
     if kind.name in ("DOUBLE", "FLOAT"):
         text = as_text(call, Operand(value, kind.name)).sql
-        quoted = substituted(text, "^(?:-?(NaN)|(-?Infinity))$", r'"\1\2"')
+        quoted = regexp_replace_sql(text, "^(?:-?(NaN)|(-?Infinity))$", r'"\1\2"')
         return f"CAST({quoted} AS JSON)"
     if kind.name == "DATE" or kind.name.startswith("TIMESTAMP"):
         return _iso_8601(value, kind.name)
@@ -85,9 +85,9 @@ def _row(call: Call, row: str, kind: Type, depth: int) -> str | None:
 
 def _iso_8601(value: str, kind: str) -> str:
     """Return SQL that prints a date or timestamp as PostgreSQL's JSON does, with `T` and an offset such as +02:00."""
-    text = substituted(f"CAST({value} AS VARCHAR)", " [(]BC[)](.*)", r"\1 BC")
+    text = regexp_replace_sql(f"CAST({value} AS VARCHAR)", " [(]BC[)](.*)", r"\1 BC")
     if kind != "DATE":
-        text = substituted(text, " ([0-9])", r"T\1")
+        text = regexp_replace_sql(text, " ([0-9])", r"T\1")
     if kind.endswith("TIME ZONE"):
-        text = substituted(text, "([+-][0-9]{2})( BC)?$", r"\1:00\2")
+        text = regexp_replace_sql(text, "([+-][0-9]{2})( BC)?$", r"\1:00\2")
     return text

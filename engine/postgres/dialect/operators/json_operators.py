@@ -19,14 +19,14 @@ from ..array_literals import array_items
 from . import json_values
 from .arrays import as_array
 from .calls import UNKNOWN, UNTYPED, Call, Extraction, Family, Operand, bind, string
-from .json_text import as_json, as_jsonb, protected
+from .json_text import as_json, as_jsonb, protect_numbers
 
 _PLAIN_KEY = re.compile(r"[^\W\d]\w*")
 _POINTER_STEP = re.compile(r"0|[1-9][0-9]*|[^-+\s0-9].*", re.DOTALL)
 """This matches a path step that means the same in a JSON pointer."""
 _LAST_STEP = re.compile(r"(\(.*) -> ((?:'[^']*'|-?\d+)\))", re.DOTALL)
 _INTEGER = re.compile(r"U?(?:TINY|SMALL|BIG|HUGE)INT|U?INTEGER")
-_OF_KEYS = {"?": "list_contains", "?|": "list_has_any", "?&": "list_has_all"}
+_KEY_TEST_FUNCTIONS = {"?": "list_contains", "?|": "list_has_any", "?&": "list_has_all"}
 _CONTAINERS = "('ARRAY', 'OBJECT')"
 
 
@@ -65,7 +65,7 @@ def json_as_text(call: Call, operand: Operand) -> str:
     """Return SQL that casts a JSON value to text, printing `jsonb` as PostgreSQL does except in table or index DDL."""
     if operand.declared != "jsonb" or operand.extraction is not None or call.is_stored:
         return f"CAST({operand.sql} AS VARCHAR)"
-    return as_jsonb(protected(operand.sql))
+    return as_jsonb(protect_numbers(operand.sql))
 
 
 # Extraction.
@@ -108,7 +108,7 @@ def _extracted(call: Call, document: Operand, step: Extraction, *, as_text: bool
         return _as_text(whole.write(*names)) if as_text else whole.write(*names)
 
     def spelled(root: str, *keys: str) -> str:
-        text = (as_json if declared == "json" else as_jsonb)(whole.write(protected(root), *keys))
+        text = (as_json if declared == "json" else as_jsonb)(whole.write(protect_numbers(root), *keys))
         is_spelled = f"json_type({whole.write(root, *keys)}) IN ('DOUBLE', 'ARRAY', 'OBJECT')"
         value = text if as_text else f"CAST({text} AS JSON)"
         return f"CASE WHEN {is_spelled} THEN {value} ELSE {plain(root, *keys)} END"
@@ -196,7 +196,7 @@ def _pointer(steps: str, *, is_strict: bool) -> str:
 # Predicates.
 
 
-def _tested(call: Call, operands: Sequence[Operand], write: Callable[..., str]) -> Operand:
+def _strict_predicate(call: Call, operands: Sequence[Operand], write: Callable[..., str]) -> Operand:
     """Return the SQL predicate that `write` builds from the operands, made NULL if any of them is NULL."""
     return Operand(call.let(operands, _strict(write)), "BOOLEAN")
 
@@ -212,15 +212,15 @@ def has_key(call: Call) -> Operand | None:
     if document.family is not Family.JSON:
         return None
     keys = keys.cast("VARCHAR") if call.operator == "?" else as_array(keys, "VARCHAR[]")
-    function = _OF_KEYS[call.operator]
-    return _tested(
+    function = _KEY_TEST_FUNCTIONS[call.operator]
+    return _strict_predicate(
         call, (_document(document), keys), lambda one, asked: f"{function}({json_values.keys(one)}, {asked})"
     )
 
 
 def contains(call: Call) -> Operand:
     """Translate the `jsonb` containment tests `@>` and `<@`, specializing the SQL if one side is a known value."""
-    known = [_known(one) for one in call.operands][:: 1 if call.operator == "@>" else -1]
+    known = [_constant_json(one) for one in call.operands][:: 1 if call.operator == "@>" else -1]
 
     def write(*names: str) -> str:
         whole, part = names if call.operator == "@>" else names[::-1]
@@ -230,10 +230,10 @@ def contains(call: Call) -> Operand:
             json_values.known_contains(known[0][0], part) if known[0] else json_values.contains(whole, part)
         )
 
-    return _tested(call, [_document(one) for one in call.operands], write)
+    return _strict_predicate(call, [_document(one) for one in call.operands], write)
 
 
-def _known(operand: Operand) -> list[Any]:
+def _constant_json(operand: Operand) -> list[Any]:
     """Return the parsed JSON of a literal or parameter in a one-element list, or else an empty list."""
     text = operand.value if operand.literal is None else operand.literal
     try:
@@ -256,7 +256,9 @@ def compare(call: Call) -> Operand | str | None:
         )
     operands = [_document(one) for one in call.operands]
     if call.operator in ("<", "<=", ">", ">="):
-        return _tested(call, operands, lambda left, right: json_values.compared(left, call.operator, right))
+        return _strict_predicate(
+            call, operands, lambda left, right: json_values.compared(left, call.operator, right)
+        )
     if call.operator == "BETWEEN":
         keys = [one.written(call.let([one], _strict(json_values.sort_key))) for one in operands]
         return call.with_operands(keys)
@@ -271,7 +273,7 @@ def sort_key(call: Call) -> str:
 # Modifications.
 
 
-def _changed(
+def _modify_document(
     call: Call, documents: Sequence[Operand], others: Sequence[Operand], write: Callable[..., str]
 ) -> Operand:
     """Return the SQL operand for a `jsonb` modification that `write` builds, keeping all digits of its numbers.
@@ -279,7 +281,7 @@ def _changed(
     `write` gets the documents, with numbers encoded as strings, and then `others`. A NULL input gives NULL.
     """
     operands = [
-        *(one.written(one.protected or protected(one.cast("JSON").sql)) for one in documents),
+        *(one.written(one.protected or protect_numbers(one.cast("JSON").sql)) for one in documents),
         *others,
     ]
     changed = call.let([replace(one, is_simple=False) for one in operands], _strict(write))
@@ -296,7 +298,7 @@ def concatenate(call: Call) -> Operand | None:
     if not all(one.family is Family.JSON or one.type == UNTYPED for one in call.operands):
         return None
     is_jsonb = any(one.declared == "jsonb" for one in call.operands)
-    if not is_jsonb and any(one.literal is not None and not _known(one) for one in call.operands):
+    if not is_jsonb and any(one.literal is not None and not _constant_json(one) for one in call.operands):
         return None
 
     def write(left: str, right: str) -> str:
@@ -306,7 +308,7 @@ def concatenate(call: Call) -> Operand | None:
         joined = f"to_json(list_concat({_elements(left)}, {_elements(right)}))"
         return f"if(json_type({left}) = 'OBJECT' AND json_type({right}) = 'OBJECT', {merged}, {joined})"
 
-    return _changed(call, call.operands, (), write)
+    return _modify_document(call, call.operands, (), write)
 
 
 def delete(call: Call) -> Operand | None:
@@ -320,7 +322,7 @@ def delete(call: Call) -> Operand | None:
         element = (
             f"CASE json_type({{0}}) WHEN 'ARRAY' THEN json_remove({{0}}, printf('$[%d]', {{1}})) {cases} END"
         )
-        return _changed(call, [document], [key], element.format)
+        return _modify_document(call, [document], [key], element.format)
 
     def write(value: str, keys: str) -> str:
         listed = f"list_filter({keys if key.family is Family.ARRAY else f'[{keys}]'}, lambda __key: __key IS NOT NULL)"
@@ -330,7 +332,7 @@ def delete(call: Call) -> Operand | None:
         elements = f"to_json(list_filter(json_extract({value}, '$[*]'), lambda __value: {is_kept}))"
         return f"CASE json_type({value}) WHEN 'OBJECT' THEN {members} WHEN 'ARRAY' THEN {elements} ELSE {scalar} END"
 
-    return _changed(call, [document], [key.cast("VARCHAR") if key.is_untyped else key], write)
+    return _modify_document(call, [document], [key.cast("VARCHAR") if key.is_untyped else key], write)
 
 
 def _at_path(document: str, steps: str, verb: str, change: str) -> str:
@@ -350,7 +352,7 @@ def delete_path(call: Call) -> Operand | None:
     document, path = call.operands
     if not _is_document(document):
         return None
-    return _changed(
+    return _modify_document(
         call,
         [document],
         [as_array(path, "VARCHAR[]")],
@@ -376,7 +378,9 @@ def set_path(call: Call) -> Operand | None:
         )
         return _at_path(old, steps, "set", change)
 
-    return _changed(call, [document, value], [as_array(path, "VARCHAR[]"), creates.cast("BOOLEAN")], write)
+    return _modify_document(
+        call, [document, value], [as_array(path, "VARCHAR[]"), creates.cast("BOOLEAN")], write
+    )
 
 
 def each(call: Call) -> str | None:
@@ -400,6 +404,6 @@ def each(call: Call) -> str | None:
         members = f"list_select({members}, list_grade_up([(strlen(__key), __key) FOR __key IN json_keys(__object)]))"
     rows = f"list_transform({members}, lambda __member: {{'key': __member[1], 'value': {value}}})"
     checked = f"if(json_type(__object) <> 'OBJECT', error({refusal}), {rows})"
-    document = protected(call.operands[0].cast("JSON").sql)
+    document = protect_numbers(call.operands[0].cast("JSON").sql)
     query = f"(SELECT unnest({bind(document, '__object', checked)}, max_depth := 2))"
     return query if call.has_alias else f"{query} AS {name}"

@@ -6,7 +6,7 @@ becomes a string that begins with U+0000, which PostgreSQL does not allow in `js
 
 from __future__ import annotations
 
-from .calls import bind, string, substituted
+from .calls import bind, regexp_replace_sql, string
 
 STRING = r'"(?:[^"\\]|\\.)*"'
 """This regular expression matches a JSON string."""
@@ -24,9 +24,9 @@ _WITHOUT_EXPONENT = bind(
 """This SQL expands the exponent of the protected number `__t`, split into head, whole part, fraction and exponent."""
 
 
-def protected(document: str) -> str:
+def protect_numbers(document: str) -> str:
     """Return SQL that encodes a JSON document's numbers as marked strings, so that DuckDB cannot round them."""
-    marked = substituted(document, rf"({STRING})|(-?\d[\d.eE+-]*)", r'\1"\\u0000\2"')
+    marked = regexp_replace_sql(document, rf"({STRING})|(-?\d[\d.eE+-]*)", r'\1"\\u0000\2"')
     return f"CAST(replace({marked}, {string(_MARK + chr(34))}, '') AS JSON)"
 
 
@@ -35,14 +35,14 @@ def as_json(document: str) -> str:
 
     The keys keep their original order.
     """
-    return substituted(document, r'"\\u0000([^"]*)"', r"\1")
+    return regexp_replace_sql(document, r'"\\u0000([^"]*)"', r"\1")
 
 
 def as_jsonb(document: str) -> str:
     """Return SQL that prints JSON as PostgreSQL's `jsonb`: shorter keys first, blanks after `:` and `,`, no exponents.
 
-    The document's numbers must be encoded as strings by `protected`. Each key gets its length as a marked prefix, by
-    which `json_normalize` then sorts it.
+    The document's numbers must be encoded as strings by `protect_numbers`. Each key gets its length as a marked prefix,
+    by which `json_normalize` then sorts it.
     """
     token = (
         rf"""CASE WHEN suffix(__t, '":') THEN printf({string(_MARK + "K%07d%s")}, strlen(__t[:-2] ->> '$'), __t[2:])"""
@@ -50,4 +50,4 @@ def as_jsonb(document: str) -> str:
     )
     tokens = f"list_transform(regexp_extract_all({document}, {_TOKENS}), lambda __t: {token})"
     lines = f"json_pretty(json_normalize(list_aggr({tokens}, 'string_agg', '')))"
-    return substituted(lines, r'(,)\n( ) *|\n *|\\u0000K\d{7}|"\\u0000([-\d.]+)"', r"\1\2\3")
+    return regexp_replace_sql(lines, r'(,)\n( ) *|\n *|\\u0000K\d{7}|"\\u0000([-\d.]+)"', r"\1\2\3")

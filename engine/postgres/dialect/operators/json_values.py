@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Any
 
 from ....types import quote_string
-from .calls import substituted
+from .calls import regexp_replace_sql
 from .json_text import STRING
 
 _DEPTH = 2
@@ -27,7 +27,7 @@ _EXACT_BELOW = 2**53
 
 def normalized(value: str) -> str:
     """Return SQL for the canonical text of a JSON value, which is the same for values that are equal as `jsonb`."""
-    return substituted(f"json_normalize({value})", rf"({STRING})|[.]0\b", r"\1")
+    return regexp_replace_sql(f"json_normalize({value})", rf"({STRING})|[.]0\b", r"\1")
 
 
 def sort_key(value: str) -> str:
@@ -49,14 +49,14 @@ def _size_key(value: str) -> str:
     """Return SQL for a JSON sort key: the value's type, then its number or size. An empty array sorts first."""
     text = f"CAST({value} AS VARCHAR)"
     size = f"json_array_length({value}) + len(json_keys({value}))"
-    rank = f"if({_is(value, 'ARRAY')} AND {size} = 0, -1, {_rank(value)})"
+    rank = f"if({_has_json_type(value, 'ARRAY')} AND {size} = 0, -1, {_rank(value)})"
     return f"({rank}, coalesce(TRY_CAST({text} AS DOUBLE), {size}), coalesce(TRY_CAST({text} AS HUGEINT), 0))"
 
 
 def keys(value: str) -> str:
     """Return SQL for an object's keys, an array's string elements, or a string itself, as a list."""
-    values = f"CASE WHEN {_is(value, 'ARRAY')} THEN {_elements(value)} ELSE [{value}] END"
-    texts = f"list_filter({values}, lambda jsonb_one: {_is('jsonb_one', 'VARCHAR')})"
+    values = f"CASE WHEN {_has_json_type(value, 'ARRAY')} THEN {_elements(value)} ELSE [{value}] END"
+    texts = f"list_filter({values}, lambda jsonb_one: {_has_json_type('jsonb_one', 'VARCHAR')})"
     plain = f"list_transform({texts}, lambda jsonb_one: json_extract_string(jsonb_one, '$'))"
     return f"list_concat(json_keys({value}), {plain})"
 
@@ -79,19 +79,19 @@ def known_contains(whole: Any, part: str) -> str:
 def contains(whole: str, part: str) -> str:
     """Return SQL that tests whether one JSON expression contains another."""
     listed = f"CASE WHEN {_rank(whole)} = 4 AND {_rank(part)} < 4 THEN json_array({part}) ELSE {part} END"
-    return _has(whole, listed, _DEPTH)
+    return _contains_to_depth(whole, listed, _DEPTH)
 
 
 def _has_known(whole: str, part: Any, level: int) -> str:
     """Return SQL that tests recursively whether the JSON expression `whole` contains the Python value `part`."""
     if isinstance(part, dict):
         inner = [_has_known(_member(whole, key), value, level) for key, value in part.items()]
-        return f"({' AND '.join([_is(whole, 'OBJECT'), *inner])})"
+        return f"({' AND '.join([_has_json_type(whole, 'OBJECT'), *inner])})"
     if not isinstance(part, list):
         return _equals(whole, part)
     one = f"jsonb_{level}"
     inner = [f"{_count(_elements(whole), one, _has_known(one, value, level + 1))} > 0" for value in part]
-    return f"({' AND '.join([_is(whole, 'ARRAY'), *inner])})"
+    return f"({' AND '.join([_has_json_type(whole, 'ARRAY'), *inner])})"
 
 
 def _known_has(whole: Any, part: str, level: int) -> str:
@@ -102,19 +102,19 @@ def _known_has(whole: Any, part: str, level: int) -> str:
             f"({_member(part, key)} IS NULL OR {_known_has(value, _member(part, key), level)})"
             for key, value in whole.items()
         ]
-        return f"({' AND '.join([_is(part, 'OBJECT'), names, *inner])})"
+        return f"({' AND '.join([_has_json_type(part, 'OBJECT'), names, *inner])})"
     if not isinstance(whole, list):
         return _equals(part, whole)
     one = f"jsonb_{level}"
     is_there = " OR ".join(_known_has(value, one, level + 1) for value in whole) or "false"
-    return f"({_is(part, 'ARRAY')} AND {_count(_elements(part), one, f'({is_there}) IS NOT TRUE')} = 0)"
+    return f"({_has_json_type(part, 'ARRAY')} AND {_count(_elements(part), one, f'({is_there}) IS NOT TRUE')} = 0)"
 
 
-def _has(whole: str, part: str, depth: int) -> str:
+def _contains_to_depth(whole: str, part: str, depth: int) -> str:
     """Return SQL that tests containment of two JSON expressions to `depth` levels, and fails if deeper ones matter."""
     ours, theirs = f"jsonb_w{depth}", f"jsonb_p{depth}"
     if depth:
-        below = _has(f"{ours}[2]", f"{theirs}[2]", depth - 1)
+        below = _contains_to_depth(f"{ours}[2]", f"{theirs}[2]", depth - 1)
         same = f"CASE WHEN {ours}[1] IS NOT DISTINCT FROM {theirs}[1] THEN {below} END"
         inner = f"{_count(_children(part), theirs, f'{_count(_children(whole), ours, same)} = 0')} = 0"
     else:
@@ -129,16 +129,16 @@ def _equals(value: str, scalar: Any) -> str:
     """Return SQL that tests whether a JSON value equals a Python scalar in both type and value."""
     text = f"json_extract_string({value}, '$')"
     if scalar is None:
-        return _is(value, "NULL")
+        return _has_json_type(value, "NULL")
     if isinstance(scalar, bool):
-        return f"({_is(value, 'BOOLEAN')} AND {text} = '{str(scalar).lower()}')"
+        return f"({_has_json_type(value, 'BOOLEAN')} AND {text} = '{str(scalar).lower()}')"
     if isinstance(scalar, str):
-        return f"({_is(value, 'VARCHAR')} AND {text} = {quote_string(scalar)})"
+        return f"({_has_json_type(value, 'VARCHAR')} AND {text} = {quote_string(scalar)})"
     kind = "BIGNUM" if isinstance(scalar, int) and abs(scalar) >= _EXACT_BELOW else "DOUBLE"
     return f"(TRY_CAST(CAST({value} AS VARCHAR) AS {kind}) = CAST('{scalar}' AS {kind}))"
 
 
-def _is(value: str, kind: str) -> str:
+def _has_json_type(value: str, kind: str) -> str:
     """Return SQL that tests whether a value has the JSON type `kind`, such as ARRAY."""
     return f"json_type({value}) = '{kind}'"
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 
 from ....types import quote_string
-from .calls import Call, bind, substituted
+from .calls import Call, bind, regexp_replace_sql
 
 _TEMPLATE = re.compile(
     r"(?P<compact>FM)?(?P<before>[$ ]*)(?P<plus>S)?(?P<whole>[09]+(?:[,G][09]+)*)(?:[.D](?P<fraction>[09]+))?"
@@ -49,7 +49,7 @@ def _digits(digits: str, whole: str, fraction: str, *, is_compact: bool) -> str:
     text = f"lpad(lpad({digits}, greatest(length({digits}), {least})::INT32, '0'), {len(places)}, ' ')"
     if len(groups) > 1:
         pattern = "".join(f"(.{{{len(group)}}})" for group in groups)
-        text = substituted(text, pattern, ",".join(f"\\{number + 1}" for number in range(len(groups))))
+        text = regexp_replace_sql(text, pattern, ",".join(f"\\{number + 1}" for number in range(len(groups))))
     text = f"ltrim({text}, ' ,')"
     if not fraction:
         return text
@@ -57,4 +57,4 @@ def _digits(digits: str, whole: str, fraction: str, *, is_compact: bool) -> str:
     if not is_compact:
         return text
     optional = len(fraction) - len(fraction.rstrip("9"))
-    return substituted(substituted(text, f"0{{0,{optional}}}$", ""), "^[.]$", "0.")
+    return regexp_replace_sql(regexp_replace_sql(text, f"0{{0,{optional}}}$", ""), "^[.]$", "0.")

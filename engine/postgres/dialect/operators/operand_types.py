@@ -38,7 +38,7 @@ from .parser import Expressions, blanked, number_class
 
 _FUNCTION, _FIELD = "pi", "duckraft_operand_"
 _REPORTED_TYPE = re.compile(rf"{_FIELD}(\d+) (.*?)(?=, {_FIELD}|\)\)'[.] You might)", re.DOTALL)
-_SHAPES, _LONGEST_TEXT = 4096, 16_384
+_CACHE_SIZE, _MAX_CACHED_CHARS = 4096, 16_384
 _TYPED_BY_STRING = re.compile(
     r"(?i)(?:\bread_\w+|\bquery\w*|from_json|struct_extract)\s*\(|\b(?:from|join)\s*'"
 )
@@ -62,7 +62,7 @@ def probe(operands: Iterable[tuple[int, str]]) -> str:
     return f"{_FUNCTION}(struct_pack({fields}))"
 
 
-def ask(context: Context, sql: str, translate: Callable[[str], str]) -> tuple[dict[int, str], str]:
+def run_type_probe(context: Context, sql: str, translate: Callable[[str], str]) -> tuple[dict[int, str], str]:
     """Bind SQL that has deliberately failing calls, and read the types of their operands from DuckDB's error.
 
     Return the types by operand number, for the first such call that the binder reaches, and the error message.
@@ -155,12 +155,16 @@ class Shape:
 
 def _shapes(_gateway: Gateway) -> BoundedCache[Hashable, Shape]:
     """Create a database's cache of operand types, keyed by statement shape."""
-    return BoundedCache(_SHAPES)
+    return BoundedCache(_CACHE_SIZE)
 
 
 def shape_of(context: Context, sql: str, types: Mapping[str, str]) -> Shape:
     """Return the cached operand types for statements that differ from `sql` only in literals, or an empty `Shape`."""
-    if len(sql) > _LONGEST_TEXT or _may_name_session_objects(context, sql) or _TYPED_BY_STRING.search(sql):
+    if (
+        len(sql) > _MAX_CACHED_CHARS
+        or _may_name_session_objects(context, sql)
+        or _TYPED_BY_STRING.search(sql)
+    ):
         return Shape(lambda _: None)
     found = fingerprint(sql)
     text = " ".join(map(blanked, significant(sql))) if found is None else found[0]
@@ -204,7 +208,7 @@ class Names:
         return [table for table in self._catalog.listed_tables() if table.name.lower() in self._named]
 
     @cached_property
-    def _has_others(self) -> bool:
+    def _may_name_non_tables(self) -> bool:
         """Return whether the statement may name a view, a type, a macro or a temporary object."""
         definitions = (one for one in self._catalog.definitions if one.kind != "SCHEMA")
         return _may_name_session_objects(self._context, self._sql) or any(
@@ -212,15 +216,15 @@ class Names:
         )
 
     @property
-    def is_only_about_catalog(self) -> bool:
+    def reads_only_pg_catalog(self) -> bool:
         """Return whether the statement reads only PostgreSQL's catalog, whose queries are translated separately."""
-        return not self._named.isdisjoint(relations()) and not self._tables and not self._has_others
+        return not self._named.isdisjoint(relations()) and not self._tables and not self._may_name_non_tables
 
     @cached_property
     def families(self) -> set[Family]:
         """Return the type categories, such as JSON or ARRAY, that may occur in the statement, by its tables and
         text."""
-        if self._has_others:
+        if self._may_name_non_tables:
             return set(Family)
         folded = self._sql.lower()
         hinted = {family for family, hint in _HINTS.items() if hint.search(folded)}
@@ -235,8 +239,8 @@ class Names:
         """
         qualifier, name = qualifier.lower(), name.lower()
         columns, queries = self._aliases
-        is_open = qualifier in queries if qualifier else name in columns or self._has_hidden_columns
-        found = [] if is_open else self._columns.get((qualifier, name), [])
+        is_ambiguous = qualifier in queries if qualifier else name in columns or self._has_hidden_columns
+        found = [] if is_ambiguous else self._columns.get((qualifier, name), [])
         kinds = {column.type for column, _ in found}
         declared = {column.declared or ("json" if column.type == "JSON" else "") for column, _ in found}
         is_plain = len(kinds) == 1 and family_of(min(kinds)) is Family.OTHER

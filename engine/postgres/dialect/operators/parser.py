@@ -74,7 +74,7 @@ class Expressions:
 
     def __init__(self, sql: str) -> None:
         self.sql = sql
-        self.lexemes = [part for lexeme in significant(sql) for part in _without_signs(lexeme)]
+        self.lexemes = [part for lexeme in significant(sql) for part in _split_signs(lexeme)]
         self.words = [lexeme.upper or lexeme.text for lexeme in self.lexemes]
         self.shape = [blanked(lexeme) for lexeme in self.lexemes]
         self._has_set_operation = not {"UNION", "INTERSECT", "EXCEPT"}.isdisjoint(self.words)
@@ -108,14 +108,14 @@ class Expressions:
             name = self.lexemes[node.first].identifier.lower()
             before = node.first - 1 - (self.word(node.first - 1) == "AS")
             is_alias = before < node.first - 1 or self._ends_operand(before)
-            is_common = self.word(node.last) == "AS" and self.word(node.last + 1) in (
+            is_cte = self.word(node.last) == "AS" and self.word(node.last + 1) in (
                 "(",
                 "NOT",
                 "MATERIALIZED",
             )
             if is_alias or node.operator != "NAME":  # A column is named after its function, too.
                 columns.add(name)
-            if is_common or (is_alias and (self.word(before) == ")" or node.operator != "NAME")):
+            if is_cte or (is_alias and (self.word(before) == ")" or node.operator != "NAME")):
                 queries.add(name)
                 columns.update(self.lexemes[one.first].identifier.lower() for one in node.operands)
         return columns, queries
@@ -329,7 +329,7 @@ class Expressions:
             return [], inner
         return self._parts(inner, [opening, *self._separators(opening, (",",)), closing]), []
 
-    def _aggregated(self, opening: int) -> tuple[list[Node], list[Node]]:
+    def _aggregate_arguments(self, opening: int) -> tuple[list[Node], list[Node]]:
         """Return an aggregate's arguments, skipping DISTINCT or ALL, and the expressions of its ORDER BY."""
         closing, inner = self._groups[opening]
         start = opening + (self.word(opening + 1) in ("DISTINCT", "ALL"))
@@ -378,7 +378,7 @@ class Expressions:
                 self._node("", opening, closing, [])
             ]
             return self._node("CAST", first, closing + 1, [value], " ".join(self.words[at[0] + 1 : closing]))
-        items, others = self._aggregated(opening) if name.endswith("_agg") else self._items(opening)
+        items, others = self._aggregate_arguments(opening) if name.endswith("_agg") else self._items(opening)
         last = closing + 1
         while self.word(last) in ("FILTER", "OVER", "WITHIN"):
             last += 2 if self.words[last] == "WITHIN" else 1
@@ -400,7 +400,7 @@ def number_class(text: str) -> str:
     return "0" * (1 + (len(text) > 9) + (len(text) > 18)) if text.isdecimal() else "0.0"
 
 
-def _without_signs(lexeme: Lexeme) -> list[Lexeme]:
+def _split_signs(lexeme: Lexeme) -> list[Lexeme]:
     """Split trailing signs off an operator, as PostgreSQL does: `<-` becomes `<` and `-`."""
     text = lexeme.text
     if lexeme.kind is not Kind.SYMBOL or text[-1] not in "+-" or not _KEEP_SIGN.isdisjoint(text):

@@ -21,7 +21,7 @@ from ....parser.lexer import Kind, significant
 from ..column_names import implicit_aliases
 from .calls import UNKNOWN, UNTYPED, Call, Operand
 from .json_operators import unformatted
-from .operand_types import Names, Shape, ask, probe, shape_of
+from .operand_types import Names, Shape, probe, run_type_probe, shape_of
 from .parser import Expressions, Node
 from .rules import RULES, Rule
 
@@ -49,9 +49,9 @@ _CAST_TYPES = {
     **{name: (kind, "") for name, kind in (("INT", "INTEGER"), ("INT4", "INTEGER"), ("INT8", "BIGINT"))},
     **{name: (name, "") for name in ("INTEGER", "BIGINT", "SMALLINT", "BOOLEAN", "UUID")},
 }
-_MOST_BOUND = 5_000_000
+_MAX_PROBED_CHARS = 5_000_000
 """Probing binds at most this many characters per statement, which takes about ten seconds."""
-_GIVES_JSON = re.compile(r"(?:json_\w+|\w*to_json)\(\)")
+_RETURNS_JSON = re.compile(r"(?:json_\w+|\w*to_json)\(\)")
 _REPEATABLE = frozenset({"()", "SIGN", "CAST", "LITERAL", "ARRAY", "+", "-", "*"})
 
 
@@ -77,7 +77,9 @@ def with_operators(
         shape.keep(is_plain=True)
         return sql
     statement = _Statement(context, Expressions(sql), shape, types, values)
-    if not statement.pending() or _find_types(statement, shape, partial(ask, context, translate=translate)):
+    if not statement.pending() or _find_types(
+        statement, shape, partial(run_type_probe, context, translate=translate)
+    ):
         shape.keep(is_plain=not statement.has_rules)
     return statement.text()
 
@@ -89,13 +91,13 @@ def _find_types(
 
     The types are stored in `shape`. Raises errors.Error.
     """
-    if statement.names.is_only_about_catalog:
+    if statement.names.reads_only_pg_catalog:
         return False
-    budget = _MOST_BOUND
+    budget = _MAX_PROBED_CHARS
 
     def learn(only: str | None) -> tuple[bool, str]:
         nonlocal budget
-        text = statement.probing(only)
+        text = statement.probe_sql(only)
         budget -= len(text)
         if budget < 0:
             raise ProgrammingError(
@@ -104,15 +106,15 @@ def _find_types(
                 hint="Split it, or cast the operands of its operators.",
             )
         interruption.allow_cancel()
-        found, objection = ask(text)
+        found, binder_error = ask(text)
         shape.types.update((statement.probed[number], kind) for number, kind in found.items())
-        return bool(found), objection
+        return bool(found), binder_error
 
     while pending := statement.pending():
-        is_found, objection = learn(None)
+        is_found, binder_error = learn(None)
         # If one probe caused the error rather than the statement itself, the other operands must still be typed.
         if not is_found and (
-            (objection and objection == learn("")[1]) or not any(learn(key)[0] for key in pending)
+            (binder_error and binder_error == learn("")[1]) or not any(learn(key)[0] for key in pending)
         ):
             return False
     return True
@@ -165,7 +167,7 @@ class _Statement:
         self._written = self._rewritten(None, with_nulls=False)
         return list(dict.fromkeys(self.probed))
 
-    def probing(self, only: str | None) -> str:
+    def probe_sql(self, only: str | None) -> str:
         """Return the SQL with calls inserted that make DuckDB's binder fail and report the unknown operand types.
 
         `only` is the key of the single operand to ask about, or None for all.
@@ -213,7 +215,7 @@ class _Statement:
         operands = tuple(self._done[one] for one in node.operands)
         plain = self._as_written(node, operands)
         has_rules = node.operator in RULES and not self._is_macro(node.operator)
-        result = self._by_rules(node, operands) if has_rules else None
+        result = self._apply_rules(node, operands) if has_rules else None
         if isinstance(result, str):
             result = plain if result == plain.sql else Operand(result, plain.type, plain.declared)
         if result is not None and result.extraction is not None:
@@ -258,7 +260,7 @@ class _Statement:
             return replace(self.names.column(qualifier, name), sql=text)
         whole = Operand(
             text,
-            declared="json" if _GIVES_JSON.fullmatch(node.operator) else "",
+            declared="json" if _RETURNS_JSON.fullmatch(node.operator) else "",
             is_simple=node.operator in _REPEATABLE
             and node.operands == node.children
             and all(one.is_simple for one in operands),
@@ -299,7 +301,7 @@ class _Statement:
             has_parameter=True,
         )
 
-    def _by_rules(self, node: Node, operands: tuple[Operand, ...]) -> Operand | str | None:
+    def _apply_rules(self, node: Node, operands: tuple[Operand, ...]) -> Operand | str | None:
         """Translate an operator or function call by the first matching rule, or return None to leave it unchanged.
 
         If operand types are still unknown, return a call that makes DuckDB's binder report them.
@@ -320,14 +322,14 @@ class _Statement:
         rules = [rule for rule in RULES[node.operator] if self._may_apply(rule, call)]
         if any(rule.families or rule.needs_types for rule in rules):
             call = replace(call, operands=tuple(map(self._typed, node.operands)))
-            asked = {
+            to_probe = {
                 key: one.sql
                 for key, one in zip(map(self._key, node.operands), call.operands, strict=True)
                 if one.type is None
             }
-            if asked:
-                self.probed += asked
-                return probe(enumerate(asked.values(), start=len(self.probed) - len(asked)))
+            if to_probe:
+                self.probed += to_probe
+                return probe(enumerate(to_probe.values(), start=len(self.probed) - len(to_probe)))
         for rule in rules:
             if not rule.families or any(one.family in rule.families for one in call.operands):
                 self.has_rules = True

@@ -83,7 +83,7 @@ def _cast_numeric_parameter(call: Call) -> str | None:
     return call.with_operands([one.cast("numeric") if one.type == UNTYPED else one for one in call.operands])
 
 
-def _has_open_parameter(call: Call) -> bool:
+def _writes_untyped_parameter(call: Call) -> bool:
     """Return whether a call is in DML and has an untyped parameter as an operand."""
     return call.is_write and any(one.type == UNTYPED and one.has_parameter for one in call.operands)
 
@@ -124,7 +124,7 @@ def _has_extraction(call: Call) -> bool:
     return any(one.extraction is not None for one in call.operands)
 
 
-def _is_about_jsonb(call: Call) -> bool:
+def _compares_as_jsonb(call: Call) -> bool:
     """Return whether to compare as `jsonb`. In DuckDB's dialect, that requires a cast to `jsonb`."""
     is_cast = any(
         one.type == "JSON" and one.declared == "jsonb" and one.extraction is None for one in call.operands
@@ -161,7 +161,7 @@ _RULES = (
         ("json_agg()", "jsonb_agg()"), json_conversion.convert_aggregated, needs_types=True, is_addition=True
     ),
     Rule(("@>", "<@"), json_operators.contains, _JSON, is_addition=True),
-    Rule(_COMPARING, json_operators.compare, _JSON, _is_about_jsonb, is_addition=True),
+    Rule(_COMPARING, json_operators.compare, _JSON, _compares_as_jsonb, is_addition=True),
     Rule(("ORDER",), json_operators.sort_key, _JSON, _is_declared("jsonb")),
     Rule(("-",), json_operators.delete, _JSON),
     Rule(("[]",), json_operators.subscript, _JSON, lambda call: not call.is_stored),
@@ -181,7 +181,7 @@ _RULES = (
     Rule(("+",), datetimes.add, _DATETIME, _has_no_number),
     Rule(("-",), datetimes.subtract, _DATETIME, _has_no_number),
     Rule(("*", "/"), datetimes.scale, _DATETIME),
-    Rule(("+", "-", "*", "/"), _cast_numeric_parameter, (Family.NUMERIC,), _has_open_parameter),
+    Rule(("+", "-", "*", "/"), _cast_numeric_parameter, (Family.NUMERIC,), _writes_untyped_parameter),
     Rule(("AT TIME ZONE",), datetimes.at_time_zone),
     Rule(("date_trunc()",), datetimes.truncate, when=lambda call: len(call.operands) == 3, is_addition=True),
     Rule(("to_char()",), number_formats.to_char, is_addition=True),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from . import json_operators
-from .calls import UNKNOWN, Call, Family, Operand, bind, string, substituted
+from .calls import UNKNOWN, Call, Family, Operand, bind, regexp_replace_sql, string
 
 _TEXT = re.compile(r"(?:PG_CATALOG \. )?(?:TEXT|VARCHAR|CHARACTER VARYING)")
 _BRACKET = r"\[\^?\]?(?:\[:\w+:\]|\\.|[^\]])*\]"
@@ -55,13 +55,13 @@ def as_text(call: Call, operand: Operand) -> Operand:
 
 def _float_text(text: str) -> str:
     """Return SQL that respells a float's text as PostgreSQL does: no `.0`, and `Infinity` and `NaN`."""
-    return f"replace(replace({substituted(text, '[.]0$', '')}, 'inf', 'Infinity'), 'nan', 'NaN')"
+    return f"replace(replace({regexp_replace_sql(text, '[.]0$', '')}, 'inf', 'Infinity'), 'nan', 'NaN')"
 
 
 def _interval_text(text: str) -> str:
     """Return SQL that respells an interval's text as PostgreSQL does: `mons`, `-1 days`, `+` after a negative part."""
-    text = substituted(f"replace({text}, 'month', 'mon')", "(-1 [a-z]+)", r"\1s")
-    return substituted(text, "(-[0-9]+ [a-z]+ )([0-9])", r"\1+\2")
+    text = regexp_replace_sql(f"replace({text}, 'month', 'mon')", "(-1 [a-z]+)", r"\1s")
+    return regexp_replace_sql(text, "(-[0-9]+ [a-z]+ )([0-9])", r"\1+\2")
 
 
 def _array_text(call: Call, array: Operand) -> str:
@@ -72,7 +72,7 @@ def _array_text(call: Call, array: Operand) -> str:
         text = "left(CAST(__element AS VARCHAR), 1)"
     if element.family is not Family.ARRAY:
         needs_quotes = string(r'(?i)^null$|^$|[{},"\\\s]')
-        escaped = substituted("__text", r'["\\]', r"\\\0")
+        escaped = regexp_replace_sql("__text", r'["\\]', r"\\\0")
         quoted = f"""if(regexp_matches(__text, {needs_quotes}), '"' || {escaped} || '"', __text)"""
         text = bind(f"CAST({text} AS VARCHAR)", "__text", quoted)
     elements = f"list_transform({array.sql}, lambda __element: coalesce({text}, 'NULL'))"
@@ -145,7 +145,7 @@ def _regex(pattern: Operand) -> Operand:
     if pattern.literal is None:
         text = pattern.cast("VARCHAR").sql if pattern.is_untyped else pattern.sql
         for old, new in _REGEX_STEPS:
-            text = substituted(text, old, new)
+            text = regexp_replace_sql(text, old, new)
         return pattern.written(f"('(?s)' || {text})")
     text = pattern.literal
     for old, new in _REGEX_STEPS:

@@ -16,7 +16,7 @@ from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.monitoring.alerts.builtin import BUILT_IN
 from duckraft.engine.monitoring.alerts.conditions import Conditions
 from duckraft.engine.session import Session
-from tests.engine.backup.commanded import archived_in, error_of
+from tests.engine.backup.command_support import archived_in, error_of
 from tests.engine.executor.support import until
 
 
@@ -25,7 +25,7 @@ def firing(database: Database) -> set[str]:
     return {
         key
         for key, rule in BUILT_IN.items()
-        if key.startswith(("archive", "backup")) and conditions.look(rule).is_true
+        if key.startswith(("archive", "backup")) and conditions.evaluate(rule).is_true
     }
 
 
@@ -89,7 +89,7 @@ def test_what_cannot_be_is_refused(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ARCHIVE_SETTINGS)
-def test_no_right_is_enough_to_change_a_setting(database: Database, session: Session, name: str) -> None:
+def test_no_privilege_is_enough_to_change_a_setting(database: Database, session: Session, name: str) -> None:
     def refusals(client: Client) -> set[str]:
         with database.session(client) as remote:
             return {

@@ -8,7 +8,7 @@ from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.gateway.shards.names import shard_table
 from duckraft.engine.storage import duck
 from tests.configurations.groups import with_groups
-from tests.engine.gateway.support import create_as_before, error_of, rows
+from tests.engine.gateway.support import create_legacy_table, error_of, rows
 
 pytestmark = pytest.mark.sql
 
@@ -36,7 +36,10 @@ def on_every_shard(database, name, sql):
     for one in with_groups(database):
         table = one.catalog.table("main", name)
         for shard in range(len(table.placements)) if table else ():
-            with one.gateway.internal_connection() as connection, one.gateway.versions.changing(table.homes):
+            with (
+                one.gateway.internal_connection() as connection,
+                one.gateway.versions.changing(table.shard_numbers),
+            ):
                 duck.execute(connection, sql.format(shard_table(table, shard)))
             count += 1
     return count
@@ -141,7 +144,7 @@ def test_it_needs_select_on_both_ends_of_a_foreign_key(shop):
 def test_it_covers_the_keys_that_duckdb_enforces(session):
     session.execute("CREATE TABLE kinds (id INT PRIMARY KEY, name VARCHAR) REFERENCE")
     session.execute("CREATE UNIQUE INDEX names ON kinds (upper(name))")
-    create_as_before(session, "CREATE TABLE things (kind INT REFERENCES kinds (id)) REFERENCE")
+    create_legacy_table(session, "CREATE TABLE things (kind INT REFERENCES kinds (id)) REFERENCE")
     assert [row[2:5] for row in rows(session, "CHECK TABLE kinds")] == [
         ("kinds_pkey", "PRIMARY KEY", "ok"),
         ("names", "UNIQUE INDEX", "ok"),

@@ -11,7 +11,7 @@ import pytest
 
 from duckraft.engine.admin.measurements import group_replicas
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.services.group_queries import ask_groups
+from duckraft.engine.gateway.services.group_queries import query_available_groups
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.monitoring.alerts.builtin import CLUSTER_RULES
 from duckraft.engine.monitoring.alerts.conditions import Conditions
@@ -40,7 +40,7 @@ class Groups(FakeGroups):
 @pytest.fixture
 def groups(database: Database, monkeypatch: pytest.MonkeyPatch) -> Iterator[Groups]:
     monkeypatch.setattr(
-        group_replicas, "ask_groups", partial(ask_groups, timeout_s=60)
+        group_replicas, "query_available_groups", partial(query_available_groups, timeout_s=60)
     )  # The machine may be busy.
     with Database.open(None, shards=1) as east:
         cluster = database.gateway.cluster = FakeCluster()
@@ -53,7 +53,7 @@ def firing(database: Database) -> dict[str, object]:
     """The values of the rules about groups that are true now."""
     conditions = Conditions(lambda _: database.session())
     looks = {
-        rule.name: conditions.look(rule, patiently=True) for rule in CLUSTER_RULES if "group" in rule.name
+        rule.name: conditions.evaluate(rule, patiently=True) for rule in CLUSTER_RULES if "group" in rule.name
     }
     assert not any(look.error for look in looks.values())
     return {name: look.value for name, look in looks.items() if look.is_true}

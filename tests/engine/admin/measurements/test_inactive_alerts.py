@@ -36,7 +36,7 @@ def of_cluster(**changes: object) -> Trouble:
 def assert_found(database: Database, *keys: str) -> None:
     """These rules are true, and not moot."""
     conditions = Conditions(lambda _: database.session())
-    assert [key for key in keys if not conditions.look(BUILT_IN[key]).is_true] == []
+    assert [key for key in keys if not conditions.evaluate(BUILT_IN[key]).is_true] == []
     assert inactive_alert_keys(database.gateway).isdisjoint(keys)
 
 
@@ -65,7 +65,7 @@ def test_trouble_of_a_cluster_is_not_moot(database: Database, trouble: Trouble, 
 
 
 def test_a_machine_without_memory_is_not_moot(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(machine, "free_share", lambda: 0.001)
+    monkeypatch.setattr(machine, "free_fraction", lambda: 0.001)
     assert_found(database, "memory_low")
 
 

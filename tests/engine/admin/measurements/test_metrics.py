@@ -56,7 +56,7 @@ def test_every_metric_can_be_read_and_parsed(database: Database, session: Sessio
 
 
 @pytest.mark.slow
-def test_sql_reads_the_same_figures(session: Session) -> None:
+def test_sql_reads_the_same_statistics(session: Session) -> None:
     session.execute("CREATE TABLE t (a INTEGER) SHARD BY HASH (a)")
     session.execute("INSERT INTO t SELECT range FROM range(100)")
     found = session.execute(

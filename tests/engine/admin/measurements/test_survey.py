@@ -63,7 +63,7 @@ def test_tables_that_move_together_are_one_for_the_rules(home: Database) -> None
     tell(home, n2=[use(1, 2), use(1, 3, table="u v")])
     found = survey(home.gateway)
     assert [
-        (one.name, one.beside, one.shards[0].load, one.shards[0].bytes) for one in found.state.tables
+        (one.name, one.colocated, one.shards[0].load, one.shards[0].bytes) for one in found.state.tables
     ] == [
         ("other", (), 0, 0),
         ("t", ('"u v"',), 5, 160),

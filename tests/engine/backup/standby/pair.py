@@ -15,8 +15,8 @@ from duckraft.engine.database import Database
 from duckraft.engine.gateway.services.standby import StandbyStatus
 from duckraft.engine.types import Row
 
-PATIENCE_S = 60.0
-DEADLY = SAVED, DEFINED, PROMOTED = "standby-saved", "standby-defined", "standby-promoted"
+TIMEOUT_S = 60.0
+CRASH_POINTS = SAVED, DEFINED, PROMOTED = "standby-saved", "standby-defined", "standby-promoted"
 """These are the crash points of a standby."""
 
 
@@ -54,7 +54,7 @@ class Pair:
         self.wait_for(lambda status: status.as_of_us >= until_us)
 
     def wait_for(self, condition: Callable[[StandbyStatus], object]) -> StandbyStatus:
-        ends_at = time.monotonic() + PATIENCE_S
+        ends_at = time.monotonic() + TIMEOUT_S
         control = self.standby.gateway.standby
         assert control is not None
         while (status := control.status()) is None or not condition(status):
@@ -77,6 +77,6 @@ def run(database: Database, *statements: str) -> list[Row]:
 
 def contents(database: Database) -> tuple[object, ...]:
     """Return a database's row checksums, and its catalog without the fields that differ on a standby."""
-    with database.gateway.write_lock, ChecksumSnapshot(database.gateway) as moment:
+    with database.gateway.write_lock, ChecksumSnapshot(database.gateway) as snapshot:
         own = {"database_id": "", "position": 0, "archive": ArchiveSettings(), "standby": None}
-        return moment.checksums(), replace(database.catalog, **own)
+        return snapshot.checksums(), replace(database.catalog, **own)

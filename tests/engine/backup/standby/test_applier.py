@@ -21,7 +21,7 @@ from duckraft.engine.catalog.model import DistributedTable
 from duckraft.engine.catalog.store import encode
 from duckraft.engine.errors import NotSupportedError, SerializationError
 from duckraft.engine.storage import operations
-from duckraft.engine.storage.archive.changes import CatalogChange, Change, Changes, Commit, Parts
+from duckraft.engine.storage.archive.changes import CatalogChange, Change, Changes, Commit, TransactionBuffer
 from tests.engine.backup.standby import workload
 from tests.engine.backup.standby.pair import DEFINED, SAVED, Pair, contents, run
 
@@ -184,7 +184,7 @@ def test_it_opens_between_the_commit_of_a_replacement_and_its_catalog(
 
 def _shard_by_shard(commit: Commit) -> Iterator[Commit]:
     for offset, (number, data) in enumerate(commit.parts):
-        parts = Parts(0, None)
+        parts = TransactionBuffer(0, None)
         parts.add([(number, data)])
         yield replace(commit, position=commit.position + offset, parts=parts)
 
@@ -239,9 +239,9 @@ def test_who_was_the_primary_before_applies_nothing_again(pair: Pair, by_hand: B
     assert contents(pair.standby) == contents(pair.source)
 
 
-def test_it_stops_before_a_table_over_groups(pair: Pair, by_hand: ByHand) -> None:
+def test_it_stops_before_a_distributed_table(pair: Pair, by_hand: ByHand) -> None:
     catalog = pair.source.catalog
-    grouped = catalog.with_grouped(
+    grouped = catalog.with_distributed(
         DistributedTable(replace(catalog.tables["main", "t"], name="far"), ("g1", "g2"))
     )
     with pytest.raises(NotSupportedError, match='distributed tables, such as "far"'):

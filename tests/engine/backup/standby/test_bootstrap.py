@@ -57,13 +57,13 @@ def test_it_is_made_of_what_is_before_a_change_that_the_log_has_half(
     assert contents(pair.standby) == contents(pair.source)
 
 
-def test_tables_over_groups_are_refused_and_nothing_is_left(pair: Pair) -> None:
+def test_distributed_tables_are_refused_and_nothing_is_left(pair: Pair) -> None:
     run(pair.source, TABLE)
     pair.archiver.configure(location=str(pair.archive))
     catalog = pair.source.catalog
     far = DistributedTable(replace(catalog.tables["main", "t"], name="far", placements=()), ("g1", "g2"))
     with pair.source.gateway.write_lock:
-        pair.source.gateway.catalogs.publish(catalog.with_grouped(far))
+        pair.source.gateway.catalogs.publish(catalog.with_distributed(far))
     pair.archiver.flush()
     with pytest.raises(NotSupportedError, match="distributed tables"):
         make_standby(str(pair.archive), pair.path, threads=1)

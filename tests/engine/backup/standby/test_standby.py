@@ -19,7 +19,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, LockTimeoutError
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.storage.archive.timeline import Timeline
-from tests.engine.backup.standby.pair import PATIENCE_S, PROMOTED, Pair, contents, run
+from tests.engine.backup.standby.pair import PROMOTED, TIMEOUT_S, Pair, contents, run
 
 pytestmark = pytest.mark.slow
 
@@ -205,13 +205,13 @@ def test_nowait_does_not_wait_for_a_store_that_hangs(pair: Pair, monkeypatch: py
 
     def hanging(timeline: Timeline, after: int) -> object:
         hangs.set()
-        goes_on.wait(PATIENCE_S)
+        goes_on.wait(TIMEOUT_S)
         return segments(timeline, after)
 
     monkeypatch.setattr(Timeline, "segments", hanging)
     control = pair.standby.gateway.standby
     assert isinstance(control, standby.Standby)
-    assert hangs.wait(PATIENCE_S)
+    assert hangs.wait(TIMEOUT_S)
     run(pair.standby, "PROMOTE NOWAIT", "INSERT INTO t VALUES (3, 3)")
     goes_on.set()
     control._thread.join()

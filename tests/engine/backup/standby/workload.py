@@ -19,21 +19,21 @@ TABLES = (
 _Step = Callable[[random.Random, int], list[str]]
 
 
-def moves(chance: random.Random) -> list[str]:
+def transfer_updates(rng: random.Random) -> list[str]:
     """Return the two UPDATEs that transfer a random amount between two accounts."""
-    giver, taker = chance.sample(range(ACCOUNTS), 2)
-    amount = chance.randint(1, 9)
+    giver, taker = rng.sample(range(ACCOUNTS), 2)
+    amount = rng.randint(1, 9)
     return [
         f"UPDATE accounts SET balance = balance - {amount} WHERE id = {giver}",
         f"UPDATE accounts SET balance = balance + {amount} WHERE id = {taker}",
     ]
 
 
-def transfers(chance: random.Random, _number: int) -> list[str]:
-    return [sql for _ in range(3) for sql in ("BEGIN", *moves(chance), "COMMIT")]
+def transfers(rng: random.Random, _number: int) -> list[str]:
+    return [sql for _ in range(3) for sql in ("BEGIN", *transfer_updates(rng), "COMMIT")]
 
 
-def _inserts(_chance: random.Random, number: int) -> list[str]:
+def _inserts(_rng: random.Random, number: int) -> list[str]:
     return [
         *(f"INSERT INTO events VALUES ({-number}, 'one of {count}')" for count in range(5)),
         "INSERT INTO events (what) VALUES (uuid()), (now())",
@@ -43,7 +43,7 @@ def _inserts(_chance: random.Random, number: int) -> list[str]:
     ]
 
 
-def _load(_chance: random.Random, number: int) -> list[str]:
+def _load(_rng: random.Random, number: int) -> list[str]:
     rows = "SELECT range AS id, repeat(md5(random()::VARCHAR), 4) AS what FROM range(20000)"
     return [
         f"CREATE OR REPLACE TABLE loaded SHARD BY HASH (id) AS {rows}" if number % 2 else "SELECT 1",
@@ -53,7 +53,7 @@ def _load(_chance: random.Random, number: int) -> list[str]:
     ]
 
 
-def _columns(_chance: random.Random, number: int) -> list[str]:
+def _columns(_rng: random.Random, number: int) -> list[str]:
     return [
         f"ALTER TABLE events ADD COLUMN c{number} DOUBLE DEFAULT random()",
         f"CREATE INDEX i{number} ON kinds (name)",
@@ -65,7 +65,7 @@ def _columns(_chance: random.Random, number: int) -> list[str]:
     ]
 
 
-def _objects(_chance: random.Random, number: int) -> list[str]:
+def _objects(_rng: random.Random, number: int) -> list[str]:
     return [
         f"CREATE SCHEMA s{number}",
         f"CREATE TYPE mood{number} AS ENUM ('sad', 'glad')",
@@ -80,22 +80,27 @@ def _objects(_chance: random.Random, number: int) -> list[str]:
     ]
 
 
-def _defined_in_transaction(chance: random.Random, number: int) -> list[str]:
+def _transactional_ddl(rng: random.Random, number: int) -> list[str]:
     return [
         "BEGIN",
         f"CREATE TABLE made{number} AS SELECT {number} AS id",
         f"INSERT INTO kinds VALUES ({number}, 'with a table')",
         f"ALTER TABLE made{number} ADD COLUMN more INTEGER DEFAULT 7",
-        chance.choice(("COMMIT", "ROLLBACK")),
+        rng.choice(("COMMIT", "ROLLBACK")),
     ]
 
 
-def _prepared(chance: random.Random, number: int) -> list[str]:
-    ending = chance.choice(("COMMIT", "ROLLBACK"))
-    return ["BEGIN", *moves(chance), f"PREPARE TRANSACTION 'p{number}'", f"{ending} PREPARED 'p{number}'"]
+def _prepared(rng: random.Random, number: int) -> list[str]:
+    ending = rng.choice(("COMMIT", "ROLLBACK"))
+    return [
+        "BEGIN",
+        *transfer_updates(rng),
+        f"PREPARE TRANSACTION 'p{number}'",
+        f"{ending} PREPARED 'p{number}'",
+    ]
 
 
-def _resharding(_chance: random.Random, number: int) -> list[str]:
+def _resharding(_rng: random.Random, number: int) -> list[str]:
     return [f"ALTER TABLE accounts SHARD BY RANGE (id) (VALUES LESS THAN ({number % 17 + 1}), MAXVALUE)"]
 
 
@@ -104,7 +109,7 @@ _STEPS: tuple[_Step, ...] = (
     _load,
     _columns,
     _objects,
-    _defined_in_transaction,
+    _transactional_ddl,
     _prepared,
     _resharding,
 )
@@ -112,6 +117,6 @@ _STEPS: tuple[_Step, ...] = (
 
 def statements(seed: int, rounds: int = 1) -> list[list[str]]:
     """Generate lists of statements, each to run in one session. Every round has every kind of change."""
-    chance = random.Random(seed)
-    kinds = [kind for _ in range(rounds) for kind in chance.sample(_STEPS, len(_STEPS))]
-    return [[*kind(chance, number), *transfers(chance, number)] for number, kind in enumerate(kinds, 1)]
+    rng = random.Random(seed)
+    kinds = [kind for _ in range(rounds) for kind in rng.sample(_STEPS, len(_STEPS))]
+    return [[*kind(rng, number), *transfers(rng, number)] for number, kind in enumerate(kinds, 1)]

@@ -18,7 +18,7 @@ from duckraft.engine.backup.tables import table_restore
 from duckraft.engine.database import Database
 from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.types import Row
-from tests.engine.backup.commanded import Archived, archived_in, error_of, now
+from tests.engine.backup.command_support import Archived, archived_in, error_of, now
 
 _DEFINED = "SELECT kind, sql FROM duckraft.definitions WHERE kind <> 'sequence' ORDER BY ALL"
 _CONSTRAINTS = (
@@ -249,8 +249,10 @@ def test_what_is_refused_or_cancelled_leaves_nothing(db: Archived, monkeypatch: 
         error = error_of(db.session, f"RESTORE TABLE {sql}")
         assert error.sqlstate == sqlstate, sql
         assert "4711" not in f"{error.message} {error.detail}"
-    finish = table_restore._finish
-    monkeypatch.setattr(table_restore, "_finish", lambda *given: (finish(*given), db.session.cancel()))
+    finish = table_restore._restore_metadata
+    monkeypatch.setattr(
+        table_restore, "_restore_metadata", lambda *given: (finish(*given), db.session.cancel())
+    )
     assert error_of(db.session, "RESTORE TABLE t AS OF 'now' AS u").sqlstate == "57014"
     assert names(db) == before
 
@@ -292,13 +294,13 @@ def test_a_crash_before_the_commit_leaves_nothing(
         "ALTER SEQUENCE ids OWNED BY t",
     )
     db.run("INSERT INTO t DEFAULT VALUES")
-    before, finish = names(db), table_restore._finish
+    before, finish = names(db), table_restore._restore_metadata
 
     def crash(*given: object) -> None:
         finish(*given)
         shutil.copytree(tmp_path / "data", tmp_path / "crashed", ignore=shutil.ignore_patterns("archive"))
 
-    monkeypatch.setattr(table_restore, "_finish", crash)
+    monkeypatch.setattr(table_restore, "_restore_metadata", crash)
     db.run("RESTORE TABLE t AS OF 'now' AS u")
     assert list(tmp_path.glob("crashed/*/restore-*")) != []
     with Database.open(tmp_path / "crashed") as crashed:

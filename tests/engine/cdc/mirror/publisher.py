@@ -12,7 +12,7 @@ from duckraft.engine.retry import until
 from duckraft.engine.types import quote_string
 
 SETTINGS = ("wal_level=logical", "max_replication_slots=20", "autovacuum=off")
-PATIENCE_S = 120
+TIMEOUT_S = 120
 BOTH_VERSIONS = pytest.mark.parametrize("postgresql", [False, True], ids=["installed", "18"], indirect=True)
 
 
@@ -58,19 +58,19 @@ class Mirror:
         )
 
     def wait(self):
-        return self.subscriptions.wait("s", PATIENCE_S)
+        return self.subscriptions.wait("s", TIMEOUT_S)
 
     def status(self):
         return self.subscriptions.status("s")
 
     def stopped(self):
         """Wait until an error has stopped the subscription, and return its status."""
-        assert until(lambda: self.status().state == "stopped", PATIENCE_S, 0.05), self.status()
+        assert until(lambda: self.status().state == "stopped", TIMEOUT_S, 0.05), self.status()
         return self.status()
 
     def failing(self):
         """Wait until the subscription streams but reports a failed table copy, and return its status."""
-        assert until(lambda: self.status().error and self.status().state == "streaming", PATIENCE_S, 0.05), (
+        assert until(lambda: self.status().error and self.status().state == "streaming", TIMEOUT_S, 0.05), (
             self.status()
         )
         return self.status()

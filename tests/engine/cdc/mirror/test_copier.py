@@ -8,7 +8,7 @@ from duckraft.engine.cdc.mirror import copier, source, worker
 from duckraft.engine.cdc.mirror.connection import SourceError
 from duckraft.engine.retry import until
 
-from .publisher import BOTH_VERSIONS, PATIENCE_S
+from .publisher import BOTH_VERSIONS, TIMEOUT_S
 
 pytestmark = [pytest.mark.slow, pytest.mark.timed, pytest.mark.sql("embedded", "distributed"), BOTH_VERSIONS]
 
@@ -30,7 +30,7 @@ def test_a_staged_copy_under_writes_and_a_fault(mirror, monkeypatch, key):
         mirror.publisher.run(CHANGES.format(len(starts)))
         with mirror.database.session() as reader:
             sql = "SELECT (SELECT count(*) FROM u), (SELECT count(*) FROM t)"
-            seen.append(until(lambda: reader.execute(sql).fetchall() == [(len(starts), 0)], PATIENCE_S, 0.05))
+            seen.append(until(lambda: reader.execute(sql).fetchall() == [(len(starts), 0)], TIMEOUT_S, 0.05))
         if len(starts) == 3:
             raise SourceError("lost", sqlstate="08006")
         return copy_rows(connection, table, blocks)
@@ -45,4 +45,4 @@ def test_a_staged_copy_under_writes_and_a_fault(mirror, monkeypatch, key):
     mirror.wait()
     mirror.check("t", "u")
     assert (starts[:4], all(seen)) == ([0, 4, 8, 8 if key else 0], True)
-    assert until(lambda: len([*mirror.database.catalog.listed_tables()]) == 3, PATIENCE_S, 0.05)
+    assert until(lambda: len([*mirror.database.catalog.listed_tables()]) == 3, TIMEOUT_S, 0.05)

@@ -7,7 +7,7 @@ import pytest
 from duckraft.engine.cdc.mirror import worker
 from duckraft.engine.retry import until
 
-from .publisher import BOTH_VERSIONS, PATIENCE_S
+from .publisher import BOTH_VERSIONS, TIMEOUT_S
 
 pytestmark = [pytest.mark.slow, pytest.mark.timed, pytest.mark.sql("embedded"), BOTH_VERSIONS]
 
@@ -120,13 +120,13 @@ def test_a_table_in_trouble_is_stale_and_recovers_by_itself(mirror):
     mirror.wait()
     mirror.publisher.run("UPDATE t SET n = 1000; INSERT INTO u VALUES (1)")
     assert '"t" is stale since 2' in mirror.failing().stale_tables
-    assert until(lambda: mirror.rows("FROM u"), PATIENCE_S, 0.05)
+    assert until(lambda: mirror.rows("FROM u"), TIMEOUT_S, 0.05)
     mirror.session.take_notices()
     for _ in range(5):
         assert mirror.session.execute("SELECT n FROM t WHERE id = ?", [1]).fetchall() == [(5,)]
         assert ["is stale" in one.message for one in mirror.session.take_notices()] == [True]
     mirror.publisher.run("UPDATE t SET n = 9")
-    assert until(lambda: not mirror.status().stale_tables, PATIENCE_S, 0.05)
+    assert until(lambda: not mirror.status().stale_tables, TIMEOUT_S, 0.05)
     mirror.check("t")
 
 
@@ -154,7 +154,7 @@ def test_a_migration_that_waits_for_a_synchronous_standby(mirror):
             ):
                 other.execute(sql)
             other.pgconn.send_query(b"ALTER TABLE t ADD x int; UPDATE t SET x = 1")
-            assert until(lambda: mirror.status().stale_tables, PATIENCE_S, 0.05)
+            assert until(lambda: mirror.status().stale_tables, TIMEOUT_S, 0.05)
         finally:
             mirror.publisher.run("ALTER SYSTEM RESET synchronous_standby_names")
             mirror.publisher.run("SELECT pg_reload_conf()")
@@ -190,4 +190,4 @@ def test_copies_that_keep_failing_do_not_retain_wal(mirror, monkeypatch):
     mirror.publisher.run(f"INSERT INTO u VALUES (1){late}")
     ((lsn,),) = mirror.publisher.run("SELECT pg_current_wal_lsn(); INSERT INTO u VALUES (2)")
     confirmed = f"SELECT 1 FROM pg_replication_slots WHERE NOT temporary AND confirmed_flush_lsn > '{lsn}'"
-    assert until(lambda: mirror.publisher.run(confirmed), PATIENCE_S, 0.05)
+    assert until(lambda: mirror.publisher.run(confirmed), TIMEOUT_S, 0.05)

@@ -19,7 +19,7 @@ from duckraft.engine.retry import until
 from duckraft.engine.types import quote_string
 from tests.engine.legacy_tables import format_without_tables
 
-from .publisher import PATIENCE_S, Mirror
+from .publisher import TIMEOUT_S, Mirror
 
 TABLE = "CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 1)"
 NOWHERE = "host=/run/missing"
@@ -184,9 +184,9 @@ def test_a_creation_that_waits_for_the_publisher_can_be_canceled(mirror):
         other.execute("BEGIN; UPDATE t SET v = 2")
         sql = f"CREATE SUBSCRIPTION s CONNECTION {quote_string(mirror.publisher.address)} PUBLICATION p"
         creating = pool.submit(refusal, mirror.session, sql)
-        assert until(mirror.publisher.slots, PATIENCE_S, 0.02)
+        assert until(mirror.publisher.slots, TIMEOUT_S, 0.02)
         mirror.session.cancel()
-        assert creating.result(PATIENCE_S).sqlstate == "57014"
+        assert creating.result(TIMEOUT_S).sqlstate == "57014"
         assert mirror.rows("SHOW SUBSCRIPTIONS") == []
         assert mirror.publisher.slots() == []
 
@@ -220,12 +220,12 @@ def test_an_unprivileged_role_with_a_password_and_what_is_shown(publisher, datab
 def test_two_subscriptions_do_not_wait_for_each_other(mirror):
     mirror.subscribe(f"{TABLE}; CREATE TABLE u (n int); CREATE PUBLICATION q FOR TABLE u", "TABLE t")
     mirror.subscriptions.create("other", mirror.publisher.address, "q")
-    mirror.subscriptions.wait("other", PATIENCE_S)
+    mirror.subscriptions.wait("other", TIMEOUT_S)
     with mirror.database.session() as locker:
         locker.execute("BEGIN")
         locker.execute("LOCK TABLE u")
         mirror.publisher.run("INSERT INTO u VALUES (1)")
-        assert until(lambda: mirror.rows("SHOW LOCKS WHERE NOT granted"), PATIENCE_S, 0.02)
+        assert until(lambda: mirror.rows("SHOW LOCKS WHERE NOT granted"), TIMEOUT_S, 0.02)
         mirror.publisher.run("UPDATE t SET v = 2")
         mirror.check("t")
         mirror.subscriptions.disable("other")
@@ -293,7 +293,7 @@ def test_a_mirrored_table_can_have_a_ttl(mirror):
     )
     mirror.wait()
     mirror.rows("ALTER TABLE t SET (ttl = '1 second', ttl_column = 'day')")
-    assert until(lambda: not mirror.rows("FROM t"), PATIENCE_S, 0.05)
+    assert until(lambda: not mirror.rows("FROM t"), TIMEOUT_S, 0.05)
     mirror.publisher.run("DELETE FROM t WHERE id = 1; UPDATE t SET day = '3000-01-01'")
     mirror.check("t")
     assert mirror.rows("SELECT generation FROM pg_replication.origins") == [(1,)]

@@ -12,7 +12,7 @@ from duckraft.engine.cdc.mirror import apply_loop, batch
 from duckraft.engine.retry import until
 from tests.engine.commands.incremental_views.model import assert_current, create
 
-from .publisher import PATIENCE_S
+from .publisher import TIMEOUT_S
 
 pytestmark = [pytest.mark.slow, pytest.mark.timed, pytest.mark.sql]
 
@@ -194,10 +194,10 @@ def test_readers_see_only_whole_transactions_of_any_size(mirror, monkeypatch):
         writer = pool.submit(transfer)
         try:
             mirror.subscribe(published="TABLE a, b")
-            assert until(lambda: read("ab"), PATIENCE_S, 0.2)
+            assert until(lambda: read("ab"), TIMEOUT_S, 0.2)
             mirror.publisher.run("ALTER PUBLICATION p ADD TABLE c")
             mirror.rows("ALTER SUBSCRIPTION s REFRESH PUBLICATION")
-            assert until(lambda: read("abc"), PATIENCE_S, 0.2)
+            assert until(lambda: read("abc"), TIMEOUT_S, 0.2)
         finally:
             is_over = True
             turns.release()
@@ -216,7 +216,7 @@ def test_it_resumes_after_the_publisher_restarts(mirror, postgresql, mode):
     mirror.wait()
     postgresql.kill() if mode == "kill" else postgresql.stop(mode)
     try:
-        assert until(lambda: mirror.status().state == "retrying", PATIENCE_S, 0.05)
+        assert until(lambda: mirror.status().state == "retrying", TIMEOUT_S, 0.05)
         assert "publisher" in mirror.status().error
     finally:
         postgresql.start()
@@ -231,14 +231,14 @@ def test_an_idle_publication_retains_no_wal(mirror, monkeypatch):
     mirror.wait()
     mirror.rows("ALTER SUBSCRIPTION s DISABLE")
     mirror.publisher.run("INSERT INTO busy SELECT generate_series(1, 100000)")
-    assert until(lambda: (mirror.status().retained_bytes or 0) > 5_000_000, PATIENCE_S, 0.05)
+    assert until(lambda: (mirror.status().retained_bytes or 0) > 5_000_000, TIMEOUT_S, 0.05)
     mirror.rows("ALTER SUBSCRIPTION s ENABLE")
 
     def is_released():
         mirror.publisher.run("CHECKPOINT")  # It logs a point from which decoding can restart.
         return mirror.wait().retained_bytes < 100_000
 
-    assert until(is_released, PATIENCE_S, 0.1)
+    assert until(is_released, TIMEOUT_S, 0.1)
 
 
 @pytest.mark.sql("embedded")
@@ -255,7 +255,7 @@ def test_it_stops_rather_than_skip_what_the_slot_has_lost(mirror, sabotage, mess
     mirror.rows("ALTER SUBSCRIPTION s DISABLE")
     assert until(
         lambda: mirror.publisher.run("SELECT active FROM pg_replication_slots") == [(False,)],
-        PATIENCE_S,
+        TIMEOUT_S,
         0.02,
     )
     mirror.publisher.run("INSERT INTO t VALUES (1)")

@@ -25,19 +25,19 @@ def run(connection: Connection, *statements: str) -> None:
         connection.execute(sql)
 
 
-def now(connection: Connection, *captured: str) -> str:
+def current_position(connection: Connection, *captured: str) -> str:
     """Return the stream position after all commits so far, and start logging the rows of the `captured` tables."""
     tables = f" OF {', '.join(captured)}" if captured else ""
     return connection.execute(f"SUBSCRIBE POSITION{tables}").fetchall()[0][0]
 
 
-def told(connection: Connection, after: str, *tables: str) -> list[list[tuple]]:
+def changes_since(connection: Connection, after: str, *tables: str) -> list[list[tuple]]:
     """Return the non-empty transactions after a position, each as a list of its changes' kinds and rows."""
     with connection.subscribe(*tables, after=after, until_now=True) as subscription:
-        return [changes for one in subscription if (changes := [brief(change) for change in one])]
+        return [changes for one in subscription if (changes := [change_tuple(change) for change in one])]
 
 
-def brief(change) -> tuple:
+def change_tuple(change) -> tuple:
     """Return a change as a tuple of its kind and rows, such as `("update", (1, "a"), (1, "b"))`."""
     return (change.kind, *(tuple(row.values()) for row in (change.old, change.new) if row is not None))
 

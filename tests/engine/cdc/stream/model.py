@@ -18,7 +18,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, InternalError, ProgrammingError
 from duckraft.engine.session import Session
 from duckraft.engine.storage.returning import texts
-from tests.replay.workload import Workload, definitions
+from tests.replay.workload import Workload, schema_ddl
 
 State = dict[str, Counter]
 
@@ -34,7 +34,7 @@ def check(seed: int, folder: Path, steps: int = 60, *, is_captured: bool = False
     database = Database.open(folder / "data", threads=2)
     try:
         session = database.session()
-        for sql in (*definitions(workload.tables), f"SET GLOBAL archive = '{folder / 'archive'}'"):
+        for sql in (*schema_ddl(workload.tables), f"SET GLOBAL archive = '{folder / 'archive'}'"):
             session.execute(sql).close()
         captured = f" OF {', '.join(names)}" * is_captured
         start = session.execute(f"SUBSCRIBE POSITION{captured}").fetchall()[0][0]

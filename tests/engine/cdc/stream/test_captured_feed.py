@@ -7,29 +7,27 @@ from collections import Counter
 
 import pytest
 
-from duckraft.engine.cdc.stream.copies import Copy
+from duckraft.engine.cdc.stream.copies import ReplayFeed
 from duckraft.engine.gateway.participants import affected_rows
 
 from . import model
-from .consumer import archived, now, run, told
+from .consumer import archived, changes_since, current_position, run
 
 KEYED = "CREATE TABLE t (id INTEGER PRIMARY KEY, v VARCHAR) SHARD BY HASH (id)"
 
 
 @pytest.fixture
 def without_scans(monkeypatch):
-    monkeypatch.setattr(
-        affected_rows, "everything", lambda table: pytest.fail(f"all of {table} is looked at")
-    )
+    monkeypatch.setattr(affected_rows, "all_rows", lambda table: pytest.fail(f"all of {table} is looked at"))
 
 
 @pytest.fixture(params=["captured", "replayed"])
 def begin(request, monkeypatch):
     """Gives the position from which a test follows some tables."""
     if request.param == "replayed":
-        return lambda connection, *_: now(connection)
-    monkeypatch.setattr(Copy, "__init__", lambda *_: pytest.fail("a copy is made"))
-    return now
+        return lambda connection, *_: current_position(connection)
+    monkeypatch.setattr(ReplayFeed, "__init__", lambda *_: pytest.fail("a copy is made"))
+    return current_position
 
 
 @pytest.mark.slow
@@ -66,7 +64,7 @@ def test_each_kind_of_change_is_told_without_a_look_at_all_rows(tmp_path, begin)
     with archived(tmp_path, KEYED) as connection:
         start = begin(connection, "t")
         run(connection, *steps)
-        assert told(connection, start, "t") == [changes for changes in steps.values() if changes]
+        assert changes_since(connection, start, "t") == [changes for changes in steps.values() if changes]
 
 
 @pytest.mark.usefixtures("without_scans")
@@ -79,8 +77,11 @@ def test_an_upsert_meets_rows_by_any_key_and_generated_columns_are_left_out(tmp_
         connection.execute(
             "INSERT INTO t VALUES (?, ?) ON CONFLICT (mail) DO UPDATE SET mail = ?", [7, "5", "6"]
         )
-        run(connection, *["ALTER TABLE t DROP number"] * (begin is not now), "DELETE FROM t")
-        assert told(connection, start, "t") == [[("update", (1, "5"), (1, "6"))], [("delete", (1, "6"))]]
+        run(connection, *["ALTER TABLE t DROP number"] * (begin is not current_position), "DELETE FROM t")
+        assert changes_since(connection, start, "t") == [
+            [("update", (1, "5"), (1, "6"))],
+            [("delete", (1, "6"))],
+        ]
 
 
 @pytest.mark.slow
@@ -97,7 +98,7 @@ def test_what_triggers_and_foreign_keys_do_is_part_of_the_transaction(tmp_path, 
     ) as connection:
         start = begin(connection, "t", "s.t", "gone")
         run(connection, "DELETE FROM t")
-        assert told(connection, start, "t", "s.t", "gone") == [
+        assert changes_since(connection, start, "t", "s.t", "gone") == [
             [("delete", (1, "a")), ("delete", (1, 5)), ("delete", (1, 5)), ("insert", (1,))]
         ]
 
@@ -131,7 +132,7 @@ def test_small_inserts_of_many_sessions_stay_in_their_order_and_whole(tmp_path, 
         for thread in threads:
             thread.join()
         counts = Counter()
-        for changes in told(connection, start, "t"):
+        for changes in changes_since(connection, start, "t"):
             for who in "abc":
                 numbers = sorted(row[0] for _, row in changes if row[1] == who)
                 assert numbers == list(range(counts[who], counts[who] + len(numbers)))
@@ -148,10 +149,10 @@ def test_a_prepared_transaction_comes_with_its_commit_though_its_rows_were_logge
         begin(connection, "t")
         load = f"INSERT INTO t SELECT range, md5(range::VARCHAR) FROM range({count})"
         run(connection, "BEGIN", load, "PREPARE TRANSACTION 'kept'", "BACKUP")
-        start = now(connection)
+        start = current_position(connection)
         run(connection, "COMMIT PREPARED 'kept'", "BEGIN", "DELETE FROM t", "PREPARE TRANSACTION 'lost'")
         run(connection, "ROLLBACK PREPARED 'lost'")
-        assert [len(changes) for changes in told(connection, start, "t")] == [count]
+        assert [len(changes) for changes in changes_since(connection, start, "t")] == [count]
 
 
 def test_point_writes_stay_point_writes_and_savepoints_take_their_rows_back(tmp_path, begin):
@@ -161,7 +162,7 @@ def test_point_writes_stay_point_writes_and_savepoints_take_their_rows_back(tmp_
         assert "write set" in str(connection.execute("EXPLAIN UPDATE t SET v = 1 WHERE id = 1").fetchall())
         run(connection, "UPDATE t SET v = 1 WHERE id = 0", "SAVEPOINT s", "UPDATE t SET v = 2 WHERE id = 1")
         run(connection, "ROLLBACK TO s", "COMMIT", "UPDATE t SET v = 3 WHERE id = 2")
-        assert [change for changes in told(connection, start, "t") for change in changes] == [
+        assert [change for changes in changes_since(connection, start, "t") for change in changes] == [
             *(("insert", (0.5, key)) for key in range(3)),
             ("update", (0.5, 0), (1, 0)),
             ("update", (0.5, 2), (3, 2)),

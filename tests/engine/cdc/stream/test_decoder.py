@@ -6,7 +6,7 @@ import pytest
 
 import duckraft
 
-from .consumer import archived, brief, now, run, told
+from .consumer import archived, change_tuple, changes_since, current_position, run
 
 pytestmark = pytest.mark.slow
 
@@ -22,12 +22,12 @@ UPDATED = ("update", (1, 0), (1, 1))
 @pytest.fixture(params=[(), ("t", "u")], ids=["replayed", "captured"])
 def connection(request, tmp_path):
     with archived(tmp_path, *TABLES) as connection:
-        now(connection, *request.param)
+        current_position(connection, *request.param)
         yield connection
 
 
 def test_another_layout_is_no_change_and_hides_none(connection):
-    start = now(connection)
+    start = current_position(connection)
     moves = (
         "SPLIT SHARD 1 OF t AT (95)",
         "ALTER TABLE t SHARD BY HASH (id)",
@@ -37,11 +37,13 @@ def test_another_layout_is_no_change_and_hides_none(connection):
     for number, move in enumerate(moves):
         run(connection, move, "UPDATE t SET v = v + 1 WHERE id = 97")
         assert connection.execute("SELECT v FROM t WHERE id = 97").fetchall() == [(number + 1,)]
-    assert told(connection, start, "t") == [[("update", (97, v), (97, v + 1))] for v in range(len(moves))]
+    assert changes_since(connection, start, "t") == [
+        [("update", (97, v), (97, v + 1))] for v in range(len(moves))
+    ]
 
 
-def test_of_a_table_that_is_built_anew_only_the_rows_that_differ_are_told(connection):
-    start = now(connection)
+def test_of_a_table_that_is_built_again_only_the_rows_that_differ_are_told(connection):
+    start = current_position(connection)
     run(
         connection,
         "ALTER TABLE t ADD CHECK (v >= 0)",
@@ -50,7 +52,7 @@ def test_of_a_table_that_is_built_anew_only_the_rows_that_differ_are_told(connec
         "INSERT INTO u VALUES (1), (2)",
         "CREATE OR REPLACE TABLE u AS SELECT id + 1 AS id FROM u",
     )
-    assert told(connection, start, "t", "u") == [
+    assert changes_since(connection, start, "t", "u") == [
         [UPDATED],
         [("insert", (1,)), ("insert", (2,))],
         [("delete", (1,)), ("insert", (3,))],
@@ -58,11 +60,11 @@ def test_of_a_table_that_is_built_anew_only_the_rows_that_differ_are_told(connec
 
 
 def test_a_transaction_with_definitions_is_told_whole_or_not_at_all(connection):
-    start = now(connection)
+    start = current_position(connection)
     run(connection, *WRITES_AND_DEFINES, "DROP TABLE u", "ROLLBACK")
     run(connection, *WRITES_AND_DEFINES, "SAVEPOINT s", "DELETE FROM t", "ALTER TABLE t ADD w INTEGER")
     run(connection, "ROLLBACK TO s", "INSERT INTO u VALUES (7)", "COMMIT")
-    assert told(connection, start, "t", "u") == [[UPDATED, ("insert", (7,))]]
+    assert changes_since(connection, start, "t", "u") == [[UPDATED, ("insert", (7,))]]
 
 
 @pytest.mark.parametrize("backs_up", [False, True])
@@ -70,9 +72,9 @@ def test_one_can_go_on_from_the_middle_of_such_a_transaction(connection, backs_u
     with connection.duplicate() as other:
         run(other, *WRITES_AND_DEFINES)
         run(connection, "INSERT INTO u VALUES (7)", *["BACKUP"] * backs_up)
-        middle = now(connection)
-        assert told(connection, middle, "t", "u") == []
-    assert told(connection, middle, "t", "u") == [[UPDATED]]
+        middle = current_position(connection)
+        assert changes_since(connection, middle, "t", "u") == []
+    assert changes_since(connection, middle, "t", "u") == [[UPDATED]]
     with connection.subscribe("t", after=middle, snapshot=True) as subscription:
         first = next(subscription)
         assert first.position > middle
@@ -88,16 +90,16 @@ def test_one_can_go_on_from_the_middle_of_such_a_transaction(connection, backs_u
     ],
 )
 def test_another_definition_ends_the_stream_and_tells_where_to_go_on(connection, statements, sqlstate):
-    start = now(connection)
+    start = current_position(connection)
     run(connection, "UPDATE t SET v = 1 WHERE id = 1", *statements, "INSERT INTO u VALUES (9)")
     changes = []
     subscription = connection.subscribe("t", "u", after=start)
     with subscription, pytest.raises(duckraft.ProgrammingError) as caught:
-        changes.extend(brief(change) for one in subscription for change in one)
+        changes.extend(change_tuple(change) for one in subscription for change in one)
     assert (changes, caught.value.sqlstate) == ([UPDATED], sqlstate)
     behind = subscription.position_behind
     assert behind in caught.value.hint
     tables = ["u"] if sqlstate == "42P01" else ["t", "u"]
-    assert told(connection, behind, *tables) == [[("insert", (9,))]]
+    assert changes_since(connection, behind, *tables) == [[("insert", (9,))]]
     with pytest.raises(duckraft.ProgrammingError):  # Who has missed the error gets it again.
-        told(connection, subscription.position, "t")
+        changes_since(connection, subscription.position, "t")

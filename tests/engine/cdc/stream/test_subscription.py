@@ -12,7 +12,7 @@ from duckraft.engine.cdc.stream import subscription
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.storage.returning import texts
 
-from .consumer import archived, copies, now, run, told
+from .consumer import archived, changes_since, copies, current_position, run
 
 PATIENCE_S = 60
 
@@ -41,7 +41,7 @@ def until_error(result):
 
 @pytest.mark.slow
 def test_a_snapshot_fits_its_position_and_has_exact_values(connection):
-    start = now(connection)
+    start = current_position(connection)
     run(connection, "INSERT INTO t VALUES (2, NULL)")
     result = connection.session.execute(f"SUBSCRIBE TO t FROM '{start}' WITH SNAPSHOT UNTIL NOW", arrow=texts)
     assert [(one.name, one.type) for one in result.columns[-2:]] == [("id", "INTEGER"), ("i", "INTERVAL")]
@@ -63,7 +63,7 @@ def test_progress_goes_on_while_only_other_tables_change(connection, monkeypatch
     monkeypatch.setattr(subscription, "PROGRESS_S", 0.0)
     with connection.subscribe("t") as stream:
         run(connection, "CREATE TABLE other AS SELECT 1 AS a")
-        behind = now(connection)
+        behind = current_position(connection)
         for one in stream:
             assert list(one) == []
             if one.position >= behind:
@@ -71,25 +71,28 @@ def test_progress_goes_on_while_only_other_tables_change(connection, monkeypatch
 
 
 @pytest.mark.slow
-def test_a_copy_that_runs_out_of_memory_is_made_anew_with_more(tmp_path, monkeypatch):
+def test_a_copy_that_runs_out_of_memory_is_made_again_with_more(tmp_path, monkeypatch):
     rows = "SELECT range AS id, md5(range::VARCHAR) AS v FROM range(1000)"
     with archived(tmp_path, f"CREATE TABLE t AS {rows}", f"CREATE TABLE other AS {rows}") as connection:
-        start = now(connection)
+        start = current_position(connection)
         run(connection, "DELETE FROM t WHERE id = 1", "CREATE VIEW between_batches AS FROM t")
         run(connection, "UPDATE other SET v = repeat(v, 2000)", "DELETE FROM t WHERE id = 2")
-        monkeypatch.setattr(subscription, "LEAST_MEMORY_BYTES", 32 << 20)
+        monkeypatch.setattr(subscription, "MIN_MEMORY_BYTES", 32 << 20)
         monkeypatch.setattr("duckraft.engine.cdc.stream.copies.MAX_COPIES", 1 << 20)
-        made, make = [], subscription.Copy.__init__
+        made, make = [], subscription.ReplayFeed.__init__
         monkeypatch.setattr(
-            subscription.Copy, "__init__", lambda *given: made.append(given[-1]) or make(*given)
+            subscription.ReplayFeed, "__init__", lambda *given: made.append(given[-1]) or make(*given)
         )
-        assert [[row[0] for _, row in changes] for changes in told(connection, start, "t")] == [[1], [2]]
+        assert [[row[0] for _, row in changes] for changes in changes_since(connection, start, "t")] == [
+            [1],
+            [2],
+        ]
         assert made[0] == 32 << 20 < made[1]
         assert copies(connection) == []
 
 
 def test_what_cannot_be_followed_is_refused(connection, tmp_path):
-    start = now(connection)
+    start = current_position(connection)
     timeline, _ = start.split("/")
     run(
         connection,
@@ -116,7 +119,7 @@ def test_what_cannot_be_followed_is_refused(connection, tmp_path):
     assert sqlstate_of(connection, "SUBSCRIBE TO t") == "25001"
     connection.rollback()
     run(connection, "INSERT INTO t VALUES (2, NULL)")
-    now(connection)
+    current_position(connection)
     shutil.rmtree(tmp_path / "archive" / timeline / "log")
     run(connection, "INSERT INTO t VALUES (3, NULL)")
     assert sqlstate_of(connection, f"SUBSCRIBE TO t FROM '{start}' UNTIL NOW") == "XX001"
@@ -161,8 +164,8 @@ def test_there_are_only_so_many_copies_and_the_next_statement_ends_one(connectio
     assert len(second.execute("SUBSCRIBE TO t WITH SNAPSHOT UNTIL NOW").fetchall()) == 3
 
 
-def test_it_takes_the_right_to_read_now_then_and_all_the_time(connection):
-    before = now(connection)
+def test_it_takes_the_privilege_to_read_now_then_and_all_the_time(connection):
+    before = current_position(connection)
     run(connection, "CREATE USER ada PASSWORD 'secret of ada'")
     ada = connection.database.session(Client(user="ada", protocol="lines"))
     assert sqlstate_of(ada, "SUBSCRIBE TO t") == "42501"
@@ -184,17 +187,17 @@ def test_it_takes_the_right_to_read_now_then_and_all_the_time(connection):
 def test_a_position_outlives_the_process_and_names_mean_what_they_do_in_the_session(tmp_path):
     tables = ("CREATE SCHEMA shop", "CREATE TABLE shop.t (a INTEGER)", "CREATE TABLE t (a INTEGER)")
     with archived(tmp_path, *tables) as connection:
-        start = now(connection)
+        start = current_position(connection)
         run(connection, "INSERT INTO shop.t VALUES (1)", "INSERT INTO t VALUES (0)")
     with duckraft.connect(tmp_path / "data") as connection:
         run(connection, "USE shop", "INSERT INTO t VALUES (2)")
-        assert told(connection, start, "t") == [[("insert", (1,))], [("insert", (2,))]]
+        assert changes_since(connection, start, "t") == [[("insert", (1,))], [("insert", (2,))]]
 
 
 def test_a_long_transaction_delays_capture_but_no_writer_and_the_copy_is_given_up_later(
     connection, monkeypatch
 ):
-    monkeypatch.setattr(subscription, "_ASK_S", 0.0)
+    monkeypatch.setattr(subscription, "_CAPTURE_REQUEST_INTERVAL_S", 0.0)
     monkeypatch.setattr("duckraft.engine.transactions.transactions.DDL_WAIT_S", 0.0)
     with connection.duplicate() as other:
         run(other, "BEGIN", "INSERT INTO t VALUES (2, NULL)")
@@ -217,7 +220,7 @@ def test_a_long_transaction_delays_capture_but_no_writer_and_the_copy_is_given_u
 def test_sorting_a_table_is_no_change(tmp_path, captured):
     create = "CREATE TABLE t (id INT PRIMARY KEY, k INT) SORTED BY (k)"
     with archived(tmp_path, create, "INSERT INTO t SELECT range, -range FROM range(20)") as connection:
-        start = now(connection, *captured)
+        start = current_position(connection, *captured)
         run(
             connection,
             "UPDATE t SET k = -99 WHERE k = -3",
@@ -225,7 +228,7 @@ def test_sorting_a_table_is_no_change(tmp_path, captured):
             "UPDATE t SET k = 7 WHERE id = 4",
         )
         run(connection, "ALTER TABLE t SET SORTED BY (id)", "OPTIMIZE TABLE t", "DELETE FROM t WHERE k = 7")
-        assert told(connection, start, "t") == [
+        assert changes_since(connection, start, "t") == [
             [("update", (3, -3), (3, -99))],
             [("update", (4, -4), (4, 7))],
             [("delete", (4, 7))],

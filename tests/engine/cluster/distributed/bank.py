@@ -59,12 +59,12 @@ def balances(session: Session) -> tuple[int, ...]:
     return session.execute(BALANCES).fetchall()[0]
 
 
-def once_let_go(monkeypatch: pytest.MonkeyPatch, action: Callable[[], None]) -> None:
+def after_next_snapshot(monkeypatch: pytest.MonkeyPatch, action: Callable[[], None]) -> None:
     """Run an action once, when the next query has taken its consistent snapshot but has read nothing yet."""
-    cut, waiting = consistent_snapshots.take_consistent_snapshot, [action]
+    take_snapshot, waiting = consistent_snapshots.take_consistent_snapshot, [action]
 
     def and_then(groups, *more, **options):
-        yield from cut(groups, *more, **options)
+        yield from take_snapshot(groups, *more, **options)
         if GROUPS[-1] in groups and waiting:
             waiting.pop()()
 

@@ -23,7 +23,7 @@ class Both:
     def __init__(self, home: Database, groups: dict[str, Database]) -> None:
         self.home = home
         self.groups = groups
-        self.doors = home.gateway.groups = InProcess(groups)
+        self.group_service = home.gateway.groups = InProcess(groups)
         self.session: Session = home.session()
         self.plain = duckdb.connect()
 
@@ -51,7 +51,12 @@ class Both:
             "SELECT table_name FROM duckdb_tables() WHERE temporary"
             " UNION ALL SELECT view_name FROM duckdb_views() WHERE temporary AND NOT internal"
         )
-        return [row for one in self.doors.opened if not one.closed for row in one.execute(query).fetchall()]
+        return [
+            row
+            for one in self.group_service.opened
+            if not one.closed
+            for row in one.execute(query).fetchall()
+        ]
 
 
 def _outermost(sql: str) -> str:

@@ -12,7 +12,7 @@ from duckraft.engine.cluster.distributed.connections.load_stream import LoadStre
 from duckraft.engine.cluster.distributed.queries.shuffle_source import offer
 from duckraft.engine.database import Database
 from duckraft.engine.executor import fencing
-from duckraft.engine.gateway.results.query_start import exactly
+from duckraft.engine.gateway.results.query_start import exact_arrow
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.gateway.results.shuffle_output import read_pieces
 from duckraft.engine.gateway.services.groups import GroupState
@@ -35,7 +35,7 @@ class InProcess:
     def names(self) -> list[str]:
         return list(self.databases)
 
-    def are_untroubled(self) -> bool:
+    def are_healthy(self) -> bool:
         return False
 
     def states(self) -> list[GroupState]:
@@ -73,7 +73,7 @@ class _Session:
     def __getattr__(self, name: str) -> Any:
         return getattr(self._session, name)
 
-    def hand_in(self, rows: pa.RecordBatch | None) -> None:
+    def upload_rows(self, rows: pa.RecordBatch | None) -> None:
         if self._load is not None and rows is not None:
             self._load.put(rows)
             return
@@ -98,7 +98,7 @@ class _Session:
         self._session.close()
 
     def offer(self, request, *, is_partitioned: bool) -> Any:
-        result = self._run(request, exactly)
+        result = self._run(request, exact_arrow)
         return offer(result, self._session.context.gateway.scratch.path, is_partitioned=is_partitioned)
 
     def take(self, request, offers: Any, part: int) -> None:

@@ -57,7 +57,7 @@ class Queries:
             columns = [(f"{name}.c{number}", "n") for number in (1, 2)]
             other, more = self._source(1)
             text = (
-                f"WITH {name}(c1, c2, c3) AS ({parts}) SELECT {self._listed([*columns, *more], 2)}"
+                f"WITH {name}(c1, c2, c3) AS ({parts}) SELECT {self._select_list([*columns, *more], 2)}"
                 f" FROM {name} JOIN {other} ON {name}.c1 = {more[0][0]}"
             )
         else:
@@ -84,7 +84,7 @@ class Queries:
         for _ in range(self._random.choice((0, 0, 1, 1, 1, 2, 2, 3))):
             other, more = self._source(depth)
             kind = self._random.choice(("", "", "", "LEFT ", "LEFT ", "RIGHT ", "FULL ", "SEMI ", "ANTI "))
-            on = f"{self._one(columns, 'n')} = {self._one(more[:2], 'n')}"
+            on = f"{self._column(columns, 'n')} = {self._column(more[:2], 'n')}"
             if self._random.random() < 0.25:
                 on += f" AND {self._condition([*columns, *more], 0)}"
             text += f" {kind}JOIN {other} ON {on}"
@@ -99,17 +99,20 @@ class Queries:
         if pick < 0.45:
             text = self._grouped(columns, count, source, where)
         elif pick < 0.55:
-            key, order = self._one(columns, "n"), ", ".join(name for name, _ in columns)
+            key, order = self._column(columns, "n"), ", ".join(name for name, _ in columns)
             function = self._random.choice(("rank()", "row_number()", f"sum({key})"))
             window = f"{function} OVER (PARTITION BY {key} ORDER BY {order})"
-            text = f"SELECT {self._listed(columns, count - 1) + ', ' if count > 1 else ''}{window} FROM {source}{where}"
+            text = (
+                f"SELECT {self._select_list(columns, count - 1) + ', ' if count > 1 else ''}{window}"
+                f" FROM {source}{where}"
+            )
         else:
             distinct = "DISTINCT " if self._random.random() < 0.2 else ""
-            text = f"SELECT {distinct}{self._listed(columns, count)} FROM {source}{where}"
+            text = f"SELECT {distinct}{self._select_list(columns, count)} FROM {source}{where}"
         return text + (self._end(0.5) if may_end else "")
 
     def _grouped(self, columns: Columns, count: int, source: str, where: str) -> str:
-        keys = [self._one(columns, "n") for _ in range(self._random.randint(0, count - 1))]
+        keys = [self._column(columns, "n") for _ in range(self._random.randint(0, count - 1))]
         wanted = [*keys, *(self._aggregate(columns) for _ in range(count - len(keys)))]
         text = f"SELECT {', '.join(wanted)} FROM {source}{where}"
         if keys:
@@ -119,11 +122,11 @@ class Queries:
         return text
 
     def _aggregate(self, columns: Columns) -> str:
-        name = self._one(columns, "n")
+        name = self._column(columns, "n")
         return self._random.choice(
             (
                 "count(*)",
-                f"count({self._one(columns)})",
+                f"count({self._column(columns)})",
                 f"count(DISTINCT {name})",
                 f"sum({name})",
                 f"min({name})",
@@ -131,25 +134,25 @@ class Queries:
                 f"round(avg({name}), 6)",
                 f"round(stddev({name}), 6)",
                 f"median({name})",
-                f"length(max({self._one(columns, 's')}))"
+                f"length(max({self._column(columns, 's')}))"
                 if any(kind == "s" for _, kind in columns)
                 else "count(*)",
                 f"sum({name}) FILTER (WHERE {self._condition(columns, 0)})",
             )
         )
 
-    def _one(self, columns: Columns, kind: str = "") -> str:
+    def _column(self, columns: Columns, kind: str = "") -> str:
         return self._random.choice([name for name, known in columns if kind in (known, "")])
 
-    def _listed(self, columns: Columns, count: int) -> str:
+    def _select_list(self, columns: Columns, count: int) -> str:
         def number() -> str:
-            name = self._one(columns, "n")
+            name = self._column(columns, "n")
             return self._random.choice((name, name, f"{name} + 1", f"coalesce({name}, -1)"))
 
         return ", ".join(number() for _ in range(count))
 
     def _condition(self, columns: Columns, depth: int) -> str:
-        name, value = self._one(columns, "n"), self._random.randint(0, 40)
+        name, value = self._column(columns, "n"), self._random.randint(0, 40)
         pick = self._random.random()
         if depth > 0 and pick < 0.12:
             source, more = self._source(0)
@@ -158,7 +161,9 @@ class Queries:
             return f"{name} {self._random.choice(('', 'NOT '))}IN ({self._select(0, 1)})"
         if depth > 0 and pick < 0.32:
             source, more = self._source(0)
-            return f"{name} >= (SELECT min({self._one(more, 'n')}) FROM {source} WHERE {more[1][0]} = {name})"
+            return (
+                f"{name} >= (SELECT min({self._column(more, 'n')}) FROM {source} WHERE {more[1][0]} = {name})"
+            )
         if depth > 0 and pick < 0.45:
             word = self._random.choice(("AND", "OR"))
             return f"({self._condition(columns, depth - 1)} {word} {self._condition(columns, 0)})"
@@ -173,7 +178,7 @@ class Queries:
                 f"{name} IS NOT NULL",
                 f"{name} IN ({value}, {value + 3}, 5)",
                 f"{name} BETWEEN {value // 3} AND {value}",
-                f"{name} <> {self._one(columns, 'n')}",
+                f"{name} <> {self._column(columns, 'n')}",
             )
         )
 

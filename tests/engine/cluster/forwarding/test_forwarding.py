@@ -13,7 +13,7 @@ from duckraft.engine.parser.consistency import Consistency
 from duckraft.engine.session import Session
 from duckraft.engine.transactions.transaction import State
 from tests.engine.gateway.support import error_of, rows
-from tests.engine.two_nodes import Node, alone
+from tests.engine.two_nodes import Node, detached
 
 pytestmark = pytest.mark.slow
 
@@ -286,10 +286,10 @@ def test_files_are_read_where_the_client_is_connected(node: Node, replica: Sessi
     assert error_of(replica, f"COPY t TO '{tmp_path / 'out.csv'}'").sqlstate == "0A000"
 
 
-def test_the_rights_of_the_client_hold_on_both_nodes(node: Node, tmp_path: Path) -> None:
+def test_the_privileges_of_the_client_hold_on_both_nodes(node: Node, tmp_path: Path) -> None:
     assert node.primary is not None
     for database in (node.primary, node.database):
-        with alone(database), database.session() as session:
+        with detached(database), database.session() as session:
             session.execute("CREATE TABLE IF NOT EXISTS t (id BIGINT PRIMARY KEY, n VARCHAR)")
             session.execute("CREATE USER boss PASSWORD 'x' SUPERUSER")
             session.execute("CREATE USER clerk PASSWORD 'x'")

@@ -32,7 +32,7 @@ def lost(_name):
 @pytest.mark.parametrize(("patience_s", "left"), [(100, ["n1", "n2"]), (0, ["n1"])])
 def test_a_node_that_is_behind_is_waited_for_if_there_is_time(patience_s, left):
     keepers = SnapshotHolders({"n1": behind(0), "n2": behind(2), "n3": lost})
-    keepers.look(patience_s)
+    keepers.take_snapshots(patience_s)
     assert list(keepers.nodes) == left
 
 
@@ -41,12 +41,12 @@ def test_a_node_that_is_left_out_has_nothing_under_the_name_of_the_last_look():
     keepers = SnapshotHolders(
         {node: lambda name, node=node: kept.update({node: name}) for node in ("n1", "n2")}
     )
-    keepers.look()
+    keepers.take_snapshots()
     keepers.nodes["n2"] = lost
-    keepers.look()
+    keepers.take_snapshots()
     assert kept["n1"] == keepers.name != kept["n2"]
 
 
 def test_without_any_node_it_fails():
     with pytest.raises(OperationalError, match="was lost"):
-        SnapshotHolders({"n1": lost}).look()
+        SnapshotHolders({"n1": lost}).take_snapshots()

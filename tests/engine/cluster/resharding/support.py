@@ -20,7 +20,9 @@ from duckraft.engine.storage import duck
 RANGES = "RANGE (id) (VALUES LESS THAN (300), (600), MAXVALUE)"
 
 
-def filled(database: Database, clause: str = "SHARD BY HASH (id) SHARDS 2", name: str = "t") -> Session:
+def session_with_table(
+    database: Database, clause: str = "SHARD BY HASH (id) SHARDS 2", name: str = "t"
+) -> Session:
     """Create a table with 1,000 rows and the given sharding clause, and return the session that created it."""
     session = database.session()
     session.execute(f"CREATE TABLE {name} (id BIGINT PRIMARY KEY, v INTEGER, s VARCHAR) {clause}")
@@ -36,26 +38,26 @@ def state(session: Session, task: int = 1) -> str:
     return rows(session, f"SELECT state FROM duckraft.tasks WHERE task = {task}")[0][0]
 
 
-def until(holds: Callable[[], object]) -> None:
+def until(condition: Callable[[], object]) -> None:
     ends_at = time.monotonic() + 60
-    while not holds():
+    while not condition():
         assert time.monotonic() < ends_at
         time.sleep(0.01)
 
 
-def refused(session: Session, sql: str) -> Error:
+def expect_error(session: Session, sql: str) -> Error:
     with pytest.raises(Error) as raised:
         session.execute(sql)
     return raised.value
 
 
-def check_placed(database: Database, name: str = "t") -> None:
+def check_row_placement(database: Database, name: str = "t") -> None:
     """Assert that each row of a table is on the shard, and in the replication group, that its shard key selects."""
     one = database.catalog.grouped.get(("main", name))
     if one is not None:
         for group in set(one.groups):
             there = database.gateway.groups.databases[group]
-            check_placed(there, name)
+            check_row_placement(there, name)
             if one.table.shard_key:
                 keys = (
                     there.session().execute(f"SELECT {', '.join(one.table.shard_key)} FROM {name}").fetchall()
@@ -71,30 +73,30 @@ def check_placed(database: Database, name: str = "t") -> None:
             assert {table.strategy.shard_of(key) for key in keys} <= {shard}
 
 
-def files_with(database: Database, name: str = "t") -> set[int]:
+def shards_with_table(database: Database, name: str = "t") -> set[int]:
     """Return the numbers of the database shards that store a table of this name, whether or not it is in use."""
     with database.gateway.internal_connection() as connection:
         return {file for file, _, known in estimated_rows(connection) if known == name}
 
 
 @contextmanager
-def held_before(monkeypatch, request: str, nth: int = 1) -> Iterator[Callable[[], None]]:
+def paused_before(monkeypatch, request: str, nth: int = 1) -> Iterator[Callable[[], None]]:
     """Pause a resharding task just before the `nth` request of the given name, until the block ends.
 
     Yield a function that waits until the task has reached that point.
     """
-    reached, going_on, count, ask = threading.Event(), threading.Event(), [0], Sites.ask
+    reached, resumed, count, ask = threading.Event(), threading.Event(), [0], Sites.ask
 
     def asking(sites, site, name, *arguments):
         if name == request and sites.task:
             count[0] += 1
             if count[0] == nth:
                 reached.set()
-                assert going_on.wait(60)
+                assert resumed.wait(60)
         return ask(sites, site, name, *arguments)
 
     monkeypatch.setattr(Sites, "ask", asking)
     try:
         yield lambda: until(reached.is_set)
     finally:
-        going_on.set()
+        resumed.set()

@@ -10,7 +10,7 @@ import pytest
 
 from duckraft.engine.cluster.distributed.queries import query_execution
 from duckraft.engine.executor.dml import insert
-from tests.engine.cluster.resharding.support import RANGES, check_placed, filled, rows
+from tests.engine.cluster.resharding.support import RANGES, check_row_placement, rows, session_with_table
 
 pytestmark = pytest.mark.slow
 
@@ -30,17 +30,17 @@ def switched_before(monkeypatch, module, name, session, sql) -> None:
 
 
 def test_an_insert_that_is_overtaken_teaches_no_others_the_old_groups(home, monkeypatch):
-    session = filled(home, "SHARD BY HASH (id) ON GROUPS (east, west, north)")
+    session = session_with_table(home, "SHARD BY HASH (id) ON GROUPS (east, west, north)")
     moving = "ALTER TABLE t ON GROUPS (north, west)"
     switched_before(monkeypatch, insert, "values_shard", home.session(), moving)
     for key in range(1000, 1020):
         session.execute("INSERT INTO t VALUES (?, 0, '')", [key])
     assert rows(session, "SELECT count(*) FROM t") == [(1020,)]
-    check_placed(home)
+    check_row_placement(home)
 
 
 def test_a_query_that_is_overtaken_teaches_no_others_the_old_groups(home, monkeypatch):
-    session = filled(home, "SHARD BY HASH (id) ON GROUPS (east, west, north)")
+    session = session_with_table(home, "SHARD BY HASH (id) ON GROUPS (east, west, north)")
     moving = "ALTER TABLE t ON GROUPS (north, west)"
     switched_before(monkeypatch, query_execution, "plan_distributed", home.session(), moving)
     for key in range(20):
@@ -66,7 +66,7 @@ def hasty_threads():
 
 @pytest.mark.usefixtures("hasty_threads")
 def test_sessions_that_plan_the_same_texts_find_each_row_across_switches(home):
-    session, over, wrong = filled(home), threading.Event(), []
+    session, over, wrong = session_with_table(home), threading.Event(), []
 
     def work(number):
         chance, own = random.Random(number), home.session()
@@ -93,4 +93,4 @@ def test_sessions_that_plan_the_same_texts_find_each_row_across_switches(home):
         for thread in threads:
             thread.join()
     assert not wrong
-    check_placed(home)
+    check_row_placement(home)

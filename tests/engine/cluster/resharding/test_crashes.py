@@ -9,7 +9,13 @@ import pytest
 
 from duckraft.engine.catalog.store import CatalogStore
 from duckraft.engine.database import Database
-from tests.engine.cluster.resharding.support import RANGES, check_placed, files_with, filled, rows
+from tests.engine.cluster.resharding.support import (
+    RANGES,
+    check_row_placement,
+    rows,
+    session_with_table,
+    shards_with_table,
+)
 
 
 @pytest.mark.slow
@@ -36,7 +42,7 @@ def test_each_copy_of_the_directory_finishes_the_task(tmp_path, statements):
         copy()
 
     with Database.open(tmp_path / "live") as database, pytest.MonkeyPatch.context() as patch:
-        session = filled(database, f"SHARD BY {RANGES}")
+        session = session_with_table(database, f"SHARD BY {RANGES}")
         expected = rows(session)
         patch.setattr(CatalogStore, "save", saving)
         for sql in statements:
@@ -53,6 +59,6 @@ def test_each_copy_of_the_directory_finishes_the_task(tmp_path, statements):
                 if database.catalog.resharding.unfinished:
                     session.execute("CONFIRM TASK 1")
             assert rows(session) == expected
-            assert files_with(database) == set(database.catalog.table("main", "t").placements)
-            check_placed(database)
+            assert shards_with_table(database) == set(database.catalog.table("main", "t").placements)
+            check_row_placement(database)
         shutil.rmtree(path)

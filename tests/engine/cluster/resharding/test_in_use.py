@@ -15,16 +15,16 @@ from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.executor.queries import queries
 from tests.engine.cluster.resharding.support import (
     RANGES,
-    check_placed,
-    files_with,
-    filled,
-    held_before,
-    refused,
+    check_row_placement,
+    expect_error,
+    paused_before,
     rows,
+    session_with_table,
+    shards_with_table,
     state,
     until,
 )
-from tests.engine.gateway.support import create_as_before
+from tests.engine.gateway.support import create_legacy_table
 
 pytestmark = pytest.mark.slow
 
@@ -51,8 +51,8 @@ def run(session, script: str) -> None:
 @pytest.mark.parametrize("change", CHANGES)
 @pytest.mark.parametrize(("request_name", "nth"), [("fill", 3), ("take", 2)])
 def test_a_change_at_any_stage_arrives_and_comes_back(database, monkeypatch, change, request_name, nth):
-    session = filled(database)
-    with held_before(monkeypatch, request_name, nth) as reach:
+    session = session_with_table(database)
+    with paused_before(monkeypatch, request_name, nth) as reach:
         session.execute(f"ALTER TABLE t SHARD BY {RANGES} NOWAIT")
         reach()
         run(session, change)
@@ -67,8 +67,8 @@ def test_a_change_at_any_stage_arrives_and_comes_back(database, monkeypatch, cha
     expected = rows(session)
     session.execute("REVERSE TASK 1")
 
-    assert (rows(session), files_with(database), state(session)) == (expected, {0, 1}, "reversed")
-    check_placed(database)
+    assert (rows(session), shards_with_table(database), state(session)) == (expected, {0, 1}, "reversed")
+    check_row_placement(database)
 
 
 KEYS = [
@@ -99,10 +99,10 @@ KEYS = [
 @pytest.mark.parametrize(("kind", "value"), KEYS)
 @pytest.mark.parametrize(("key", "listed_keys"), [("k", 9), ("k", 0), ("n, k", 9)])
 def test_the_rows_of_a_key_are_found_whatever_its_type(database, monkeypatch, kind, value, key, listed_keys):
-    monkeypatch.setattr(routes, "_LISTED_KEYS", listed_keys)
+    monkeypatch.setattr(routes, "_MAX_IN_LIST_KEYS", listed_keys)
     session = database.session()
     session.execute(f"CREATE TABLE t (k {kind}, n INTEGER) SHARD BY HASH ({key}) SHARDS 2")
-    with held_before(monkeypatch, "take", 2) as reach:
+    with paused_before(monkeypatch, "take", 2) as reach:
         session.execute("ALTER TABLE t SHARDS 3 NOWAIT")
         reach()
         session.execute(f"INSERT INTO t VALUES ({value}, 1)")
@@ -131,7 +131,7 @@ def test_comparing_finds_values_that_are_nearly_the_same(database, monkeypatch, 
     told = (
         "SELECT rowid::VARCHAR" + (", union_tag(rowid)" if "UNION" in kind else "") + " FROM t ORDER BY ALL"
     )
-    with held_before(monkeypatch, "digests") as reach:
+    with paused_before(monkeypatch, "digests") as reach:
         session.execute("ALTER TABLE t SHARDS 2 NOWAIT")
         reach()
         run(session, f"DELETE FROM t; INSERT INTO t VALUES ({after}); INSERT INTO t VALUES ({before})")
@@ -151,7 +151,7 @@ def test_of_a_key_with_many_rows_only_those_travel_that_have_changed(database, m
         return ask(sites, site, name, *arguments)
 
     monkeypatch.setattr(Sites, "ask", asking)
-    with held_before(monkeypatch, "take", 2) as reach:
+    with paused_before(monkeypatch, "take", 2) as reach:
         session.execute("ALTER TABLE t SHARDS 3 NOWAIT")
         reach()
         session.execute("INSERT INTO t VALUES (1, -1)")
@@ -166,7 +166,7 @@ def test_rows_that_exchange_a_unique_value_arrive(database, monkeypatch):
         "CREATE TABLE t (k INT, id INT, u INT, PRIMARY KEY (k, id), UNIQUE (k, u)) SHARD BY HASH (k) SHARDS 2"
     )
     session.execute("INSERT INTO t SELECT i % 2, i, i FROM range(1000) r(i)")
-    with held_before(monkeypatch, "digests") as reach:
+    with paused_before(monkeypatch, "digests") as reach:
         session.execute("ALTER TABLE t SHARDS 3 NOWAIT")
         reach()
         run(session, "DELETE FROM t; INSERT INTO t SELECT i % 2, i, (i + 2) % 1000 FROM range(1000) r(i)")
@@ -176,35 +176,35 @@ def test_rows_that_exchange_a_unique_value_arrive(database, monkeypatch):
 
 
 @pytest.mark.parametrize("sql", ["ALTER TABLE t ADD BOUND (5000)", "ALTER TABLE t MOVE BOUND (600) TO (601)"])
-def test_a_row_that_comes_where_the_plan_had_none_has_it_made_anew(database, monkeypatch, sql):
-    session = filled(database, f"SHARD BY {RANGES}")
+def test_a_row_that_comes_where_the_plan_had_none_has_it_made_again(database, monkeypatch, sql):
+    session = session_with_table(database, f"SHARD BY {RANGES}")
     session.execute("DELETE FROM t WHERE id = 600")
-    with held_before(monkeypatch, "take", 2) as reach:
+    with paused_before(monkeypatch, "take", 2) as reach:
         session.execute(f"{sql} NOWAIT")
         reach()
         session.execute("INSERT INTO t VALUES (600, 0, ''), (6000, 0, '')")
         expected = rows(session)
     session.execute("WAIT FOR TASK 1")
     assert rows(session) == expected
-    check_placed(database)
+    check_row_placement(database)
 
 
 @pytest.mark.quick
 def test_a_row_without_a_place_ends_the_task(database, monkeypatch):
-    session = filled(database)
-    with held_before(monkeypatch, "take", 2) as reach:
+    session = session_with_table(database)
+    with paused_before(monkeypatch, "take", 2) as reach:
         session.execute("ALTER TABLE t SHARD BY RANGE (id) (VALUES LESS THAN (1000)) NOWAIT")
         reach()
         session.execute("INSERT INTO t VALUES (1000, 0, '')")
-    assert refused(session, "WAIT FOR TASK 1").sqlstate == "23514"
-    assert (state(session), files_with(database), len(rows(session))) == ("failed", {0, 1}, 1001)
+    assert expect_error(session, "WAIT FOR TASK 1").sqlstate == "23514"
+    assert (state(session), shards_with_table(database), len(rows(session))) == ("failed", {0, 1}, 1001)
 
 
 def test_a_row_without_a_place_on_the_old_side_keeps_it_from_coming_back(database):
-    session = filled(database, "SHARD BY RANGE (id) (VALUES LESS THAN (1000))")
+    session = session_with_table(database, "SHARD BY RANGE (id) (VALUES LESS THAN (1000))")
     session.execute("ALTER TABLE t SHARD BY HASH (id) SHARDS 2")
     session.execute("INSERT INTO t VALUES (1000, 0, '')")
-    assert refused(session, "REVERSE TASK 1").sqlstate == "23514"
+    assert expect_error(session, "REVERSE TASK 1").sqlstate == "23514"
     session.execute("DELETE FROM t WHERE id = 1000")
     session.execute("REVERSE TASK 1")
     assert (database.sharding.table("t").strategy, len(rows(session))) == ("range", 1000)
@@ -256,11 +256,11 @@ def under_load(database: Database, statements: list[str]) -> None:
             thread.join()
     assert wrong == []
     assert rows(session, "SELECT id, v FROM t WHERE s = '' ORDER BY id") == sorted(ledger.items())
-    check_placed(database)
+    check_row_placement(database)
 
 
 def test_sessions_notice_nothing(database):
-    filled(database)
+    session_with_table(database)
     under_load(
         database,
         [
@@ -277,7 +277,7 @@ def test_sessions_notice_nothing(database):
 
 
 def test_sessions_notice_nothing_over_groups(home):
-    filled(home)
+    session_with_table(home)
     under_load(
         home,
         [
@@ -295,7 +295,7 @@ def test_sessions_notice_nothing_over_groups(home):
 def test_an_open_transaction_delays_the_switch_and_nobody_else(database, monkeypatch):
     monkeypatch.setattr(mover, "FENCE_S", 0.01)
     monkeypatch.setattr(mover.Mover, "_back_off", lambda _: None)
-    session, other = filled(database), database.session()
+    session, other = session_with_table(database), database.session()
     run(other, "BEGIN; UPDATE t SET s = 'late' WHERE id = 1")
     session.execute("ALTER TABLE t SHARDS 3 NOWAIT")
     until(lambda: rows(session, "SELECT trouble FROM duckraft.tasks")[0][0])
@@ -310,19 +310,21 @@ def test_an_open_transaction_delays_the_switch_and_nobody_else(database, monkeyp
 
 @pytest.mark.quick
 def test_a_snapshot_from_before_the_switch_is_refused_the_table(database):
-    session = filled(database)
-    filled(database, name="u")
+    session = session_with_table(database)
+    session_with_table(database, name="u")
     reader = database.session()
     reader.execute("BEGIN")
-    reader.context.connections.snapshots.hold_now(reader.transaction)  # As on a replica, which has no locks.
+    reader.context.connections.snapshots.hold_new_snapshot(
+        reader.transaction
+    )  # As on a replica, which has no locks.
     session.execute("ALTER TABLE t SHARDS 3")
     assert rows(reader, "SELECT count(*) FROM u") == [(1000,)]
-    assert refused(reader, "SELECT count(*) FROM t").sqlstate == "40001"
+    assert expect_error(reader, "SELECT count(*) FROM t").sqlstate == "40001"
 
 
 @pytest.mark.quick
-def test_a_query_that_was_planned_before_the_switch_begins_anew(database, monkeypatch):
-    session, plan = filled(database, f"SHARD BY {RANGES}"), queries.plan
+def test_a_query_that_was_planned_before_the_switch_begins_again(database, monkeypatch):
+    session, plan = session_with_table(database, f"SHARD BY {RANGES}"), queries.plan
 
     def planned_and_overtaken(*arguments):
         made = plan(*arguments)
@@ -347,10 +349,10 @@ def test_a_result_outlives_the_old_side(database):
     "sql", ["CREATE INDEX by_v ON t (v)", "ALTER TABLE t ADD n INT DEFAULT 4", "ALTER TABLE t DROP s"]
 )
 @pytest.mark.parametrize(("request_name", "nth"), [("claim", 1), ("fill", 2), ("take", 2)])
-def test_a_definition_that_changes_has_the_task_begin_anew(database, monkeypatch, sql, request_name, nth):
-    session = filled(database)
+def test_a_definition_that_changes_has_the_task_begin_again(database, monkeypatch, sql, request_name, nth):
+    session = session_with_table(database)
     told = ["FROM t ORDER BY ALL", "SELECT sql FROM duckdb_indexes()"]
-    with held_before(monkeypatch, request_name, nth) as reach:
+    with paused_before(monkeypatch, request_name, nth) as reach:
         session.execute("ALTER TABLE t SHARDS 3 NOWAIT")
         reach()
         session.execute(sql)
@@ -360,80 +362,80 @@ def test_a_definition_that_changes_has_the_task_begin_anew(database, monkeypatch
 
 
 def test_a_table_that_is_dropped_leaves_no_shadow(database, monkeypatch):
-    session = filled(database)
-    with held_before(monkeypatch, "fill", 2) as reach:
+    session = session_with_table(database)
+    with paused_before(monkeypatch, "fill", 2) as reach:
         session.execute("ALTER TABLE t SHARDS 3 NOWAIT")
         reach()
         session.execute("DROP TABLE t")
-    assert refused(session, "WAIT FOR TASK 1").sqlstate == "42P01"
-    assert files_with(database) == set()
+    assert expect_error(session, "WAIT FOR TASK 1").sqlstate == "42P01"
+    assert shards_with_table(database) == set()
 
 
 @pytest.mark.quick
 def test_another_table_of_that_name_is_left_alone(database, monkeypatch):
-    session = filled(database)
-    with held_before(monkeypatch, "fill", 2) as reach:
+    session = session_with_table(database)
+    with paused_before(monkeypatch, "fill", 2) as reach:
         session.execute("ALTER TABLE t SHARDS 3 NOWAIT")
         reach()
         session.execute("DROP TABLE t")
         session.execute("CREATE TABLE t SHARD BY HASH (k) SHARDS 6 AS SELECT i AS k FROM range(50) r(i)")
-    assert refused(session, "WAIT FOR TASK 1").sqlstate == "0A000"
-    assert (len(rows(session)), len(files_with(database))) == (50, 6)
+    assert expect_error(session, "WAIT FOR TASK 1").sqlstate == "0A000"
+    assert (len(rows(session)), len(shards_with_table(database))) == (50, 6)
 
 
 @pytest.mark.usefixtures("legacy")
 def test_a_table_that_comes_to_refer_to_it_ends_the_task(database, monkeypatch):
-    session = filled(database)
-    with held_before(monkeypatch, "take", 2) as reach:
+    session = session_with_table(database)
+    with paused_before(monkeypatch, "take", 2) as reach:
         session.execute("ALTER TABLE t SHARDS 3 NOWAIT")
         reach()
-        create_as_before(session, "CREATE TABLE child (id BIGINT REFERENCES t (id)) COLOCATE WITH t")
-    assert '"child"' in refused(session, "WAIT FOR TASK 1").message
+        create_legacy_table(session, "CREATE TABLE child (id BIGINT REFERENCES t (id)) COLOCATE WITH t")
+    assert '"child"' in expect_error(session, "WAIT FOR TASK 1").message
     assert database.sharding.table("t").colocated_with == ("child",)
 
 
 @pytest.mark.quick
 def test_a_definition_gives_the_old_side_up(database):
-    session = filled(database)
+    session = session_with_table(database)
     session.execute(f"ALTER TABLE t SHARD BY {RANGES}")
     session.execute("CREATE INDEX by_v ON t (v)")
     until(lambda: state(session) == "done")
-    assert refused(session, "REVERSE TASK 1").sqlstate == "55000"
-    assert len(files_with(database)) == 3
+    assert expect_error(session, "REVERSE TASK 1").sqlstate == "55000"
+    assert len(shards_with_table(database)) == 3
 
 
 def test_the_old_side_goes_when_it_is_confirmed_or_its_time_is_up(database):
-    session = filled(database)
+    session = session_with_table(database)
     session.execute(f"ALTER TABLE t SHARD BY {RANGES}")
-    assert (state(session), len(files_with(database))) == ("reversible", 5)
-    assert refused(session, "CANCEL TASK 1").sqlstate == "55000"
+    assert (state(session), len(shards_with_table(database))) == ("reversible", 5)
+    assert expect_error(session, "CANCEL TASK 1").sqlstate == "55000"
     session.execute("CONFIRM TASK 1")
-    assert (state(session), len(files_with(database))) == ("done", 3)
+    assert (state(session), len(shards_with_table(database))) == ("done", 3)
 
     session.execute("ALTER TABLE t SHARD BY HASH (id) SHARDS 2 REVERSIBLE FOR '50ms'")
     until(lambda: state(session, 2) == "done")
-    assert files_with(database) == {0, 1}
+    assert shards_with_table(database) == {0, 1}
 
 
 @pytest.mark.parametrize("request_name", ["describe", "make", "fill", "digests"])
 def test_cancel_leaves_the_table_as_it_was(database, monkeypatch, request_name):
-    session = filled(database)
+    session = session_with_table(database)
     before = database.catalog.table("main", "t")
-    with held_before(monkeypatch, request_name) as reach:
+    with paused_before(monkeypatch, request_name) as reach:
         session.execute("ALTER TABLE t SHARDS 3 NOWAIT")
         reach()
-        assert refused(session, "ALTER TABLE t SHARDS 4").sqlstate == "55006"
+        assert expect_error(session, "ALTER TABLE t SHARDS 4").sqlstate == "55006"
         session.execute("CANCEL TASK 1 NOWAIT")
-    assert refused(session, "WAIT FOR TASK 1").sqlstate == "57014"
-    assert (database.catalog.table("main", "t"), files_with(database)) == (before, {0, 1})
+    assert expect_error(session, "WAIT FOR TASK 1").sqlstate == "57014"
+    assert (database.catalog.table("main", "t"), shards_with_table(database)) == (before, {0, 1})
     assert not database.catalog.resharding.shadows
 
 
 def test_a_statement_that_is_stopped_leaves_its_task_at_work(database, monkeypatch):
-    session = filled(database)
-    with held_before(monkeypatch, "fill"):
+    session = session_with_table(database)
+    with paused_before(monkeypatch, "fill"):
         session.execute("SET statement_timeout = '1s'")
-        error = refused(session, "ALTER TABLE t SHARDS 3")
+        error = expect_error(session, "ALTER TABLE t SHARDS 3")
     assert (error.sqlstate, error.hint[:23]) == ("57014", "Task 1 is still running")
     database.session().execute("WAIT FOR TASK 1")
     assert database.sharding.table("t").shards == 3
@@ -443,8 +445,8 @@ def test_a_statement_that_is_stopped_leaves_its_task_at_work(database, monkeypat
 def test_a_task_that_is_paused_goes_on_where_it_was_when_the_database_is_opened_again(tmp_path, monkeypatch):
     monkeypatch.setattr(mover, "_SAVE_S", 0)
     with Database.open(tmp_path) as database:
-        session = filled(database)
-        with held_before(monkeypatch, "fill", 3) as reach:
+        session = session_with_table(database)
+        with paused_before(monkeypatch, "fill", 3) as reach:
             session.execute("ALTER TABLE t SHARDS 3 NOWAIT")
             reach()
             session.execute("PAUSE TASK 1")
@@ -462,7 +464,7 @@ def test_a_task_that_is_paused_goes_on_where_it_was_when_the_database_is_opened_
 
 def test_it_can_be_reversed_when_the_database_is_opened_again(tmp_path):
     with Database.open(tmp_path) as database:
-        session = filled(database)
+        session = session_with_table(database)
         session.execute(f"ALTER TABLE t SHARD BY {RANGES}")
         session.execute("DELETE FROM t WHERE id = 5")
     with Database.open(tmp_path) as database:
@@ -475,7 +477,7 @@ def test_it_can_be_reversed_when_the_database_is_opened_again(tmp_path):
     ("sqlstates", "expected"), [(["57P03"] * 7 + ["23505"], "done"), (["XX000"] * 7, "failed")]
 )
 def test_only_errors_that_do_not_pass_count_against_a_task(database, monkeypatch, sqlstates, expected):
-    session, ask, left = filled(database), Sites.ask, list(sqlstates)
+    session, ask, left = session_with_table(database), Sites.ask, list(sqlstates)
 
     def asking(sites, site, name, *arguments):
         if name == "take" and left:
@@ -490,7 +492,7 @@ def test_only_errors_that_do_not_pass_count_against_a_task(database, monkeypatch
 
 @pytest.mark.quick
 def test_nobody_writes_while_nobody_knows_whether_it_is_decided(database, monkeypatch):
-    session, decide, closed = filled(database), cutover.decide, []
+    session, decide, closed = session_with_table(database), cutover.decide, []
 
     def unknown(_catalog):
         raise OperationalError("the disk is gone", sqlstate="58030", outcome_known=False)
@@ -511,8 +513,8 @@ def test_nobody_writes_while_nobody_knows_whether_it_is_decided(database, monkey
 
 @pytest.mark.parametrize("target", [f"SHARD BY {RANGES}", "ON GROUPS (east, west)"])
 def test_a_sorted_table_is_written_and_optimized_while_it_moves(home, monkeypatch, target):
-    session = filled(home, "SHARD BY HASH (id) SHARDS 2 SORTED BY (v)")
-    with held_before(monkeypatch, "fill", 3) as reach:
+    session = session_with_table(home, "SHARD BY HASH (id) SHARDS 2 SORTED BY (v)")
+    with paused_before(monkeypatch, "fill", 3) as reach:
         session.execute(f"ALTER TABLE t {target} NOWAIT")
         reach()
         run(session, "UPDATE t SET v = -v WHERE id % 7 = 0; DELETE FROM t WHERE v = 2")
@@ -522,4 +524,4 @@ def test_a_sorted_table_is_written_and_optimized_while_it_moves(home, monkeypatc
     run(session, "WAIT FOR TASK 1; OPTIMIZE TABLE t")
     assert rows(session) == expected
     assert rows(session, "SELECT sorted_rows, runs FROM duckraft.sort_keys") == [(len(expected), 1)]
-    check_placed(home)
+    check_row_placement(home)

@@ -5,7 +5,14 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.gateway.table_format import NodeFormats
-from tests.engine.cluster.resharding.support import RANGES, check_placed, filled, held_before, refused, rows
+from tests.engine.cluster.resharding.support import (
+    RANGES,
+    check_row_placement,
+    expect_error,
+    paused_before,
+    rows,
+    session_with_table,
+)
 from tests.engine.legacy_tables import legacy_tables
 
 DEFINITIONS = "SELECT sql FROM duckdb_tables() UNION ALL SELECT sql FROM duckdb_indexes() ORDER BY 1"
@@ -30,7 +37,7 @@ def index_count(*databases) -> int:
 )
 def test_a_table_loses_only_duckdbs_indexes(home, groups, strategy, place):
     with legacy_tables():
-        session = filled(home, f"{strategy} {place}")
+        session = session_with_table(home, f"{strategy} {place}")
     session.execute("CREATE INDEX i ON t (v)")
     session.execute("CREATE UNIQUE INDEX u ON t (lower(s))")
     before = rows(session), rows(session, DEFINITIONS)
@@ -39,17 +46,17 @@ def test_a_table_loses_only_duckdbs_indexes(home, groups, strategy, place):
     assert [row[1] for row in rows(session, "REWRITE")] == ["t"]
     assert not index_count(home, *groups.values())
     assert (rows(session), rows(session, DEFINITIONS)) == before
-    check_placed(home)
+    check_row_placement(home)
     for values in ("(5, 0, 'new')", "(-1, 0, 'X5')"):
-        assert refused(session, f"INSERT INTO t VALUES {values}").sqlstate == "23505"
+        assert expect_error(session, f"INSERT INTO t VALUES {values}").sqlstate == "23505"
     assert rows(session, "REWRITE t") == []
 
 
 def test_writes_go_on_and_tables_stay_colocated(home, monkeypatch):
     with legacy_tables():
-        session = filled(home, "ON ALL NODES")
-    filled(home, "ON ALL NODES", "other")
-    with held_before(monkeypatch, "digests") as reach:
+        session = session_with_table(home, "ON ALL NODES")
+    session_with_table(home, "ON ALL NODES", "other")
+    with paused_before(monkeypatch, "digests") as reach:
         session.execute("REWRITE t NOWAIT")
         reach()
         session.execute("INSERT INTO t VALUES (1, 1, ''), (-1, 1, '') ON CONFLICT DO UPDATE SET v = 77")
@@ -61,7 +68,7 @@ def test_writes_go_on_and_tables_stay_colocated(home, monkeypatch):
 
 def test_a_legacy_table_that_keeps_a_shard_stays_legacy(home):
     with legacy_tables():
-        session = filled(home, f"SHARD BY {RANGES} ON ALL NODES")
+        session = session_with_table(home, f"SHARD BY {RANGES} ON ALL NODES")
     session.execute("SPLIT SHARD 0 OF t")
     assert (home.catalog.table("main", "t").has_bare_shards, index_count(home)) == (False, 4)
 
@@ -74,7 +81,7 @@ def test_tables_are_legacy_until_every_node_was_seen_upgraded(home):
         session.execute("CREATE OR REPLACE TABLE t (id INTEGER PRIMARY KEY) ON ALL NODES")
         assert (index_count(home) == 0) == is_bare
         if not is_bare:
-            error = refused(session, "REWRITE")
+            error = expect_error(session, "REWRITE")
             assert (error.sqlstate, error.detail[-5:]) == ("55000", ": n3.")
 
 
@@ -96,8 +103,8 @@ def test_what_depends_on_a_table_survives(home, place):
     session.execute("REWRITE")
     assert rows(session, "REWRITE CHECK") == []
     assert rows(session, "INSERT INTO p (m) VALUES ('high') RETURNING id") == [(2,)]
-    assert refused(session, "INSERT INTO p VALUES (1, 'low')").violated.constraint == "pk"
-    assert refused(session, "INSERT INTO t VALUES (2, 9)").sqlstate == "23503"
+    assert expect_error(session, "INSERT INTO p VALUES (1, 'low')").violated.constraint == "pk"
+    assert expect_error(session, "INSERT INTO t VALUES (2, 9)").sqlstate == "23503"
     session.execute("INSERT INTO t VALUES (2, 1)")
     session.execute("REFRESH MATERIALIZED VIEW v")
     assert rows(session, "FROM v") == [(1, 2)]

@@ -8,7 +8,13 @@ from duckraft.engine.cluster.resharding import mover, planner, runner
 from duckraft.engine.cluster.resharding.site import requests
 from duckraft.engine.cluster.resharding.sites import Sites
 from duckraft.engine.database import Database
-from tests.engine.cluster.resharding.support import RANGES, check_placed, filled, held_before, rows
+from tests.engine.cluster.resharding.support import (
+    RANGES,
+    check_row_placement,
+    paused_before,
+    rows,
+    session_with_table,
+)
 
 pytestmark = pytest.mark.slow
 
@@ -32,7 +38,7 @@ def asked(monkeypatch) -> list[tuple[str, str]]:
 def test_it_rests_if_clients_are_at_work_on_a_crowded_machine(
     database, monkeypatch, is_at_work, idle_share, rests
 ):
-    session, durations, rest = filled(database), [], runner._Runner._rest
+    session, durations, rest = session_with_table(database), [], runner._Runner._rest
 
     def resting(self, task, duration_s, **options):
         durations.append(duration_s)
@@ -40,8 +46,8 @@ def test_it_rests_if_clients_are_at_work_on_a_crowded_machine(
 
     monkeypatch.setattr(mover, "SHARE", 1e-6)
     monkeypatch.setattr(runner._Runner, "_rest", resting)
-    monkeypatch.setattr(requests, "_has_clients_at_work", lambda _: is_at_work)
-    monkeypatch.setattr(requests._PROCESSORS, "idle_share", lambda: idle_share)
+    monkeypatch.setattr(requests, "_has_active_clients", lambda _: is_at_work)
+    monkeypatch.setattr(requests._CPU_HEADROOM, "idle_share", lambda: idle_share)
     session.execute("ALTER TABLE t SHARDS 3")
     assert (max(durations) > 10) == rests
 
@@ -49,7 +55,7 @@ def test_it_rests_if_clients_are_at_work_on_a_crowded_machine(
 @pytest.mark.parametrize(("piece_rows", "pieces"), [(100, 10), (400, 3), (5000, 1)])
 def test_small_shards_are_copied_together(database, monkeypatch, asked, piece_rows, pieces):
     monkeypatch.setattr(planner, "_PIECE_ROWS", piece_rows)
-    session = filled(database, "SHARD BY HASH (id) SHARDS 8")
+    session = session_with_table(database, "SHARD BY HASH (id) SHARDS 8")
     expected = rows(session)
     session.execute("ALTER TABLE t SHARDS 3")
     names = [name for _, name in asked]
@@ -57,22 +63,22 @@ def test_small_shards_are_copied_together(database, monkeypatch, asked, piece_ro
 
 
 def test_only_the_group_that_has_a_key_is_asked_for_its_rows(home, monkeypatch, asked):
-    session = filled(home, f"SHARD BY {RANGES} ON GROUPS (east, west, north)")
-    with held_before(monkeypatch, "take", 4) as reach:
+    session = session_with_table(home, f"SHARD BY {RANGES} ON GROUPS (east, west, north)")
+    with paused_before(monkeypatch, "take", 4) as reach:
         session.execute("ALTER TABLE t SHARD BY HASH (id) ON GROUPS (east, west) REVERSIBLE FOR '0' NOWAIT")
         reach()
         session.execute("UPDATE t SET v = -1 WHERE id = 400")
     session.execute("WAIT FOR TASK 1")
     assert [site for site, name in asked if name == "read"] == ["west"]
     assert rows(session, "SELECT id FROM t WHERE v < 0") == [(400,)]
-    check_placed(home)
+    check_row_placement(home)
 
 
 def test_the_new_files_have_their_rows_before_the_switch(tmp_path, monkeypatch):
-    monkeypatch.setattr(requests, "_LEFT_BYTES", 1000)
+    monkeypatch.setattr(requests, "_MAX_WAL_BYTES", 1000)
     with Database.open(tmp_path) as database:
-        session, stores = filled(database), database.gateway.transactions.stores
-        with held_before(monkeypatch, "take") as reach:
+        session, stores = session_with_table(database), database.gateway.transactions.stores
+        with paused_before(monkeypatch, "take") as reach:
             session.execute("ALTER TABLE t SHARDS 3 NOWAIT")
             reach()
             (shadow,) = database.catalog.resharding.shadow(1).tables

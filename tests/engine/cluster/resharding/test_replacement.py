@@ -7,11 +7,11 @@ import threading
 import pytest
 
 from tests.engine.cluster.resharding.support import (
-    check_placed,
-    filled,
-    held_before,
-    refused,
+    check_row_placement,
+    expect_error,
+    paused_before,
     rows,
+    session_with_table,
     state,
     until,
 )
@@ -23,14 +23,14 @@ from tests.engine.cluster.resharding.support import (
 )
 @pytest.mark.parametrize("after", ["SHARD BY HASH (v)", "SHARD BY HASH (v) ON GROUPS (west, north)"])
 def test_changes_go_on_and_the_table_is_what_the_query_would_make(home, monkeypatch, before, after):
-    session = filled(home, before)
+    session = session_with_table(home, before)
     session.execute("CREATE INDEX by_v ON t (v)")
     session.execute(f"CREATE TABLE like_it {after} AS FROM t")
     replacing = home.session()
     thread = threading.Thread(
         target=replacing.execute, args=(f"CREATE OR REPLACE TABLE t {after} AS SELECT * FROM t",)
     )
-    with held_before(monkeypatch, "fill", 2) as reach:
+    with paused_before(monkeypatch, "fill", 2) as reach:
         thread.start()
         reach()
         session.execute("DELETE FROM t WHERE id = 1")
@@ -42,40 +42,43 @@ def test_changes_go_on_and_the_table_is_what_the_query_would_make(home, monkeypa
     assert rows(session, "FROM duckdb_indexes()") == rows(session, "FROM duckdb_constraints()") == []
     assert "ALTER TABLE" in replacing.take_notices()[-1].hint
     session.execute("INSERT INTO t VALUES (2, 2, 'twice')")
-    check_placed(home)
+    check_row_placement(home)
 
 
 @pytest.mark.slow
 def test_it_tells_its_rows(database):
-    assert filled(database).execute("CREATE OR REPLACE TABLE t REFERENCE AS FROM t").tag == "SELECT 1000"
+    assert (
+        session_with_table(database).execute("CREATE OR REPLACE TABLE t REFERENCE AS FROM t").tag
+        == "SELECT 1000"
+    )
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("query", ["FROM t WHERE v = 1", "SELECT id FROM t", "FROM u", "FROM t LIMIT 3"])
 def test_another_query_is_no_task(database, query):
-    session = filled(database)
-    filled(database, name="u")
+    session = session_with_table(database)
+    session_with_table(database, name="u")
     session.execute(f"CREATE OR REPLACE TABLE t SHARD BY HASH (id) SHARDS 5 AS {query}")
     assert rows(session, "SHOW TASKS") == []
 
 
 def test_one_that_is_cancelled_leaves_the_table(database, monkeypatch):
-    session = filled(database)
-    with held_before(monkeypatch, "fill"):
+    session = session_with_table(database)
+    with paused_before(monkeypatch, "fill"):
         session.execute("SET statement_timeout = '1s'")
-        assert refused(session, "CREATE OR REPLACE TABLE t REFERENCE AS FROM t").sqlstate == "57014"
+        assert expect_error(session, "CREATE OR REPLACE TABLE t REFERENCE AS FROM t").sqlstate == "57014"
     other = database.session()
     until(lambda: state(other) == "cancelled")
     assert database.sharding.table("t").primary_key == ("id",)
 
 
 def test_one_that_a_transaction_holds_up_ends_by_lock_timeout(database):
-    session, holder = filled(database), database.session()
+    session, holder = session_with_table(database), database.session()
     holder.execute("BEGIN")
     holder.execute("UPDATE t SET v = -1 WHERE id = 1")
     session.execute("SET lock_timeout = '50ms'")
     sql = "CREATE OR REPLACE TABLE t SHARD BY HASH (v) AS FROM t"
-    assert refused(session, sql).sqlstate == "55P03"
+    assert expect_error(session, sql).sqlstate == "55P03"
     holder.execute("COMMIT")
     until(lambda: state(session) == "cancelled")
     assert database.sharding.table("t").primary_key == ("id",)
@@ -84,13 +87,13 @@ def test_one_that_a_transaction_holds_up_ends_by_lock_timeout(database):
 
 @pytest.mark.slow
 def test_it_waits_for_no_task_of_another_table(database, monkeypatch):
-    session = filled(database)
-    filled(database, name="u")
-    with held_before(monkeypatch, "fill") as reach:
+    session = session_with_table(database)
+    session_with_table(database, name="u")
+    with paused_before(monkeypatch, "fill") as reach:
         session.execute("ALTER TABLE u SHARDS 3 NOWAIT")
         reach()
         assert session.execute("CREATE OR REPLACE TABLE t SHARD BY HASH (v) AS FROM t").tag == "SELECT 1000"
         assert state(session) == "copying"
     session.execute("WAIT FOR TASK 1")
     assert rows(session) == rows(session, "FROM u ORDER BY ALL")
-    check_placed(database, "u")
+    check_row_placement(database, "u")

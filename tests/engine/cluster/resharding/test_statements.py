@@ -12,15 +12,15 @@ from duckraft.engine.gateway.services.sessions import Client
 from tests.engine.cluster.distributed.in_process import InProcess
 from tests.engine.cluster.resharding.support import (
     RANGES,
-    check_placed,
-    files_with,
-    filled,
-    held_before,
-    refused,
+    check_row_placement,
+    expect_error,
+    paused_before,
     rows,
+    session_with_table,
+    shards_with_table,
     state,
 )
-from tests.engine.gateway.support import create_as_before
+from tests.engine.gateway.support import create_legacy_table
 
 LAYOUTS = [
     "SHARD BY HASH (id) SHARDS 3",
@@ -50,8 +50,8 @@ def test_any_strategy_becomes_any_other(database, before, after):
     session.execute(f"ALTER TABLE t {after} REVERSIBLE FOR '0'")
 
     assert (rows(session), database.sharding.table("t").clause) == (expected, clause)
-    check_placed(database)
-    assert files_with(database) == set(database.catalog.table("main", "t").placements)
+    check_row_placement(database)
+    assert shards_with_table(database) == set(database.catalog.table("main", "t").placements)
 
 
 @pytest.mark.slow
@@ -101,20 +101,20 @@ def test_all_that_is_defined_stays(database):
 
     assert [rows(session, f"{sql} ORDER BY ALL") for sql in lists] == expected
     assert rows(session, 'INSERT INTO "my s"."T t" (s) VALUES (\'c\') RETURNING id, m') == [(3, "ok")]
-    assert refused(session, 'INSERT INTO "my s"."T t" (id, s) VALUES (1, \'d\')').sqlstate == "23505"
-    assert refused(session, 'INSERT INTO "my s"."T t" (id, s) VALUES (9, \'d\')').sqlstate == "23514"
+    assert expect_error(session, 'INSERT INTO "my s"."T t" (id, s) VALUES (1, \'d\')').sqlstate == "23505"
+    assert expect_error(session, 'INSERT INTO "my s"."T t" (id, s) VALUES (9, \'d\')').sqlstate == "23514"
 
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("legacy")
 def test_tables_with_foreign_keys_go_together(database, monkeypatch):
-    session = filled(database)
-    create_as_before(
+    session = session_with_table(database)
+    create_legacy_table(
         session,
         "CREATE TABLE child (parent BIGINT REFERENCES t (id), n INTEGER) SHARD BY HASH (parent) SHARDS 2",
     )
     session.execute("INSERT INTO child SELECT i // 2, i FROM range(1000) r(i)")
-    with held_before(monkeypatch, "digests") as reach:
+    with paused_before(monkeypatch, "digests") as reach:
         session.execute("ALTER TABLE child SHARDS 3 NOWAIT")
         reach()
         session.execute("UPDATE t SET v = -1 WHERE id < 100")
@@ -126,13 +126,13 @@ def test_tables_with_foreign_keys_go_together(database, monkeypatch):
 
     assert [rows(session), rows(session, "FROM child ORDER BY ALL")] == expected
     assert database.sharding.table("t").colocated_with == ("child",)
-    assert refused(session, "INSERT INTO child VALUES (7, 0)").sqlstate == "23503"
+    assert expect_error(session, "INSERT INTO child VALUES (7, 0)").sqlstate == "23503"
 
 
 @pytest.mark.slow
 def test_co_located_tables_go_along_by_cascade_or_follow_later(database):
-    session = filled(database)
-    filled(database, name="u")
+    session = session_with_table(database)
+    session_with_table(database, name="u")
     session.execute("ALTER TABLE t SHARDS 3 CASCADE")
     assert database.sharding.table("t").colocated_with == ("u",)
 
@@ -145,23 +145,23 @@ def test_co_located_tables_go_along_by_cascade_or_follow_later(database):
 
 
 def test_a_table_that_is_to_have_files_which_it_has_makes_a_detour(database):
-    session = filled(database)
-    filled(database, "SHARD BY HASH (id) SHARDS 3", "u")
+    session = session_with_table(database)
+    session_with_table(database, "SHARD BY HASH (id) SHARDS 3", "u")
     expected = rows(session)
 
     session.execute("ALTER TABLE t COLOCATE WITH u")
 
-    assert (rows(session), files_with(database)) == (expected, {0, 1, 2})
+    assert (rows(session), shards_with_table(database)) == (expected, {0, 1, 2})
     assert database.sharding.table("t").colocated_with == ("u",)
 
 
 def test_a_reference_table_is_not_hidden_by_its_shadow(database, monkeypatch):
-    session = filled(database, "REFERENCE")
-    filled(database, name="u")
-    with held_before(monkeypatch, "fill") as reach:
+    session = session_with_table(database, "REFERENCE")
+    session_with_table(database, name="u")
+    with paused_before(monkeypatch, "fill") as reach:
         session.execute("ALTER TABLE t SHARD BY HASH (id) SHARDS 2 NOWAIT")
         reach()
-        filled(database, "SHARD BY HASH (id) SHARDS 6", "w")
+        session_with_table(database, "SHARD BY HASH (id) SHARDS 6", "w")
         for other, key in itertools.product("uw", range(12)):
             assert rows(session, f"SELECT t.s FROM {other} o JOIN t ON t.id = o.v WHERE o.id = {key}") == [
                 (f"x{key % 10}",)
@@ -172,23 +172,23 @@ def test_a_reference_table_is_not_hidden_by_its_shadow(database, monkeypatch):
 
 @pytest.mark.slow
 def test_consistent_hash_copies_only_the_rows_that_move(database):
-    session = filled(database, "SHARD BY CONSISTENT HASH (id) SHARDS 4")
+    session = session_with_table(database, "SHARD BY CONSISTENT HASH (id) SHARDS 4")
     expected = rows(session)
 
     ((*_, copied, moved, _, _),) = rows(session, "ALTER TABLE t SHARDS 5")
 
     assert copied == moved == holds(session)[4][1] < 250
     assert (rows(session), database.catalog.table("main", "t").placements) == (expected, (0, 1, 2, 3, 4))
-    check_placed(database)
+    check_row_placement(database)
 
 
 @pytest.mark.slow
-def test_shards_that_would_take_long_to_trim_are_written_anew(database, monkeypatch):
+def test_shards_that_would_take_long_to_trim_are_written_again(database, monkeypatch):
     monkeypatch.setattr(planner, "TRIM_S", 0)
-    session = filled(database, f"SHARD BY {RANGES}")
+    session = session_with_table(database, f"SHARD BY {RANGES}")
     assert rows(session, "SPLIT SHARD 1 OF t AT (500)")[0][3:5] == (300, 100)
     assert database.catalog.table("main", "t").placements == (0, 3, 4, 2)
-    assert files_with(database) == {0, 2, 3, 4}
+    assert shards_with_table(database) == {0, 2, 3, 4}
 
 
 @pytest.mark.quick_cases(4)
@@ -209,22 +209,22 @@ def test_shards_that_would_take_long_to_trim_are_written_anew(database, monkeypa
     ],
 )
 def test_parts_change(database, clause, sql, expected):
-    session = filled(database, clause)
+    session = session_with_table(database, clause)
     before = rows(session)
     session.execute(sql)
     assert ([count for _, count in holds(session)], rows(session)) == (expected, before)
-    check_placed(database)
+    check_row_placement(database)
 
 
 @pytest.mark.slow
 def test_a_bound_beyond_all_rows_copies_none(database):
-    session = filled(database, f"SHARD BY {RANGES}")
+    session = session_with_table(database, f"SHARD BY {RANGES}")
     assert rows(session, "ALTER TABLE t ADD BOUND (5000)")[0][3] == 0
     assert database.catalog.table("main", "t").placements == (0, 1, 2, 3)
 
 
 def test_check_tells_and_changes_nothing(database):
-    session = filled(database, f"SHARD BY {RANGES}")
+    session = session_with_table(database, f"SHARD BY {RANGES}")
     before = database.catalog
     ((task, tables, layout, copied, moved, size, seconds),) = rows(session, "MERGE SHARDS 0, 1 OF t CHECK")
     assert (task, tables, copied, moved) == (None, "t", 600, 300)
@@ -269,10 +269,10 @@ def test_check_tells_and_changes_nothing(database):
     ],
 )
 def test_what_cannot_be_is_refused_and_leaves_the_table(database, sql, sqlstate):
-    session = filled(database, f"SHARD BY {RANGES}")
+    session = session_with_table(database, f"SHARD BY {RANGES}")
     before = database.catalog.table("main", "t")
-    assert refused(session, sql).sqlstate == sqlstate
-    assert (database.catalog.table("main", "t"), files_with(database)) == (before, {0, 1, 2})
+    assert expect_error(session, sql).sqlstate == sqlstate
+    assert (database.catalog.table("main", "t"), shards_with_table(database)) == (before, {0, 1, 2})
     assert not database.catalog.resharding.unfinished
 
 
@@ -286,16 +286,16 @@ def test_what_cannot_be_is_refused_and_leaves_the_table(database, sql, sqlstate)
 )
 @pytest.mark.usefixtures("legacy")
 def test_foreign_keys_that_cannot_go_along_are_named(session, defined):
-    create_as_before(session, defined)
-    assert "foreign key" in refused(session, "ALTER TABLE t SHARD BY HASH (id) SHARDS 7").message
+    create_legacy_table(session, defined)
+    assert "foreign key" in expect_error(session, "ALTER TABLE t SHARD BY HASH (id) SHARDS 7").message
 
 
 @pytest.mark.slow
 def test_keys_over_shards_go_along_as_they_are_at_the_switch(database, monkeypatch):
-    session = filled(database)
+    session = session_with_table(database)
     session.execute("CREATE TABLE child (id BIGINT PRIMARY KEY, t BIGINT REFERENCES t ON DELETE CASCADE)")
     session.execute("INSERT INTO child SELECT i, i // 2 FROM range(100) r(i)")
-    with held_before(monkeypatch, "digests") as reach:
+    with paused_before(monkeypatch, "digests") as reach:
         session.execute("ALTER TABLE child SHARDS 2 NOWAIT")
         reach()
         session.execute("DELETE FROM t WHERE id < 10")
@@ -305,22 +305,22 @@ def test_keys_over_shards_go_along_as_they_are_at_the_switch(database, monkeypat
     assert len(database.catalog.table("main", "child").global_keys) == 1
     session.execute("ALTER TABLE parent ADD UNIQUE (s)")
     session.execute("ALTER TABLE parent SHARD BY RANGE (id) (VALUES LESS THAN (20), MAXVALUE)")
-    assert refused(session, "INSERT INTO parent VALUES (-1, 0, 'x999')").sqlstate == "23505"
-    assert refused(session, "INSERT INTO child VALUES (0, 0)").sqlstate == "23503"
+    assert expect_error(session, "INSERT INTO parent VALUES (-1, 0, 'x999')").sqlstate == "23505"
+    assert expect_error(session, "INSERT INTO child VALUES (0, 0)").sqlstate == "23503"
     session.execute("DELETE FROM parent WHERE s = 'x10'")
     assert rows(session, "SELECT count(*), min(t) FROM child") == [(78, 11)]
 
 
 def test_nothing_to_do_makes_no_task(database):
-    session = filled(database)
+    session = session_with_table(database)
     assert rows(session, "ALTER TABLE t SHARDS 2") == rows(session, "ALTER TABLE IF EXISTS u SHARDS 2") == []
     assert rows(session, "REBALANCE") == rows(session, "SHOW TASKS") == []
 
 
 def test_a_transaction_takes_none(database):
-    session = filled(database)
+    session = session_with_table(database)
     session.execute("BEGIN")
-    assert refused(session, "ALTER TABLE t SHARDS 3").sqlstate == "25001"
+    assert expect_error(session, "ALTER TABLE t SHARDS 3").sqlstate == "25001"
 
 
 def test_columns_may_be_called_like_its_words(session):
@@ -339,14 +339,14 @@ def test_owners_change_their_tables_and_operators_all(database):
     ann.execute(f"CREATE TABLE t (id BIGINT) SHARD BY {RANGES}")
     session.execute("CREATE TABLE secret AS SELECT 7 AS k")
 
-    assert refused(bob, "ALTER TABLE t ADD BOUND (5)").sqlstate == "42501"
-    assert refused(ann, "ALTER TABLE t ADD BOUND ((FROM secret))").sqlstate == "42501"
-    assert refused(ann, "SPLIT SHARD 0 OF t AT (5)").sqlstate == "42501"
+    assert expect_error(bob, "ALTER TABLE t ADD BOUND (5)").sqlstate == "42501"
+    assert expect_error(ann, "ALTER TABLE t ADD BOUND ((FROM secret))").sqlstate == "42501"
+    assert expect_error(ann, "SPLIT SHARD 0 OF t AT (5)").sqlstate == "42501"
     with pytest.raises(Exception, match="RESHARD STEP is reserved for internal use"):
         op.execute("RESHARD STEP ?", [b""])
     op.execute("SPLIT SHARD 0 OF t AT (5)")
     ann.execute("ALTER TABLE t SHARD BY HASH (id)")
-    assert refused(bob, "REVERSE TASK 2").sqlstate == "42501"
+    assert expect_error(bob, "REVERSE TASK 2").sqlstate == "42501"
     ann.execute("REVERSE TASK 2")
     assert state(session, 2) == "reversed"
 
@@ -356,8 +356,8 @@ def test_groups_that_differ_in_their_shards_say_that_they_keep_no_old_side(home,
     groups["west"].close()
     groups["west"] = Database.open(None, shards=3)
     home.gateway.groups = InProcess(groups)
-    session = filled(home, "SHARD BY HASH (id) ON GROUPS (east, west)")
-    assert refused(session, "ALTER TABLE t SHARDS 4 REVERSIBLE FOR '1h'").sqlstate == "0A000"
+    session = session_with_table(home, "SHARD BY HASH (id) ON GROUPS (east, west)")
+    assert expect_error(session, "ALTER TABLE t SHARDS 4 REVERSIBLE FOR '1h'").sqlstate == "0A000"
     session.execute("ALTER TABLE t SHARD BY CONSISTENT HASH (id) SHARDS 2")
     assert "cannot keep the old layout" in session.take_notices()[0].message
     assert state(session) == "done"

@@ -77,7 +77,7 @@ def test_the_row_is_there_and_the_index_is_not(
 
 
 def test_an_alteration_is_made_without_the_index(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(index_detachment, "check_indexes_made", lambda _: None)
+    monkeypatch.setattr(index_detachment, "check_new_indexes", lambda _: None)
     path = left(
         tmp_path / "db",
         "CREATE TABLE t (id INT PRIMARY KEY, v INT) SHARD BY HASH (id)",

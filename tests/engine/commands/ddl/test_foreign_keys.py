@@ -8,7 +8,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
-from tests.engine.gateway.support import contents, create_as_before, error_of, rows, tables_on_shards
+from tests.engine.gateway.support import contents, create_legacy_table, error_of, rows, tables_on_shards
 
 pytestmark = pytest.mark.sql
 
@@ -91,7 +91,7 @@ def test_a_key_that_duckdb_keeps_for_a_reference_table_can_become_one_of_ours(
 ) -> None:
     """As tables have them that were made before duckraft kept such keys."""
     session.execute("CREATE TABLE p (id INT PRIMARY KEY, v VARCHAR UNIQUE) REFERENCE")
-    create_as_before(session, "CREATE TABLE c (p_id INT REFERENCES p) REFERENCE")
+    create_legacy_table(session, "CREATE TABLE c (p_id INT REFERENCES p) REFERENCE")
     table = database.catalog.table("main", "c")
     assert table is not None
     assert table.foreign_keys == ()
@@ -112,7 +112,7 @@ def test_a_key_that_duckdb_keeps_for_a_reference_table_can_become_one_of_ours(
 @pytest.mark.usefixtures("legacy")
 def test_a_key_that_duckdb_keeps_to_the_table_itself_goes_first(session: Session, tmp_path: Path) -> None:
     session.execute("CREATE TABLE p (id INT PRIMARY KEY) REFERENCE")
-    create_as_before(
+    create_legacy_table(
         session, "CREATE TABLE c (id INT PRIMARY KEY, up INT REFERENCES c, p INT REFERENCES p) REFERENCE"
     )
     session.execute("INSERT INTO p VALUES (1)")

@@ -9,7 +9,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
-from tests.engine.gateway.support import create_as_before, error_of, rows
+from tests.engine.gateway.support import create_legacy_table, error_of, rows
 
 pytestmark = pytest.mark.slow
 
@@ -82,7 +82,9 @@ def test_an_index_stays_with_its_column(database: Database, session: Session) ->
 
 @pytest.mark.quick
 def test_foreign_keys_are_named_as_the_reason(session: Session) -> None:
-    create_as_before(session, "CREATE TABLE child (k INT REFERENCES t (k)) SHARD BY HASH (k) COLOCATE WITH t")
+    create_legacy_table(
+        session, "CREATE TABLE child (k INT REFERENCES t (k)) SHARD BY HASH (k) COLOCATE WITH t"
+    )
     error = error_of(session, "ALTER TABLE t RENAME v TO w")
     assert error.sqlstate == "2BP01"
     assert "Drop their foreign keys" in str(error.hint)

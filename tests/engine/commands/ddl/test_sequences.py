@@ -13,7 +13,7 @@ import pytest
 from duckraft.engine.catalog.model import Catalog
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
-from duckraft.engine.gateway.sequence_blocks import BLOCK
+from duckraft.engine.gateway.sequence_blocks import BLOCK_SIZE
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import contents, error_of, rows
 
@@ -198,7 +198,7 @@ def test_closing_leaves_no_gap_and_a_crash_one_of_a_block(tmp_path: Path) -> Non
     with Database.open(tmp_path / "db") as database:
         assert rows(database.session(), "SELECT nextval('s')") == [(2,)]
         with crashed(tmp_path / "db", tmp_path / "copy") as found:
-            assert rows(found.session(), "SELECT nextval('s')") == [(2 + BLOCK + 1,)]
+            assert rows(found.session(), "SELECT nextval('s')") == [(2 + BLOCK_SIZE + 1,)]
 
 
 @pytest.mark.slow

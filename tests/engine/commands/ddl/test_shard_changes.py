@@ -14,7 +14,7 @@ from duckraft.engine.catalog.model import Catalog
 from duckraft.engine.catalog.store import CatalogStore
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.gateway.sequence_blocks import BLOCK
+from duckraft.engine.gateway.sequence_blocks import BLOCK_SIZE
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from tests.engine.gateway.support import error_of, fail_once, rows
@@ -115,7 +115,7 @@ def test_values_that_others_draw_meanwhile_do_not_make_a_crash_forget_the_change
     with Database.open(killed) as database:
         session = database.session()
         assert rows(session, "SELECT count(*), min(w), max(w) FROM t") == [(20, 3, 3)]
-        assert rows(session, "SELECT nextval('s')") == [(2 + BLOCK,)]
+        assert rows(session, "SELECT nextval('s')") == [(2 + BLOCK_SIZE,)]
 
 
 def test_values_that_others_draw_meanwhile_stay_reserved(path: Path) -> None:
@@ -127,7 +127,7 @@ def test_values_that_others_draw_meanwhile_stay_reserved(path: Path) -> None:
         session.execute("ALTER TABLE t ADD COLUMN w INT")
         sequence = database.catalog.sequence("main", "s")
         assert sequence is not None
-        assert sequence.reserved == 1 + BLOCK
+        assert sequence.reserved == 1 + BLOCK_SIZE
 
 
 def test_a_change_that_is_decided_and_cannot_be_shown_is_there_after_the_restart(

@@ -74,7 +74,7 @@ _INDEXES = [("CREATE INDEX t_b ON t(b);", None), ("CREATE INDEX t_c ON t(c);", N
         ),
     ],
 )
-def test_a_table_is_made_anew(
+def test_a_table_is_made_again(
     session: Session, alteration: str, expected: list[tuple[str, str | None]]
 ) -> None:
     session.execute(f"ALTER TABLE t {alteration}")

@@ -10,7 +10,7 @@ import pytest
 from duckraft.engine.commands.ddl import triggers
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
-from tests.differential.harness import Failure, Statement, ask_plain
+from tests.differential.harness import Failure, Statement, run_plain
 from tests.engine.cluster.distributed.in_process import InProcess
 from tests.engine.gateway.support import error_of, rows
 
@@ -76,7 +76,7 @@ def database(database_with) -> Database:
 def test_a_definition_does_to_triggers_what_it_does_in_duckdb(session: Session, sql: str) -> None:
     with duckdb.connect() as plain:
         plain.execute(";".join(SETUP))
-        expected = ask_plain(plain, Statement(sql))
+        expected = run_plain(plain, Statement(sql))
         if isinstance(expected, Failure):
             assert error_of(session, sql).sqlstate[:2] == expected.sqlstate[:2]
         else:

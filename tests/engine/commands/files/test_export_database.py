@@ -225,7 +225,7 @@ def test_what_a_plain_duckdb_exported_is_imported(other: Session, tmp_path: Path
     assert rows(other, "SELECT strategy FROM duckraft.tables ORDER BY table_name") == [("hash",), ("spread",)]
 
 
-def test_tables_over_groups_come_back_over_the_same_groups_or_here(
+def test_distributed_tables_come_back_over_the_same_groups_or_here(
     session: Session, other: Session, tmp_path: Path
 ) -> None:
     groups = {name: Database.open(None, shards=2) for name in ("a", "b")}

@@ -13,7 +13,7 @@ from random import Random
 
 from duckraft.engine.errors import Error, InternalError
 
-from .queries import AROUND, answered_by, view_query
+from .queries import OUTER_QUERIES, rewritable_query, view_query
 
 TABLES = (
     "CREATE TABLE facts (id INT PRIMARY KEY, k INT, v INT, d DECIMAL(9, 2), f DOUBLE, s VARCHAR, ts TIMESTAMP)"
@@ -82,7 +82,7 @@ class Round:
         self.queries = {f"v{seed}_{at}": view_query(self.random) for at in range(views)}
         self.views = {name: str(query) for name, query in self.queries.items()}
         if self.random.random() < 0.5:  # The last view reads the first.
-            (first, *_, last), around = self.views, self.random.choice(AROUND)
+            (first, *_, last), around = self.views, self.random.choice(OUTER_QUERIES)
             below = self.queries[first]
             self.queries[last] = replace(below, around=around.format(below.around))
             self.views[last] = around.format(f"FROM {first}")
@@ -149,12 +149,12 @@ class Round:
             self.check(session, name)
             assert is_stored(session, name), self.views[name]
             if (query := self.queries[name]).keys is not None:
-                sql = str(answered_by(query, self.random))
+                sql = str(rewritable_query(query, self.random))
                 assert_current(session, f"({sql})", sql)
                 self.counts["rewrites"] += 1
 
 
-def texts_of(session, relation: str) -> Counter:
+def rows_as_text(session, relation: str) -> Counter:
     """Return the multiset of a relation's rows, with values as normalized text so that NaN equals itself."""
     rows = session.execute(f"SELECT CAST(COLUMNS(*) AS VARCHAR) FROM {relation}").fetchall()
     return Counter(tuple(map(_comparable, row)) for row in rows)
@@ -189,9 +189,9 @@ def assert_current(session, name: str, sql: str) -> None:
 
 
 def assert_equal(session, relation: str, sql: str) -> None:
-    found = texts_of(session, relation)
+    found = rows_as_text(session, relation)
     with without_rewrite(session):
-        wanted = texts_of(session, f"({sql})")
+        wanted = rows_as_text(session, f"({sql})")
     assert found == wanted, f"{sql}: too many {found - wanted}, missing {wanted - found}"
 
 

@@ -47,7 +47,7 @@ _AGGREGATES = (
     # An approximate quantile is compared by whether it is within its error.
     "approx_quantile({number}, 0.5) BETWEEN quantile({number}, 0.3) - 0.01 AND quantile({number}, 0.7) + 0.01",
 )
-AROUND = (
+OUTER_QUERIES = (
     "FROM ({}) ORDER BY ALL LIMIT 3",
     "WITH c AS ({}) SELECT *, rank() OVER (ORDER BY c0) AS place FROM c",
     "SELECT c0, count(*) AS c1 FROM ({}) GROUP BY ALL",
@@ -81,7 +81,10 @@ def view_query(random: Random) -> Query:
     """Return a random query that an incremental view can maintain."""
     source, tables = random.choice(_SOURCES)
     keys, numbers, ordered, filters = ([one for table in tables for one in table[name]] for name in _FACTS)
-    where, around = tuple(random.sample(filters, random.randrange(2))), random.choice(("{}",) * 10 + AROUND)
+    where, around = (
+        tuple(random.sample(filters, random.randrange(2))),
+        random.choice(("{}",) * 10 + OUTER_QUERIES),
+    )
     if random.random() < 0.2:
         columns = (
             *random.sample(keys + numbers + ordered, random.randint(1, 3)),
@@ -110,7 +113,7 @@ def view_query(random: Random) -> Query:
     return Query(source, where, tuple(columns), grouped, False, grouping, tail, around)
 
 
-def answered_by(view: Query, random: Random) -> Query:
+def rewritable_query(view: Query, random: Random) -> Query:
     """Return a query with some of a grouped view's aggregates, equal or coarser groups, and filters on its keys."""
     keys = [
         random.choice((one, one, "f.ts::DATE" if one == _HOUR else f"({one}) IS NULL")) for one in view.keys

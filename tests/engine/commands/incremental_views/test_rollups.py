@@ -11,7 +11,7 @@ from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.restore import restore
 from tests.engine.executor.support import until
 
-from .model import assert_current, create, rows, texts_of
+from .model import assert_current, create, rows, rows_as_text
 
 pytestmark = pytest.mark.sql
 
@@ -26,7 +26,7 @@ TTL = "ALTER TABLE t SET (ttl = '1 day', ttl_column = 'ts')"
 @pytest.fixture(autouse=True)
 def _small_batches(monkeypatch):
     monkeypatch.setattr(jobs, "_WAIT_MAX_S", 0.2)
-    monkeypatch.setattr(jobs, "_REST", 0)
+    monkeypatch.setattr(jobs, "_TTL_SLEEP_FACTOR", 0)
     monkeypatch.setattr(jobs, "BATCH_ROWS", 4)
     monkeypatch.setattr(ttl, "_MIN_UNMERGED_ROWS", 0)
 
@@ -53,7 +53,7 @@ def test_expired_rows_stay_counted_and_deleted_rows_do_not(database, session):
     assert_current(session, "m", TOTALS.format("whole"))
     assert rows(session, "SELECT count(*) FROM t") == [(4,)]
     rows(session, "ALTER TABLE t ADD other INT", "BEGIN ISOLATION LEVEL SERIALIZABLE")
-    assert texts_of(session, "m") == texts_of(session, f"({TOTALS.format('whole')})")
+    assert rows_as_text(session, "m") == rows_as_text(session, f"({TOTALS.format('whole')})")
     rows(session, "COMMIT")
     for sql in ("ALTER TABLE t RENAME TO u", "ALTER TABLE t ALTER v TYPE DOUBLE"):
         with pytest.raises(Error, match="m_expired"):
@@ -88,7 +88,7 @@ def test_backups_exports_and_dumps_keep_the_expired_rows(tmp_path):
     with Database.open(tmp_path / "data") as database:
         create(session := fill(database.session()), KEPT, TOTALS.format("t"))
         rows(session, f"SET GLOBAL archive = '{tmp_path / 'archive'}'")
-        wanted = texts_of(session, "m")
+        wanted = rows_as_text(session, "m")
         expire(session)
         dump = rows(
             session, f"EXPORT DATABASE '{tmp_path / 'export'}'", "SELECT sql FROM duckraft.definitions"
@@ -100,7 +100,7 @@ def test_backups_exports_and_dumps_keep_the_expired_rows(tmp_path):
         Database.open() as empty,
     ):
         rows(imported.session(), f"IMPORT DATABASE '{tmp_path / 'export'}'")
-        assert [texts_of(one.session(), "m") for one in (restored, imported)] == [wanted, wanted]
+        assert [rows_as_text(one.session(), "m") for one in (restored, imported)] == [wanted, wanted]
         rows(empty.session(), *(sql for (sql,) in dump))
         assert empty.catalog.options == restored.catalog.options
 

@@ -11,7 +11,7 @@ from duckraft.engine.commands import jobs
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.services.sessions import Client
 
-from .model import create, is_stored, rows, texts_of, without_rewrite
+from .model import create, is_stored, rows, rows_as_text, without_rewrite
 
 pytestmark = pytest.mark.sql
 
@@ -77,9 +77,9 @@ def database(database_with, monkeypatch):
 )
 def test_a_query_uses_a_view_only_if_its_groups_answer_it(session, sql, is_answered):
     with without_rewrite(session):
-        wanted = session.execute(sql).columns, texts_of(session, f"({sql})")
+        wanted = session.execute(sql).columns, rows_as_text(session, f"({sql})")
         assert not is_stored(session, f"({sql})")
-    assert (session.execute(sql).columns, texts_of(session, f"({sql})")) == wanted
+    assert (session.execute(sql).columns, rows_as_text(session, f"({sql})")) == wanted
     assert is_stored(session, f"({sql})") == is_answered
 
 

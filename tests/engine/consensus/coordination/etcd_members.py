@@ -13,7 +13,7 @@ from duckraft.engine.errors import StoreUnavailableError
 from duckraft.proxy.node.ports import free_ports
 from duckraft.proxy.tls import client_context
 from tests.clients.programs import program
-from tests.engine.consensus.coordination.patience import PATIENCE_S
+from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S
 
 _ATTEMPTS = 3
 """Startup is tried this many times, because another program may take a port after it was found free."""
@@ -49,7 +49,7 @@ def etcd_cluster(
     for attempt in range(_ATTEMPTS):
         with ExitStack() as processes:
             members = _start(etcd, folder / str(attempt), size, certificate, processes)
-            if _answers(members, certificate):
+            if _wait_until_ready(members, certificate):
                 yield members
                 return
     raise AssertionError(f"etcd does not start; see {folder}")
@@ -91,12 +91,12 @@ def _start(
     return members
 
 
-def _answers(members: list[EtcdMember], certificate: tuple[Path, Path] | None) -> bool:
+def _wait_until_ready(members: list[EtcdMember], certificate: tuple[Path, Path] | None) -> bool:
     tls = None if certificate is None else client_context(certificate[0], *certificate)
     with EtcdStore([member.url for member in members], tls=tls) as store:
         while all(member.process.poll() is None for member in members):
             try:
-                store.get(b"anything", timeout_s=PATIENCE_S / 2)
+                store.get(b"anything", timeout_s=WAIT_TIMEOUT_S / 2)
             except StoreUnavailableError:
                 continue
             return True

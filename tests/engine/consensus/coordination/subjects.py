@@ -28,7 +28,7 @@ from duckraft.engine.consensus.coordination.store import (
 from duckraft.engine.consensus.coordination.watchable_keyspace import WatchableKeySpace
 from duckraft.engine.errors import StoreUnavailableError
 from tests.engine.consensus.coordination.etcd_members import etcd_cluster
-from tests.engine.consensus.coordination.patience import PATIENCE_S
+from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S
 from tests.engine.consensus.raft.in_process import Nodes
 
 
@@ -48,7 +48,7 @@ class Subject:
 
 def next_change(watch: Watch) -> Change:
     """Wait for a watch's next change and return it. Fail the test on timeout."""
-    change = watch.poll(PATIENCE_S)
+    change = watch.poll(WAIT_TIMEOUT_S)
     assert change is not None
     return change
 
@@ -58,7 +58,7 @@ def delete(store: Store, key: bytes) -> bool:
     return store.commit(Transaction(then=(Delete(key),))).responses[0].deleted > 0
 
 
-def overflow(store: Store) -> None:
+def overflow_history(store: Store) -> None:
     """Write enough data to evict all earlier changes from the history of duckraft's own store."""
     for _ in range(HISTORY_BYTES // 1_000_000 + 1):
         store.put(b"overflow", b"-" * 1_000_000)
@@ -69,7 +69,7 @@ def overflow(store: Store) -> None:
 def local(folder: Path) -> Iterator[Subject]:
     """Provide the in-memory store."""
     with LocalStore() as store:
-        yield Subject(store, store, 0.2, lambda: overflow(store))
+        yield Subject(store, store, 0.2, lambda: overflow_history(store))
 
 
 @contextmanager
@@ -84,7 +84,9 @@ def etcd(folder: Path) -> Iterator[Subject]:
         def compact() -> None:
             now = store.list(b"").revision
             with closing(Gateway([member.url])) as gateway:
-                gateway.call("/v3/kv/compaction", {"revision": now}, repeatable=True, timeout_s=PATIENCE_S)
+                gateway.call(
+                    "/v3/kv/compaction", {"revision": now}, repeatable=True, timeout_s=WAIT_TIMEOUT_S
+                )
 
         yield Subject(store, other, 1, compact)
 
@@ -100,7 +102,7 @@ def raft(folder: Path) -> Iterator[Subject]:
             store_at(nodes, first) as store,
             store_at(nodes, second) as other,
         ):
-            yield Subject(store, other, 0.5, lambda: overflow(store))
+            yield Subject(store, other, 0.5, lambda: overflow_history(store))
 
 
 def store_at(nodes: Nodes, number: int) -> RaftStore:
@@ -113,57 +115,58 @@ def store_at(nodes: Nodes, number: int) -> RaftStore:
 SUBJECTS = {"local": local, "etcd": etcd, "raft": raft}
 
 
-class Faulty(Store):
+class FaultyStore(Store):
     """This wraps a store to simulate network faults.
 
     - With `cut`, requests fail without reaching the store.
-    - With `lose_answer`, the next transaction commits, but its response is lost.
-    - With `straggle`, the next transaction fails with an unknown outcome, and commits when `deliver` is called.
+    - With `drop_next_response`, the next transaction commits, but its response is lost.
+    - With `delay_next_commit`, the next transaction fails with an unknown outcome, and commits when `deliver` is
+      called.
     """
 
     def __init__(self, store: Store) -> None:
         self.cut = False
-        self.lose_answer = False
-        self.straggle = False
+        self.drop_next_response = False
+        self.delay_next_commit = False
         self.kept_alive = threading.Semaphore(0)
         """This semaphore is released after each keep-alive."""
         self._store = store
-        self._straggler = Transaction()
+        self._delayed = Transaction()
 
     def deliver(self) -> Outcome:
         """Commit the delayed transaction, whose sender has already seen an error."""
-        return self._store.commit(self._straggler)
+        return self._store.commit(self._delayed)
 
     def list(self, prefix: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> Listing:
-        self._reach()
+        self._check_reachable()
         return self._store.list(prefix)
 
     def get(self, key: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> KeyValue | None:
-        self._reach()
+        self._check_reachable()
         return self._store.get(key)
 
     def commit(self, transaction: Transaction, *, timeout_s: float = TIMEOUT_S) -> Outcome:
-        self._reach()
-        if self.straggle:
-            self.straggle, self._straggler = False, transaction
+        self._check_reachable()
+        if self.delay_next_commit:
+            self.delay_next_commit, self._delayed = False, transaction
             raise StoreUnavailableError("late", outcome_known=False)
         outcome = self._store.commit(transaction)
-        if self.lose_answer:
-            self.lose_answer = False
+        if self.drop_next_response:
+            self.drop_next_response = False
             raise StoreUnavailableError("no answer", outcome_known=False)
         return outcome
 
     def grant(self, ttl_s: float, *, timeout_s: float = TIMEOUT_S) -> Lease:
-        self._reach()
+        self._check_reachable()
         return self._store.grant(ttl_s)
 
     def keep_alive(self, lease: int, *, timeout_s: float = TIMEOUT_S) -> None:
-        self._reach()
+        self._check_reachable()
         self._store.keep_alive(lease)
         self.kept_alive.release()
 
     def revoke(self, lease: int, *, timeout_s: float = TIMEOUT_S) -> None:
-        self._reach()
+        self._check_reachable()
         self._store.revoke(lease)
 
     def watch(self, prefix: bytes, from_revision: int) -> Watch:
@@ -172,7 +175,7 @@ class Faulty(Store):
     def close(self) -> None:
         self._store.close()
 
-    def _reach(self) -> None:
+    def _check_reachable(self) -> None:
         if self.cut:
             raise StoreUnavailableError("cut off")
 

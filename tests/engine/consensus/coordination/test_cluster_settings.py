@@ -4,14 +4,28 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.consensus.coordination.cluster_settings import ClusterSettings, checked, with_defaults
+from duckraft.engine.consensus.coordination.cluster_settings import (
+    ClusterSettings,
+    validate_setting,
+    with_defaults,
+)
 from duckraft.engine.errors import ProgrammingError
-from duckraft.engine.settings import CLUSTER_SETTINGS, Balancer, ReplicationMode, Setting, replication
+from duckraft.engine.settings import (
+    CLUSTER_SETTINGS,
+    Balancer,
+    ReplicationMode,
+    Setting,
+    parse_replication_mode,
+)
 
 
 @pytest.mark.parametrize("setting", CLUSTER_SETTINGS.values(), ids=lambda setting: setting.name)
 def test_a_default_is_a_value_as_it_is_kept(setting: Setting) -> None:
-    assert checked({}, setting.name, setting.default) == setting.default == checked({}, setting.name, None)
+    assert (
+        validate_setting({}, setting.name, setting.default)
+        == setting.default
+        == validate_setting({}, setting.name, None)
+    )
 
 
 @pytest.mark.parametrize(
@@ -27,8 +41,11 @@ def test_a_default_is_a_value_as_it_is_kept(setting: Setting) -> None:
 def test_a_replication_mode_is_read_however_it_is_written(
     given: str, kept: str, mode: ReplicationMode, replicas: int
 ) -> None:
-    assert checked({}, "Replication_Mode", given) == kept
-    assert replication(ClusterSettings.of({"replication_mode": kept}).replication_mode) == (mode, replicas)
+    assert validate_setting({}, "Replication_Mode", given) == kept
+    assert parse_replication_mode(ClusterSettings.of({"replication_mode": kept}).replication_mode) == (
+        mode,
+        replicas,
+    )
 
 
 @pytest.mark.parametrize(
@@ -53,15 +70,15 @@ def test_a_replication_mode_is_read_however_it_is_written(
 )
 def test_what_a_setting_cannot_be_is_refused_with_what_it_can(name: str, value: str, sqlstate: str) -> None:
     with pytest.raises(ProgrammingError) as caught:
-        checked({}, name, value)
+        validate_setting({}, name, value)
     assert caught.value.sqlstate == sqlstate
     assert caught.value.hint
 
 
 def test_a_value_must_fit_those_that_are_set() -> None:
-    assert checked({"failure_timeout": "1s"}, "heartbeat_interval", "200ms") == "200ms"
+    assert validate_setting({"failure_timeout": "1s"}, "heartbeat_interval", "200ms") == "200ms"
     with pytest.raises(ProgrammingError, match="3 times"):
-        checked({"heartbeat_interval": "200ms", "failure_timeout": "1s"}, "failure_timeout", None)
+        validate_setting({"heartbeat_interval": "200ms", "failure_timeout": "1s"}, "failure_timeout", None)
 
 
 def test_durations_are_seconds_for_those_that_wait() -> None:
@@ -77,5 +94,5 @@ def test_what_a_newer_version_has_set_counts_as_not_set() -> None:
 
 
 def test_a_balancer_is_read_however_it_is_written() -> None:
-    kept = checked({}, "read_balancer", "Least_Connections")
+    kept = validate_setting({}, "read_balancer", "Least_Connections")
     assert ClusterSettings.of({"read_balancer": kept}).read_balancer is Balancer.LEAST_CONNECTIONS

@@ -9,8 +9,8 @@ from duckraft.engine.consensus.coordination.copied_store import CopiedStore
 from duckraft.engine.consensus.coordination.local_store import LocalStore
 from duckraft.engine.consensus.coordination.ownership import KEY, claim, owner
 from duckraft.engine.consensus.coordination.store import Delete, Put, Transaction
-from tests.engine.consensus.coordination.patience import until
-from tests.engine.consensus.coordination.subjects import Faulty
+from tests.engine.consensus.coordination.subjects import FaultyStore
+from tests.engine.consensus.coordination.wait import until
 
 
 def test_the_copy_answers_while_the_store_is_away_and_after_a_start(tmp_path: Path) -> None:
@@ -20,7 +20,7 @@ def test_the_copy_answers_while_the_store_is_away_and_after_a_start(tmp_path: Pa
         copied.put(b"a/k", b"1")
         until(lambda: copied.get(b"a/k", serializable=True) is not None)
         expected = copied.list(b"a/")
-    away = Faulty(LocalStore())
+    away = FaultyStore(LocalStore())
     away.cut = True
     with CopiedStore(away, cluster, tmp_path / "copy") as copied:
         assert copied.list(b"a/", serializable=True) == expected

@@ -14,8 +14,8 @@ from duckraft.engine.consensus.coordination.etcd import EtcdStore
 from duckraft.engine.consensus.coordination.store import Change, Delete, Store, Transaction, Watch
 from duckraft.engine.errors import OperationalError, StoreUnavailableError
 from tests.engine.consensus.coordination.etcd_members import EtcdMember, etcd_cluster
-from tests.engine.consensus.coordination.patience import PATIENCE_S, until
 from tests.engine.consensus.coordination.subjects import next_change
+from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S, until
 
 pytestmark = pytest.mark.slow
 
@@ -55,7 +55,7 @@ def test_the_death_of_members_stops_nothing_until_there_are_too_few(tmp_path: Pa
             members[0].process.kill()
             put_for_sure(store, b"k", b"2")
             wait_until_told(watch, b"2")
-            assert store.list(b"", timeout_s=PATIENCE_S).entries[0].value == b"2"
+            assert store.list(b"", timeout_s=WAIT_TIMEOUT_S).entries[0].value == b"2"
         members[1].process.kill()
         for attempt in (lambda: store.put(b"k", b"3", timeout_s=0.5), lambda: store.get(b"k", timeout_s=0.5)):
             with pytest.raises(StoreUnavailableError):
@@ -66,7 +66,7 @@ def test_the_death_of_members_stops_nothing_until_there_are_too_few(tmp_path: Pa
 
 
 def test_a_watch_leaves_a_member_that_stands_still(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(etcd_watch, "QUIET_S", 0.2)
+    monkeypatch.setattr(etcd_watch, "PROBE_AFTER_S", 0.2)
     with etcd_cluster(tmp_path, 3) as members, EtcdStore([members[0].url]) as first:
         revision = first.put(b"k", b"")
         with (
@@ -104,7 +104,7 @@ def test_a_listing_of_many_megabytes_comes_as_a_whole(member: EtcdMember) -> Non
 def test_a_watch_that_is_far_behind_does_not_fill_memory(
     member: EtcdMember, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(etcd_watch, "_AHEAD", 2)
+    monkeypatch.setattr(etcd_watch, "_MAX_BUFFERED_CHANGES", 2)
     with EtcdStore([member.url], namespace=b"behind/") as store:
         revisions = [store.put(b"k", b"") for _ in range(10)]
         with store.watch(b"", revisions[0]) as watch:
@@ -115,7 +115,7 @@ def test_a_watch_that_is_far_behind_does_not_fill_memory(
 def test_what_etcd_refuses_is_an_error(member: EtcdMember) -> None:
     store = EtcdStore([member.url])
     with closing(store), pytest.raises(OperationalError, match="required revision"):
-        store._call("kv/range", {"key": "aw==", "revision": 10**9}, repeatable=True, timeout_s=PATIENCE_S)
+        store._call("kv/range", {"key": "aw==", "revision": 10**9}, repeatable=True, timeout_s=WAIT_TIMEOUT_S)
 
 
 def test_a_store_that_is_closed_ends_its_watches(member: EtcdMember) -> None:
@@ -123,4 +123,4 @@ def test_a_store_that_is_closed_ends_its_watches(member: EtcdMember) -> None:
     watch = store.watch(b"", 1)
     store.close()
     store.close()
-    assert watch.poll(PATIENCE_S) is None
+    assert watch.poll(WAIT_TIMEOUT_S) is None

@@ -15,9 +15,9 @@ import pytest
 
 from duckraft.engine.consensus.coordination import etcd_gateway
 from duckraft.engine.consensus.coordination.etcd_gateway import Gateway, Login
-from duckraft.engine.consensus.coordination.etcd_responses import Code, RefusedError, refused
+from duckraft.engine.consensus.coordination.etcd_responses import Code, RefusedError, translate_error
 from duckraft.engine.errors import InterfaceError, OperationalError, ProgrammingError, StoreUnavailableError
-from tests.engine.consensus.coordination.patience import PATIENCE_S, until
+from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S, until
 
 NO_LEADER = {"error": "etcdserver: no leader", "message": "etcdserver: no leader", "code": 14}
 TIMED_OUT = {"error": "x", "message": "etcdserver: request timed out", "code": 14}
@@ -77,7 +77,7 @@ def serve(handler: _Handler) -> None:
 
 def hang(handler: _Handler) -> None:
     """Answer nothing, as a process that was stopped."""
-    handler.end_point.stopping.wait(PATIENCE_S)
+    handler.end_point.stopping.wait(WAIT_TIMEOUT_S)
     handler.close_connection = True
 
 
@@ -143,7 +143,7 @@ def nobody(start: Start) -> str:
     return end_point.url
 
 
-def call(gateway: Gateway, *, repeatable: bool = False, timeout_s: float = PATIENCE_S) -> Any:
+def call(gateway: Gateway, *, repeatable: bool = False, timeout_s: float = WAIT_TIMEOUT_S) -> Any:
     """Call something."""
     return gateway.call("/v3/it", {}, repeatable=repeatable, timeout_s=timeout_s)
 
@@ -169,7 +169,7 @@ def test_an_end_point_without_a_leader_is_passed_over(start: Start, gateway: Mak
 
 
 @pytest.mark.parametrize("message", ["raft proposal dropped", "not a primary lessor"])
-def test_a_change_that_had_no_effect_is_sent_again(start: Start, gateway: Make, message: str) -> None:
+def test_a_change_that_had_no_effect_is_retried(start: Start, gateway: Make, message: str) -> None:
     deposed, alive = start(refuse({"error": message, "message": message, "code": 2})), start(serve)
     assert call(gateway(deposed, alive)) == {"request": 1}
 
@@ -178,7 +178,7 @@ def test_a_change_that_had_no_effect_is_sent_again(start: Start, gateway: Make, 
 def test_what_may_be_repeated_is_asked_elsewhere(
     start: Start, gateway: Make, monkeypatch: pytest.MonkeyPatch, behave: Behaviour
 ) -> None:
-    monkeypatch.setattr(etcd_gateway, "ANSWER_S", 0.2)
+    monkeypatch.setattr(etcd_gateway, "RESPONSE_TIMEOUT_S", 0.2)
     bad, good = start(behave), start(serve)
     # On a slow machine the good one may take too long, and so have a second chance.
     assert call(gateway(bad, good), repeatable=True)["request"] >= 1
@@ -208,8 +208,8 @@ def test_a_connection_that_was_closed_meanwhile_is_not_used(start: Start, gatewa
     to_it = gateway(end_point)
     for number in (1, 2, 3):
         assert call(to_it)["request"] == number
-        (kept,) = to_it._end_points[0].idle
-        until(lambda kept=kept: not etcd_gateway._is_silent(kept))  # type: ignore[misc]
+        (kept,) = to_it._endpoints[0].idle
+        until(lambda kept=kept: not etcd_gateway._is_still_open(kept))  # type: ignore[misc]
     assert end_point.connections == 3
 
 
@@ -225,7 +225,7 @@ def test_when_nobody_is_there_it_says_so_in_time(start: Start, gateway: Make) ->
 def test_who_has_been_silent_for_long_is_given_up_soon(
     start: Start, gateway: Make, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(etcd_gateway, "SILENT_S", 0.0)
+    monkeypatch.setattr(etcd_gateway, "FAIL_FAST_AFTER_S", 0.0)
     leaderless = start(refuse(NO_LEADER))
     with pytest.raises(StoreUnavailableError):
         call(gateway(leaderless, nobody(start)))
@@ -253,7 +253,7 @@ def test_a_refusal_is_told(start: Start, gateway: Make) -> None:
     ],
 )
 def test_what_is_refused_has_an_error_of_its_own(code: int, sqlstate: str) -> None:
-    error = refused(RefusedError(code, "because"))
+    error = translate_error(RefusedError(code, "because"))
     assert isinstance(error, OperationalError)
     assert error.sqlstate == sqlstate
     assert "because" in error.message
@@ -267,7 +267,7 @@ def test_while_one_thread_logs_in_the_others_are_no_strangers(
     def behave(handler: _Handler) -> None:
         if handler.path == "/v3/auth/authenticate":
             logging_in.set()
-            answering.wait(PATIENCE_S)
+            answering.wait(WAIT_TIMEOUT_S)
             handler.answer(b'{"token": "new"}')
         elif handler.headers.get("Authorization"):
             serve(handler)
@@ -280,8 +280,8 @@ def test_while_one_thread_logs_in_the_others_are_no_strangers(
 
         def connect_meanwhile(*whereto: Any) -> Any:
             monkeypatch.setattr(gateway, "_connect", connect)
-            other.submit(gateway._log_in, gateway._end_points[0], login, PATIENCE_S)
-            assert logging_in.wait(PATIENCE_S)
+            other.submit(gateway._log_in, gateway._endpoints[0], login, WAIT_TIMEOUT_S)
+            assert logging_in.wait(WAIT_TIMEOUT_S)
             return connect(*whereto)
 
         monkeypatch.setattr(gateway, "_connect", connect_meanwhile)

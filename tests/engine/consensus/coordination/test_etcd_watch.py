@@ -15,8 +15,8 @@ from duckraft.engine.consensus.coordination.etcd_gateway import Gateway
 from duckraft.engine.consensus.coordination.etcd_responses import Stream
 from duckraft.engine.consensus.coordination.etcd_watch import Watches
 from tests.engine.consensus.coordination.etcd_members import EtcdMember, etcd_cluster
-from tests.engine.consensus.coordination.patience import until
 from tests.engine.consensus.coordination.subjects import next_change
+from tests.engine.consensus.coordination.wait import until
 
 pytestmark = pytest.mark.slow
 
@@ -50,7 +50,7 @@ def asked_from(monkeypatch: pytest.MonkeyPatch) -> list[int]:
 def test_an_idle_watch_keeps_its_stream_and_never_reads_what_others_have_changed(
     member: EtcdMember, asked_from: list[int], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(etcd_watch, "QUIET_S", 0.01)
+    monkeypatch.setattr(etcd_watch, "PROBE_AFTER_S", 0.01)
     looks, answers = list[str](), Gateway.answers
     monkeypatch.setattr(Gateway, "answers", lambda self, url: looks.append(url) or answers(self, url))
     with (

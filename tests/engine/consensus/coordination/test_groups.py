@@ -17,7 +17,7 @@ def records() -> Iterator[GroupRecords]:
         yield GroupRecords(store)
 
 
-def test_a_group_is_noted_with_its_nodes_and_where_these_listen(records: GroupRecords) -> None:
+def test_a_group_is_recorded_with_its_nodes_and_where_these_listen(records: GroupRecords) -> None:
     group = records.create("G1", ["n4", "n5"])
     records.create("a", ["n4"])
     records.record_founded(group)

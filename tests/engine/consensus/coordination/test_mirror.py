@@ -11,8 +11,8 @@ from duckraft.engine.consensus.coordination.local_store import LocalStore
 from duckraft.engine.consensus.coordination.mirror import Mirror
 from duckraft.engine.consensus.coordination.store import Delete, KeyValue, Put, Store, Transaction
 from duckraft.engine.errors import StoreUnavailableError
-from tests.engine.consensus.coordination.patience import PATIENCE_S
-from tests.engine.consensus.coordination.subjects import Faulty, delete
+from tests.engine.consensus.coordination.subjects import FaultyStore, delete
+from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S
 
 
 def values(entries: Iterable[KeyValue]) -> dict[bytes, bytes]:
@@ -27,16 +27,16 @@ def test_it_follows_each_change(store: Store, prefix: bytes) -> None:
         store.commit(Transaction(then=(Put(prefix + b"b", b"2"), Delete(prefix + b"a"))))
         store.put(b"elsewhere", b"")
         store.put(prefix + b"b", b"3")
-        assert mirror.poll(PATIENCE_S)
+        assert mirror.poll(WAIT_TIMEOUT_S)
         assert mirror.value == {prefix + b"b": b"2"}
-        assert mirror.poll(PATIENCE_S)
+        assert mirror.poll(WAIT_TIMEOUT_S)
         assert mirror.value == {prefix + b"b": b"3"}
         assert not mirror.poll(0.01)
 
 
 def test_it_lists_again_what_it_cannot_follow(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(keyspace, "HISTORY_CHANGES", 1)
-    store = Faulty(LocalStore())
+    store = FaultyStore(LocalStore())
     store.put(b"a", b"1")
     with Mirror(store, b"", values) as mirror:
         delete(store, b"a")
@@ -44,12 +44,12 @@ def test_it_lists_again_what_it_cannot_follow(monkeypatch: pytest.MonkeyPatch) -
         store.put(b"b", b"3")
         store.cut = True
         with pytest.raises(StoreUnavailableError):
-            mirror.poll(PATIENCE_S)
+            mirror.poll(WAIT_TIMEOUT_S)
         assert mirror.value == {b"a": b"1"}
         store.cut = False
-        assert mirror.poll(PATIENCE_S)
+        assert mirror.poll(WAIT_TIMEOUT_S)
         assert mirror.value == {b"b": b"3"}
         store.put(b"b", b"4")
-        assert mirror.poll(PATIENCE_S)
+        assert mirror.poll(WAIT_TIMEOUT_S)
         assert mirror.value == {b"b": b"4"}
-    assert not mirror.poll(PATIENCE_S)
+    assert not mirror.poll(WAIT_TIMEOUT_S)

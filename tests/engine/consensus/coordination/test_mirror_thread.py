@@ -10,15 +10,15 @@ from duckraft.engine.consensus.coordination.local_store import LocalStore
 from duckraft.engine.consensus.coordination.mirror import Mirror
 from duckraft.engine.consensus.coordination.mirror_thread import MirrorThread
 from duckraft.engine.errors import StoreUnavailableError
-from tests.engine.consensus.coordination.patience import until
-from tests.engine.consensus.coordination.subjects import Faulty
+from tests.engine.consensus.coordination.subjects import FaultyStore
+from tests.engine.consensus.coordination.wait import until
 
 from .test_mirror import values
 
 
 def test_the_latest_value_is_told_however_often_that_fails(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("duckraft.engine.consensus.coordination.mirror_thread._PAUSE_S", 0.001)
-    store, told = Faulty(LocalStore()), list[dict[bytes, bytes]]()
+    store, told = FaultyStore(LocalStore()), list[dict[bytes, bytes]]()
 
     def take(value: dict[bytes, bytes]) -> None:
         told.append(value)

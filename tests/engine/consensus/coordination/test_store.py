@@ -27,8 +27,8 @@ from duckraft.engine.consensus.coordination.store import (
     unchanged,
 )
 from duckraft.engine.errors import CompactedError, LeaseExpiredError, ProgrammingError
-from tests.engine.consensus.coordination.patience import PATIENCE_S, until
 from tests.engine.consensus.coordination.subjects import Subject, delete, next_change
+from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S, until
 
 ALL_BYTES = bytes(range(256))
 
@@ -54,7 +54,7 @@ def test_a_key_tells_when_it_was_created_and_changed(store: Store, prefix: bytes
     assert store.get(prefix) == KeyValue(prefix, b"2", first, second, 2)
 
 
-def test_a_key_that_is_created_again_begins_anew(store: Store, prefix: bytes) -> None:
+def test_a_key_that_is_created_again_begins_again(store: Store, prefix: bytes) -> None:
     store.put(prefix, b"1")
     assert delete(store, prefix)
     assert store.get(prefix) is None
@@ -213,7 +213,7 @@ def test_of_many_that_count_at_once_none_is_lost(subject: Subject, prefix: bytes
 
     with ThreadPoolExecutor(4) as threads:
         for each in [threads.submit(count, store) for store in (subject.store, subject.other) * 2]:
-            each.result(PATIENCE_S)
+            each.result(WAIT_TIMEOUT_S)
     assert present(subject.store, prefix).value == b"20"
 
 
@@ -336,7 +336,7 @@ def test_a_watch_tells_everything_once_and_in_order_while_many_write(subject: Su
     with subject.other.watch(prefix, start + 1) as watch, ThreadPoolExecutor(4) as threads:
         writing = [threads.submit(write, number) for number in range(4)]
         told = [next_change(watch).revision for _ in range(60)]
-        made = [revision for each in writing for revision in each.result(PATIENCE_S)]
+        made = [revision for each in writing for revision in each.result(WAIT_TIMEOUT_S)]
         assert watch.poll(0.01) is None
     assert told == sorted(made)
 
@@ -355,13 +355,13 @@ def test_a_watch_that_is_closed_lets_its_thread_go(store: Store, prefix: bytes) 
 
         def poll() -> object:
             started.set()
-            return watch.poll(PATIENCE_S)
+            return watch.poll(WAIT_TIMEOUT_S)
 
         polling = threads.submit(poll)
         started.wait()
         watch.close()
-        assert polling.result(PATIENCE_S / 2) is None
-    assert watch.poll(PATIENCE_S) is None
+        assert polling.result(WAIT_TIMEOUT_S / 2) is None
+    assert watch.poll(WAIT_TIMEOUT_S) is None
     watch.close()
 
 

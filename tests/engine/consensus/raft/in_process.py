@@ -41,7 +41,7 @@ class Sum:
         self._named = set(named)
 
 
-class InProcess:
+class InProcessNetwork:
     """This in-memory network connects all of `nodes`, except those whose numbers are in `cut`."""
 
     def __init__(self) -> None:
@@ -53,7 +53,7 @@ class InProcess:
 
 
 class _Link:
-    def __init__(self, network: InProcess, sender: int) -> None:
+    def __init__(self, network: InProcessNetwork, sender: int) -> None:
         self._network = network
         self._sender = sender
 
@@ -75,7 +75,7 @@ class Nodes:
         tick_s: float = 0.02,
         compact_entries: int = 10_000,
     ) -> None:
-        self.network = InProcess()
+        self.network = InProcessNetwork()
         self.machines: dict[int, StateMachine] = {}
         self._path = path
         self._machine = machine
@@ -115,7 +115,7 @@ class Nodes:
     def bear_silence(self, failure_s: float) -> None:
         """Set the time after which each running node considers a silent peer dead."""
         for node in self.network.nodes.values():
-            node._driver.set_times(2 * self._tick_s, failure_s)
+            node._driver.set_timeouts(2 * self._tick_s, failure_s)
 
     def leader(self) -> Node:
         """Wait until all reachable nodes agree on a reachable leader, and return it."""

@@ -55,7 +55,7 @@ def test_a_server_that_hesitates_lets_others_campaign_first() -> None:
     willing, hesitating = (
         Raft(number, settings, random.Random(number), Persisted(HardState(), first)) for number in (1, 2)
     )
-    hesitating.hesitate(True)
+    hesitating.set_low_priority(True)
     for _ in range(2 * settings.election_ticks):
         willing.tick()
         hesitating.tick()
@@ -71,7 +71,7 @@ def ticks_until_it_campaigns(number: int, *, lost: int, is_heard_again: bool = F
     server = Raft(number, Settings(election_ticks=100), random.Random(0), Persisted(HardState(1), first))
     heartbeat = Heartbeat(2, number, 1, 0, 1)
     server.step(heartbeat)
-    server.lose_contact(lost)
+    server.report_unreachable(lost)
     if is_heard_again:
         server.step(heartbeat)
     ticks = 0
@@ -171,9 +171,9 @@ def test_slack_delays_a_campaign_unless_the_connection_is_lost():
     def ticks(*, is_lost):
         follower = Raft(1, Settings(), random.Random(1), Persisted(HardState(), Snapshot(0, 0, MEMBERS, b"")))
         follower.step(Heartbeat(3, 1, 1, 0, 0))
-        follower.tolerate(40)
+        follower.set_timeout_slack(40)
         if is_lost:
-            follower.lose_contact(3)
+            follower.report_unreachable(3)
         return next(
             count for count in range(1, 100) if follower.tick() or isinstance(follower.role, Candidate)
         )

@@ -14,7 +14,7 @@ from duckraft.engine.consensus.raft.messages import Entry, EntryKind, HardState,
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.storage import log as shard_log
 from tests.engine.crashing_disk import CrashingDisk
-from tests.simulation.raft_disk import after
+from tests.simulation.raft_disk import apply_writes
 
 MEMBERS = Membership(frozenset({1}))
 NEW = Persisted(HardState(), Snapshot(0, 0, MEMBERS, b""))
@@ -96,7 +96,7 @@ class Server:
         log.save(None, None, entries(last + 1, last + 1, self.term), sync=True)
         log.close()
         log = opened(copy, self.segment_bytes)
-        assert log.read() == after(found, entries(last + 1, last + 1, self.term))
+        assert log.read() == apply_writes(found, entries(last + 1, last + 1, self.term))
         log.close()
 
     @property
@@ -113,7 +113,7 @@ class Server:
         self.disk.is_full = lambda: self.rng.random() < full
         while True:
             for write in writes:
-                self.expected.append(after(self.expected[-1], [write]))
+                self.expected.append(apply_writes(self.expected[-1], [write]))
             try:
                 self.log.save(state, snapshot, new, sync=sync)
             except OperationalError as error:

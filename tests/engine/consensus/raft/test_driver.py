@@ -21,7 +21,7 @@ from duckraft.engine.consensus.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from tests.engine.consensus.coordination.patience import PATIENCE_S, until
+from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S, until
 
 
 class _Disk:
@@ -89,10 +89,10 @@ def test_who_always_has_something_to_write_still_hears_the_others() -> None:
         driver.append(b"", term, _nothing)
         driver.call(lambda _: heard.set())
         driver.append(b"", term, _nothing)
-        assert heard.wait(PATIENCE_S)
+        assert heard.wait(WAIT_TIMEOUT_S)
         heard.clear()
         driver.call(lambda _: heard.set())
-        assert heard.wait(PATIENCE_S)
+        assert heard.wait(WAIT_TIMEOUT_S)
     finally:
         disk.on_save = lambda: None
         driver.close()
@@ -130,7 +130,7 @@ def test_the_others_hear_of_a_leader_whose_disk_is_slow() -> None:
         until(lambda: driver.status().leads)
         disk.on_save = write_slowly
         driver.append(b"", driver.status().term, _nothing)
-        assert heard.wait(PATIENCE_S)
+        assert heard.wait(WAIT_TIMEOUT_S)
         disk.on_save = lambda: None
         assert driver.status().leads
     finally:

@@ -17,7 +17,7 @@ def test_nothing_runs_until_rows_are_asked_for(con: Connection) -> None:
     assert (drawing.columns, drawing.fetchall(), drawing.fetchall()) == (["n"], [(1,)], [(2,)])
 
 
-def test_rows_are_taken_in_parts_and_then_anew(con: Connection) -> None:
+def test_rows_are_taken_in_parts_and_then_again(con: Connection) -> None:
     three = con.sql("FROM range(3)")
     assert (three.fetchone(), three.fetchmany(1), three.fetchall()) == ((0,), [(1,)], [(2,)])
     assert three.fetchall() == list(three.iter_rows(2)) == [(0,), (1,), (2,)]

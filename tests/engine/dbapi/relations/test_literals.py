@@ -11,7 +11,7 @@ import numpy as np
 import pandas as pd
 import pytest
 
-from duckraft.engine.dbapi.relations.literals import literal, with_values
+from duckraft.engine.dbapi.relations.literals import inline_parameters, literal
 from duckraft.engine.errors import ProgrammingError
 
 
@@ -42,9 +42,9 @@ def test_what_is_no_value_is_refused() -> None:
 
 
 def test_parameters_are_replaced_where_they_are_parameters() -> None:
-    assert with_values("SELECT ?, '?', ? -- ?", [1, "?"]) == "SELECT (1), '?', ('?') -- ?"
-    assert with_values("SELECT $2, $1, $2", (1, 2)) == "SELECT (2), (1), (2)"
-    assert with_values("SELECT $Name", {"name": None}) == "SELECT (NULL)"
+    assert inline_parameters("SELECT ?, '?', ? -- ?", [1, "?"]) == "SELECT (1), '?', ('?') -- ?"
+    assert inline_parameters("SELECT $2, $1, $2", (1, 2)) == "SELECT (2), (1), (2)"
+    assert inline_parameters("SELECT $Name", {"name": None}) == "SELECT (NULL)"
 
 
 @pytest.mark.parametrize(
@@ -69,4 +69,4 @@ def test_parameters_are_replaced_where_they_are_parameters() -> None:
 )
 def test_a_parameter_that_is_written_in_stays_what_it_was(plain: Any, value: Any) -> None:
     sql = "SELECT $1, typeof($1)"
-    assert plain.execute(with_values(sql, [value])).fetchall() == plain.execute(sql, [value]).fetchall()
+    assert plain.execute(inline_parameters(sql, [value])).fetchall() == plain.execute(sql, [value]).fetchall()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import duckdb
 import pytest
 
-from tests.engine.dbapi.places import PLACES, connected
+from tests.engine.dbapi.deployments import DEPLOYMENTS, connected
 
 TABLES = """
 SET TimeZone = 'Asia/Tokyo';
@@ -18,7 +18,7 @@ CREATE TABLE two AS FROM one LIMIT 0
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("place", PLACES)
+@pytest.mark.parametrize("place", DEPLOYMENTS)
 def test_what_a_change_returns_is_kept_exactly(place: str) -> None:
     with connected(place) as connection, duckdb.connect() as plain:
         connection.execute(TABLES)

@@ -71,7 +71,7 @@ def test_a_node_sends_the_primary_what_names_mean() -> None:
 
 
 @pytest.mark.internals
-def test_rights_are_those_on_what_the_path_finds(database: Database) -> None:
+def test_privileges_are_those_on_what_the_path_finds(database: Database) -> None:
     owner = tenant(database, "hr")
     run(owner, "CREATE USER ada SUPERUSER; CREATE USER bob; CREATE TABLE main.t AS SELECT 'open' AS v")
     owner.execute("GRANT SELECT ON main.t TO bob")

@@ -25,7 +25,7 @@ def given(session: Session, sql: str) -> list[tuple[object, ...]]:
 
 @pytest.mark.parametrize("layout", _LAYOUTS)
 @pytest.mark.parametrize("extra", ["INT", "UNION(a INT, b VARCHAR)"], ids=["plain", "staged"])
-def test_months_and_infinity_come_back_on_every_road(session: Session, layout: str, extra: str) -> None:
+def test_months_and_infinity_come_back_on_every_path(session: Session, layout: str, extra: str) -> None:
     session.execute(f"CREATE TABLE t (id INT, d DATE, i INTERVAL, x {extra}) {layout}")
     for first in (1, 100):
         if first == 100:

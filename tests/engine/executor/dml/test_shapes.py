@@ -11,7 +11,7 @@ import duckdb
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.executor.dml.shapes import KnownWrite, WriteShapes
+from duckraft.engine.executor.dml.shapes import BoundWrite, WriteShapes
 from duckraft.engine.executor.dml.targets import WriteTargets
 from duckraft.engine.parser.statement import Statement
 from duckraft.engine.session import Session
@@ -35,7 +35,7 @@ def shapes(database: Database) -> WriteShapes:
     return WriteShapes(database.gateway)
 
 
-def known(shapes: WriteShapes, sql: str, parameters: Parameters = None) -> KnownWrite:
+def known(shapes: WriteShapes, sql: str, parameters: Parameters = None) -> BoundWrite:
     found = shapes.find(sql, parameters)
     assert found is not None
     return found
@@ -97,7 +97,7 @@ def test_other_statements_are_not_known(shapes: WriteShapes, sql: str, parameter
     assert shapes.find(sql, parameters) is None
 
 
-def test_keys_on_several_shards_are_not_for_the_fast_road(database: Database, shapes: WriteShapes) -> None:
+def test_keys_on_several_shards_are_not_for_the_fast_path(database: Database, shapes: WriteShapes) -> None:
     sql = "DELETE FROM t WHERE k IN (?, ?)"
     shapes.learn(sql, [1, 1])
     table = database.catalog.tables["main", "t"]

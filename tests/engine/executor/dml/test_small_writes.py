@@ -74,7 +74,7 @@ def test_rows_of_returning(session: Session) -> None:
         ("UPDATE t SET n = n + ? WHERE k = ?", ["x", 0]),
     ],
 )
-def test_errors_are_those_of_the_other_road(
+def test_errors_are_those_of_the_other_path(
     database: Database, session: Session, sql: str, parameters: Parameters
 ) -> None:
     found = error_of(session, sql, parameters)

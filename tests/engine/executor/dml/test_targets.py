@@ -7,12 +7,12 @@ from decimal import Decimal
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.executor.dml.round_robin import MOST_ROWS
+from duckraft.engine.executor.dml.round_robin import MAX_ROWS
 from duckraft.engine.executor.dml.targets import WriteTarget, WriteTargets
 from duckraft.engine.parser.statement import Statement
 from duckraft.engine.session import Session
 from duckraft.engine.types import Parameters
-from tests.engine.gateway.support import contents, create_as_before
+from tests.engine.gateway.support import contents, create_legacy_table
 
 
 def fill(session: Session) -> None:
@@ -172,8 +172,8 @@ def test_the_shards_of_a_spread_table_take_turns_at_short_lists(database: Databa
     assert len({target.keys for target in targets}) == 6, "two inserts never wait for one another"
 
 
-def test_a_longer_list_is_dealt_out(database: Database) -> None:
-    rows = ", ".join(f"({number})" for number in range(MOST_ROWS + 1))
+def test_a_longer_list_is_distributed_out(database: Database) -> None:
+    rows = ", ".join(f"({number})" for number in range(MAX_ROWS + 1))
     target = only(database, f"INSERT INTO e VALUES {rows}")
     assert (set(target.shards), target.turn) == ({0, 1, 2}, None)
 
@@ -253,7 +253,7 @@ def test_foreign_keys_of_duckdb_lock_whole_shards_of_both_tables(
     sql = "INSERT INTO parent VALUES (?, 1)"
     (alone,) = found.of(Statement(sql), [7])
     assert alone.keys is not None
-    create_as_before(
+    create_legacy_table(
         session,
         "CREATE TABLE child (k INT REFERENCES parent (k), n INT) SHARD BY HASH (k) COLOCATE WITH parent",
     )

@@ -55,7 +55,7 @@ def database(database_with) -> Database:
     ],
     ids=lambda value: str(value)[:45],
 )
-def test_they_fire_once_on_every_road(session: Session, tmp_path: Path, sql: str, count: int) -> None:
+def test_they_fire_once_on_every_path(session: Session, tmp_path: Path, sql: str, count: int) -> None:
     (tmp_path / "rows.csv").write_text("1,1\n2,2\n3,3\n")
     sql = sql.format(file=tmp_path / "rows.csv")
     run(session, sql, "DELETE FROM t", COUNTING, COPYING)  # Its shape is known before there are triggers.

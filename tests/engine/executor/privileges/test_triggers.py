@@ -68,7 +68,9 @@ def test_a_body_reads_no_file_that_who_fires_it_may_not(
     assert refused(ada, "INSERT INTO mine VALUES ('a')") == ""
 
 
-def test_a_right_that_its_owner_has_lost_is_not_lent_by_who_fires_it(users: tuple[Session, Session]) -> None:
+def test_a_privilege_that_its_owner_has_lost_is_not_lent_by_who_fires_it(
+    users: tuple[Session, Session],
+) -> None:
     ada, bob = users
     ada.execute("GRANT SELECT ON secret TO bob")
     bob.execute(f"{ON_MINE} REFERENCING NEW TABLE AS n INSERT INTO loot SELECT secret.word FROM secret, n")
@@ -79,7 +81,7 @@ def test_a_right_that_its_owner_has_lost_is_not_lent_by_who_fires_it(users: tupl
 
 
 @pytest.mark.slow
-def test_who_fires_one_needs_no_right_on_what_it_writes_and_cannot_make_it_theirs(
+def test_who_fires_one_needs_no_privilege_on_what_it_writes_and_cannot_make_it_theirs(
     users: tuple[Session, Session],
 ) -> None:
     ada, bob = users

@@ -16,7 +16,7 @@ from duckraft.engine.executor.queries.fragments import over_shards
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.node_requests import Execute, Hint
 from duckraft.engine.session import Session
-from duckraft.engine.storage import buffered
+from duckraft.engine.storage import row_buffer
 from duckraft.engine.storage.rows import INPUT_ROWS
 from duckraft.engine.tasks import complete
 from tests.engine.executor.support import until
@@ -73,7 +73,7 @@ def test_a_fragment_reads_the_snapshot_without_being_checked_again(database: Dat
     session, other = on_snapshot(database), database.session()
     assert complete(session.submit([TOTAL])).fetchall() == [(45,)]
     other.execute('DELETE FROM "T ""1"')
-    with patch.object(permission, "admit", side_effect=AssertionError):
+    with patch.object(permission, "authorize", side_effect=AssertionError):
         assert complete(session.submit([TOTAL])).fetchall() == [(45,)]
 
 
@@ -112,7 +112,7 @@ def test_moved_rows_need_a_table_only_if_they_are_many_and_go_with_the_snapshot(
 ) -> None:
     session, rows = on_snapshot(database), pa.table({"n": range(100)}).to_reader(10)
     sql = f'CREATE OR REPLACE TEMP TABLE temp."move_1" AS SELECT * FROM "{INPUT_ROWS}"'
-    with patch.object(buffered, "_MOST_BYTES", room_bytes):
+    with patch.object(row_buffer, "_MAX_BYTES", room_bytes):
         assert (
             complete(session.submit([Execute(sql, None, Hint.MOVED_ROWS | hint)], None, rows)).rowcount == 100
         )

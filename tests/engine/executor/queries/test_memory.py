@@ -47,7 +47,7 @@ def funnelled(monkeypatch: pytest.MonkeyPatch) -> Iterator[Session]:
     with Database.open(shards=3) as database, database.session() as session:
         for statement in _SMALL.format(" SHARD BY HASH (k)").split(";"):
             session.execute(statement)
-        monkeypatch.setattr(memory._ShortagePredictor, "is_short", lambda *_, **__: True)
+        monkeypatch.setattr(memory._ShortagePredictor, "predicts_shortage", lambda *_, **__: True)
         yield session
 
 
@@ -142,7 +142,7 @@ def test_a_query_that_draws_from_a_sequence_does_not_run_again(
         raise OperationalError("too little", sqlstate="53200")
 
     funnelled.execute("CREATE SEQUENCE numbers")
-    monkeypatch.setattr(memory._ShortagePredictor, "is_short", lambda *_, **__: False)
+    monkeypatch.setattr(memory._ShortagePredictor, "predicts_shortage", lambda *_, **__: False)
     monkeypatch.setattr(queries, "_run_attached", fail)
     assert rows(funnelled, "SELECT count(*) FROM shop.t") == [(5000,)]
     with pytest.raises(OperationalError, match="too little"):

@@ -7,7 +7,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.executor.queries import queries
 from duckraft.engine.gateway.shards.binding import attached_sql
-from duckraft.engine.planner.plan import MoveKind
+from duckraft.engine.planner.plan import ExchangeKind
 from duckraft.engine.storage import duck
 from tests.engine.planner.distributed.estimates import JOINS, favoring, misestimated
 
@@ -71,16 +71,16 @@ def test_large_tables_are_joined_on_the_shards(session, sql, kind):
 @pytest.mark.parametrize("sql", MOVING + OTHERS)
 def test_the_plan_for_replicas_computes_its_moves_itself(session, sql):
     expected = session.execute(sql).fetchall()
-    with favoring(MoveKind.REPARTITION):
-        plan = queries._planned(session.context, sql, None, on_replicas=True).plan
+    with favoring(ExchangeKind.REPARTITION):
+        plan = queries._run_planner(session.context, sql, None, on_replicas=True).plan
     assert plan.moves() or sql in OTHERS
     assert duck.rows(session.context.connections.gateway, attached_sql(plan)) == expected
 
 
 def test_replicas_do_not_each_pick_their_own_arbitrary_rows(session):
     sql = "SELECT count(*) FROM a JOIN (FROM b LIMIT 7) b USING (v)"
-    with favoring(MoveKind.BROADCAST):
-        assert not queries._planned(session.context, sql, None, on_replicas=True).plan.moves()
+    with favoring(ExchangeKind.BROADCAST):
+        assert not queries._run_planner(session.context, sql, None, on_replicas=True).plan.moves()
 
 
 @pytest.mark.slow
@@ -92,7 +92,7 @@ def test_any_statistics_give_the_same_rows(session, seed):
 
 
 def test_parameters_are_bound_into_the_plan(session):
-    with favoring(MoveKind.BROADCAST):
+    with favoring(ExchangeKind.BROADCAST):
         for bound in (5, 150):
             assert streamed_plan(session, f"{MOVING[0]} WHERE b.k < ?", [bound]).moves()
 
@@ -106,13 +106,13 @@ def test_samples_find_the_side_that_a_filter_makes_small(session):
         (move,) = streamed_plan(
             session, f"SELECT count(*) FROM x JOIN y USING (v) WHERE {name}.k % 1000 = 0"
         ).moves()
-        assert (move.kind, move.source.routes[0].name) == (MoveKind.BROADCAST, name)
+        assert (move.kind, move.source.routes[0].name) == (ExchangeKind.BROADCAST, name)
 
 
 def test_a_transaction_that_has_written_gathers_and_sees_its_own_rows(session):
     ((before, _),) = session.execute(MOVING[0]).fetchall()
     for sql in ("BEGIN", "INSERT INTO a VALUES (500, 999)", "INSERT INTO b VALUES (501, 999)"):
         session.execute(sql)
-    with favoring(MoveKind.REPARTITION):
+    with favoring(ExchangeKind.REPARTITION):
         assert not streamed_plan(session, MOVING[0]).moves()
         assert session.execute(MOVING[0]).fetchall()[0][0] == before + 1

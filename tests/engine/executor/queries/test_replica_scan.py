@@ -14,7 +14,7 @@ from duckraft.engine.errors import DataError, OperationalError, QueryCanceledErr
 from duckraft.engine.planner import replica_scan_cost
 from duckraft.engine.session import Session
 from tests.engine.planner.distributed.estimates import JOINS, favoring
-from tests.engine.replication.helper_nodes import Helping
+from tests.engine.replication.helper_nodes import FakeReadCluster
 from tests.engine.replication.in_process import Members, wait_for
 
 GROUPS = "SELECT g, count(*), sum(k) FROM t GROUP BY g ORDER BY g"
@@ -36,14 +36,14 @@ def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Members]:
 
 
 @pytest.fixture
-def helping(nodes: Members) -> Helping:
+def helping(nodes: Members) -> FakeReadCluster:
     """The cluster as a node sees it that is not the primary."""
     primary = nodes.primary().number
-    return Helping(nodes, next(one for number, one in nodes.running.items() if number != primary))
+    return FakeReadCluster(nodes, next(one for number, one in nodes.running.items() if number != primary))
 
 
 @pytest.fixture
-def session(helping: Helping) -> Iterator[Session]:
+def session(helping: FakeReadCluster) -> Iterator[Session]:
     """One at that node, whose queries are read by all."""
     with helping.me.database.session() as session:
         session.execute("SET duckraft_binding = nodes")
@@ -60,7 +60,7 @@ def gone(nodes: Members) -> bool:
 def test_every_node_reads_a_part(nodes: Members) -> None:
     expected = nodes.primary().run(GROUPS)
     for member in nodes.running.values():
-        helping = Helping(nodes, member)
+        helping = FakeReadCluster(nodes, member)
         with member.database.session() as session:
             session.execute("SET duckraft_binding = nodes")
             assert session.execute(GROUPS).fetchall() == expected
@@ -70,7 +70,7 @@ def test_every_node_reads_a_part(nodes: Members) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", JOINS[:2])
-def test_joins_need_nothing_moved_between_nodes(kind, helping: Helping, session: Session) -> None:
+def test_joins_need_nothing_moved_between_nodes(kind, helping: FakeReadCluster, session: Session) -> None:
     query = "SELECT count(*), sum(t.g) FROM t JOIN u ON u.k = t.k + 0, moods WHERE t.g < 4"
     groups = [number % 7 for number in range(0, 1500, 3) if number % 7 < 4]
     with favoring(kind):
@@ -80,7 +80,7 @@ def test_joins_need_nothing_moved_between_nodes(kind, helping: Helping, session:
 
 
 def test_a_node_that_is_behind_plans_with_the_tables_that_a_query_would_see(
-    nodes: Members, helping: Helping, session: Session, monkeypatch: pytest.MonkeyPatch
+    nodes: Members, helping: FakeReadCluster, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def catch_up(*_: object, **__: object) -> None:
         nodes.primary().run("CREATE TABLE IF NOT EXISTS late (k INTEGER) SHARD BY HASH (k)")
@@ -110,7 +110,7 @@ def test_an_error_is_that_of_the_statement_wherever_it_happens(nodes: Members, s
 
 @pytest.mark.parametrize("refuses", [True, False], ids=["its snapshots", "its rows"])
 def test_what_a_lost_node_does_not_read_is_read_here(
-    helping: Helping, session: Session, *, refuses: bool
+    helping: FakeReadCluster, session: Session, *, refuses: bool
 ) -> None:
     lost = max(helping.others())
     (helping.refuses if refuses else helping.loses).add(lost)
@@ -120,13 +120,15 @@ def test_what_a_lost_node_does_not_read_is_read_here(
     assert {shard["node"] for shard in shards} == {f"n{number}" for number in helping.numbers() - {lost}}
 
 
-def test_without_a_mark_the_asked_node_reads_alone(helping: Helping, session: Session) -> None:
+def test_without_a_mark_the_asked_node_reads_alone(helping: FakeReadCluster, session: Session) -> None:
     helping.has_marks = False
     assert len(session.execute(GROUPS).fetchall()) == 7
     assert not helping.asked
 
 
-def test_a_node_that_is_lost_between_its_rows_ends_the_query(helping: Helping, session: Session) -> None:
+def test_a_node_that_is_lost_between_its_rows_ends_the_query(
+    helping: FakeReadCluster, session: Session
+) -> None:
     helping.loses, helping.after_rows = set(helping.others()), True
     with pytest.raises(OperationalError) as caught:
         session.execute("SELECT * FROM t").fetchall()
@@ -191,7 +193,7 @@ def test_cancelling_stops_the_parts_of_other_nodes(nodes: Members, session: Sess
     wait_for(lambda: gone(nodes))
 
 
-def test_explain_tells_who_reads_what_and_why(helping: Helping, session: Session) -> None:
+def test_explain_tells_who_reads_what_and_why(helping: FakeReadCluster, session: Session) -> None:
     lines = [line for (line,) in session.execute(f"EXPLAIN {GROUPS}").fetchall()]
     told = next(line for line in lines if line.startswith("  nodes: "))
     assert all(f"n{number} reads shard" in told for number in helping.numbers())
@@ -206,7 +208,7 @@ def test_explain_tells_who_reads_what_and_why(helping: Helping, session: Session
     ],
 )
 def test_one_node_reads_alone_where_others_would_not_help(
-    binding: str, before: str, why: str, helping: Helping, session: Session
+    binding: str, before: str, why: str, helping: FakeReadCluster, session: Session
 ) -> None:
     session.execute(f"SET duckraft_binding = {binding}")
     session.execute(before).close()
@@ -217,9 +219,9 @@ def test_one_node_reads_alone_where_others_would_not_help(
 
 
 def test_by_default_only_other_machines_help_with_a_large_query(
-    helping: Helping, session: Session, monkeypatch: pytest.MonkeyPatch
+    helping: FakeReadCluster, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(replica_scan_cost, "LEAST_BYTES", 1)
+    monkeypatch.setattr(replica_scan_cost, "MIN_BYTES_PER_THREAD", 1)
     session.execute("RESET duckraft_binding")
     session.execute(GROUPS).close()
     assert helping.asked

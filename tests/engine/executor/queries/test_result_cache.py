@@ -21,7 +21,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.executor.queries import result_cache
 from duckraft.engine.gateway.results.lossless import lossless
-from duckraft.engine.gateway.results.query_start import always, exactly
+from duckraft.engine.gateway.results.query_start import always, exact_arrow
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.engine.storage.returning import texts
@@ -177,7 +177,7 @@ def test_serializable_locks_what_it_reads(filled: Session) -> None:
     assert raised.value.sqlstate == "55P03"
 
 
-def test_rights_are_checked_first(filled: Session) -> None:
+def test_privileges_are_checked_first(filled: Session) -> None:
     run(filled, "CREATE USER ann", "GRANT SELECT ON t TO ann")
     ann = filled.database.session(client=Client(protocol="lines", user="ann"))
     run(filled, TOTAL)
@@ -254,7 +254,7 @@ def test_every_type_comes_as_it_would_without(filled: Session) -> None:
                 return error.sqlstate
             return result.columns, table.schema, table.to_string(preview_cols=1)
 
-        for wants in (None, always, exactly, lossless, texts):
+        for wants in (None, always, exact_arrow, lossless, texts):
             assert answer(wants) == answer(wants), kind
     assert hits(filled.database) > 150
 
@@ -332,7 +332,7 @@ def test_rows_that_are_read_after_a_commit_are_not_kept_as_new(filled: Session) 
 
 
 @pytest.mark.quick
-def test_explain_and_the_figures_tell_of_it(filled: Session) -> None:
+def test_explain_and_the_statistics_tell_of_it(filled: Session) -> None:
     def told(sql: str) -> str:
         return run(filled, f"EXPLAIN ANALYZE {sql}")[2][0].removeprefix("  result cache: ")
 
@@ -376,7 +376,7 @@ def test_a_follower_forgets_what_it_replays_a_change_of(tmp_path: Path) -> None:
         assert hits(follower.database) > 0
 
 
-def test_tables_over_groups_are_kept_until_they_change(database: Database) -> None:
+def test_distributed_tables_are_kept_until_they_change(database: Database) -> None:
     with Database.open(shards=1) as group:
         database.gateway.groups = InProcess({"east": group})
         with database.session() as session:

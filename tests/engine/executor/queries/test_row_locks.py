@@ -11,7 +11,7 @@ from duckraft.engine.errors import Error
 from duckraft.engine.gateway.results.query_start import always
 from duckraft.engine.session import Session
 from duckraft.engine.types import Row
-from tests.engine.executor.support import Beside, until
+from tests.engine.executor.support import BackgroundSession, until
 
 pytestmark = pytest.mark.sql
 
@@ -140,7 +140,7 @@ def test_who_waited_sees_what_was_committed_meanwhile(
 ) -> None:
     session.execute("BEGIN")
     session.execute(first)
-    with Beside(
+    with BackgroundSession(
         database, "BEGIN", "SELECT id, state FROM jobs WHERE state = 'new' AND id IN (3, 4) FOR UPDATE"
     ) as waiting:
         until(lambda: rows(session, "SHOW LOCKS WHERE NOT granted") != [])
@@ -154,7 +154,7 @@ def test_a_limit_takes_the_next_row_if_the_first_was_changed_while_it_waited(
 ) -> None:
     session.execute("BEGIN")
     rows(session, "SELECT * FROM jobs WHERE id = 0 FOR UPDATE")
-    with Beside(
+    with BackgroundSession(
         database, "BEGIN", "SELECT id FROM jobs WHERE state = 'new' ORDER BY id LIMIT 1 FOR UPDATE"
     ) as waiting:
         until(lambda: rows(session, "SHOW LOCKS WHERE NOT granted") != [])

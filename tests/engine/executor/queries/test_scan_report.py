@@ -7,7 +7,7 @@ import json
 import pytest
 
 from duckraft.engine.executor.queries import scan_report
-from duckraft.engine.gateway.results.query_start import exactly
+from duckraft.engine.gateway.results.query_start import exact_arrow
 from duckraft.engine.session import Session
 from duckraft.proxy.node.legacy_protocol import request_of, statement_of
 from tests.engine.cluster.distributed.both import opened
@@ -33,7 +33,7 @@ def coordinator():
 
 def analyzed(session, sql, parameters=None):
     ((text,),) = session.execute(
-        f"EXPLAIN (ANALYZE, FORMAT json) {sql}", parameters, arrow=exactly
+        f"EXPLAIN (ANALYZE, FORMAT json) {sql}", parameters, arrow=exact_arrow
     ).fetchall()
     plan = json.loads(text)
     return plan["rows"], [tuple(scan.values()) for scan in plan.get("scans", ())]

@@ -9,7 +9,7 @@ import pytest
 from duckraft.engine import interruption
 from duckraft.engine.database import Database
 from duckraft.engine.errors import DataError, ProgrammingError, QueryCanceledError
-from duckraft.engine.planner.plan import MoveKind
+from duckraft.engine.planner.plan import ExchangeKind
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from tests.engine.gateway.support import error_of, rows
@@ -76,7 +76,7 @@ def test_settings_of_the_session_hold_where_fragments_run(session: Session) -> N
 
 
 def test_nothing_is_left_behind_by_a_statement_that_moved_rows(
-    strategy: MoveKind, database: Database, session: Session
+    strategy: ExchangeKind, database: Database, session: Session
 ) -> None:
     query = "SELECT count(*), sum(t.g) FROM t JOIN u ON u.k = t.k WHERE t.g < 4"
     assert any(fragment.moves() for fragment in session.plan(query).fragments())
@@ -102,7 +102,7 @@ def test_a_result_that_is_still_read_keeps_its_rows(session: Session) -> None:
 
 @pytest.mark.quick
 def test_an_error_on_a_shard_is_the_error_of_the_statement(
-    strategy: MoveKind, database: Database, session: Session
+    strategy: ExchangeKind, database: Database, session: Session
 ) -> None:
     error = error_of(session, "SELECT sum(CAST('x' || t.k AS INTEGER)) FROM t JOIN u ON u.k = t.k")
     assert isinstance(error, DataError)
@@ -158,7 +158,7 @@ def test_a_cancel_request_does_not_interrupt_the_begin_of_planning(session, monk
     assert rows(session, "SELECT count(*) FROM t") == [(1000,)]
 
 
-def test_a_column_with_a_collation_compares_as_it_should(strategy: MoveKind, session: Session) -> None:
+def test_a_column_with_a_collation_compares_as_it_should(strategy: ExchangeKind, session: Session) -> None:
     session.execute("CREATE TABLE c (k INTEGER, v VARCHAR COLLATE NOCASE) SHARD BY HASH (k) SHARDS 3")
     session.execute("INSERT INTO c VALUES (1, 'A'), (2, 'b'), (3, 'a')")
     session.execute("CREATE TABLE d (k INTEGER, v VARCHAR) SHARD BY HASH (k) SHARDS 2")
@@ -222,7 +222,7 @@ EQUAL_KEYS = {
 
 
 @pytest.mark.parametrize("kind", EQUAL_KEYS)
-def test_equal_keys_meet_wherever_they_come_from(strategy: MoveKind, kind: str, session: Session) -> None:
+def test_equal_keys_meet_wherever_they_come_from(strategy: ExchangeKind, kind: str, session: Session) -> None:
     left, right, pairs = EQUAL_KEYS[kind]
     session.execute(f"CREATE TABLE one (v {kind}) SHARD BY EVENLY SHARDS 3")
     session.execute(f"CREATE TABLE other (v {kind}) SHARD BY EVENLY SHARDS 2")
@@ -235,7 +235,7 @@ def test_equal_keys_meet_wherever_they_come_from(strategy: MoveKind, kind: str, 
 
 
 def test_a_type_that_arrow_changes_is_moved_with_the_parameters_of_its_conditions(
-    strategy: MoveKind, session: Session
+    strategy: ExchangeKind, session: Session
 ) -> None:
     session.execute("CREATE TABLE x (k INTEGER, v UNION(n INTEGER, s VARCHAR)) SHARD BY EVENLY SHARDS 2")
     session.execute("INSERT INTO x SELECT range, union_value(n := nullif(range, 3)::INTEGER) FROM range(10)")

@@ -14,9 +14,9 @@ from duckraft.engine.executor.remote import primary_session
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.engine.transactions.transaction import State
-from tests.engine.executor.support import Beside, until
+from tests.engine.executor.support import BackgroundSession, until
 from tests.engine.gateway.support import error_of, rows
-from tests.engine.two_nodes import Node, alone
+from tests.engine.two_nodes import Node, detached
 
 pytestmark = pytest.mark.slow
 
@@ -41,7 +41,7 @@ def test_a_statement_is_held_until_there_is_a_primary(node: Node, replica: Sessi
     replica.execute("INSERT INTO t VALUES (4, 'd')")
     with ExitStack() as gone:
         gone.enter_context(without_primary(node))
-        with Beside(node.database, "INSERT INTO t VALUES (5, 'e')", COUNT) as other:
+        with BackgroundSession(node.database, "INSERT INTO t VALUES (5, 'e')", COUNT) as other:
             until(lambda: node.refused > 2)
             gone.close()
             assert other.rows() == [(5,)]
@@ -79,14 +79,14 @@ def test_waiting_for_a_primary_can_be_cancelled(node: Node, replica: Session) ->
 
 
 @pytest.mark.parametrize("has_run", [False, True])
-def test_a_change_whose_answer_is_lost_is_not_sent_again(node: Node, replica: Session, has_run: bool) -> None:
+def test_a_change_whose_answer_is_lost_is_not_retried(node: Node, replica: Session, has_run: bool) -> None:
     node.loses, node.loses_answer = "INSERT", has_run
     error = error_of(replica, "INSERT INTO t VALUES (4, 'd')")
     assert (error.sqlstate, error.outcome_known, error.retryable) == ("40003", False, False)
     assert rows(replica, COUNT) == [(4 if has_run else 3,)]
 
 
-def test_what_leaves_nothing_behind_is_sent_again(node: Node, replica: Session) -> None:
+def test_what_leaves_nothing_behind_is_retried(node: Node, replica: Session) -> None:
     node.loses = "FOR UPDATE"
     assert rows(replica, "SELECT n FROM t WHERE id = 1 FOR UPDATE") == [("a",)]
     node.loses = "SET lock_timeout"
@@ -150,7 +150,7 @@ def test_a_transaction_of_a_node_that_was_the_primary_is_lost(node: Node) -> Non
         node.primary = node.database
         assert error_of(session, "INSERT INTO t VALUES (5, 'e')").sqlstate == "40001"
         session.execute("ROLLBACK")
-        with alone(node.database), node.database.session() as other:
+        with detached(node.database), node.database.session() as other:
             other.execute("CREATE TABLE t (id BIGINT PRIMARY KEY, n VARCHAR)")
         reader.execute("INSERT INTO t VALUES (7, 'g')")  # What it has read does not bind it.
         reader.execute("COMMIT")
@@ -187,10 +187,10 @@ def test_a_change_that_was_under_way_where_the_primary_was_runs_again(node: Node
     assert isinstance(cluster, Node)
     cluster.is_copied = False
     for database, count in ((old, 100_000_000_000), (node.database, 2)):
-        with alone(database), database.session() as session:
+        with detached(database), database.session() as session:
             session.execute("CREATE TABLE IF NOT EXISTS t (id BIGINT PRIMARY KEY, n VARCHAR)")
             session.execute(f"CREATE VIEW source AS SELECT range + 10 AS id, 'x' AS n FROM range({count})")
-    with Beside(old, "SET statement_timeout = '1min'", "INSERT INTO t FROM source") as other:
+    with BackgroundSession(old, "SET statement_timeout = '1min'", "INSERT INTO t FROM source") as other:
         until(lambda: other.session.transaction is not None and bool(other.session.transaction.writers))
         node.primary = cluster.primary = node.database
         other.session.end_transaction(QueryCanceledError("another is the primary", sqlstate="40001"))
@@ -225,7 +225,7 @@ def test_a_served_session_is_of_no_use_once_its_node_is_not_the_primary(node: No
         started_at = time.monotonic()
         assert error_of(served, "INSERT INTO t VALUES (5, 'e')").sqlstate == "57P03"
         assert time.monotonic() - started_at < 5  # The other node waits, not this one.
-    with Beside(node.database, "INSERT INTO t VALUES (5, 'e')") as other:
+    with BackgroundSession(node.database, "INSERT INTO t VALUES (5, 'e')") as other:
         until(lambda: len(node.sessions) > 3)  # It asks again and again.
         cluster.primary = node.primary
         other.rows()
@@ -258,7 +258,7 @@ def test_locks_of_the_session_are_kept_at_the_primary_and_their_loss_is_told(
 
 
 def test_a_cancel_and_a_timeout_reach_the_primary(node: Node, replica: Session) -> None:
-    with Beside(node.database, SLOW) as other:
+    with BackgroundSession(node.database, SLOW) as other:
         until(lambda: len(node.sent) > 0)
         other.session.cancel()
         assert other.error().sqlstate == "57014"
@@ -274,7 +274,7 @@ def test_a_primary_that_does_not_answer_is_given_up(node: Node, monkeypatch: pyt
     monkeypatch.setattr(primary_session, "_CANCEL_TIMEOUT_S", 0.05)
     node.ignores_cancel = True
     node.hangs = "INSERT"
-    with Beside(node.database, "INSERT INTO t VALUES (4, 'd')") as other:
+    with BackgroundSession(node.database, "INSERT INTO t VALUES (4, 'd')") as other:
         until(lambda: any("INSERT" in sql for sql in node.sent))
         other.session.cancel()
         error = other.error()

@@ -25,7 +25,7 @@ def behind(groups, monkeypatch):
         def catch_up(*_: object, **__: object) -> None:
             node.waits.append("definitions")
             one = node.primary.catalog.grouped["main", "u"]
-            gateway.catalogs.adopt(gateway.catalog.with_grouped(one))
+            gateway.catalogs.adopt(gateway.catalog.with_distributed(one))
             gateway.views.create_stubs([one])
 
         node.primary.session().execute(CREATE.format("east, west"))
@@ -97,7 +97,7 @@ def test_a_table_is_used_only_when_the_node_shows_it(behind, monkeypatch) -> Non
         "CREATE TABLE v (id INTEGER DEFAULT 7) SHARD BY HASH (id) ON GROUPS (east, west)"
     )
     new = node.primary.catalog.grouped["main", "v"]
-    gateway.catalogs.adopt(gateway.catalog.with_grouped(new))
+    gateway.catalogs.adopt(gateway.catalog.with_distributed(new))
     monkeypatch.setattr(schema_changes.Retry, "pause", lambda _: gateway.views.create_stubs([new]))
     session.execute("INSERT INTO v DEFAULT VALUES")
     assert session.execute("FROM v WHERE id = 7").fetchall() == [(7,)]

@@ -58,7 +58,7 @@ def pinned(database):
         assert not memtable.is_flush_blocked()
 
     with ExitStack() as stack:
-        stack.enter_context(patch.object(Memtable, "wait_for_pin", refuse))
+        stack.enter_context(patch.object(Memtable, "wait_until_unpinned", refuse))
         for memtable in memtables(database):
             memtable.flush()
             stack.enter_context(memtable.pinned())

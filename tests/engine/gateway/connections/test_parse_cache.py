@@ -41,7 +41,7 @@ def test_a_text_is_parsed_once(session: Session) -> None:
 
 
 @pytest.mark.slow
-def test_a_setting_that_the_parser_heeds_holds_for_known_texts(session: Session) -> None:
+def test_a_setting_that_the_parser_honours_holds_for_known_texts(session: Session) -> None:
     assert halves(session) == [0.5, 1.0, 1.5]
     session.execute("SET integer_division = true")
     assert halves(session) == [0, 1, 1]

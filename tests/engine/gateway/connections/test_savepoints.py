@@ -10,7 +10,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
 from duckraft.engine.types import Row
-from tests.engine.executor.support import Beside, until
+from tests.engine.executor.support import BackgroundSession, until
 
 pytestmark = pytest.mark.sql
 
@@ -126,7 +126,7 @@ def test_after_a_deadlock_there_is_no_way_back(database: Database, session: Sess
         "UPDATE accounts SET balance = 2 WHERE id = 2",
         "UPDATE accounts SET balance = 2 WHERE id = 1",
     )
-    with Beside(database, *younger) as other:
+    with BackgroundSession(database, *younger) as other:
         until(lambda: rows(session, "SHOW LOCKS WHERE NOT granted") != [])
         session.execute("UPDATE accounts SET balance = 1 WHERE id = 2")
         assert other.error().sqlstate == "40P01"

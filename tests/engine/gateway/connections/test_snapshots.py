@@ -15,7 +15,7 @@ from duckraft.engine.storage import duck
 from duckraft.engine.storage.settings import Settings
 from duckraft.engine.transactions.writer import ShardWriter
 from duckraft.engine.types import Row
-from tests.engine.executor.support import Beside
+from tests.engine.executor.support import BackgroundSession
 from tests.engine.gateway.support import keys_of_three_shards, rows
 
 pytestmark = pytest.mark.slow
@@ -35,7 +35,7 @@ def test_an_export_shows_a_commit_on_all_shards_or_on_none(
     one, other, _ = keys_of_three_shards(database)
     transfer = (f"UPDATE t SET v = CASE k WHEN {one} THEN v - 1 ELSE v + 1 END WHERE k IN ({one}, {other})",)
     sums: list[Row] = []
-    with Beside(database, *transfer * 30) as busy:
+    with BackgroundSession(database, *transfer * 30) as busy:
         while not busy.is_done or not sums:
             directory = tmp_path / str(len(sums))
             session.execute(f"EXPORT DATABASE '{directory}' (FORMAT parquet)")
@@ -48,7 +48,7 @@ def test_what_goes_into_a_table_of_the_session_is_of_one_moment(database: Databa
     one, other, _ = keys_of_three_shards(database)
     transfer = (f"UPDATE t SET v = CASE k WHEN {one} THEN v - 1 ELSE v + 1 END WHERE k IN ({one}, {other})",)
     session.execute("CREATE TEMP TABLE sums (v INT)")
-    with Beside(database, *transfer * 100) as busy:
+    with BackgroundSession(database, *transfer * 100) as busy:
         while not busy.is_done:
             session.execute("INSERT INTO sums SELECT sum(v) FROM t")
             session.execute("UPDATE sums SET v = (SELECT sum(v) FROM t) WHERE v = 0")

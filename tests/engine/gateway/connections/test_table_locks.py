@@ -8,7 +8,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from duckraft.engine.transactions import lock_manager
 from tests.configurations.groups import with_groups
-from tests.engine.executor.support import Beside, until
+from tests.engine.executor.support import BackgroundSession, until
 from tests.engine.gateway.support import error_of, rows
 
 pytestmark = pytest.mark.sql
@@ -68,7 +68,7 @@ def test_a_migration_waits_for_no_user_of_another_table(
 
 def test_only_the_users_of_its_table_queue_behind_ddl(database: Database, session: Session) -> None:
     reader = run(database.session(), "BEGIN ISOLATION LEVEL SERIALIZABLE", "FROM t WHERE id = 1")
-    with Beside(database, "ALTER TABLE t ADD COLUMN w INTEGER") as ddl:
+    with BackgroundSession(database, "ALTER TABLE t ADD COLUMN w INTEGER") as ddl:
         until(lambda: is_waiting(database))
         run(session, "INSERT INTO other VALUES (3, 3)", "ALTER TABLE other ADD x INTEGER")
         waits = "SELECT DISTINCT kind, table_name, mode FROM duckraft.locks WHERE NOT granted"
@@ -116,7 +116,7 @@ def test_a_table_of_the_same_name_in_another_schema_is_another_table(
 
 def test_a_new_foreign_key_waits_for_the_writers_of_its_parent(database: Database, session: Session) -> None:
     writer = run(database.session(), "BEGIN", "DELETE FROM t WHERE id = 1")
-    with Beside(database, "ALTER TABLE other ADD FOREIGN KEY (t) REFERENCES t") as ddl:
+    with BackgroundSession(database, "ALTER TABLE other ADD FOREIGN KEY (t) REFERENCES t") as ddl:
         until(lambda: is_waiting(database))
         writer.execute("COMMIT")
         assert ddl.error().sqlstate == "23503"
@@ -159,7 +159,9 @@ def test_an_open_writer_sees_a_new_table_without_a_key(database: Database, sessi
 @pytest.mark.sql("embedded", "server")
 def test_a_deadlock_over_tables_is_detected(database: Database, session: Session) -> None:
     run(session, "BEGIN", "DELETE FROM t")
-    with Beside(database, "BEGIN", "ALTER TABLE other ADD x INTEGER", "ALTER TABLE t ADD x INTEGER") as ddl:
+    with BackgroundSession(
+        database, "BEGIN", "ALTER TABLE other ADD x INTEGER", "ALTER TABLE t ADD x INTEGER"
+    ) as ddl:
         until(lambda: is_waiting(database))
         session.execute("INSERT INTO other VALUES (3, 3)")
         assert ddl.error().sqlstate == "40P01"
@@ -172,7 +174,7 @@ def test_others_pass_ddl_that_waits_for_all_transactions(
     monkeypatch.setattr(lock_manager, "YIELD_S", 0.0)
     session.execute("CREATE MACRO m() AS 1")
     reader = run(database.session(), "BEGIN ISOLATION LEVEL REPEATABLE READ", "FROM t")
-    with Beside(database, "DROP MACRO m") as ddl:
+    with BackgroundSession(database, "DROP MACRO m") as ddl:
         until(lambda: is_waiting(database))
         session.execute("INSERT INTO other VALUES (3, 3)")
         assert not ddl.is_done

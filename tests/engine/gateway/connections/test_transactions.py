@@ -12,8 +12,8 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
-from tests.engine.executor.support import Beside, until
-from tests.engine.gateway.support import create_as_before, error_of, keys_of_three_shards, rows
+from tests.engine.executor.support import BackgroundSession, until
+from tests.engine.gateway.support import create_legacy_table, error_of, keys_of_three_shards, rows
 
 pytestmark = pytest.mark.sql
 
@@ -131,7 +131,7 @@ def test_waiting_ends_with_its_time_and_leaves_no_lock(
 @pytest.mark.parametrize("wanted", [CHANGE.format(1), "DROP TABLE t", "SELECT * FROM t FOR UPDATE"])
 def test_a_cancelled_wait_leaves_no_lock(database: Database, session: Session, wanted: str) -> None:
     holder = begun(database, CHANGE.format(1))
-    with Beside(database, wanted) as second:
+    with BackgroundSession(database, wanted) as second:
         until(lambda: waiting(session) == 1)
         second.session.cancel()
         assert second.error().sqlstate == "57014"
@@ -143,9 +143,9 @@ def test_a_change_of_definitions_waits_for_transactions_and_those_that_come_afte
     database: Database, session: Session
 ) -> None:
     first = begun(database, CHANGE.format(1))
-    with Beside(database, "ALTER TABLE t ADD COLUMN w INT") as alter:
+    with BackgroundSession(database, "ALTER TABLE t ADD COLUMN w INT") as alter:
         until(lambda: waiting(session) == 1)
-        with Beside(database, "BEGIN", "UPDATE t SET w = 7 WHERE k = 2", "COMMIT") as after:
+        with BackgroundSession(database, "BEGIN", "UPDATE t SET w = 7 WHERE k = 2", "COMMIT") as after:
             until(lambda: waiting(session) == 2)
             # Who was there before goes on as if nobody waited.
             first.execute(CHANGE.format(3))
@@ -189,7 +189,7 @@ def test_values_of_a_sequence_are_reserved_while_definitions_wait(
 ) -> None:
     session.execute("CREATE SEQUENCE numbers")
     first = begun(database, CHANGE.format(1))
-    with Beside(database, "CREATE INDEX by_v ON t (v)") as define:
+    with BackgroundSession(database, "CREATE INDEX by_v ON t (v)") as define:
         until(lambda: waiting(session) == 1)
         first.execute("INSERT INTO t SELECT 100 + nextval('numbers'), 0 FROM range(1500)")
         assert rows(first, "SELECT nextval('numbers')") == [(1501,)]
@@ -199,7 +199,7 @@ def test_values_of_a_sequence_are_reserved_while_definitions_wait(
 
 def test_a_hot_key_gets_every_change(database: Database, session: Session) -> None:
     changes = [CHANGE.format(1)] * 10
-    sessions = [Beside(database, *changes) for _ in range(6)]
+    sessions = [BackgroundSession(database, *changes) for _ in range(6)]
     for one in sessions:
         one.__enter__()
     for one in sessions:
@@ -218,7 +218,7 @@ def test_closing_the_database_ends_open_transactions_and_waits(tmp_path: Path, w
         session.execute("INSERT INTO t VALUES (1, 0), (2, 0)")
         begun(database, CHANGE.format(1), "LOCK RESOURCE 'import'")
         begun(database, CHANGE.format(2))
-        with Beside(database, wanted) as second:
+        with BackgroundSession(database, wanted) as second:
             until(lambda: waiting(session) == 1)
             database.close()
             # What changes nothing may just have got its lock.
@@ -241,7 +241,7 @@ def test_an_export_that_could_not_keep_to_the_snapshot_is_refused(database: Data
 def test_tables_that_a_foreign_key_links_are_locked_in_one_order(database: Database) -> None:
     """Or else who adds to the one and who adds to the other would often end in a deadlock."""
     session = database.session()
-    create_as_before(session, "CREATE TABLE child (k INT REFERENCES t) SHARD BY HASH (k)")
+    create_legacy_table(session, "CREATE TABLE child (k INT REFERENCES t) SHARD BY HASH (k)")
     orders = []
     for sql in ("INSERT INTO t VALUES (9, 0)", "INSERT INTO child VALUES (9)"):
         session.execute("BEGIN")

@@ -52,7 +52,7 @@ def database(database_with) -> Database:
     ],
 )
 @pytest.mark.parametrize("begins", [False, True])
-def test_no_road_leaves_an_orphan(
+def test_no_path_leaves_an_orphan(
     database: Database, session: Session, tmp_path: Path, sql: str, begins: bool
 ) -> None:
     (tmp_path / "rows.csv").write_text("id,p_id\n8,9\n")
@@ -278,7 +278,7 @@ def test_truncate_empties_no_other_table(database: Database, session: Session) -
         "MERGE INTO p USING (SELECT 7 AS id) s ON p.id = s.id WHEN NOT MATCHED THEN INSERT VALUES (7, 'one')",
     ],
 )
-def test_no_road_leaves_a_duplicate(database: Database, session: Session, tmp_path: Path, sql: str) -> None:
+def test_no_path_leaves_a_duplicate(database: Database, session: Session, tmp_path: Path, sql: str) -> None:
     (tmp_path / "rows.csv").write_text("id,name\n8,one\n")
     before = contents(database)
     error = error_of(session, sql.format(file=tmp_path / "rows.csv"))
@@ -291,7 +291,7 @@ def test_no_road_leaves_a_duplicate(database: Database, session: Session, tmp_pa
 def test_a_large_table_is_checked_in_several_passes(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(checks, "_MOST_SORTED", 100)
+    monkeypatch.setattr(checks, "_MAX_SORTED_HASHES", 100)
     session.execute("CREATE TABLE many AS SELECT i, i % 999 AS j FROM range(1000) AS r(i)")
     session.execute("ALTER TABLE many ADD UNIQUE (i)")
     assert error_of(session, "ALTER TABLE many ADD UNIQUE (j)").message.startswith('Duplicate key "j: 0"')

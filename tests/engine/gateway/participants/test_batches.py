@@ -151,7 +151,7 @@ def test_a_load_with_a_foreign_key_passes_other_writers_and_is_checked(database)
 
 
 def test_a_load_that_reads_its_table_or_has_too_many_keys_locks_the_table(database, monkeypatch):
-    monkeypatch.setattr(batches, "MOST_LOCKED_ROWS", 50)
+    monkeypatch.setattr(batches, "MAX_LOCKED_ROWS", 50)
     first, second = sessions(database)
     for sql in ("INSERT INTO t SELECT count(*), 0 FROM t", load(0, 100)):
         first.execute(sql)

@@ -6,11 +6,11 @@ import tracemalloc
 
 import pytest
 
-from duckraft.engine.gateway.results.answers import Answer
 from duckraft.engine.gateway.results.cache import Entry, Key, ResultCache
+from duckraft.engine.gateway.results.cached_result import CachedResult
 from duckraft.engine.session import Session
 
-ENTRY = Entry(Answer((), wished=False, count=0, size_bytes=30_000))
+ENTRY = Entry(CachedResult((), wished=False, count=0, size_bytes=30_000))
 
 
 def test_what_was_used_least_recently_leaves_first() -> None:
@@ -19,9 +19,9 @@ def test_what_was_used_least_recently_leaves_first() -> None:
     for name in "abacad":
         if cache.get(Key(name, None), 1) is None:
             cache.put(Key(name, None), 1, ENTRY)
-    assert [name for name in "abcd" if cache.in_any_form(name, 1)] == ["a", "c", "d"]
+    assert [name for name in "abcd" if cache.peek_all_formats(name, 1)] == ["a", "c", "d"]
     cache.resize(40_000)
-    assert [name for name in "abcd" if cache.in_any_form(name, 1)] == ["d"]
+    assert [name for name in "abcd" if cache.peek_all_formats(name, 1)] == ["d"]
     assert cache.evictions == 3
 
 

@@ -14,7 +14,7 @@ import pytest
 
 from duckraft.engine.dbapi import Connection
 from duckraft.engine.errors import DataError, Error, NotSupportedError
-from tests.engine.dbapi.places import connected
+from tests.engine.dbapi.deployments import connected
 
 ZONE = "SET TimeZone = 'Asia/Kolkata'"
 COLUMNS = duckdb.sql("FROM test_all_types()").columns

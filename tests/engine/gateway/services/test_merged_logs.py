@@ -13,7 +13,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.storage import log_clock
 from duckraft.engine.storage.log_clock import LogClock
-from tests.engine.backup.archived import archiver_of, contents, open_archived, restored, rows
+from tests.engine.backup.archive_support import archiver_of, contents, open_archived, restored, rows
 from tests.engine.damage import wal_of
 from tests.engine.transactions.crash_child import SHARDS, TABLES
 from tests.engine.transactions.test_crashes import run

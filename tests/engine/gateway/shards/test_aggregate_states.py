@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.results.query_start import exactly
+from duckraft.engine.gateway.results.query_start import exact_arrow
 from tests.engine.cluster.distributed.both import Both, opened
 from tests.engine.gateway.support import error_of, rows
 
@@ -92,7 +92,7 @@ def test_a_table_of_them_is_not_exported_or_resharded(both: Both, tmp_path: Path
 @pytest.mark.slow
 def test_returning_gives_them_as_exact_arrow(both: Both) -> None:
     create(both, GROUPS, "range(100) r(x)")
-    result = both.session.execute("DELETE FROM t WHERE k = 0 AND odd = 0 RETURNING q", arrow=exactly)
+    result = both.session.execute("DELETE FROM t WHERE k = 0 AND odd = 0 RETURNING q", arrow=exact_arrow)
     assert sorted(result.fetch_arrow_table()["q"][0].as_py()) == list(range(0, 100, 14))
 
 

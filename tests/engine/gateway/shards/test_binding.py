@@ -9,10 +9,10 @@ import duckdb
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.shards.binding import MOST_BRANCHES, attached_sql
+from duckraft.engine.gateway.shards.binding import MAX_UNION_BRANCHES, attached_sql
 from duckraft.engine.session import Session
 
-MANY = MOST_BRANCHES + 4
+MANY = MAX_UNION_BRANCHES + 4
 ROWS = (
     "INSERT INTO t SELECT i, i % 7, 'v' || i FROM range(500) r(i)",
     "INSERT INTO u SELECT i * 3, i % 5 FROM range(200) r(i)",
@@ -71,7 +71,7 @@ def test_many_shards_answer_like_one_duckdb(
     [
         ("true", 0),
         ("k >= 50", 0),
-        (f"k < {25 * MOST_BRANCHES}", MOST_BRANCHES),
+        (f"k < {25 * MAX_UNION_BRANCHES}", MAX_UNION_BRANCHES),
         ("k BETWEEN 20 AND 130", 6),
     ],
 )
@@ -81,7 +81,7 @@ def test_a_fragment_of_many_shards_is_written_once(session: Session, where: str,
     assert ("memory.main.t" in sql.replace('"', "")) is (branches == 0)
 
 
-def test_a_plan_is_written_out_once_and_a_changed_one_anew(session: Session) -> None:
+def test_a_plan_is_written_out_once_and_a_changed_one_again(session: Session) -> None:
     plan = session.plan("SELECT sum(g) FROM t")
     sql = attached_sql(plan)
     assert attached_sql(plan) is sql

@@ -32,14 +32,14 @@ def test_a_database_that_is_well_has_no_alert(database: Database, rule: AlertRul
     check(rule.condition, database.queries.run)
     if has_cluster:
         database.gateway.cluster = FakeCluster()
-    look = Conditions(lambda _: database.session()).look(rule)
+    look = Conditions(lambda _: database.session()).evaluate(rule)
     assert (look.is_true, look.error) == (False, "")
 
 
 def _firing(database: Database) -> set[str]:
     """The rules about nodes that are true now."""
     conditions = Conditions(lambda _: database.session())
-    return {rule.name for rule in CLUSTER_RULES if conditions.look(rule).is_true}
+    return {rule.name for rule in CLUSTER_RULES if conditions.evaluate(rule).is_true}
 
 
 def test_nodes_that_join_are_no_trouble_and_nodes_that_are_gone_are(database: Database) -> None:
@@ -58,7 +58,7 @@ def test_nodes_that_join_are_no_trouble_and_nodes_that_are_gone_are(database: Da
 def test_nodes_with_different_versions_are_found(database: Database) -> None:
     cluster = database.gateway.cluster = FakeCluster()
     cluster.members["n2"] = replace(cluster.members["n2"], duckdb="2.0.2")
-    look = Conditions(lambda _: database.session()).look(BUILT_IN["versions_differ"])
+    look = Conditions(lambda _: database.session()).evaluate(BUILT_IN["versions_differ"])
     assert look.value == "duckraft 0.1.0 with DuckDB 2.0.1 and duckraft 0.1.0 with DuckDB 2.0.2"
 
 
@@ -82,7 +82,7 @@ def test_a_group_without_a_primary_is_named(database: Database) -> None:
         records.create(name, ["n1"])
     assert _firing(database) == set()
     groups.lost = {"west"}
-    look = Conditions(lambda _: database.session()).look(BUILT_IN["group_without_primary"])
+    look = Conditions(lambda _: database.session()).evaluate(BUILT_IN["group_without_primary"])
     assert (look.is_true, look.value) == (True, "west")
 
 
@@ -101,7 +101,7 @@ def test_what_takes_long_is_found(database: Database, session: Session, name: st
         waiting.start()
         while other.name not in {lock.session for lock in database.monitoring.locks() if not lock.granted}:
             time.sleep(0.001)
-        look = Conditions(lambda _: database.session()).look(hurried)
+        look = Conditions(lambda _: database.session()).evaluate(hurried)
         session.execute("UNLOCK RESOURCE 'import'")
         waiting.join()
     assert (look.is_true, look.error) == (True, "")
@@ -113,9 +113,9 @@ def test_what_takes_long_on_another_node_is_found(database: Database, session: S
     cluster = FakeCluster()
     table = "transactions" if name == "old_transaction" else "sessions"
     cluster.elsewhere = {"n2": [_long_ago(row) for row in LOCAL_TABLES[table].contents(database.gateway)]}
-    assert not Conditions(lambda _: database.session()).look(BUILT_IN[name]).is_true
+    assert not Conditions(lambda _: database.session()).evaluate(BUILT_IN[name]).is_true
     database.gateway.cluster = cluster
-    assert Conditions(lambda _: database.session()).look(BUILT_IN[name]).is_true
+    assert Conditions(lambda _: database.session()).evaluate(BUILT_IN[name]).is_true
 
 
 @pytest.mark.quick
@@ -126,7 +126,7 @@ def test_a_subscription_is_no_long_statement(database: Database, session: Sessio
     cluster.elsewhere = {
         "n2": [_long_ago(row) for row in LOCAL_TABLES["sessions"].contents(database.gateway)]
     }
-    look = Conditions(lambda _: database.session()).look(BUILT_IN["long_statement"])
+    look = Conditions(lambda _: database.session()).evaluate(BUILT_IN["long_statement"])
     assert (look.is_true, look.error) == (False, "")
 
 
@@ -141,7 +141,7 @@ def test_many_errors_are_found(session: Session, database: Database) -> None:
     for _ in range(100):
         with suppress(Error):
             session.execute("FROM nowhere")
-    look = Conditions(lambda _: database.session()).look(BUILT_IN["errors"])
+    look = Conditions(lambda _: database.session()).evaluate(BUILT_IN["errors"])
     assert (look.is_true, look.error) == (True, "")
 
 
@@ -150,5 +150,5 @@ def test_shards_that_hold_far_more_than_others_are_found(session: Session, datab
         "CREATE TABLE t (k INTEGER) SHARD BY DIRECTORY (k) (SHARD 0 VALUES (1), SHARD 1 VALUES (2))"
     )
     session.execute("INSERT INTO t SELECT 1 FROM range(150000)")
-    look = Conditions(lambda _: database.session()).look(BUILT_IN["shard_skew"])
+    look = Conditions(lambda _: database.session()).evaluate(BUILT_IN["shard_skew"])
     assert (look.is_true, look.value) == (True, "t")

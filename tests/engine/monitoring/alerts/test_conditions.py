@@ -36,7 +36,7 @@ def looking(database: Database) -> Conditions:
 def test_a_look_tells_whether_it_is_true_and_what_it_compares(
     looking: Conditions, condition: str, is_true: bool, value: str | None
 ) -> None:
-    look = looking.look(AlertRule("a", condition))
+    look = looking.evaluate(AlertRule("a", condition))
     assert (look.is_true, look.value, look.error) == (is_true, value, "")
 
 
@@ -50,16 +50,16 @@ def test_a_look_tells_whether_it_is_true_and_what_it_compares(
     ],
 )
 def test_what_goes_wrong_comes_back_as_an_error(looking: Conditions, condition: str, error: str) -> None:
-    assert error in looking.look(AlertRule("a", condition)).error
+    assert error in looking.evaluate(AlertRule("a", condition)).error
 
 
 @pytest.mark.slow
 def test_a_look_that_takes_too_long_is_cut_short(
     looking: Conditions, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(conditions, "LIMIT_S", 0.1)
+    monkeypatch.setattr(conditions, "TIMEOUT_S", 0.1)
     endless = "(SELECT sum(a.range * b.range) FROM range(10000000) a, range(100000) b) > 5"
-    look = looking.look(AlertRule("a", endless))
+    look = looking.evaluate(AlertRule("a", endless))
     assert "statement timeout" in look.error
     assert look.was_cut_short
 
@@ -70,17 +70,17 @@ def test_a_session_that_could_not_begin_as_it_must_is_not_used(
 ) -> None:
     with monkeypatch.context() as patched:
         patched.setattr(conditions, "_SESSION_SETUP", ("FROM nowhere",))
-        assert "nowhere" in looking.look(AlertRule("a", "true")).error
+        assert "nowhere" in looking.evaluate(AlertRule("a", "true")).error
         assert database.gateway.sessions.members() == []
-    assert looking.look(AlertRule("a", "true")).is_true
+    assert looking.evaluate(AlertRule("a", "true")).is_true
 
 
 @pytest.mark.slow
 def test_a_session_that_was_ended_is_replaced(database: Database, looking: Conditions) -> None:
-    assert looking.look(AlertRule("a", "true")).is_true
+    assert looking.evaluate(AlertRule("a", "true")).is_true
     (member,) = database.gateway.sessions.members()
     member.close()
-    assert looking.look(AlertRule("a", "true")).is_true
+    assert looking.evaluate(AlertRule("a", "true")).is_true
 
 
 @pytest.mark.slow
@@ -88,9 +88,9 @@ def test_a_condition_sees_what_its_owner_may_see(session: Session, looking: Cond
     for statement in ("CREATE TABLE t (k INTEGER)", "CREATE USER bob", "GRANT SELECT ON t TO bob"):
         session.execute(statement)
     rule = AlertRule("a", "(SELECT count(*) FROM t) = 0", owner="bob")
-    assert looking.look(rule).is_true
+    assert looking.evaluate(rule).is_true
     session.execute("REVOKE SELECT ON t FROM bob")
-    assert "permission denied" in looking.look(rule).error
+    assert "permission denied" in looking.evaluate(rule).error
 
 
 @pytest.mark.parametrize(

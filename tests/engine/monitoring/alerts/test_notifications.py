@@ -32,8 +32,8 @@ def test_a_callback_that_fails_hears_of_the_next_event(caplog: pytest.LogCapture
         raise ValueError("not today")
 
     told.on_alert(callback)
-    told.tell(event(1))
-    told.tell(event(2))
+    told.notify(event(1))
+    told.notify(event(2))
     told.close()
     assert [heard.get(timeout=SOON_S).name for _ in range(2)] == ["a1", "a2"]
     assert "callback for alert a1 failed" in caplog.text
@@ -43,7 +43,7 @@ def test_a_callback_that_hangs_holds_up_nobody(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setattr(notifications, "MAX_QUEUED", 2)
-    monkeypatch.setattr(notifications, "_LAST_S", 0.0)
+    monkeypatch.setattr(notifications, "_CLOSE_TIMEOUT_S", 0.0)
     told, heard = notified(), queue.Queue[AlertEvent]()
     is_called, hangs = threading.Event(), threading.Event()
 
@@ -54,7 +54,7 @@ def test_a_callback_that_hangs_holds_up_nobody(
     told.on_alert(hang)
     told.on_alert(heard.put)
     for number in range(4):
-        told.tell(event(number))
+        told.notify(event(number))
         assert heard.get(timeout=SOON_S).name == f"a{number}"
         assert is_called.wait(SOON_S)
     told.close()
@@ -67,7 +67,7 @@ def test_a_callback_that_left_hears_nothing() -> None:
     leave = told.on_alert(heard.put)
     leave()
     leave()
-    told.tell(event())
+    told.notify(event())
     told.close()
     assert heard.empty()
 
@@ -75,8 +75,8 @@ def test_a_callback_that_left_hears_nothing() -> None:
 def test_the_log_has_the_level_of_the_alert(caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO, "duckraft.alerts")
     told = notified()
-    told.tell(event())
-    told.tell(event(happening=AlertEventKind.RESOLVED))
+    told.notify(event())
+    told.notify(event(happening=AlertEventKind.RESOLVED))
     assert [(one.levelname, one.getMessage()) for one in caplog.records] == [
         ("ERROR", "alert a1 fired: why"),
         ("INFO", "alert a1 resolved: why"),

@@ -72,4 +72,4 @@ def test_memory_is_bounded(waiting: Outbox) -> None:
 def test_the_backoff_survives_any_number_of_failures(waiting: Outbox) -> None:
     for _ in range(2000):
         waiting.refused(now=3)
-    assert waiting.due(now=3 + outbox.LONGEST_S) == (event(1), event(2))
+    assert waiting.due(now=3 + outbox.MAX_BACKOFF_S) == (event(1), event(2))

@@ -25,7 +25,7 @@ SOON_S = 20.0
 def told(database: Database) -> queue.Queue[AlertEvent]:
     """What is told, by a watch in a hurry."""
     found: queue.Queue[AlertEvent] = queue.Queue()
-    database.gateway.alerts.often_s = 0.01
+    database.gateway.alerts.min_interval_s = 0.01
     database.monitoring.on_alert(found.put)
     return found
 
@@ -54,7 +54,7 @@ def test_a_disk_that_fills_is_told_of_until_there_is_room(
     told: queue.Queue[AlertEvent] = queue.Queue()
     monkeypatch.setattr(machine, "_DISK_LOW", 1.1)
     with Database.open(tmp_path) as database:
-        database.gateway.alerts.often_s = 0.01
+        database.gateway.alerts.min_interval_s = 0.01
         database.monitoring.on_alert(told.put)
         fired = told.get(timeout=SOON_S)
         assert (fired.name, fired.event) == ("disk_full", "fired")
@@ -103,10 +103,10 @@ def test_only_a_rule_that_takes_too_long_twice_in_a_row_fails(
         patience.append(patiently)
         return looks.pop(0)
 
-    monkeypatch.setattr(conditions, "look", look)
+    monkeypatch.setattr(conditions, "evaluate", look)
     rules = AlertRules((AlertRule("a", "true"),), frozenset(BUILT_IN))
     watch = AlertWatch(lambda: rules, None, lambda: False)
-    watch.often_s = 0.0
+    watch.min_interval_s = 0.0
     states: list[str | None] = []
     while looks:
         left = len(looks)
@@ -125,10 +125,10 @@ def test_rules_about_an_archive_are_looked_at_often_only_where_there_is_one(
     with Database.open(tmp_path / "data") as database:
         conditions, watch = Conditions(lambda _: database.session()), database.gateway.alerts
         monkeypatch.setattr(
-            conditions, "look", lambda rule, patiently: looked.append(rule.key) or Evaluation()
+            conditions, "evaluate", lambda rule, patiently: looked.append(rule.key) or Evaluation()
         )
-        monkeypatch.setattr("duckraft.engine.monitoring.alerts.watch._SHARE", 0)
-        watch.often_s = 0.0
+        monkeypatch.setattr("duckraft.engine.monitoring.alerts.watch._MIN_INTERVAL_FACTOR", 0)
+        watch.min_interval_s = 0.0
         for _ in range(3):
             watch._tick(conditions)
         assert looked.count("archive_gap") == 1
@@ -146,9 +146,11 @@ def test_a_built_in_rule_that_was_altered_is_looked_at_as_often_as_any(
         Conditions(lambda _: database.session()),
         AlertWatch(lambda: rules, None, lambda: False),
     )
-    monkeypatch.setattr(conditions, "look", lambda rule, patiently: looked.append(rule.key) or Evaluation())
-    monkeypatch.setattr("duckraft.engine.monitoring.alerts.watch._SHARE", 0)
-    watch.often_s, watch.inactive_rules = 0.0, lambda: BUILT_IN
+    monkeypatch.setattr(
+        conditions, "evaluate", lambda rule, patiently: looked.append(rule.key) or Evaluation()
+    )
+    monkeypatch.setattr("duckraft.engine.monitoring.alerts.watch._MIN_INTERVAL_FACTOR", 0)
+    watch.min_interval_s, watch.inactive_rules = 0.0, lambda: BUILT_IN
     for _ in range(3):
         watch._tick(conditions)
     assert (looked.count("disk_full"), looked.count("archive_gap")) == (3, 1)
@@ -170,10 +172,10 @@ def test_who_is_relieved_while_it_looks_tells_nothing(
     conditions = Conditions(lambda _: database.session())
 
     def look(_: AlertRule, *, patiently: bool) -> Evaluation:
-        watch.is_on_duty = lambda: False
+        watch.is_evaluator = lambda: False
         return Evaluation(is_true=True)
 
-    monkeypatch.setattr(conditions, "look", look)
+    monkeypatch.setattr(conditions, "evaluate", look)
     watch._tick(conditions)
     assert watch.board.history() == []
 
@@ -183,10 +185,10 @@ def test_each_node_tells_that_there_is_no_primary(
 ) -> None:
     rules = AlertRules((AlertRule("a", "true"),), frozenset(BUILT_IN) - {"no_primary"})
     nodes = [AlertWatch(lambda: rules, None, lambda: True) for _ in range(2)]
-    nodes[1].is_on_duty = lambda: False
+    nodes[1].is_evaluator = lambda: False
     nodes[0].share = lambda: nodes[1].adopt(nodes[0].board.snapshot())
     conditions = Conditions(lambda _: database.session())
-    monkeypatch.setattr(conditions, "look", lambda *_, **__: Evaluation(is_true=True))
+    monkeypatch.setattr(conditions, "evaluate", lambda *_, **__: Evaluation(is_true=True))
     for node in reversed(nodes):
         node._tick(conditions)
     for node in nodes:
@@ -231,7 +233,7 @@ def test_a_closed_database_is_not_watched(database: Database) -> None:
 
 @pytest.mark.slow
 def test_closing_ends_a_look_that_takes_long(database: Database, session: Session) -> None:
-    database.gateway.alerts.often_s = 0.01
+    database.gateway.alerts.min_interval_s = 0.01
     endless = "(SELECT sum(a.range * b.range) FROM range(10000000) a, range(100000) b) > 5"
     session.execute(f"CREATE ALERT slow WHEN {endless}")
     while not any("range" in member.statement for member in database.gateway.sessions.members()[1:]):

@@ -70,27 +70,27 @@ def test_what_each_node_tells_is_an_alert_of_each() -> None:
 def test_a_receiver_that_was_away_hears_of_each_alert_by_itself_and_how_it_is_now(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(outbox, "FIRST_S", 0.1)
+    monkeypatch.setattr(outbox, "INITIAL_BACKOFF_S", 0.1)
     now = time.time()
     with receiver([500, 200]) as (url, received):
         sender = Webhook(lambda: url, lambda *_: None)
-        sender.tell(replace(FIRED, at=now))
+        sender.notify(replace(FIRED, at=now))
         assert received.get(timeout=SOON_S)["status"] == "firing"
-        sender.tell(replace(FIRED, at=now, name="other"))
-        sender.tell(replace(FIRED, at=now, event=AlertEventKind.RESOLVED))
+        sender.notify(replace(FIRED, at=now, name="other"))
+        sender.notify(replace(FIRED, at=now, event=AlertEventKind.RESOLVED))
         told = [received.get(timeout=SOON_S) for _ in range(2)]
         sender.close()
     found = {one["commonLabels"]["alertname"]: (one["status"], len(one["alerts"])) for one in told}
     assert found == {"other": ("firing", 1), "Lag": ("resolved", 1)}
 
 
-def test_what_is_not_taken_is_sent_again_and_noted_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(outbox, "FIRST_S", 0.01)
+def test_what_is_not_taken_is_retried_and_recorded_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(outbox, "INITIAL_BACKOFF_S", 0.01)
     noted: queue.Queue[str] = queue.Queue()
     event = AlertEvent(time.time(), "lag", Level.ERROR, AlertEventKind.FIRED, None, "behind", 0.0)
     with receiver([500, 503, 200]) as (url, received):
         sender = Webhook(lambda: url, lambda _, why: noted.put(why))
-        sender.tell(event)
+        sender.notify(event)
         for _ in range(3):
             assert received.get(timeout=SOON_S)["alerts"][0]["labels"]["alertname"] == "lag"
         sender.close()
@@ -103,12 +103,12 @@ def test_what_is_not_taken_is_sent_again_and_noted_once(monkeypatch: pytest.Monk
 
 
 def test_a_webhook_that_hangs_holds_up_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(webhook, "_LAST_S", 0.0)
+    monkeypatch.setattr(webhook, "_CLOSE_TIMEOUT_S", 0.0)
     with receiver([0]) as (url, _):
         sender = Webhook(lambda: url, lambda *_: None)
         began_s = time.monotonic()
         for _ in range(100):
-            sender.tell(FIRED)
+            sender.notify(FIRED)
         sender.close()
         assert time.monotonic() - began_s < 5
         assert post(url, [FIRED], timeout_s=0.05) == "timed out"

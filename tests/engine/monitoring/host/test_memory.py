@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from duckraft.engine.monitoring.host import cgroups, memory
-from duckraft.engine.monitoring.host.memory import free_share
+from duckraft.engine.monitoring.host.memory import free_fraction
 
 _MACHINE = "MemTotal: 1000 kB\nMemFree: 5 kB\nMemAvailable: 500 kB\n"
 _V1 = {"memory.usage_in_bytes": "90000", "memory.stat": "inactive_file 0\ntotal_inactive_file 10000"}
@@ -56,9 +56,9 @@ def test_the_limit_of_the_container_counts(
     for name, text in {**written, **{f"groups/{name}": text for name, text in files.items()}}.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
-    assert free_share() == pytest.approx(share)
+    assert free_fraction() == pytest.approx(share)
 
 
 def test_a_system_that_does_not_say_is_no_trouble(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(memory, "_PROC", tmp_path)
-    assert free_share() is None
+    assert free_fraction() is None

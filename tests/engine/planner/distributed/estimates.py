@@ -10,7 +10,7 @@ from typing import Any
 from unittest.mock import patch
 
 from duckraft.engine.executor.queries.sampling import Samples
-from duckraft.engine.planner.plan import MoveKind
+from duckraft.engine.planner.plan import ExchangeKind
 
 
 @contextmanager
@@ -46,19 +46,21 @@ def estimated(rows: Mapping[str, int], distinct: Mapping[str, int]) -> Iterator[
         yield
 
 
-JOINS = (MoveKind.BROADCAST, MoveKind.REPARTITION, MoveKind.KEYS)
+JOINS = (ExchangeKind.BROADCAST, ExchangeKind.REPARTITION, ExchangeKind.KEYS)
 
 
-def favoring(kind: MoveKind):
+def favoring(kind: ExchangeKind):
     """Patch the statistics so that a two-table join uses this kind of exchange. A reduction also needs a filter."""
 
     def rows(samples: Samples, table: Any) -> int:
         first = min(one.name for one in (table, *samples._tables) if one is table or not one.is_reference)
-        return 1000 if table.is_reference or (kind is MoveKind.BROADCAST and table.name != first) else 10**9
+        return (
+            1000 if table.is_reference or (kind is ExchangeKind.BROADCAST and table.name != first) else 10**9
+        )
 
     return patch.multiple(
         Samples,
         rows=rows,
-        selectivity=lambda *_: 0.01 if kind is MoveKind.KEYS else 1.0,
+        selectivity=lambda *_: 0.01 if kind is ExchangeKind.KEYS else 1.0,
         distinct=lambda self, table, *_: rows(self, table),
     )

@@ -25,5 +25,5 @@ def check(both: Both, sql: str, parameters: Any = None) -> Plan | None:
 
 def analyzed(both: Both, sql: str, parameters: Any = None) -> dict[str, Any]:
     """Return a query's EXPLAIN ANALYZE output as parsed JSON."""
-    ((told,),) = both.session.execute(f"EXPLAIN (ANALYZE, FORMAT json) {sql}", parameters).fetchall()
-    return json.loads(told)
+    ((output,),) = both.session.execute(f"EXPLAIN (ANALYZE, FORMAT json) {sql}", parameters).fetchall()
+    return json.loads(output)

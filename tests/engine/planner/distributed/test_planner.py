@@ -9,8 +9,8 @@ import pytest
 
 from duckraft.engine.errors import Error
 from duckraft.engine.executor.queries.sampling import Samples
-from duckraft.engine.planner.plan import MoveKind
-from duckraft.engine.storage.buffered import RowBuffer
+from duckraft.engine.planner.plan import ExchangeKind
+from duckraft.engine.storage.row_buffer import RowBuffer
 from tests.engine.cluster.distributed.both import Both, opened
 from tests.engine.cluster.distributed.random_queries import Queries, fill
 from tests.engine.planner.distributed import statements
@@ -43,7 +43,7 @@ def test_random_queries_give_duckdbs_answer_with_every_kind_of_exchange(both: Bo
         with misestimated(number):
             plan = check(both, queries.next())
         kinds |= {move.kind for move in plan.moves()} if plan else set()
-    assert kinds >= {MoveKind.BROADCAST, MoveKind.REPARTITION}
+    assert kinds >= {ExchangeKind.BROADCAST, ExchangeKind.REPARTITION}
 
 
 def test_reference_tables_and_colocated_tables_never_move(both: Both) -> None:
@@ -56,7 +56,9 @@ def test_reference_tables_and_colocated_tables_never_move(both: Both) -> None:
         ):
             with misestimated(seed):
                 plan = check(both, sql)
-            assert [move.describe() for move in plan.moves() if move.kind is not MoveKind.MATERIALIZE] == []
+            assert [
+                move.describe() for move in plan.moves() if move.kind is not ExchangeKind.MATERIALIZE
+            ] == []
 
 
 def test_several_distinct_arguments_move_apart_if_their_combinations_are_many(both: Both) -> None:
@@ -66,7 +68,7 @@ def test_several_distinct_arguments_move_apart_if_their_combinations_are_many(bo
         for values, are_together in ((10_000, False), (3, True)):
             with estimated(rows, {"k": 10, "x": 10, "s": values, "d": values}):
                 plan = check(both, sql)
-            moved = [move.source for move in plan.moves() if move.kind is not MoveKind.MATERIALIZE]
+            moved = [move.source for move in plan.moves() if move.kind is not ExchangeKind.MATERIALIZE]
             types = [one.row_type for one in (*plan.fragments(), *moved)]
             assert any("VARCHAR" in one and "DATE" in one for one in types) is are_together, sql
 
@@ -182,9 +184,11 @@ def test_facts_that_repeat_a_dimensions_key_are_aggregated_before_they_move(visi
     assert "GROUP BY" in text
 
 
-@pytest.mark.parametrize(("days", "kinds"), [(10**6, [MoveKind.REPARTITION]), (10, [MoveKind.BROADCAST])])
+@pytest.mark.parametrize(
+    ("days", "kinds"), [(10**6, [ExchangeKind.REPARTITION]), (10, [ExchangeKind.BROADCAST])]
+)
 def test_a_join_partitions_rows_for_an_aggregate_that_would_shuffle_them_all(
-    visits: Both, days: int, kinds: list[MoveKind]
+    visits: Both, days: int, kinds: list[ExchangeKind]
 ) -> None:
     sql = "SELECT pid, name, day, count(*) FROM visits JOIN people ON who = pid GROUP BY ALL"
     distinct = {"who": 1000, "day": days, "pid": 1000, "name": 1}

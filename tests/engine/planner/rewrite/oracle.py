@@ -35,11 +35,11 @@ TABLES: dict[str, dict[str, str]] = {
 }
 SEEDS = range(5)
 
-_MOST_ROWS = 14
-_KEYED_APART = {"people": "city", "sales": "note", "lines": "name", "cities": "city", "odd": "city"}
+_MAX_ROWS = 14
+_SHARD_KEYS = {"people": "city", "sales": "note", "lines": "name", "cities": "city", "odd": "city"}
 
 
-class Bench:
+class RewriteOracle:
     """This pairs tables in plain DuckDB with a catalog that shards them on columns that no query joins on."""
 
     def __init__(self, connection: duck.Connection) -> None:
@@ -54,7 +54,7 @@ class Bench:
         )
         self.catalog = Catalog("bench", 1, 2)
         for name, columns in TABLES.items():
-            self.catalog = self.catalog.with_table(_table(name, columns, _KEYED_APART[name]))
+            self.catalog = self.catalog.with_table(_table(name, columns, _SHARD_KEYS[name]))
         for seed in SEEDS:
             self._fill(seed)
 
@@ -74,7 +74,7 @@ class Bench:
             listed = ", ".join(f"{column} {kind}" for column, kind in columns.items())
             self.connection.execute(f"CREATE TABLE {name} ({listed})")
             rows: list[str] = []
-            for _ in range(values.randint(0, _MOST_ROWS) if seed else 0):
+            for _ in range(values.randint(0, _MAX_ROWS) if seed else 0):
                 row = ", ".join(_literal(kind, values) for kind in columns.values())
                 rows += [f"({row})"] * values.choice((1, 1, 2))
             if rows:
@@ -117,11 +117,11 @@ class Bench:
 
 
 @contextmanager
-def bench() -> Iterator[Bench]:
-    """Yield a `Bench` on a new DuckDB instance, and close the instance afterwards."""
+def bench() -> Iterator[RewriteOracle]:
+    """Yield a `RewriteOracle` on a new DuckDB instance, and close the instance afterwards."""
     connection = duck.open_instance(threads=1)
     try:
-        yield Bench(connection)
+        yield RewriteOracle(connection)
     finally:
         connection.close()
 

@@ -7,11 +7,11 @@ from collections.abc import Iterator
 import pytest
 
 from duckraft.engine.planner.rewrite import common_joins
-from tests.engine.planner.rewrite.oracle import Bench, bench
+from tests.engine.planner.rewrite.oracle import RewriteOracle, bench
 
 
 @pytest.fixture(scope="module")
-def over() -> Iterator[Bench]:
+def over() -> Iterator[RewriteOracle]:
     with bench() as opened:
         yield opened
 
@@ -50,7 +50,7 @@ SHARED = {
 
 
 @pytest.mark.parametrize("sql", SHARED.values(), ids=SHARED)
-def test_answers_stay_the_same(over: Bench, sql: str) -> None:
+def test_answers_stay_the_same(over: RewriteOracle, sql: str) -> None:
     text = over.text(sql)
     assert text.count(" MATERIALIZED ") == 1
     assert over.assert_same(sql, text)
@@ -86,16 +86,16 @@ LEFT_ALONE = {
 
 
 @pytest.mark.parametrize("sql", LEFT_ALONE.values(), ids=LEFT_ALONE)
-def test_nothing_is_shared_that_is_not_the_same(over: Bench, sql: str) -> None:
+def test_nothing_is_shared_that_is_not_the_same(over: RewriteOracle, sql: str) -> None:
     found = over.rewritten(sql)
     assert found is None or " MATERIALIZED " not in found.analysis.text
 
 
-def test_large_joins_are_not_kept(over: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(common_joins, "MOST_ROWS", -1)
+def test_large_joins_are_not_kept(over: RewriteOracle, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(common_joins, "MAX_MATERIALIZED_ROWS", -1)
     assert over.rewritten(SHARED["in a union"]) is None
 
 
-def test_the_same_statement_is_always_written_the_same_way(over: Bench) -> None:
+def test_the_same_statement_is_always_written_the_same_way(over: RewriteOracle) -> None:
     listed = '"people"."id" AS column_1, "sales"."weight" AS column_2 FROM'
     assert listed in over.text(SHARED["in HAVING"])

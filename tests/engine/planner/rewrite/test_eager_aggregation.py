@@ -7,11 +7,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.engine.planner.rewrite.oracle import SEEDS, Bench, bench
+from tests.engine.planner.rewrite.oracle import SEEDS, RewriteOracle, bench
 
 
 @pytest.fixture(scope="module")
-def over() -> Iterator[Bench]:
+def over() -> Iterator[RewriteOracle]:
     with bench() as opened:
         yield opened
 
@@ -54,7 +54,7 @@ def statement(join: str, aggregates: str, order: str = "") -> str:
 @pytest.mark.quick_cases(24)
 @pytest.mark.parametrize("aggregates", AGGREGATES.values(), ids=AGGREGATES)
 @pytest.mark.parametrize("join", [*JOINS.values(), *LEFT_JOINS.values()], ids=[*JOINS, *LEFT_JOINS])
-def test_answers_stay_the_same(over: Bench, join: str, aggregates: str) -> None:
+def test_answers_stay_the_same(over: RewriteOracle, join: str, aggregates: str) -> None:
     sql = statement(join, aggregates)
     text = over.text(sql)
     assert "early_1" in text
@@ -62,7 +62,7 @@ def test_answers_stay_the_same(over: Bench, join: str, aggregates: str) -> None:
 
 
 @pytest.mark.parametrize("join", JOINS.values(), ids=JOINS)
-def test_rows_are_counted_where_the_join_is_inner(over: Bench, join: str) -> None:
+def test_rows_are_counted_where_the_join_is_inner(over: RewriteOracle, join: str) -> None:
     sql = statement(join, "count(*), sum(weight)")
     assert over.assert_same(sql, over.text(sql))
 
@@ -97,7 +97,7 @@ MORE = {
 
 
 @pytest.mark.parametrize("sql", MORE.values(), ids=MORE)
-def test_answers_stay_the_same_elsewhere(over: Bench, sql: str) -> None:
+def test_answers_stay_the_same_elsewhere(over: RewriteOracle, sql: str) -> None:
     assert over.assert_same(sql, over.text(sql))
 
 
@@ -111,7 +111,7 @@ def test_answers_stay_the_same_elsewhere(over: Bench, sql: str) -> None:
         "ORDER BY count(*) - count(weight), n, id, u LIMIT 2 OFFSET 1",
     ],
 )
-def test_rows_come_in_the_same_order(over: Bench, order: str) -> None:
+def test_rows_come_in_the_same_order(over: RewriteOracle, order: str) -> None:
     sql = statement(JOINS["join"], "sum(weight) AS n", order)
     text = over.text(sql)
     for seed in SEEDS:
@@ -194,11 +194,11 @@ UNTOUCHED = {
 
 
 @pytest.mark.parametrize("sql", UNTOUCHED.values(), ids=UNTOUCHED)
-def test_what_is_not_certain_or_does_not_pay_stays(over: Bench, sql: str) -> None:
+def test_what_is_not_certain_or_does_not_pay_stays(over: RewriteOracle, sql: str) -> None:
     assert over.rewritten(sql) is None
 
 
-def test_the_plan_says_what_was_done(over: Bench) -> None:
+def test_the_plan_says_what_was_done(over: RewriteOracle) -> None:
     found = over.rewritten(MORE["a query inside"])
     assert found is not None
     assert found.reason == "rows are aggregated by the join key before they are joined"

@@ -39,7 +39,7 @@ QUERIES = {
 
 @pytest.mark.parametrize("sql", QUERIES.values(), ids=QUERIES)
 def test_the_answer_is_the_same(star, sql, monkeypatch):
-    monkeypatch.setattr(star_parts, "LEAST_ROWS", 100)
+    monkeypatch.setattr(star_parts, "MIN_ROWS", 100)
     star.assert_same(sql)
 
 

@@ -6,13 +6,13 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.engine.planner.rewrite.oracle import Bench, bench
+from tests.engine.planner.rewrite.oracle import RewriteOracle, bench
 
 ROWS = {"sales": 4_000_000, "lines": 1_000_000, "people": 1000, "cities": 10, "odd": 10}
 
 
 @pytest.fixture(scope="module")
-def over() -> Iterator[Bench]:
+def over() -> Iterator[RewriteOracle]:
     with bench() as opened, pytest.MonkeyPatch.context() as patch:
         patch.setattr(opened.binder, "estimated_rows", lambda sql: ROWS[sql.split()[1]])
         yield opened
@@ -36,7 +36,7 @@ REDUCED = {
 
 
 @pytest.mark.parametrize("sql", REDUCED.values(), ids=REDUCED)
-def test_answers_stay_the_same(over: Bench, sql: str) -> None:
+def test_answers_stay_the_same(over: RewriteOracle, sql: str) -> None:
     text = over.text(sql)
     assert "person IN (SELECT" in text
     assert over.assert_same(sql, text)
@@ -66,5 +66,5 @@ LEFT_ALONE = {
 
 
 @pytest.mark.parametrize("sql", LEFT_ALONE.values(), ids=LEFT_ALONE)
-def test_nothing_is_added_where_it_would_not_pay(over: Bench, sql: str) -> None:
+def test_nothing_is_added_where_it_would_not_pay(over: RewriteOracle, sql: str) -> None:
     assert over.rewritten(sql) is None

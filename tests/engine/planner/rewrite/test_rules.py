@@ -12,7 +12,7 @@ from duckraft.engine.planner.rewrite.rules import rewrite
 from duckraft.engine.planner.tier import Tier
 from duckraft.engine.session import Session
 from duckraft.engine.types import Column
-from tests.engine.planner.rewrite.oracle import Bench, bench
+from tests.engine.planner.rewrite.oracle import RewriteOracle, bench
 
 BOTH = (
     "SELECT d.id, d.name, d.n FROM (SELECT id, name, count(sale) AS n FROM people LEFT JOIN sales ON id = person"
@@ -22,7 +22,7 @@ BOTH = (
 
 
 @pytest.fixture(scope="module")
-def over() -> Iterator[Bench]:
+def over() -> Iterator[RewriteOracle]:
     with bench() as opened:
         yield opened
 
@@ -41,7 +41,7 @@ def session() -> Iterator[Session]:
         yield session
 
 
-def test_both_rules_are_applied_to_one_statement(over: Bench) -> None:
+def test_both_rules_are_applied_to_one_statement(over: RewriteOracle) -> None:
     found = over.rewritten(BOTH)
     assert found is not None
     assert found.reason == (
@@ -51,14 +51,14 @@ def test_both_rules_are_applied_to_one_statement(over: Bench) -> None:
 
 
 def test_nothing_is_rewritten_if_sqlglot_does_not_write_what_it_read(
-    over: Bench, monkeypatch: pytest.MonkeyPatch
+    over: RewriteOracle, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(over.binder, "same_meaning", lambda one, other: False)
     assert over.rewritten(BOTH) is None
 
 
 def test_nothing_is_rewritten_if_a_column_would_get_another_type(
-    over: Bench, monkeypatch: pytest.MonkeyPatch
+    over: RewriteOracle, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     describe = over.binder.describe
 
@@ -69,16 +69,16 @@ def test_nothing_is_rewritten_if_a_column_would_get_another_type(
     assert over.rewritten(BOTH) is None
 
 
-def test_parameters_whose_types_are_open_are_left_alone(over: Bench) -> None:
+def test_parameters_whose_types_are_open_are_left_alone(over: RewriteOracle) -> None:
     text = "SELECT id FROM people WHERE id > $1 AND EXISTS (SELECT 1 FROM sales WHERE person = id)"
     analysis = analyse(text, over.catalog)
     assert analysis is not None
     assert rewrite(analysis, over.catalog, over.binder) is None
 
 
-def test_a_macro_may_hide_anything(over: Bench) -> None:
+def test_a_macro_may_hide_anything(over: RewriteOracle) -> None:
     over.connection.execute("CREATE TEMP MACRO first_of(x) AS x[1]")
-    over.binder.forget_functions()
+    over.binder.invalidate_functions()
     sql = "SELECT first_of(name) AS f FROM people WHERE EXISTS (SELECT 1 FROM sales WHERE person = id)"
     assert over.rewritten(sql) is None
 

@@ -21,8 +21,8 @@ def star():
 
 @pytest.fixture(autouse=True)
 def _as_if_large(monkeypatch):
-    monkeypatch.setattr(star_parts, "LEAST_ROWS", 100)
-    monkeypatch.setattr(split, "MOST_REPEATED_ROWS", 0)
+    monkeypatch.setattr(star_parts, "MIN_ROWS", 100)
+    monkeypatch.setattr(split, "MAX_REPEATED_ROWS", 0)
 
 
 REWRITTEN = {

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.engine.planner.rewrite.oracle import Bench, bench
+from tests.engine.planner.rewrite.oracle import RewriteOracle, bench
 
 
 @pytest.fixture(scope="module")
-def over() -> Iterator[Bench]:
+def over() -> Iterator[RewriteOracle]:
     with bench() as opened:
         yield opened
 
@@ -28,7 +28,7 @@ def over() -> Iterator[Bench]:
         "SELECT id, count(*) AS name FROM (SELECT price AS id, name FROM people) GROUP BY id ORDER BY name, id",
     ],
 )
-def test_the_subquery_is_taken_away(over: Bench, sql: str) -> None:
+def test_the_subquery_is_taken_away(over: RewriteOracle, sql: str) -> None:
     found = over.rewritten(sql, moves=True)
     assert found is not None
     assert "(SELECT" not in found.analysis.text
@@ -50,7 +50,7 @@ def test_the_subquery_is_taken_away(over: Bench, sql: str) -> None:
         "SELECT max(v) FROM (SELECT id AS v FROM people) AS d, cities",
     ],
 )
-def test_others_stay(over: Bench, sql: str) -> None:
+def test_others_stay(over: RewriteOracle, sql: str) -> None:
     found = over.rewritten(sql, moves=True)
     assert found is None or "join-only" not in found.reason
     assert over.rewritten("SELECT max(v) FROM (SELECT id AS v FROM people)") is None

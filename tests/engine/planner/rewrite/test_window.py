@@ -6,11 +6,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.engine.planner.rewrite.oracle import Bench, bench
+from tests.engine.planner.rewrite.oracle import RewriteOracle, bench
 
 
 @pytest.fixture(scope="module")
-def over() -> Iterator[Bench]:
+def over() -> Iterator[RewriteOracle]:
     with bench() as opened:
         yield opened
 
@@ -51,7 +51,7 @@ WINDOWED = {
 
 
 @pytest.mark.parametrize("sql", WINDOWED.values(), ids=WINDOWED)
-def test_answers_stay_the_same(over: Bench, sql: str) -> None:
+def test_answers_stay_the_same(over: RewriteOracle, sql: str) -> None:
     text = over.text(sql)
     assert "OVER (PARTITION BY" in text
     assert over.assert_same(sql, text)
@@ -60,7 +60,7 @@ def test_answers_stay_the_same(over: Bench, sql: str) -> None:
 @pytest.mark.parametrize(
     "order", ["ORDER BY n DESC, sale, 2", "ORDER BY city, sale LIMIT 3", "ORDER BY 2, 1 LIMIT 2"]
 )
-def test_rows_come_in_the_same_order(over: Bench, order: str) -> None:
+def test_rows_come_in_the_same_order(over: RewriteOracle, order: str) -> None:
     sql = f"SELECT sale, city, pieces AS n {JOIN} AND cut >= (SELECT avg(cut) FROM sales WHERE person = id) {order}"
     text = over.text(sql)
     for seed in range(1, 5):
@@ -117,5 +117,5 @@ LEFT_ALONE = {
 
 
 @pytest.mark.parametrize("sql", LEFT_ALONE.values(), ids=LEFT_ALONE)
-def test_nothing_is_changed_that_could_change_the_answer(over: Bench, sql: str) -> None:
+def test_nothing_is_changed_that_could_change_the_answer(over: RewriteOracle, sql: str) -> None:
     assert over.rewritten(sql) is None

@@ -190,7 +190,7 @@ def test_roles_own_and_were_granted(empty: Asking) -> None:
 
 
 @pytest.mark.slow
-def test_rights_are_told_of_who_asks_and_of_others(empty: Asking) -> None:
+def test_privileges_are_told_of_who_asks_and_of_others(empty: Asking) -> None:
     for sql in (
         "CREATE TABLE t (id INTEGER)",
         "CREATE TABLE u (id INTEGER)",

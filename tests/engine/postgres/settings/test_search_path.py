@@ -10,7 +10,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.proxy.postgres.connection import PostgresConnection
-from tests.proxy.server_thread import Serving, serving
+from tests.proxy.server_thread import RunningServer, serving
 
 pytestmark = pytest.mark.slow
 
@@ -18,7 +18,7 @@ Client = psycopg.Connection[Any]
 
 
 @pytest.fixture
-def server() -> Iterator[Serving]:
+def server() -> Iterator[RunningServer]:
     """Two tenants with a table t each, and one more in public."""
     with Database.open(shards=2, threads=2) as database, serving(database, PostgresConnection) as running:
         with database.session() as session:
@@ -30,7 +30,7 @@ def server() -> Iterator[Serving]:
         yield running
 
 
-def connect(server: Serving, options: str = "") -> Client:
+def connect(server: RunningServer, options: str = "") -> Client:
     return psycopg.connect(
         host="127.0.0.1", port=server.port, user="bob", dbname="duckraft", autocommit=True, options=options
     )
@@ -42,7 +42,7 @@ def value(client: Client, sql: Any, parameters: Any = None) -> Any:
 
 
 @pytest.mark.quick
-def test_a_prepared_statement_goes_by_the_path_of_its_moment(server: Serving) -> None:
+def test_a_prepared_statement_goes_by_the_path_of_its_moment(server: RunningServer) -> None:
     with connect(server) as client:
         for path, owner in (
             ("public", "main"),
@@ -56,7 +56,9 @@ def test_a_prepared_statement_goes_by_the_path_of_its_moment(server: Serving) ->
             assert {value(client, "SELECT owner FROM t WHERE id = %s", [1]) for _ in range(8)} == {owner}
 
 
-def test_a_prepared_statement_whose_table_is_now_of_other_types_is_refused_once(server: Serving) -> None:
+def test_a_prepared_statement_whose_table_is_now_of_other_types_is_refused_once(
+    server: RunningServer,
+) -> None:
     with connect(server) as client:
         client.execute("CREATE TABLE a.everybodys AS SELECT 'text' AS x")
         query = "SELECT max(x) FROM everybodys WHERE %s = 'yes'"
@@ -68,7 +70,7 @@ def test_a_prepared_statement_whose_table_is_now_of_other_types_is_refused_once(
 
 
 @pytest.mark.quick
-def test_public_is_searched_only_where_it_is_named(server: Serving) -> None:
+def test_public_is_searched_only_where_it_is_named(server: RunningServer) -> None:
     with connect(server, "-c search_path=a") as client:
         with pytest.raises(psycopg.errors.UndefinedTable):
             client.execute("SELECT * FROM everybodys")
@@ -82,7 +84,7 @@ def test_public_is_searched_only_where_it_is_named(server: Serving) -> None:
         assert value(client, "SELECT owner FROM t") == "a"
 
 
-def test_a_path_ends_with_the_transaction_that_set_it_for_itself(server: Serving) -> None:
+def test_a_path_ends_with_the_transaction_that_set_it_for_itself(server: RunningServer) -> None:
     with connect(server) as client:
         for setting, end in (("SET LOCAL", "COMMIT"), ("SET", "ROLLBACK")):
             client.execute(f"BEGIN; {setting} search_path = b")
@@ -91,7 +93,7 @@ def test_a_path_ends_with_the_transaction_that_set_it_for_itself(server: Serving
             assert value(client, "SELECT owner FROM t") == "main"
 
 
-def test_duckdbs_use_shows_in_the_setting(server: Serving) -> None:
+def test_duckdbs_use_shows_in_the_setting(server: RunningServer) -> None:
     with connect(server) as client:
         client.execute("USE a")
         assert (value(client, "SELECT owner FROM t"), value(client, "SHOW search_path")) == ("a", "a, main")
@@ -100,7 +102,9 @@ def test_duckdbs_use_shows_in_the_setting(server: Serving) -> None:
 
 
 @pytest.mark.parametrize("dialect", ["duckdb", "postgresql"])
-def test_postgresqls_own_statements_and_its_catalog_go_by_the_path(server: Serving, dialect: str) -> None:
+def test_postgresqls_own_statements_and_its_catalog_go_by_the_path(
+    server: RunningServer, dialect: str
+) -> None:
     with connect(server, f"-c search_path=nosuch,b,public -c dialect={dialect}") as client:
         client.execute("CREATE TABLE u (id serial PRIMARY KEY, name varchar(2))")
         client.execute("ALTER TABLE u ADD COLUMN x int, ADD COLUMN y int")
@@ -117,7 +121,7 @@ def test_postgresqls_own_statements_and_its_catalog_go_by_the_path(server: Servi
         )
 
 
-def test_an_error_is_where_the_client_wrote_it(server: Serving) -> None:
+def test_an_error_is_where_the_client_wrote_it(server: RunningServer) -> None:
     sql = "SELECT 1 FROM t WHERE nosuch = 1"
     with (
         connect(server, "-c search_path=a") as client,

@@ -34,7 +34,7 @@ def table(*shards: Shard, kind: str = "range", name: str = "t", **more: object) 
     return Table(name, kind, shards, **more)
 
 
-def over(*groups: str, name: str = "t", **more: object) -> Table:
+def distributed_table(*groups: str, name: str = "t", **more: object) -> Table:
     """Return a small, idle table that is hash-distributed over these replication groups."""
     shards = (Shard(number, one, 1000, parts=8) for number, one in enumerate(groups))
     return table(*shards, kind="hash", name=name, **more)

@@ -4,74 +4,78 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from duckraft.engine.sharding.rebalancing.replicas import for_evenness, for_leaving_nodes, for_zones
+from duckraft.engine.sharding.rebalancing.replicas import (
+    advise_leaving_nodes,
+    advise_replica_balance,
+    advise_zone_diversity,
+)
 from duckraft.engine.sharding.rebalancing.state import Shard
 from tests.engine.sharding.rebalancing.states import GB, group, nodes, state, table
 
 
 def test_a_drained_node_is_replaced_by_the_one_with_the_least_to_do() -> None:
     members = [replace(node, reads=0 if node.name == "n5" else 50) for node in nodes(6, drained="2")]
-    (advice,) = for_leaving_nodes(state(members, [group("g1", "123"), group("g2", "456")]), ())
+    (advice,) = advise_leaving_nodes(state(members, [group("g1", "123"), group("g2", "456")]), ())
     assert advice.statement == "ALTER REPLICATION GROUP g1 ON NODES (n1, n3, n5)"
     assert (advice.why, advice.is_automatic) == ("n2 is drained", True)
 
 
 def test_the_zone_counts_more_than_the_load() -> None:
     members = nodes(5, drained="3", zones="abcac")
-    (advice,) = for_leaving_nodes(state(members, [group("g1", "123"), group("g2", "5")]), ())
+    (advice,) = advise_leaving_nodes(state(members, [group("g1", "123"), group("g2", "5")]), ())
     assert advice.move.after == ("n1", "n2", "n5")
 
 
 def test_nodes_that_are_down_or_full_take_nothing() -> None:
     *members, n4, n5 = nodes(5, drained="3")
     members += [replace(n4, is_present=False), replace(n5, free_bytes=GB, disk_bytes=10 * GB)]
-    (advice,) = for_leaving_nodes(state(members, [group("g1", "123")], table(Shard(0, "g1", GB))), ())
+    (advice,) = advise_leaving_nodes(state(members, [group("g1", "123")], table(Shard(0, "g1", GB))), ())
     assert (advice.statement, advice.is_automatic) == ("", False)
     assert advice.what.startswith("add a node")
 
 
 def test_a_removed_node_is_replaced_first_and_a_drained_one_stays_until_another_can_take_over() -> None:
-    (advice,) = for_leaving_nodes(state(nodes(3, drained="2"), [group("g1", "129")]), ())
+    (advice,) = advise_leaving_nodes(state(nodes(3, drained="2"), [group("g1", "129")]), ())
     assert advice.move.after == ("n1", "n3", "n2")
     assert advice.why == "n9 was removed, n2 is drained"
 
 
 def test_a_group_without_a_primary_is_not_moved_by_itself() -> None:
     lost = replace(group("g1", "123"), primary=None)
-    (advice,) = for_leaving_nodes(state(nodes(4, drained="3"), [lost]), ())
+    (advice,) = advise_leaving_nodes(state(nodes(4, drained="3"), [lost]), ())
     assert advice.statement
     assert not advice.is_automatic
 
 
 def test_a_replica_goes_to_a_zone_that_has_none_and_the_primary_stays() -> None:
-    (advice,) = for_zones(state(nodes(4, zones="aabc"), [group("g1", "123")]))
+    (advice,) = advise_zone_diversity(state(nodes(4, zones="aabc"), [group("g1", "123")]))
     assert advice.move.after == ("n1", "n3", "n4")
     assert advice.why == "its 3 replicas are in 2 zones, and none is in c"
-    assert list(for_zones(state(nodes(4, zones="aabb"), [group("g1", "123")]))) == []
-    assert list(for_zones(state(nodes(4, zones="aab"), [group("g1", "123")]))) == []
+    assert list(advise_zone_diversity(state(nodes(4, zones="aabb"), [group("g1", "123")]))) == []
+    assert list(advise_zone_diversity(state(nodes(4, zones="aab"), [group("g1", "123")]))) == []
 
 
 def test_nodes_that_somebody_has_named_are_only_advised_to_change() -> None:
     named = [group("east", "12", is_formed=False), group("west", "12", is_formed=False)]
     found = state(nodes(3, zones="aab"), named)
-    advised = [*for_zones(found), *for_evenness(found)]
+    advised = [*advise_zone_diversity(found), *advise_replica_balance(found)]
     assert [one.is_automatic for one in advised] == [False] * 3
     assert advised[0].statement == 'ALTER REPLICATION GROUP "east" ON NODES (n1, n3)'
 
 
 def test_a_node_without_a_group_takes_one_from_a_node_with_several_that_is_not_its_primary() -> None:
-    (advice,) = for_evenness(state(nodes(5), [group("g1", "123"), group("g2", "324")]))
+    (advice,) = advise_replica_balance(state(nodes(5), [group("g1", "123"), group("g2", "324")]))
     assert advice.move.after == ("n1", "n3", "n5")
     assert advice.why == "n2 hosts 2 groups, n5 hosts none"
 
 
 def test_evenness_costs_no_zone() -> None:
     found = state(nodes(4, zones="abbb"), [group("g1", "12"), group("g2", "13")])
-    assert [one.statement for one in for_evenness(found)] == [""]
+    assert [one.statement for one in advise_replica_balance(found)] == [""]
 
 
 def test_too_few_free_nodes_are_told_how_many_form_a_group() -> None:
     groups = [group("g1", "123")]
-    (advice,) = for_evenness(state(nodes(4), groups))
+    (advice,) = advise_replica_balance(state(nodes(4), groups))
     assert (advice.about, advice.what) == ("node n4", "add 2 nodes: a new group needs 3 unused nodes")
-    assert list(for_evenness(state(nodes(6), [*groups, group("g2", "123")]))) == []
+    assert list(advise_replica_balance(state(nodes(6), [*groups, group("g2", "123")]))) == []

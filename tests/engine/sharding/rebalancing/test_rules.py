@@ -12,7 +12,7 @@ import pytest
 
 from duckraft.engine.consensus.coordination.group_placement import new_groups
 from duckraft.engine.sharding.rebalancing.advice import Advice
-from duckraft.engine.sharding.rebalancing.rules import advise, frees
+from duckraft.engine.sharding.rebalancing.rules import advise, drain_would_move
 from duckraft.engine.sharding.rebalancing.state import Group, Key, Node, Shard, State, Table
 from tests.engine.sharding.rebalancing.states import GB, group, nodes, state
 
@@ -103,8 +103,8 @@ def test_three_nodes_that_leave_together_copy_no_replica() -> None:
 
 def test_a_node_is_freed_only_if_another_can_take_over() -> None:
     only = group("g1", "123")
-    assert not frees(state(nodes(3), [only]), "n3", only)
-    assert frees(state(nodes(4), [only]), "n3", only)
+    assert not drain_would_move(state(nodes(3), [only]), "n3", only)
+    assert drain_would_move(state(nodes(4), [only]), "n3", only)
 
 
 @pytest.mark.slow

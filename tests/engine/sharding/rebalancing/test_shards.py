@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from duckraft.engine.sharding.rebalancing.shards import for_shards
+from duckraft.engine.sharding.rebalancing.shards import advise_shards
 from duckraft.engine.sharding.rebalancing.state import Key, Shard
 from tests.engine.sharding.rebalancing.states import GB, even_keys, group, nodes, state, table, two_groups
 
@@ -14,7 +14,7 @@ HOT = Shard(0, "g1", GB, reads=150, writes=50, keys=even_keys(range(100), 200))
 
 
 def only(found):
-    (advice,) = for_shards(found)
+    (advice,) = advise_shards(found)
     return advice
 
 
@@ -93,7 +93,7 @@ def test_a_range_that_all_nodes_have_is_split_in_place() -> None:
 
 
 def test_a_hashed_table_gets_more_shards_unless_its_key_is_at_fault() -> None:
-    even = table(Shard(0, bytes=11 * GB), Shard(1, bytes=9 * GB), kind="hash", beside=("u",))
+    even = table(Shard(0, bytes=11 * GB), Shard(1, bytes=9 * GB), kind="hash", colocated=("u",))
     advice = only(state((), (), even))
     assert (advice.statement, advice.why[:7]) == ("ALTER TABLE t SHARDS 4 CASCADE", "with u:")
     assert only(state((), (), table(Shard(0, bytes=11 * GB), Shard(1), kind="hash"))).statement == ""
@@ -101,4 +101,4 @@ def test_a_hashed_table_gets_more_shards_unless_its_key_is_at_fault() -> None:
 
 def test_load_makes_no_more_shards_than_one_process_has_use_for() -> None:
     busy = table(*(Shard(number, reads=200) for number in range(16)), kind="hash")
-    assert {one.statement for one in for_shards(state((), (), busy))} == {""}
+    assert {one.statement for one in advise_shards(state((), (), busy))} == {""}

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.engine.storage.archive.seaweed import use_made_up_credentials
+from tests.engine.storage.archive.seaweed import use_fake_credentials
 
 
 @pytest.fixture(autouse=True)
 def _made_up_credentials(monkeypatch: pytest.MonkeyPatch) -> None:
-    use_made_up_credentials(monkeypatch)
+    use_fake_credentials(monkeypatch)

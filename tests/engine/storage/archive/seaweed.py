@@ -16,7 +16,7 @@ import pytest
 
 from duckraft.proxy.node.ports import free_ports
 from tests.clients.programs import package, program
-from tests.engine.consensus.coordination.patience import PATIENCE_S
+from tests.engine.consensus.coordination.wait import WAIT_TIMEOUT_S
 
 BUCKET = "backups"
 REGION = "test-1"
@@ -26,7 +26,7 @@ _ATTEMPTS = 3
 """Startup is tried this many times, because another program may take a port after it was found free."""
 
 
-def use_made_up_credentials(patch: pytest.MonkeyPatch) -> None:
+def use_fake_credentials(patch: pytest.MonkeyPatch) -> None:
     """Set fake AWS credentials for this process and its children.
 
     The user's AWS configuration and proxies are ignored, and the instance metadata service is disabled.
@@ -65,7 +65,7 @@ def seaweed(folder: Path) -> Iterator[Seaweed]:
     for attempt in range(_ATTEMPTS):
         ports = free_ports(8)
         with _started(weed, folder / str(attempt), ports) as process, closing(_client(ports[-1])) as client:
-            if _takes_objects(client, process):
+            if _wait_until_writable(client, process):
                 yield Seaweed(ports[-1], client, process)
                 return
     raise AssertionError(f"SeaweedFS does not start; see {folder}")
@@ -111,15 +111,15 @@ def _started(weed: str, folder: Path, ports: list[int]) -> Iterator[subprocess.P
 
 def _client(port: int) -> Any:
     with pytest.MonkeyPatch.context() as patch:
-        use_made_up_credentials(patch)
+        use_fake_credentials(patch)
         config = package("botocore.config").Config(retries={"total_max_attempts": 1})
         session = package("botocore.session").Session()
         return session.create_client("s3", REGION, endpoint_url=f"http://127.0.0.1:{port}", config=config)
 
 
-def _takes_objects(client: Any, process: subprocess.Popen[bytes]) -> bool:
+def _wait_until_writable(client: Any, process: subprocess.Popen[bytes]) -> bool:
     exceptions = package("botocore.exceptions")
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + WAIT_TIMEOUT_S
     while process.poll() is None and time.monotonic() < deadline:
         try:
             if not client.list_buckets()["Buckets"]:

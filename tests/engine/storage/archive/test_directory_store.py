@@ -58,7 +58,7 @@ def test_a_disk_that_is_not_mounted_is_no_empty_archive(
     assert list(root.parent.rglob("*")) == [root] * is_mount_point
 
 
-def test_a_directory_that_goes_during_a_write_is_not_made_anew(
+def test_a_directory_that_goes_during_a_write_is_not_made_again(
     root: Path, objects: Objects, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(os, "fsync", lambda descriptor: shutil.rmtree(root, ignore_errors=True))

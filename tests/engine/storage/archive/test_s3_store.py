@@ -20,7 +20,7 @@ from duckraft.engine.storage.archive import s3_store
 from duckraft.engine.storage.archive.objects import Objects
 from duckraft.engine.storage.archive.s3_store import Address
 from tests.clients.programs import package
-from tests.engine.backup.archived import archiver_of
+from tests.engine.backup.archive_support import archiver_of
 from tests.engine.storage.archive.seaweed import ACCESS_KEY, BUCKET, SECRET_KEY, Seaweed, location_at
 
 pytestmark = pytest.mark.timed
@@ -157,7 +157,7 @@ def test_names_and_deletions_go_in_pages(
     if not deletes_together:
         client.meta.events.register("before-call.s3.DeleteObjects", refuse)
     monkeypatch.setattr(s3_store, "_connect", lambda address: client)
-    monkeypatch.setattr(s3_store, "_DELETED_AT_ONCE", 3)
+    monkeypatch.setattr(s3_store, "_DELETE_BATCH_SIZE", 3)
     objects = Objects.open(location)
     for name in names:
         objects.put(f"1/{name}", b"")
@@ -275,7 +275,7 @@ def test_patience_ends_with_a_cancel_and_is_not_for_a_wrong_address(hooks: dict[
 
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
-        objects = Objects.open(location_at(closed.getsockname()[1], "a")).patient(cancelled)
+        objects = Objects.open(location_at(closed.getsockname()[1], "a")).with_retries(cancelled)
         with pytest.raises(OperationalError, match="cannot be reached"):
             objects.get("1/a")
         hooks["before-send.s3.GetObject"] = lambda **_: answer(503, "SlowDown")

@@ -27,6 +27,6 @@ def test_only_lines_without_a_value_are_emptied(
 ) -> None:
     monkeypatch.setattr(blank_lines, "_PIECE_BYTES", piece_bytes)
     (path := tmp_path / "rows.csv").write_bytes(text)
-    assert BlankLines(b",").are_in(path) == (cleaned is not None)
+    assert BlankLines(b",").found_in(path) == (cleaned is not None)
     BlankLines(b",").remove(path, "rows.csv")
     assert path.read_bytes() == (cleaned or text)

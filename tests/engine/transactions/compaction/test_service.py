@@ -72,7 +72,7 @@ def test_values_and_their_order_stay(on_disk, columns):
     ],
 )
 def test_vacuum_yields_to_an_open_transaction(on_disk, monkeypatch, statements):
-    monkeypatch.setattr(service, "LONGEST_WAIT_S", 0)
+    monkeypatch.setattr(service, "MAX_WAIT_S", 0)
     session, other = thin_out(on_disk.session()), on_disk.session()
     for sql in statements:
         other.execute(sql).fetchall()
@@ -184,7 +184,7 @@ def test_an_unforeseen_fault_is_logged_and_compaction_goes_on(on_disk, monkeypat
 
     monkeypatch.setattr(steps, "_begin_move", failing)
     monkeypatch.setattr(service, "PERIOD_S", 0.01)
-    monkeypatch.setattr(service, "_LONGEST_REST_S", 0.01)
+    monkeypatch.setattr(service, "_MAX_SLEEP_S", 0.01)
     session = thin_out(on_disk.session(), count=100_000)
     until(lambda: stored(on_disk) == (50_000, 1))
     assert on_disk.gateway.compactor.rounds["failed"] == 1

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from duckraft.engine.transactions.compaction.sorted_runs import Zone, partitioned, runs_of, to_merge
+from duckraft.engine.transactions.compaction.sorted_runs import Zone, partition_merges, runs_of, to_merge
 
 
 def run_of(count, low=0, high=1 << 30):
@@ -27,9 +27,9 @@ def test_late_rows_rewrite_only_what_they_overlap():
 
 def test_many_runs_take_several_merges_which_spare_a_large_run():
     small, large = run_of(1) * 7, run_of(20)
-    assert [len(part) for part in partitioned(small + large, 3)] == [3, 2, 2]
-    assert [len(part) for part in partitioned(small + large, 8)] == [27]
-    assert partitioned([], 3) == []
+    assert [len(part) for part in partition_merges(small + large, 3)] == [3, 2, 2]
+    assert [len(part) for part in partition_merges(small + large, 8)] == [27]
+    assert partition_merges([], 3) == []
 
 
 def test_runs_and_rewrites_stay_few_as_a_table_grows():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.proxy.http.page.formats import count, duration, short
+from duckraft.proxy.http.page.formats import compact_number, count, duration
 
 
 @pytest.mark.parametrize(
@@ -15,8 +15,8 @@ def test_a_duration_has_its_two_largest_units(seconds: float, told: str) -> None
     assert duration(seconds) == told
 
 
-def test_figures_have_their_first_digits() -> None:
-    assert [short(value) for value in (0, 0.01234, 1.234, 99.96, 12345.6)] == [
+def test_statistics_have_their_first_digits() -> None:
+    assert [compact_number(value) for value in (0, 0.01234, 1.234, 99.96, 12345.6)] == [
         "0",
         "0.012",
         "1.23",

@@ -9,7 +9,7 @@ import pytest
 
 from duckraft.proxy.node.groups.child import Child
 from duckraft.proxy.node.options import MemberOptions, NodeOptions
-from tests.proxy.node.members import comes_true
+from tests.proxy.node.members import eventually
 
 PROGRAM = """
 import signal, sys, time
@@ -33,16 +33,16 @@ class Started:
         self.child = Child((sys.executable, "-c", PROGRAM.format(path=sys.path)), "g/n1", options, 2)
 
     def has_heard(self, text: str) -> bool:
-        return comes_true(lambda: self.file.exists() and self.file.read_text() == text)
+        return eventually(lambda: self.file.exists() and self.file.read_text() == text)
 
 
 def test_it_hears_what_it_is_and_where_the_others_are(tmp_path: Path) -> None:
     started = Started(tmp_path / "told")
     assert started.has_heard("g/n1 n1.1 a:1 2")
-    started.child.tell(("a:1", "b:2"), 3)
+    started.child.send_update(("a:1", "b:2"), 3)
     assert started.has_heard("g/n1 n1.1 a:1 b:2 3")
     assert started.child.exit_code() is None
-    started.child.ask_to_stop()
+    started.child.request_stop()
     started.child.wait(60)
     assert started.child.exit_code() == 7
 
@@ -52,4 +52,4 @@ def test_it_ends_with_its_parent(tmp_path: Path) -> None:
     started = Started(tmp_path / "told")
     assert started.has_heard("g/n1 n1.1 a:1 2")
     started.child._pipe.close()  # As the system does when this process is killed.
-    assert comes_true(lambda: started.child.exit_code() == 1)
+    assert eventually(lambda: started.child.exit_code() == 1)

@@ -21,7 +21,7 @@ from duckraft.proxy.node.groups.groups import NodeGroups
 from duckraft.proxy.node.groups.maintenance import MetadataGroupView as Upkept
 from duckraft.proxy.node.options import MemberOptions, NodeOptions
 from duckraft.shell.cluster.start import GROUP_PROGRAM
-from tests.proxy.node.members import PATIENCE_S, Nodes, comes_true
+from tests.proxy.node.members import TIMEOUT_S, Nodes, eventually
 
 ADA = Client("ada", "postgres", "127.0.0.1:9", "psql", identity="ada 2")
 
@@ -68,9 +68,9 @@ def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Home]:
 
 def ask(groups: NodeGroups, sql: str) -> list[Row]:
     """What a statement gives in g1, as soon as a primary takes it."""
-    ends_at = time.monotonic() + PATIENCE_S
+    ends_at = time.monotonic() + TIMEOUT_S
     while True:
-        with groups.open_session("g1", ADA, PATIENCE_S) as session:
+        with groups.open_session("g1", ADA, TIMEOUT_S) as session:
             try:
                 result = session.execute(sql)
                 return result.fetchall() if result.columns else []
@@ -85,7 +85,7 @@ def test_a_group_has_a_database_that_outlives_its_process_and_its_node(home: Hom
     groups = home.groups()
     try:
         home.records.create("g1", ["n1"])
-        assert comes_true(lambda: groups.names() == ["g1"])
+        assert eventually(lambda: groups.names() == ["g1"])
         ask(groups, "CREATE TABLE t (a INTEGER PRIMARY KEY)")
         ask(groups, "INSERT INTO t VALUES (1), (2)")
         assert groups.states() == [GroupState("g1", ("n1",), "n1", ("n1",))]
@@ -93,11 +93,11 @@ def test_a_group_has_a_database_that_outlives_its_process_and_its_node(home: Hom
         with pytest.raises(Error, match="FILES"):
             ask(groups, "SELECT * FROM read_text('/etc/hostname')")
         asked = "SELECT value FROM duckraft.cluster_settings WHERE name = 'failure_timeout'"
-        assert comes_true(lambda: ask(groups, asked) == [("700ms",)])
-        session = groups.open_session("G1", ADA, PATIENCE_S)
+        assert eventually(lambda: ask(groups, asked) == [("700ms",)])
+        session = groups.open_session("G1", ADA, TIMEOUT_S)
         (process,) = home.processes()
         os.kill(process, signal.SIGKILL)
-        assert comes_true(lambda: session.closed)
+        assert eventually(lambda: session.closed)
         assert ask(groups, "FROM t ORDER BY a") == [(1,), (2,)]
     finally:
         groups.close()
@@ -107,10 +107,10 @@ def test_a_group_has_a_database_that_outlives_its_process_and_its_node(home: Hom
         assert ask(groups, "SELECT count(*) FROM t") == [(2,)]
         assert list((home.path / "n1" / "groups").iterdir())
         home.records.drop("g1")
-        assert comes_true(lambda: not list((home.path / "n1" / "groups").iterdir()))
+        assert eventually(lambda: not list((home.path / "n1" / "groups").iterdir()))
         assert home.processes() == []
-        assert comes_true(lambda: groups.states() == [])
-        assert comes_true(lambda: home.records.read().left == {})
+        assert eventually(lambda: groups.states() == [])
+        assert eventually(lambda: home.records.read().left == {})
     finally:
         groups.close()
 
@@ -127,7 +127,7 @@ def test_a_group_without_a_primary_is_named_and_not_waited_for_again(
         for _ in range(2):
             begun = time.monotonic()
             with pytest.raises(OperationalError, match='the group "g1" has no primary') as caught:
-                groups.open_session("g1", ADA, PATIENCE_S)
+                groups.open_session("g1", ADA, TIMEOUT_S)
             assert caught.value.sqlstate == "57P03"
         assert time.monotonic() - begun < 0.3
         assert groups.states() == [GroupState("g1", ("n1",), None, ())]
@@ -144,12 +144,12 @@ def test_a_node_that_has_stopped_is_nobody_s_guest(home: Home) -> None:
         groups.open_session("g1", ADA, 0.1)
 
 
-def test_a_guest_has_the_addresses_that_were_noted_while_it_was_asked_for(home: Home) -> None:
+def test_a_guest_has_the_addresses_that_were_recorded_while_it_was_asked_for(home: Home) -> None:
     groups = home.groups()
     try:
         old = home.records.create("g1", ["n2"])
         home.records.record_address(old, "n2", "127.0.0.1:1")
-        assert comes_true(lambda: any(one.addresses for one in groups._known.groups))
-        assert groups._guest(old).group.addresses == {"n2": "127.0.0.1:1"}
+        assert eventually(lambda: any(one.addresses for one in groups._known.groups))
+        assert groups._client_for(old).group.addresses == {"n2": "127.0.0.1:1"}
     finally:
         groups.close()

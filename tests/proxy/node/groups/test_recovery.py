@@ -20,11 +20,13 @@ def test_what_is_decided_is_committed_without_anybody_asking(monkeypatch: pytest
         raise OperationalError("there is no primary", sqlstate="57P03")
 
     monkeypatch.setattr(recovery, "INTERVAL_S", 0.01)
-    monkeypatch.setattr(recovery, "settle_group", partial(commit_driver.settle_group, older_than_s=0))
+    monkeypatch.setattr(
+        recovery, "resolve_abandoned", partial(commit_driver.resolve_abandoned, older_than_s=0)
+    )
     with bank() as home:
         session = home.session()
         with monkeypatch.context() as patched:
-            patched.setattr(step_requests, "_end", is_away)
+            patched.setattr(step_requests, "_end_prepared", is_away)
             transfer(session, "till", "e")
         assert "is not yet visible" in session.take_notices()[0].message
         assert rows(session, "SELECT cash FROM till") == [(100,)]

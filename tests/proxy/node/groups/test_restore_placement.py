@@ -35,10 +35,10 @@ class Restored:
     def with_nodes(self, nodes: str, after_s: float = 0.0) -> list[str]:
         """Where the groups are, a while after these have been there."""
         self.now_s += after_s
-        self.spreading.look()
+        self.spreading.tick()
         self.nodes = nodes
         for _ in range(2):
-            self.spreading.look()
+            self.spreading.tick()
             self.now_s += 10
         return ["".join(group.nodes) for group in self.records.read().groups]
 
@@ -56,10 +56,10 @@ def test_for_an_hour_they_share_all_nodes_and_then_stay(restored: Restored) -> N
     assert restored.spreading.is_due()  # So that no new groups are formed of c and d.
     assert (restored.with_nodes("abcd"), restored.spreading.is_due()) == (["ab", "cd"], False)
     restored.records.place("g2", "ab")
-    assert restored.with_nodes("abcde", restore_placement.OPEN_S) == ["ab", "ab"]
+    assert restored.with_nodes("abcde", restore_placement.PLACEMENT_WINDOW_S) == ["ab", "ab"]
 
 
 def test_they_get_their_replicas_however_late_the_nodes_come(restored: Restored) -> None:
     restored.records.drop("g2")
     assert restored.with_nodes("a") == ["a"]
-    assert restored.with_nodes("ab", 2 * restore_placement.OPEN_S) == ["ab"]
+    assert restored.with_nodes("ab", 2 * restore_placement.PLACEMENT_WINDOW_S) == ["ab"]

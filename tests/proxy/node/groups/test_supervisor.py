@@ -27,7 +27,7 @@ def look(path: Path, records: GroupRecords, known: KnownGroups) -> None:
     options = NodeOptions(MemberOptions("n1", path), group_program=program)
     supervisor = Supervisor(NodeIdentity("c", 1, "n1", "id"), options, records, KnownGroups())
     supervisor.known = known
-    supervisor.look()
+    supervisor.tick()
     supervisor.close()
 
 

@@ -13,7 +13,7 @@ from duckraft.proxy.server import Address
 
 CREDENTIALS = Credentials(b"a secret of the tests")
 ANY_PORT = Address("127.0.0.1", 0)
-PATIENCE_S = 30.0
+TIMEOUT_S = 30.0
 
 
 def identity(number: int, cluster: str = "c") -> NodeIdentity:
@@ -22,15 +22,17 @@ def identity(number: int, cluster: str = "c") -> NodeIdentity:
 
 
 def until(condition: Callable[[], Any], what: str = "it") -> None:
-    """Poll until a condition holds, and fail the test after `PATIENCE_S`."""
-    deadline = time.monotonic() + PATIENCE_S
+    """Poll until a condition holds, and fail the test after `TIMEOUT_S`."""
+    deadline = time.monotonic() + TIMEOUT_S
     while not condition():
         assert time.monotonic() < deadline, f"{what} did not happen"
         time.sleep(0.002)
 
 
 @contextmanager
-def linked(count: int = 2, credentials: Credentials = CREDENTIALS, **options: Any) -> Iterator[list[Links]]:
+def connected_nodes(
+    count: int = 2, credentials: Credentials = CREDENTIALS, **options: Any
+) -> Iterator[list[Links]]:
     """Yield the links of nodes 1 to `count`, once all are connected to each other."""
     with ExitStack() as stack:
         nodes = [

@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from duckraft.engine.errors import OperationalError
-from duckraft.proxy.node.links.compression import Compressor, unpack
+from duckraft.proxy.node.links.compression import Compressor, decompress
 
 TEXT = b"a row and another row, " * 1000
 NOISE = Random(1).randbytes(20_000)
@@ -25,7 +25,7 @@ def test_it_compresses_for_a_slow_network_only() -> None:
     packed = packer_of(100e6).pack(TEXT)
     assert packed is not None
     assert len(packed) < len(TEXT) / 10
-    assert unpack(packed, len(TEXT)) == TEXT
+    assert decompress(packed, len(TEXT)) == TEXT
     assert packer_of(2e9).pack(TEXT) is None
     assert Compressor().pack(TEXT) is None
 
@@ -54,4 +54,4 @@ def test_it_seldom_tries_what_does_not_get_smaller() -> None:
 @pytest.mark.parametrize("packed", [b"", b"\1", b"\xff\xff\xff\xffabc", b"\x10\0\0\0" + NOISE[:100]])
 def test_what_nobody_packed_is_refused(packed: bytes) -> None:
     with pytest.raises(OperationalError, match="could not decompress"):
-        unpack(packed, 1 << 18)
+        decompress(packed, 1 << 18)

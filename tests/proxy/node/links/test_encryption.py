@@ -14,7 +14,7 @@ from duckraft.proxy.node.links.encryption import BridgeEnd, Encryption
 from duckraft.proxy.node.links.identity import NodeTls
 from tests.proxy.certificates import make_certificate
 
-from .nodes import PATIENCE_S
+from .nodes import TIMEOUT_S
 
 
 def test_who_is_cancelled_while_it_encrypts_leaves_nothing_open(
@@ -43,7 +43,7 @@ def test_who_is_cancelled_while_it_encrypts_leaves_nothing_open(
         await asyncio.gather(*tasks, return_exceptions=True)
         await encryption.close()
 
-    uvloop.run(asyncio.wait_for(cancel_and_close(), PATIENCE_S))
+    uvloop.run(asyncio.wait_for(cancel_and_close(), TIMEOUT_S))
 
 
 @pytest.mark.slow
@@ -51,4 +51,4 @@ def test_a_connection_whose_end_nobody_tells_keeps_no_node_from_stopping(tmp_pat
     certificate, key = make_certificate(tmp_path)
     encryption = Encryption(NodeTls(certificate, key, authority=certificate))
     BridgeEnd(encryption._open).connection_made(Mock())
-    uvloop.run(asyncio.wait_for(encryption.close(), PATIENCE_S))
+    uvloop.run(asyncio.wait_for(encryption.close(), TIMEOUT_S))

@@ -28,7 +28,7 @@ from duckraft.proxy.node.links.services import Peer
 from duckraft.proxy.server import Address
 from tests.proxy.certificates import make_certificate
 
-from .nodes import ANY_PORT, CREDENTIALS, PATIENCE_S, identity, linked, until
+from .nodes import ANY_PORT, CREDENTIALS, TIMEOUT_S, connected_nodes, identity, until
 
 Inbox = queue.SimpleQueue[tuple[int, bytes]]
 
@@ -67,40 +67,40 @@ def error_of(node: Links, number: int) -> str:
 
 @pytest.mark.slow
 def test_messages_of_any_length_arrive_with_their_sender(credentials: Credentials) -> None:
-    with linked(3, credentials) as nodes:
+    with connected_nodes(3, credentials) as nodes:
         inbox = inbox_of(nodes[2], 7)
         payloads = [b"", b"x", b"y" * 20_000, bytes(range(256)) * 40_000]
         for payload in payloads:
             nodes[0].send(3, 7, payload)
             nodes[1].send(3, 7, payload)
-        arrived = [inbox.get(timeout=PATIENCE_S) for _ in range(8)]
+        arrived = [inbox.get(timeout=TIMEOUT_S) for _ in range(8)]
         assert sorted(arrived) == sorted((sender, payload) for sender in (1, 2) for payload in payloads)
 
 
 @pytest.mark.slow
 def test_a_short_message_does_not_wait_behind_long_ones() -> None:
-    with linked(waiting_bytes_max=1 << 30) as nodes:
+    with connected_nodes(waiting_bytes_max=1 << 30) as nodes:
         inbox = inbox_of(nodes[1], 1)
         long = bytes(20 << 20)
         for _ in range(10):
             nodes[0].send(2, 1, long)
         nodes[0].send(2, 1, b"short")
-        arrived = [len(inbox.get(timeout=PATIENCE_S)[1]) for _ in range(11)]
+        arrived = [len(inbox.get(timeout=TIMEOUT_S)[1]) for _ in range(11)]
         assert arrived.index(5) < 5
 
 
 @pytest.mark.slow
 def test_messages_in_order_do_not_overtake_long_ones() -> None:
-    with linked(waiting_bytes_max=1 << 30) as nodes:
+    with connected_nodes(waiting_bytes_max=1 << 30) as nodes:
         inbox = inbox_of(nodes[1], 1)
         for _ in range(10):
             nodes[0].send(2, 1, bytes(4 << 20), in_order=True)
             nodes[0].send(2, 1, b"short", in_order=True)
-        assert [len(inbox.get(timeout=PATIENCE_S)[1]) for _ in range(20)] == [4 << 20, 5] * 10
+        assert [len(inbox.get(timeout=TIMEOUT_S)[1]) for _ in range(20)] == [4 << 20, 5] * 10
 
 
 def test_many_threads_can_send_at_once() -> None:
-    with linked() as nodes:
+    with connected_nodes() as nodes:
         inbox = inbox_of(nodes[1], 1)
 
         def send(thread: int) -> None:
@@ -110,7 +110,7 @@ def test_many_threads_can_send_at_once() -> None:
         threads = [threading.Thread(target=send, args=(thread,)) for thread in range(4)]
         for thread in threads:
             thread.start()
-        arrived = {inbox.get(timeout=PATIENCE_S)[1].rstrip(b".") for _ in range(2000)}
+        arrived = {inbox.get(timeout=TIMEOUT_S)[1].rstrip(b".") for _ in range(2000)}
         assert len(arrived) == 2000
         for thread in threads:
             thread.join()
@@ -129,8 +129,8 @@ def test_a_message_that_cannot_go_is_dropped() -> None:
 
 def test_messages_for_a_node_that_does_not_read_are_bounded() -> None:
     release = threading.Event()
-    with linked(waiting_bytes_max=1 << 20) as nodes:
-        nodes[1].on_message(1, lambda *_: release.wait(PATIENCE_S))
+    with connected_nodes(waiting_bytes_max=1 << 20) as nodes:
+        nodes[1].on_message(1, lambda *_: release.wait(TIMEOUT_S))
         nodes[0].send(2, 1, b"hold on")
         begin = time.monotonic()
         for _ in range(300):
@@ -138,17 +138,17 @@ def test_messages_for_a_node_that_does_not_read_are_bounded() -> None:
             nodes[0].send(2, 2, bytes(1 << 14))
         (state,) = nodes[0].states()
         release.set()
-        assert time.monotonic() - begin < PATIENCE_S / 2
+        assert time.monotonic() - begin < TIMEOUT_S / 2
         assert state.dropped > 100
 
 
 def test_a_handler_that_fails_loses_its_message_only(caplog: pytest.LogCaptureFixture) -> None:
-    with linked() as nodes:
+    with connected_nodes() as nodes:
         inbox = inbox_of(nodes[1], 1)
         nodes[1].on_message(2, lambda *_: 1 // 0)
         nodes[0].send(2, 2, b"")
         nodes[0].send(2, 1, b"next")
-        assert inbox.get(timeout=PATIENCE_S) == (1, b"next")
+        assert inbox.get(timeout=TIMEOUT_S) == (1, b"next")
     assert "could not handle a message from node n1 on channel 2" in caplog.text
 
 
@@ -156,7 +156,7 @@ def test_a_handler_that_fails_loses_its_message_only(caplog: pytest.LogCaptureFi
 
 
 def test_a_node_that_comes_back_is_connected_again() -> None:
-    with linked() as nodes:
+    with connected_nodes() as nodes:
         address = nodes[0].states()[0].address
         nodes[1].close()
         error_of(nodes[0], 2)
@@ -165,11 +165,11 @@ def test_a_node_that_comes_back_is_connected_again() -> None:
             again.listen(Address.parse(address))
             until(lambda: nodes[0].states()[0].is_connected, "connecting again")
             nodes[0].send(2, 1, b"welcome back")
-            assert inbox.get(timeout=PATIENCE_S) == (1, b"welcome back")
+            assert inbox.get(timeout=TIMEOUT_S) == (1, b"welcome back")
 
 
 def test_a_node_that_has_moved_is_found() -> None:
-    with linked() as nodes:
+    with connected_nodes() as nodes:
         nodes[1].close()
         with Links(identity(2), CREDENTIALS) as moved:
             nodes[0].learn(2, str(moved.listen(ANY_PORT)))
@@ -177,17 +177,17 @@ def test_a_node_that_has_moved_is_found() -> None:
 
 
 def test_a_node_that_was_forgotten_gets_nothing_and_its_name_is_free() -> None:
-    with linked() as nodes:
+    with connected_nodes() as nodes:
         nodes[0].forget(2)
         nodes[0].send(2, 1, b"")
         assert nodes[0].states() == []
         with pytest.raises(OperationalError, match="the address of node 2 is not known"):
-            nodes[0].ask(2, "anything", b"", PATIENCE_S)
+            nodes[0].ask(2, "anything", b"", TIMEOUT_S)
 
 
 @pytest.mark.slow
 def test_pings_tell_that_a_node_is_there(credentials: Credentials) -> None:
-    with linked(2, credentials) as nodes:
+    with connected_nodes(2, credentials) as nodes:
         until(lambda: nodes[0].last_heard_s(2) is not None, "a sign of life")
         first = nodes[0].last_heard_s(2)
         assert first is not None
@@ -203,7 +203,7 @@ def test_a_node_that_speaks_is_not_pinged(monkeypatch: pytest.MonkeyPatch) -> No
         nodes[1].send(1, 1, b"")
         return pinged.count(1) > 2
 
-    with linked(silence_s=6.0) as nodes:
+    with connected_nodes(silence_s=6.0) as nodes:
         until(speak, "pings to the node that says nothing")
     assert pinged.count(2) < pinged.count(1)
 
@@ -213,16 +213,16 @@ def test_whoever_waits_for_a_node_that_falls_silent_is_told(credentials: Credent
 
     def fall_silent(*_: object) -> None:
         silent.set()
-        release.wait(PATIENCE_S)
+        release.wait(TIMEOUT_S)
 
-    with linked(2, credentials, silence_s=0.5) as nodes:
+    with connected_nodes(2, credentials, silence_s=0.5) as nodes:
         nodes[1].serve_sockets("echo", echo)
         nodes[1].on_message(1, fall_silent)
-        with nodes[0].open_socket(2, "echo", b"!", PATIENCE_S) as sock:
+        with nodes[0].open_socket(2, "echo", b"!", TIMEOUT_S) as sock:
             assert sock.recv(1) == b"!"
             nodes[0].send(2, 1, b"")
-            silent.wait(PATIENCE_S)
-            sock.settimeout(PATIENCE_S)
+            silent.wait(TIMEOUT_S)
+            sock.settimeout(TIMEOUT_S)
             assert sock.recv(1) == b""
             assert "no data received for 0.5 s" in error_of(nodes[0], 2)
             release.set()
@@ -238,13 +238,13 @@ def test_the_answer_to_a_request_comes_in_the_pieces_that_were_made(credentials:
         for number in range(int(request)):
             yield b"%d" % number * number
 
-    with linked(2, credentials) as nodes:
+    with connected_nodes(2, credentials) as nodes:
         nodes[1].serve("count", count)
         nodes[1].serve("length", lambda _, request: [b"%d" % len(request)])
-        answer = list(nodes[0].ask(2, "count", b"200", PATIENCE_S))
+        answer = list(nodes[0].ask(2, "count", b"200", TIMEOUT_S))
         assert answer == [b"%d" % number * number for number in range(200)]
-        assert list(nodes[0].ask(2, "count", b"0", PATIENCE_S)) == []
-        assert list(nodes[0].ask(2, "length", bytes(3 << 20), PATIENCE_S)) == [b"3145728"]
+        assert list(nodes[0].ask(2, "count", b"0", TIMEOUT_S)) == []
+        assert list(nodes[0].ask(2, "length", bytes(3 << 20), TIMEOUT_S)) == [b"3145728"]
 
 
 def test_what_the_asked_node_raises_is_raised_here() -> None:
@@ -252,9 +252,9 @@ def test_what_the_asked_node_raises_is_raised_here() -> None:
         yield b"first"
         raise SerializationError("too late", hint="Again.", outcome_known=False)
 
-    with linked() as nodes:
+    with connected_nodes() as nodes:
         nodes[1].serve("refuse", refuse)
-        answer = nodes[0].ask(2, "refuse", b"", PATIENCE_S)
+        answer = nodes[0].ask(2, "refuse", b"", TIMEOUT_S)
         assert next(answer) == b"first"
         with pytest.raises(SerializationError, match="too late") as raised:
             next(answer)
@@ -269,10 +269,10 @@ def test_what_the_asked_node_raises_is_raised_here() -> None:
 
 
 def test_a_bug_of_the_asked_node_is_told_and_logged(caplog: pytest.LogCaptureFixture) -> None:
-    with linked() as nodes:
+    with connected_nodes() as nodes:
         nodes[1].serve("divide", lambda *_: [bytes(1 // 0)])
         with pytest.raises(InternalError, match="ZeroDivisionError"):
-            list(nodes[0].ask(2, "divide", b"", PATIENCE_S))
+            list(nodes[0].ask(2, "divide", b"", TIMEOUT_S))
     assert "Traceback" in caplog.text
 
 
@@ -286,18 +286,18 @@ def test_an_answer_that_nobody_reads_on_ends_where_it_is_made() -> None:
         finally:
             ended.set()
 
-    with linked() as nodes:
+    with connected_nodes() as nodes:
         nodes[1].serve("endless", endless)
-        answer = nodes[0].ask(2, "endless", b"", PATIENCE_S)
+        answer = nodes[0].ask(2, "endless", b"", TIMEOUT_S)
         assert len(next(answer)) == 1 << 20
         answer.close()
-        assert ended.wait(PATIENCE_S)
+        assert ended.wait(TIMEOUT_S)
 
 
 def test_an_answer_that_takes_too_long_is_an_error() -> None:
     release = threading.Event()
-    with linked() as nodes:
-        nodes[1].serve("wait", lambda *_: [b""] if release.wait(PATIENCE_S) else [])
+    with connected_nodes() as nodes:
+        nodes[1].serve("wait", lambda *_: [b""] if release.wait(TIMEOUT_S) else [])
 
         def ask() -> OperationalError:
             with pytest.raises(OperationalError, match="timed out") as raised:
@@ -312,13 +312,16 @@ def test_an_answer_that_takes_too_long_is_an_error() -> None:
 
 
 def test_a_request_that_nobody_knows_is_refused() -> None:
-    with linked() as nodes, pytest.raises(ProgrammingError, match='does not support the request "dance"'):
-        nodes[0].ask(2, "dance", b"", PATIENCE_S)
+    with (
+        connected_nodes() as nodes,
+        pytest.raises(ProgrammingError, match='does not support the request "dance"'),
+    ):
+        nodes[0].ask(2, "dance", b"", TIMEOUT_S)
 
 
 def test_a_node_that_is_not_there_is_told_as_retryable() -> None:
     with Links(identity(1), CREDENTIALS) as node, pytest.raises(OperationalError) as raised:
-        node.ask("127.0.0.1:1", "anything", b"", PATIENCE_S)
+        node.ask("127.0.0.1:1", "anything", b"", TIMEOUT_S)
     assert (raised.value.sqlstate, raised.value.retryable) == ("08001", True)
 
 
@@ -331,7 +334,7 @@ def test_who_is_busy_but_there_is_waited_for(monkeypatch: pytest.MonkeyPatch) ->
         await asyncio.sleep(0.8)
         return await greet(*arguments)
 
-    with linked() as nodes:
+    with connected_nodes() as nodes:
         nodes[1].serve_sockets("echo", echo)
         monkeypatch.setattr(Connector, "accept", greet_late)
         nodes[0].open_socket(2, "echo", b"", 0.4).close()
@@ -344,18 +347,18 @@ def test_who_asks_for_much_does_not_wait_as_long_for_a_machine_that_is_gone(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("duckraft.proxy.node.links.links.CONNECT_S", 0.05)
-    with linked(1) as (node,), socket.create_server(("127.0.0.1", 0)) as silent:
+    with connected_nodes(1) as (node,), socket.create_server(("127.0.0.1", 0)) as silent:
         began_s = time.monotonic()
         with pytest.raises(OperationalError, match=": timed out"):
-            node.ask(f"127.0.0.1:{silent.getsockname()[1]}", "backup", b"", 2 * PATIENCE_S)
-        assert time.monotonic() - began_s < PATIENCE_S
+            node.ask(f"127.0.0.1:{silent.getsockname()[1]}", "backup", b"", 2 * TIMEOUT_S)
+        assert time.monotonic() - began_s < TIMEOUT_S
 
 
 @pytest.mark.slow
 def test_another_protocol_has_a_socket_of_its_own(credentials: Credentials) -> None:
-    with linked(2, credentials) as nodes:
+    with connected_nodes(2, credentials) as nodes:
         nodes[1].serve_sockets("echo", echo)
-        with nodes[0].open_socket(2, "echo", b"hello", PATIENCE_S) as sock:
+        with nodes[0].open_socket(2, "echo", b"hello", TIMEOUT_S) as sock:
             assert sock.recv(5, socket.MSG_WAITALL) == b"hello"
             sender = threading.Thread(target=sock.sendall, args=(bytes(3 << 20),))
             sender.start()
@@ -382,9 +385,9 @@ def test_an_event_loop_can_take_the_socket(credentials: Credentials) -> None:
         sock.setblocking(False)
         asyncio.run_coroutine_threadsafe(loop.connect_accepted_socket(Echo, sock), loop).result()
 
-    with linked(2, credentials) as nodes:
+    with connected_nodes(2, credentials) as nodes:
         nodes[1].serve_sockets("echo", hand_over)
-        with nodes[0].open_socket(2, "echo", b"", PATIENCE_S) as sock:
+        with nodes[0].open_socket(2, "echo", b"", TIMEOUT_S) as sock:
             sock.sendall(b"through the loop")
             assert sock.recv(16, socket.MSG_WAITALL) == b"through the loop"
             sock.shutdown(socket.SHUT_WR)
@@ -403,16 +406,16 @@ def test_a_node_that_joins_reaches_only_what_is_meant_for_it() -> None:
         member.serve("checksums", lambda *_: [])
         address = str(member.listen(ANY_PORT))
         with pytest.raises(OperationalError, match="has not joined") as raised:
-            newcomer.ask(address, "checksums", b"", PATIENCE_S)
+            newcomer.ask(address, "checksums", b"", TIMEOUT_S)
         assert raised.value.sqlstate == "28000"
 
         own = str(newcomer.listen(ANY_PORT))
         with pytest.raises(OperationalError, match="has not joined a cluster yet"):
-            member.ask(own, "anything", b"", PATIENCE_S)
+            member.ask(own, "anything", b"", TIMEOUT_S)
 
-        assert list(newcomer.ask(address, "join", b"", PATIENCE_S)) == [b"c 2"]
+        assert list(newcomer.ask(address, "join", b"", TIMEOUT_S)) == [b"c 2"]
         newcomer.adopt(NodeIdentity("c", 2, "n0", "d0"))
-        assert list(newcomer.ask(address, "checksums", b"", PATIENCE_S)) == []
+        assert list(newcomer.ask(address, "checksums", b"", TIMEOUT_S)) == []
         member.learn(2, own)
         until(lambda: member.states()[0].is_connected, "connecting")
 
@@ -421,11 +424,11 @@ def test_a_node_that_joins_and_does_not_read_its_answer_keeps_nobody_from_stoppi
     with Links(identity(1), CREDENTIALS) as member, Links(identity(0), CREDENTIALS) as newcomer:
         much = bytes(8 << 20)
         member.serve("join", lambda *_: [much] * 10, joining=True)
-        answer = newcomer.ask(str(member.listen(ANY_PORT)), "join", b"", PATIENCE_S)
+        answer = newcomer.ask(str(member.listen(ANY_PORT)), "join", b"", TIMEOUT_S)
         assert next(answer) == much
         began_s = time.monotonic()
         member.close()
-        assert time.monotonic() - began_s < PATIENCE_S
+        assert time.monotonic() - began_s < TIMEOUT_S
         answer.close()
 
 
@@ -448,14 +451,14 @@ def test_who_does_not_belong_is_refused_on_both_sides(
         address, others = str(node.listen(ANY_PORT)), str(other.listen(ANY_PORT))
         for one, to in ((other, address), (node, others)):
             with pytest.raises(Error, match=message):
-                one.ask(to, "anything", b"", PATIENCE_S)
+                one.ask(to, "anything", b"", TIMEOUT_S)
         until(lambda: "rejected a connection from 127.0.0.1" in caplog.text, "a line in the log")
         node.learn(2, others)
         assert message in error_of(node, 2)
 
 
 def test_an_address_that_has_become_another_nodes_is_told() -> None:
-    with linked() as nodes:
+    with connected_nodes() as nodes:
         nodes[0].learn(3, nodes[0].states()[0].address)
         assert 'is the address of node "n2" (2), not of node 3' in error_of(nodes[0], 3)
 
@@ -474,27 +477,27 @@ def test_certificates_of_another_authority_and_none_at_all_are_refused(tmp_path:
             Links(identity(2), Credentials(secret, tls[1])) as other,
             pytest.raises(OperationalError, match="TLS handshake between nodes failed"),
         ):
-            other.ask(address, "anything", b"", PATIENCE_S)
+            other.ask(address, "anything", b"", TIMEOUT_S)
         with pytest.raises(OperationalError):
-            plain.ask(address, "anything", b"", PATIENCE_S)
+            plain.ask(address, "anything", b"", TIMEOUT_S)
         with pytest.raises(OperationalError, match="TLS handshake between nodes failed"):
-            node.ask(str(plain.listen(ANY_PORT)), "anything", b"", PATIENCE_S)
+            node.ask(str(plain.listen(ANY_PORT)), "anything", b"", TIMEOUT_S)
 
 
 # The end.
 
 
 def test_closing_ends_what_others_wait_for(credentials: Credentials) -> None:
-    with linked(2, credentials) as nodes:
+    with connected_nodes(2, credentials) as nodes:
         nodes[1].serve_sockets("echo", echo)
-        sock = nodes[0].open_socket(2, "echo", b"", PATIENCE_S)
+        sock = nodes[0].open_socket(2, "echo", b"", TIMEOUT_S)
         nodes[0].close()
         nodes[0].close()
         with sock, suppress(ConnectionError):
             assert sock.recv(1) == b""
         nodes[0].send(2, 1, b"")
         with pytest.raises(OperationalError, match="this node is shutting down"):
-            nodes[0].ask(2, "anything", b"", PATIENCE_S)
+            nodes[0].ask(2, "anything", b"", TIMEOUT_S)
 
 
 def test_closing_ends_what_waits_here() -> None:
@@ -503,7 +506,7 @@ def test_closing_ends_what_waits_here() -> None:
 
         def ask() -> None:
             try:
-                node.ask(f"127.0.0.1:{mute.getsockname()[1]}", "anything", b"", PATIENCE_S)
+                node.ask(f"127.0.0.1:{mute.getsockname()[1]}", "anything", b"", TIMEOUT_S)
             except OperationalError as error:
                 ended.put(error.message)
 
@@ -511,12 +514,12 @@ def test_closing_ends_what_waits_here() -> None:
         asking.start()
         with mute.accept()[0]:  # And not a word.
             node.close()
-            assert "this node is shutting down" in ended.get(timeout=PATIENCE_S)
+            assert "this node is shutting down" in ended.get(timeout=TIMEOUT_S)
         asking.join()
 
 
 def test_an_address_that_is_taken_is_told() -> None:
-    with linked() as nodes:
+    with connected_nodes() as nodes:
         taken = Address.parse(nodes[0].states()[0].address)
         with pytest.raises(OperationalError, match="cannot listen for other nodes"):
             nodes[0].listen(taken)

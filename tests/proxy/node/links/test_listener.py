@@ -13,11 +13,11 @@ from duckraft.proxy.node.links.listener import PENDING_MAX
 from duckraft.proxy.node.ports import free_ports, is_free
 from duckraft.proxy.server import Address
 
-from .nodes import ANY_PORT, CREDENTIALS, PATIENCE_S, identity
+from .nodes import ANY_PORT, CREDENTIALS, TIMEOUT_S, identity
 
 
 def call(address: Address) -> socket.socket:
-    return socket.create_connection((address.host, address.port), PATIENCE_S)
+    return socket.create_connection((address.host, address.port), TIMEOUT_S)
 
 
 @pytest.mark.slow
@@ -30,7 +30,7 @@ def test_those_who_say_nothing_keep_no_node_out() -> None:
         node.serve("hello", lambda *_: [b"hello"])
         address = node.listen(ANY_PORT)
         silent = [strangers.enter_context(call(address)) for _ in range(PENDING_MAX + 20)]
-        assert list(other.ask(str(address), "hello", b"", PATIENCE_S)) == [b"hello"]
+        assert list(other.ask(str(address), "hello", b"", TIMEOUT_S)) == [b"hello"]
         assert silent[0].recv(1) == b""
 
 

@@ -14,7 +14,7 @@ import pytest
 import uvloop
 
 from duckraft.proxy.node.links.frames import Kind, frame, message_frames
-from duckraft.proxy.node.links.wire import Contact, Wire
+from duckraft.proxy.node.links.wire import PeerTraffic, Wire
 from tests.fuzz.cases import make_case
 from tests.fuzz.nodes import NODES, messages
 
@@ -34,7 +34,7 @@ async def outcome(data: bytes, *, hangs_up: bool = True) -> tuple[list[tuple[int
     ours, theirs = socket.socketpair()
     ours.setblocking(False)
     theirs.setblocking(False)
-    Wire(ours, Contact(), 1 << 20, lambda *message: arrived.append(message), lost.set_result)
+    Wire(ours, PeerTraffic(), 1 << 20, lambda *message: arrived.append(message), lost.set_result)
     with theirs:
         with suppress(OSError):  # The connection may end before everything is sent.
             await asyncio.wait_for(asyncio.get_running_loop().sock_sendall(theirs, data), PATIENCE_S)
@@ -66,7 +66,7 @@ def test_what_waits_is_bounded_but_a_single_message_always_goes(runner: asyncio.
         ours, theirs = socket.socketpair()
         ours.setblocking(False)
         arrived: queue.SimpleQueue[int] = queue.SimpleQueue()
-        wire = Wire(ours, Contact(), 1 << 20, lambda *_: None, lambda _: None)
+        wire = Wire(ours, PeerTraffic(), 1 << 20, lambda *_: None, lambda _: None)
         theirs.setblocking(False)
         taken = [wire.send(1, bytes(4 << 20)), wire.send(1, b"one too many")]
         done = asyncio.Event()
@@ -75,7 +75,7 @@ def test_what_waits_is_bounded_but_a_single_message_always_goes(runner: asyncio.
             arrived.put(len(payload))
             done.set()
 
-        other = Wire(theirs, Contact(), 1 << 20, arrive, lambda _: None)
+        other = Wire(theirs, PeerTraffic(), 1 << 20, arrive, lambda _: None)
         await asyncio.wait_for(done.wait(), PATIENCE_S)
         async with asyncio.timeout(PATIENCE_S):
             # The message may arrive before its sender has noticed that it was the last frame.
@@ -98,7 +98,7 @@ def test_a_slow_network_gets_less_to_carry(runner: asyncio.Runner) -> None:
         ours, theirs = socket.socketpair()
         ours.setblocking(False)
         theirs.setblocking(False)
-        contact = Contact()
+        contact = PeerTraffic()
         text = Random(1).choices([b"one row, ", b"another row, "], k=400_000)
         payload = b"".join(text)
         wire = Wire(ours, contact, 1 << 30, lambda *_: None, lambda _: None)

@@ -349,7 +349,7 @@ def test_arrays_of_bytes_keep_every_byte(client: Client) -> None:
 
 
 def test_a_line_that_never_ends_is_not_kept(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(copy_lines, "_LONGEST_RECORD_BYTES", 1 << 20)
+    monkeypatch.setattr(copy_lines, "_MAX_RECORD_BYTES", 1 << 20)
     for options in ("", "CSV"):
         error = client.copy_error(f"COPY t FROM STDIN {options}", b"x" * (3 << 20))
         assert (error.sqlstate, "the record is too long" in error.message) == ("54000", True)
@@ -398,7 +398,7 @@ def test_a_value_that_would_lose_something_is_refused(
     assert client.rows("SELECT n = 0.00001234, v FROM t") == [(True, "five ")]
 
 
-def test_a_table_over_groups_takes_rows_as_any_other(client: Client, database: Database) -> None:
+def test_a_distributed_table_takes_rows_as_any_other(client: Client, database: Database) -> None:
     groups = {name: Database.open(None, shards=2) for name in ("a", "b")}
     database.gateway.groups = InProcess(groups)
     client.run("CREATE TABLE u (k INTEGER PRIMARY KEY, g INTEGER AS (k + 1), v VARCHAR(5)) ON GROUPS (a, b)")

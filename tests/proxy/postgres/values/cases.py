@@ -117,7 +117,7 @@ CASES: tuple[tuple[str, str], ...] = (
 )
 """These cases have an equivalent PostgreSQL type. They assume the time zone Europe/Berlin."""
 
-ONLY_OURS: tuple[tuple[str, str], ...] = (
+DUCKDB_ONLY: tuple[tuple[str, str], ...] = (
     ("{'a': 1, 'b': 'x\"y', 'c': NULL}", r'{"a": 1, "b": "x\"y", "c": null}'),
     ("{'d': DATE 'infinity', 'i': INTERVAL '1 month', 't': TIMESTAMP '2020-01-01 00:00:00.5'}",
      '{"d": "infinity", "i": "1 mon", "t": "2020-01-01 00:00:00.5"}'),

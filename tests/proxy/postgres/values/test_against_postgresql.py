@@ -37,7 +37,7 @@ def ours(sql: str, code: int) -> tuple[PgType, bytes]:
         columns = columns_of(connection)
         encoder = RowEncoder(columns, (code,))
         if wants_arrow(columns):
-            duck.abandon(connection)
+            duck.discard_result(connection)
             rows = by_arrow(connection, f"SELECT {sql}", encoder)
         else:
             rows = rows_of(encoder.rows(connection.fetchall()))

@@ -15,7 +15,7 @@ from duckraft.engine.storage import duck
 from duckraft.engine.types import Column
 from duckraft.proxy.postgres.values import RowEncoder, decode, fields, takes_arrow, wants_arrow
 from duckraft.proxy.postgres.values.arrow_types import arrow_types
-from tests.proxy.postgres.values.cases import CASES, ONLY_OURS
+from tests.proxy.postgres.values.cases import CASES, DUCKDB_ONLY
 
 _ZONE = "Europe/Berlin"
 
@@ -56,7 +56,7 @@ def encoded(
     encoder = RowEncoder(columns, formats)
     if not wants_arrow(columns):
         return columns, rows_of(encoder.rows(connection.fetchall()))
-    duck.abandon(connection)
+    duck.discard_result(connection)
     return columns, by_arrow(connection, sql, encoder, parameters)
 
 
@@ -70,19 +70,19 @@ def by_arrow(
         return [row for batch in reader for row in rows_of(encoder.batch(batch))]
 
 
-@pytest.mark.parametrize(("sql", "text"), CASES + ONLY_OURS)
+@pytest.mark.parametrize(("sql", "text"), CASES + DUCKDB_ONLY)
 def test_a_value_has_the_text_that_postgresql_has(connection: duck.Connection, sql: str, text: str) -> None:
     assert encoded(connection, f"SELECT {sql}")[1] == [[text.encode()]]
 
 
-@pytest.mark.parametrize(("sql", "text"), CASES + ONLY_OURS)
+@pytest.mark.parametrize(("sql", "text"), CASES + DUCKDB_ONLY)
 def test_arrow_gives_the_same_text_among_nulls_and_in_slices(
     connection: duck.Connection, sql: str, text: str
 ) -> None:
     query = f"SELECT CASE WHEN i % 3 > 0 THEN {sql} END FROM range(9) AS t(i)"
     duck.execute(connection, query)
     columns = columns_of(connection)
-    duck.abandon(connection)
+    duck.discard_result(connection)
     if not takes_arrow(columns):
         pytest.skip(f"{columns[0].type} never comes as Arrow")
     expected = [[text.encode()] if i % 3 else [None] for i in range(9)]
@@ -108,7 +108,7 @@ def test_what_is_sent_comes_back_as_the_same_value(connection: duck.Connection, 
     assert again == rows
 
 
-@pytest.mark.parametrize("sql", [case[0] for case in CASES + ONLY_OURS])
+@pytest.mark.parametrize("sql", [case[0] for case in CASES + DUCKDB_ONLY])
 def test_arrow_gives_the_same_binary_form(connection: duck.Connection, sql: str) -> None:
     query = f"SELECT CASE WHEN i % 3 > 0 THEN {sql} END FROM range(6) AS t(i)"
     columns, expected = encoded(connection, query, (1,))
@@ -199,7 +199,7 @@ def test_types_that_lose_something_come_as_arrow() -> None:
     assert not wants("DATE", "VARIANT[]")
 
 
-@pytest.mark.parametrize("sql", [case[0] for case in CASES + ONLY_OURS])
+@pytest.mark.parametrize("sql", [case[0] for case in CASES + DUCKDB_ONLY])
 @pytest.mark.parametrize("code", [0, 1])
 def test_an_interval_beside_it_changes_no_value(connection: duck.Connection, sql: str, code: int) -> None:
     (alone,) = encoded(connection, f"SELECT {sql}", (code,))[1]

@@ -9,8 +9,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from duckraft.proxy.quack import wire
-from tests.fuzz.quack import check_message, spoiled_message
-from tests.proxy.quack.wire.ways import arrived, expected, sent
+from tests.fuzz.quack import check_message, mutated_message
+from tests.proxy.quack.wire.round_trip import arrived, expected, query_chunks
 
 SCALARS = {
     "BOOLEAN": ("true", "false"),
@@ -72,7 +72,7 @@ KINDS = st.recursive(
 @settings(max_examples=100)
 def test_values_of_any_type_come_back(values: list[str], version: int, batch_rows: int) -> None:
     query = f"SELECT unnest([{', '.join(values)}])"
-    assert arrived(sent(query, version, batch_rows)) == expected(query)
+    assert arrived(query_chunks(query, version, batch_rows)) == expected(query)
 
 
 @given(st.binary(max_size=100), st.sampled_from(wire.VERSIONS), st.sampled_from(wire.Kind))
@@ -83,5 +83,5 @@ def test_any_body_gives_a_message_or_our_error(body: bytes, version: int, kind: 
 
 @pytest.mark.slow
 def test_spoiled_messages_give_valid_arrow_or_our_error() -> None:
-    outcomes = [check_message(*spoiled_message(Random(number))) for number in range(5000)]
+    outcomes = [check_message(*mutated_message(Random(number))) for number in range(5000)]
     assert 200 < sum(outcome is not None for outcome in outcomes) < 4500

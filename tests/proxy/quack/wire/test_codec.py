@@ -9,7 +9,7 @@ import pytest
 from duckraft.engine.errors import OperationalError
 from duckraft.proxy.quack import wire
 from duckraft.proxy.quack.wire import serial
-from tests.proxy.quack.wire.captured import MESSAGES, Captured
+from tests.proxy.quack.wire.capture_files import MESSAGES, Captured
 
 HEADER = "0100{:02x} 030005 ffff"
 CALLED = {

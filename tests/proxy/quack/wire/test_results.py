@@ -13,7 +13,7 @@ from duckraft.engine.session import Session
 from duckraft.engine.storage.rows import INPUT_ROWS
 from duckraft.proxy.quack import wire
 from tests.engine.cluster.distributed.both import opened
-from tests.proxy.quack.wire.ways import ODD_VALUES, all_chunks, arrived, expected, read, sent
+from tests.proxy.quack.wire.round_trip import ODD_VALUES, all_chunks, arrived, expected, query_chunks, read
 
 ODD = ", ".join(f"{value} AS odd{at}" for at, value in enumerate(ODD_VALUES))
 EVERYTHING = f"SELECT row_number() OVER () AS k, *, {ODD} FROM test_all_types()"
@@ -31,7 +31,7 @@ def answer(session: Session, sql: str) -> list[tuple]:
 
 def make_table(session: Session, query: str) -> wire.ReadChunk:
     """An empty table `t` for the rows of a query; these as a client sends them."""
-    (chunk,) = map(read, sent(query, 3))
+    (chunk,) = map(read, query_chunks(query, 3))
     columns = ", ".join(f"v{at} {kind.sql}" for at, kind in enumerate(chunk.types))
     session.execute(f"CREATE TABLE t ({columns}) SHARD BY HASH (v0) SHARDS 2")
     return chunk

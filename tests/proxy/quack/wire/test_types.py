@@ -6,8 +6,8 @@ import duckdb
 import pytest
 
 from duckraft.engine.errors import NotSupportedError, ProgrammingError
-from duckraft.proxy.quack.wire import known_to, logical_type
-from tests.proxy.quack.wire.ways import ODD_VALUES
+from duckraft.proxy.quack.wire import logical_type, type_for_version
+from tests.proxy.quack.wire.round_trip import ODD_VALUES
 
 
 def test_the_sql_of_every_type_means_that_type() -> None:
@@ -40,13 +40,13 @@ def test_a_name_that_a_client_has_made_up_is_refused(name: str) -> None:
 
 def test_version_1_has_no_tuples_and_no_nanoseconds_with_a_zone() -> None:
     kind = logical_type("TUPLE(TIMESTAMPTZ_NS, INTEGER)[]")
-    assert known_to(kind, 3) == known_to(kind, 3, is_stored=True) == kind
+    assert type_for_version(kind, 3) == type_for_version(kind, 3, is_stored=True) == kind
     stored = logical_type("STRUCT(element1 TIMESTAMPTZ, element2 INTEGER)[]")
-    assert known_to(kind, 1, is_stored=True) == stored
-    told = known_to(kind, 1).child
+    assert type_for_version(kind, 1, is_stored=True) == stored
+    told = type_for_version(kind, 1).child
     assert (told.id, told.children, told.names) == (stored.child.id, stored.child.children, ("", ""))
 
 
 def test_version_1_has_no_struct_without_members() -> None:
     with pytest.raises(NotSupportedError, match="does not support an empty STRUCT"):
-        known_to(logical_type("STRUCT[]"), 1)
+        type_for_version(logical_type("STRUCT[]"), 1)

@@ -8,8 +8,8 @@ import pytest
 
 from duckraft.engine.errors import Error, NotSupportedError
 from tests.proxy.quack.wire.duckdb_log import Log
+from tests.proxy.quack.wire.round_trip import arrived, query_chunks, read
 from tests.proxy.quack.wire.vectors import chunk, fixed, lists, members, strings
-from tests.proxy.quack.wire.ways import arrived, read, sent
 
 KEPT = {
     "BOOL_TRUE": "true",
@@ -53,7 +53,7 @@ def test_values_keep_their_types_both_ways(tmp_path: Path) -> None:
     log = Log(tmp_path, query)
     own = log.replayed(log.chunks, f"SELECT {TOLD} FROM logged.t")
     assert [kind for _, kind in own] == list(KEPT)
-    assert log.replayed(sent(query, 3), f"SELECT {TOLD} FROM logged.t") == own
+    assert log.replayed(query_chunks(query, 3), f"SELECT {TOLD} FROM logged.t") == own
     assert arrived(log.chunks, TOLD) == own
 
 
@@ -61,7 +61,7 @@ def test_types_that_parquet_lacks_keep_their_values(tmp_path: Path) -> None:
     query = query_of(list(WIDENED))
     log, texts = Log(tmp_path, query), "SELECT v0::VARCHAR FROM logged.t"
     own = log.replayed(log.chunks, texts)
-    assert log.replayed(sent(query, 3), texts) == arrived(log.chunks, "v0::VARCHAR") == own
+    assert log.replayed(query_chunks(query, 3), texts) == arrived(log.chunks, "v0::VARCHAR") == own
 
 
 @pytest.mark.parametrize(
@@ -71,7 +71,7 @@ def test_values_that_parquet_lacks_are_refused(value: str, tmp_path: Path) -> No
     with pytest.raises(NotSupportedError, match="inside a VARIANT"):
         arrived(Log(tmp_path, query_of([value])).chunks)
     with pytest.raises(Error):
-        sent(query_of([value]), 3)
+        query_chunks(query_of([value]), 3)
 
 
 def variant(children: list[int], nodes: list[tuple[int, int]], data: bytes) -> bytes:

@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from duckraft.engine.errors import OperationalError
-from tests.proxy.quack.wire.captured import COLUMNS, column_chunk
+from tests.proxy.quack.wire.capture_files import COLUMNS, column_chunk
 from tests.proxy.quack.wire.duckdb_log import Log
+from tests.proxy.quack.wire.round_trip import MANY_ROWS, ODD_VALUES, arrived, expected, read
 from tests.proxy.quack.wire.vectors import (
     chunk,
     constant,
@@ -21,7 +22,6 @@ from tests.proxy.quack.wire.vectors import (
     sequence,
     strings,
 )
-from tests.proxy.quack.wire.ways import MANY_ROWS, ODD_VALUES, arrived, expected, read
 
 
 @pytest.mark.slow

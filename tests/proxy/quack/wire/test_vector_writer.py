@@ -9,15 +9,23 @@ import pyarrow as pa
 import pytest
 
 from duckraft.proxy.quack import wire
-from tests.proxy.quack.wire.captured import COLUMNS, column_chunk
+from tests.proxy.quack.wire.capture_files import COLUMNS, column_chunk
 from tests.proxy.quack.wire.duckdb_log import Log
-from tests.proxy.quack.wire.ways import MANY_ROWS, ODD_VALUES, arrived, expected, printed, read, sent
+from tests.proxy.quack.wire.round_trip import (
+    MANY_ROWS,
+    ODD_VALUES,
+    arrived,
+    comparison_query,
+    expected,
+    query_chunks,
+    read,
+)
 
 
 def test_each_column_of_all_types_is_as_captured_byte_for_byte() -> None:
     for version, item in COLUMNS:
         query = f'SELECT "{item["column"]}" FROM test_all_types()'
-        assert sent(query, version) == [column_chunk(item)], (version, item["column"])
+        assert query_chunks(query, version) == [column_chunk(item)], (version, item["column"])
 
 
 @pytest.mark.slow
@@ -26,15 +34,17 @@ def test_duckdb_reads_all_types(version: int, tmp_path: Path) -> None:
     unknown = " EXCLUDE (timestamp_tz_ns, tuple, empty_struct)" if version == 1 else ""
     odd = [f"{value} AS v{at}" for at, value in enumerate(ODD_VALUES) if version > 1 or "_NS" not in value]
     query = f"SELECT *{unknown}, {', '.join(odd)} FROM test_all_types()"
-    assert Log(tmp_path, query).replayed(sent(query, version), printed("FROM logged.t")) == expected(query)
+    assert Log(tmp_path, query).replayed(
+        query_chunks(query, version), comparison_query("FROM logged.t")
+    ) == expected(query)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("version", wire.VERSIONS)
 def test_duckdb_reads_chunks_that_were_cut_out_of_slices(version: int, tmp_path: Path) -> None:
-    chunks = sent(MANY_ROWS, version, batch_rows=2051)
+    chunks = query_chunks(MANY_ROWS, version, batch_rows=2051)
     assert [read(chunk).rows for chunk in chunks] == [2048, 3, 2048, 3, 898]
-    assert Log(tmp_path, MANY_ROWS).replayed(chunks, printed("FROM logged.t")) == expected(MANY_ROWS)
+    assert Log(tmp_path, MANY_ROWS).replayed(chunks, comparison_query("FROM logged.t")) == expected(MANY_ROWS)
 
 
 def test_duckdb_reads_constant_nulls(tmp_path: Path) -> None:
@@ -59,7 +69,7 @@ def test_the_index_of_an_enum_is_as_wide_as_duckdb_has_it(count: int, tmp_path: 
 
 def test_version_1_has_microseconds_for_nanoseconds() -> None:
     query = "SELECT unnest(['2026-01-02 03:04:05.678901234+00', 'infinity', '-infinity'])::TIMESTAMPTZ"
-    assert arrived(sent(f"{query}_NS", 1)) == expected(query)
+    assert arrived(query_chunks(f"{query}_NS", 1)) == expected(query)
 
 
 @pytest.mark.parametrize("version", wire.VERSIONS)

@@ -31,8 +31,8 @@ def strings(*values: bytes) -> str:
 
 
 def lists(size: int, entries: list[tuple[int, int]], child: str, valid: tuple[int, ...] = ()) -> str:
-    told = "".join(f"6400{number(offset)} 6500{number(length)} ffff" for offset, length in entries)
-    return f"{mask(*valid)} 6800{number(size)} 6900{number(len(entries))}{told} 6a00{child} ffff"
+    encoded = "".join(f"6400{number(offset)} 6500{number(length)} ffff" for offset, length in entries)
+    return f"{mask(*valid)} 6800{number(size)} 6900{number(len(entries))}{encoded} 6a00{child} ffff"
 
 
 def members(*vectors: str, valid: tuple[int, ...] = ()) -> str:

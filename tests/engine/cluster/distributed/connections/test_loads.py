@@ -48,7 +48,7 @@ def test_only_the_coordinator_computes_where_rows_belong(both: Both, clause: str
     both.create("t", COLUMNS.replace("PRIMARY KEY", "") if "EVENLY" in clause else COLUMNS, clause)
     with (
         patch.object(Load, "numbered_query", autospec=True, side_effect=Load.numbered_query) as in_sql,
-        patch.object(load, "_placed", wraps=load._placed) as in_arrow,
+        patch.object(load, "_with_shard_numbers", wraps=load._with_shard_numbers) as in_arrow,
     ):
         both.change(INSERT)
     tables = [call.args[0].table for call in in_sql.call_args_list + in_arrow.call_args_list]

@@ -111,7 +111,7 @@ def test_the_primary_reads_for_a_replica_that_cannot(session, watched, sqlstate)
 
 
 @pytest.mark.parametrize(("sql", "word"), [(SUM, PARTIAL_SUM), (JOIN, "TEMP TABLE"), (JOIN, "count_star()")])
-def test_a_query_begins_anew_if_a_node_is_lost_before_there_are_rows(
+def test_a_query_begins_again_if_a_node_is_lost_before_there_are_rows(
     session, plain, watched, sql, word
 ) -> None:
     lost = iter([True])
@@ -151,7 +151,7 @@ def test_a_loss_while_rows_are_sent_is_not_told_as_that_of_the_client(
         raise OperationalError("the connection was lost", sqlstate="08006", outcome_known=False)
 
     session.execute(begin)
-    monkeypatch.setattr(type(home.gateway.groups.opened[0]), "hand_in", lose)
+    monkeypatch.setattr(type(home.gateway.groups.opened[0]), "upload_rows", lose)
     with pytest.raises(OperationalError) as caught:
         session.execute("INSERT INTO t (id) FROM range(2000, 2010)")
     assert caught.value.sqlstate == sqlstate

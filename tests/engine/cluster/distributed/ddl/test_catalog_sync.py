@@ -61,7 +61,7 @@ DEFINED = [
 
 
 @pytest.mark.parametrize("query", DEFINED)
-def test_a_table_over_groups_is_described_as_an_ordinary_one(
+def test_a_distributed_table_is_described_as_an_ordinary_one(
     session: Session, ordinary: Session, query: str
 ) -> None:
     assert session.execute(query).fetchall() == ordinary.execute(query).fetchall()

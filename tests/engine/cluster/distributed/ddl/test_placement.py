@@ -115,7 +115,9 @@ def test_few_shards_go_to_the_groups_that_hold_least(three: Session) -> None:
 def test_few_shards_keep_away_from_groups_that_are_busy_or_silent(
     three: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(placement, "ask_groups", lambda *_: {"g2": [(0, 50_000)], "g3": [(0, 20)]})
+    monkeypatch.setattr(
+        placement, "query_available_groups", lambda *_: {"g2": [(0, 50_000)], "g3": [(0, 20)]}
+    )
     assert placed(three, "SHARD BY HASH (id) SHARDS 1") == ("g3",)
     assert placed(three, "SHARD BY HASH (id) SHARDS 2") == ("g2", "g3")
 

@@ -12,7 +12,7 @@ import pytest
 from duckraft.engine.catalog.catalogs import Catalogs
 from duckraft.engine.cluster.distributed.ddl import schema_changes
 from duckraft.engine.cluster.distributed.ddl.schema_changes import finish
-from duckraft.engine.cluster.distributed.transactions.commit_driver import settle_group
+from duckraft.engine.cluster.distributed.transactions.commit_driver import resolve_abandoned
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, IntegrityError, OperationalError
 from duckraft.engine.executor.remote.group_sessions import GroupSessions, sessions_of
@@ -68,7 +68,7 @@ def lose_at_each_step(sql: str, home: Database, monkeypatch: pytest.MonkeyPatch)
         home.gateway.views.create_stubs(home.gateway.catalog.grouped.values())  # As a node that starts again.
         with home.session() as other:
             for group in (*home.gateway.groups.names(), HOME):
-                settle_group(sessions_of(other.context), group, 0)
+                resolve_abandoned(sessions_of(other.context), group, 0)
             finish(other.context)
         yield steps
 

@@ -138,7 +138,7 @@ def test_a_node_that_is_not_the_primary_brings_its_file(both: Both, tmp_path: Pa
         assert node.primary.session().execute("SELECT sum(id) FROM u").fetchall() == [(6,)]
         # It reads a table over groups by itself, and the primary makes the new one.
         node.database.gateway.catalogs.adopt(
-            node.database.catalog.with_grouped(one := node.primary.catalog.grouped["main", "u"])
+            node.database.catalog.with_distributed(one := node.primary.catalog.grouped["main", "u"])
         )
         node.database.gateway.views.create_stubs([one])
         node.database.session().execute(f"CREATE OR REPLACE TABLE u {BY_ID} AS SELECT id * 2 AS id FROM u")

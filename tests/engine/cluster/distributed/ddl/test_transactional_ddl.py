@@ -9,7 +9,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.executor.remote.group_sessions import sessions_of
 from duckraft.engine.session import Session
 from duckraft.engine.transactions.distributed.steps import HOME, Commit, End
-from tests.engine.commands.ddl.transactional.migration import left_over, run
+from tests.engine.commands.ddl.transactional.migration import orphaned_objects, run
 from tests.engine.gateway.support import error_of, rows
 
 pytestmark = pytest.mark.slow
@@ -30,7 +30,7 @@ CHANGES = [
 def seen(session: Session, groups: dict[str, Database]) -> object:
     listed = rows(session, "SELECT table_name, sql, index_count FROM duckdb_tables() ORDER BY 1")
     for database in (session.database, *groups.values()):
-        assert session.in_transaction or left_over(database) == []
+        assert session.in_transaction or orphaned_objects(database) == []
     return listed, [rows(session, f"SELECT count(*), sum(hash(r)) FROM (FROM {one[0]}) r") for one in listed]
 
 
@@ -111,7 +111,7 @@ def test_a_coordinator_that_is_gone_leaves_it_to_the_deciding_group(
     monkeypatch: pytest.MonkeyPatch,
     is_decided: bool,
 ) -> None:
-    before, ask = seen(session, groups), commit_driver._ask
+    before, ask = seen(session, groups), commit_driver._perform_commit_step
 
     def dying(context, sessions, wanted):
         if isinstance(wanted, End if is_decided else Commit):
@@ -121,12 +121,12 @@ def test_a_coordinator_that_is_gone_leaves_it_to_the_deciding_group(
     run(session, "BEGIN", *CHANGES[:6])
     after = seen(session, groups)
     with monkeypatch.context() as patch:
-        patch.setattr(commit_driver, "_ask", dying)
+        patch.setattr(commit_driver, "_perform_commit_step", dying)
         with pytest.raises(KeyboardInterrupt):
             session.execute("COMMIT")
     other = home.session()
     assert [
-        commit_driver.settle_group(sessions_of(other.context), one, 0) for one in ("north", "west", HOME)
+        commit_driver.resolve_abandoned(sessions_of(other.context), one, 0) for one in ("north", "west", HOME)
     ] == [1] * 3
     assert seen(other, groups) == (after if is_decided else before)
 

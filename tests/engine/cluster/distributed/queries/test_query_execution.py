@@ -164,7 +164,7 @@ def test_nothing_is_left_of_a_query_that_is_cancelled_while_rows_move(
     joined: Both, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     joined.check(MOVING[0])
-    kind = type(joined.doors.opened[0])
+    kind = type(joined.group_service.opened[0])
     take = kind.take
 
     def cancelling(self: Any, *arguments: Any) -> None:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from duckraft.engine.cluster.distributed.transactions.commit_driver import forget_decisions, settle_group
+from duckraft.engine.cluster.distributed.transactions.commit_driver import forget_decisions, resolve_abandoned
 from duckraft.engine.database import Database
 from duckraft.engine.errors import (
     Error,
@@ -41,7 +41,7 @@ def home() -> Iterator[Database]:
 
 
 def settle(session: Session) -> int:
-    return sum(settle_group(sessions_of(session.context), group, older_than_s=0) for group in GROUPS)
+    return sum(resolve_abandoned(sessions_of(session.context), group, older_than_s=0) for group in GROUPS)
 
 
 def count(session: Session) -> int:

@@ -21,7 +21,7 @@ from duckraft.engine.tasks import complete
 from duckraft.engine.transactions import commit_pauses
 from duckraft.engine.transactions.commit_pauses import CommitPause, CommitPauses
 from duckraft.engine.transactions.prepared import PreparedTransactions
-from tests.engine.cluster.distributed.bank import add, once_let_go, transfer
+from tests.engine.cluster.distributed.bank import add, after_next_snapshot, transfer
 from tests.engine.cluster.distributed.in_process import InProcess, _Session
 from tests.engine.transactions.test_commit_pauses import committing
 
@@ -251,7 +251,7 @@ def test_read_committed_sees_one_moment_also_when_it_has_changed_groups(
     session.execute("INSERT INTO accounts VALUES ('e2', 3, 1)")
     session.execute("INSERT INTO accounts VALUES ('w2', 4, 1)")
     transfer(other, "e", "w")
-    once_let_go(monkeypatch, lambda: transfer(other, "e", "w"))
+    after_next_snapshot(monkeypatch, lambda: transfer(other, "e", "w"))
     assert session.execute(found).fetchall() == [(90,), (110,), (1,), (1,)]
     assert session.execute("SELECT balance FROM accounts WHERE place = 'e'").fetchall() == [(80,)]
     add(session, "w", 1)

@@ -8,7 +8,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from duckraft.engine.cluster.distributed.transactions.deadlocks import end_deadlocks
+from duckraft.engine.cluster.distributed.transactions.deadlocks import break_deadlocks
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from tests.engine.cluster.distributed.bank import add, balances
@@ -53,7 +53,7 @@ def test_the_youngest_of_a_circle_gives_way(count: int) -> None:
             for one in running:
                 one.add_done_callback(lambda _: is_over.set())
             while not is_over.wait(0.2):
-                ended += end_deadlocks(session.context)
+                ended += break_deadlocks(session.context)
             assert [one.result(WAIT_S) for one in running] == [""] * (count - 1) + ["40P01"]
             assert ended == 1
 
@@ -66,7 +66,7 @@ def test_a_circle_through_a_table_that_is_not_over_groups_is_found(bank: Databas
     with ThreadPoolExecutor() as pool:
         goes_on, gives_way = pool.submit(add, older, "e", 2), pool.submit(add, younger, "till", 2)
         while wait([goes_on], 0.2).not_done:
-            end_deadlocks(watching.context)
+            break_deadlocks(watching.context)
         assert gives_way.exception(WAIT_S).sqlstate == "40P01"
     older.execute("COMMIT")
     assert balances(older) == (101, 102, 100)

@@ -6,7 +6,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import LockTimeoutError, OperationalError
-from tests.engine.cluster.distributed.bank import add, balances, once_let_go, transfer
+from tests.engine.cluster.distributed.bank import add, after_next_snapshot, balances, transfer
 from tests.engine.gateway.support import error_of, rows
 
 pytestmark = pytest.mark.slow
@@ -27,7 +27,7 @@ def test_a_query_sees_nothing_of_what_commits_while_it_runs(
     session, other = bank.session(), bank.session()
     for sql in ["BEGIN", *changes] if changes else ():
         session.execute(sql)
-    once_let_go(monkeypatch, lambda: transfer(other, "till", "e"))
+    after_next_snapshot(monkeypatch, lambda: transfer(other, "till", "e"))
     assert balances(session) == (100, 100, 100)
     assert balances(session) == (90, 110, 100)
     transfer(other, "till", "e")

@@ -14,7 +14,7 @@ from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.session import Session
 from duckraft.engine.transactions.distributed.steps import HOME
 from tests.engine.cluster.distributed.bank import GROUPS, add, balances, transfer
-from tests.engine.consensus.coordination.patience import until
+from tests.engine.consensus.coordination.wait import until
 from tests.engine.gateway.support import error_of, rows
 
 
@@ -90,7 +90,7 @@ def test_a_key_that_is_checked_by_commit_undoes_the_groups(bank: Database) -> No
 def test_what_a_coordinator_has_left_here_is_settled(
     bank: Database, monkeypatch: pytest.MonkeyPatch, steps: int, is_committed: bool
 ) -> None:
-    asking, asked = commit_driver._ask, []
+    asking, asked = commit_driver._perform_commit_step, []
 
     def and_then_goes(context, sessions, wanted):
         answer = yield from asking(context, sessions, wanted)
@@ -100,16 +100,16 @@ def test_what_a_coordinator_has_left_here_is_settled(
         return answer
 
     with monkeypatch.context() as patched, bank.session() as gone:
-        patched.setattr(commit_driver, "_ask", and_then_goes)
+        patched.setattr(commit_driver, "_perform_commit_step", and_then_goes)
         with pytest.raises(Gone):
             transfer(gone, "till", "e")
     session, expected = bank.session(), (90, 110, 100) if is_committed else (100, 100, 100)
     sessions = sessions_of(session.context)
     commit_driver.forget_decisions(sessions, GROUPS, commit_driver.forget_decisions(sessions, GROUPS, {}))
     if steps == 3:  # Else a reader would have finished it.
-        assert commit_driver.settle_group(sessions, HOME, older_than_s=0) == 1
+        assert commit_driver.resolve_abandoned(sessions, HOME, older_than_s=0) == 1
     assert balances(session) == expected
-    assert commit_driver.settle_group(sessions, HOME, older_than_s=0) == (steps == 2)
+    assert commit_driver.resolve_abandoned(sessions, HOME, older_than_s=0) == (steps == 2)
     assert balances(session) == expected
     assert not bank.gateway.transactions.active
 
@@ -135,7 +135,7 @@ def prepare(session: Session, name: str, places: str, level: str = "READ COMMITT
 
 def settle(session: Session) -> int:
     sessions = sessions_of(session.context)
-    return sum(commit_driver.settle_group(sessions, group, older_than_s=0) for group in (HOME, *GROUPS))
+    return sum(commit_driver.resolve_abandoned(sessions, group, older_than_s=0) for group in (HOME, *GROUPS))
 
 
 @pytest.mark.quick_cases(1)
@@ -166,7 +166,7 @@ def test_a_prepared_transaction_waits_for_its_user(bank: Database, level: str) -
 def test_an_interrupted_prepare_commits_only_if_it_was_complete(
     bank: Database, monkeypatch: pytest.MonkeyPatch, steps: int
 ) -> None:
-    asking, asked = commit_driver._ask, []
+    asking, asked = commit_driver._perform_commit_step, []
 
     def and_then_goes(*arguments):
         asked.append((yield from asking(*arguments)))
@@ -174,7 +174,7 @@ def test_an_interrupted_prepare_commits_only_if_it_was_complete(
             raise Gone
 
     with monkeypatch.context() as patched, bank.session() as gone:
-        patched.setattr(commit_driver, "_ask", and_then_goes)
+        patched.setattr(commit_driver, "_perform_commit_step", and_then_goes)
         with pytest.raises(Gone):
             prepare(gone, "x", "till e w")
     session, is_complete = bank.session(), steps == 4

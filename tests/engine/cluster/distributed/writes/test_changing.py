@@ -9,7 +9,7 @@ import duckdb
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.results.query_start import exactly
+from duckraft.engine.gateway.results.query_start import exact_arrow
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import error_of, rows
 
@@ -84,7 +84,7 @@ def test_the_rows_are_those_of_one_duckdb(session: Session, table: str, script: 
         for sql in SETUP:
             plain.execute(re.sub(r"SHARD BY HASH \(\w+\)|ON ALL NODES|REFERENCE", "", sql))
         for sql in script.split(";"):
-            session.execute(sql, arrow=exactly)  # As PostgreSQL's protocol asks.
+            session.execute(sql, arrow=exact_arrow)  # As PostgreSQL's protocol asks.
             plain.execute(sql)
         query = f"FROM {table} ORDER BY ALL"
         assert rows(session, query) == plain.execute(query).fetchall()

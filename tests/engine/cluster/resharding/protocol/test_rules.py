@@ -65,13 +65,13 @@ def test_catching_up_compares_though_nothing_was_written() -> None:
 
 
 def test_many_keys_are_copied_in_parts() -> None:
-    found = asked(rules.follow(MOVE), {Take("a"): [keys(rules.KEYS_AT_ONCE + 1)]})
-    assert [len(one.scope.keys) for one in found if isinstance(one, Write)] == [rules.KEYS_AT_ONCE, 1]
+    found = asked(rules.copy_recent_writes(MOVE), {Take("a"): [keys(rules.KEYS_PER_BATCH + 1)]})
+    assert [len(one.scope.keys) for one in found if isinstance(one, Write)] == [rules.KEYS_PER_BATCH, 1]
 
 
 def test_a_key_with_many_rows_is_compared() -> None:
     scope = Scope(0, (0,))
-    found = asked(rules.follow(MOVE), {Take("a"): [keys(1)], Read("a", scope, 10): [None]})
+    found = asked(rules.copy_recent_writes(MOVE), {Take("a"): [keys(1)], Read("a", scope, 10): [None]})
     assert found == [Take("a"), Read("a", scope, 10), Compare(scope, 4)]
 
 

@@ -98,7 +98,7 @@ def seen(session: Session) -> dict[str, object]:
     }
 
 
-def left_over(database: Database) -> list[object]:
+def orphaned_objects(database: Database) -> list[object]:
     """Return what a DDL transaction has left behind: uncommitted catalog state, and shard tables not in the catalog."""
     catalog = database.catalog
     with database.gateway.internal_connection() as connection:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.database import Database
-from tests.engine.commands.ddl.transactional.migration import left_over, run
+from tests.engine.commands.ddl.transactional.migration import orphaned_objects, run
 from tests.engine.gateway.support import error_of, rows
 
 pytestmark = pytest.mark.sql("embedded", "server")  # Distributed tables roll DDL back in another way.
@@ -52,5 +52,5 @@ def test_rows_come_back_if_it_turns_out_later(database: Database, caplog: pytest
     run(session, "SET GLOBAL TimeZone = 'UTC'", *AT_NINE, "BEGIN", "DROP TABLE t")
     run(database.session(), "SET GLOBAL TimeZone = 'Asia/Tokyo'")
     run(session, "ROLLBACK")
-    assert (rows(session, "SELECT count(*) FROM t"), left_over(database)) == ([(1,)], [])
+    assert (rows(session, "SELECT count(*) FROM t"), orphaned_objects(database)) == ([(1,)], [])
     assert 'restored table "t" without CHECK' in caplog.text

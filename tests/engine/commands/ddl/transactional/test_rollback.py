@@ -17,7 +17,14 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.session import Session
 from tests.engine.commands.ddl.transactional import migration
-from tests.engine.commands.ddl.transactional.migration import CHANGES, DEADLY, SETUP, left_over, run, seen
+from tests.engine.commands.ddl.transactional.migration import (
+    CHANGES,
+    DEADLY,
+    SETUP,
+    orphaned_objects,
+    run,
+    seen,
+)
 from tests.engine.executor.support import until
 from tests.engine.gateway.support import error_of, rows
 
@@ -45,7 +52,7 @@ def test_a_crash_at_its_end(made: tuple[Path, dict, dict], tmp_path: Path, point
     assert subprocess.run(command, env=environment, timeout=120, check=False).returncode == -signal.SIGKILL
     with Database.open(path) as database:
         expected = made[2] if point == "definitions-committed" else made[1]
-        assert (seen(database.session()), left_over(database)) == (expected, [])
+        assert (seen(database.session()), orphaned_objects(database)) == (expected, [])
 
 
 def test_a_crash_whenever_the_catalog_is_saved(
@@ -78,7 +85,7 @@ def test_a_crash_whenever_the_catalog_is_saved(
     assert len(copies) > 80
     for copy in filter(None, copies):
         with Database.open(copy) as database:
-            assert (seen(database.session()), left_over(database)) == (made[1], []), copy.name
+            assert (seen(database.session()), orphaned_objects(database)) == (made[1], []), copy.name
 
 
 def test_a_rollback_that_fails_is_finished_by_whoever_comes_next(
@@ -98,7 +105,7 @@ def test_a_rollback_that_fails_is_finished_by_whoever_comes_next(
             run(other, "DELETE FROM kinds WHERE kind = 'c'")
             for sql in ("FROM shop.items", "DELETE FROM people", "DROP TABLE notes"):
                 assert error_of(other, sql).sqlstate == "53100"
-        assert (rows(other, "SELECT count(*) FROM shop.items"), left_over(database)) == ([(7,)], [])
+        assert (rows(other, "SELECT count(*) FROM shop.items"), orphaned_objects(database)) == ([(7,)], [])
         assert seen(other) == made[1]
 
 
@@ -106,7 +113,7 @@ def test_a_session_that_ends_takes_its_definitions_along(database: Database, ses
     before = seen(session)
     run(session, "BEGIN", *CHANGES[:7])
     session.close()
-    assert (left_over(database), seen(database.session())) == ([], before)
+    assert (orphaned_objects(database), seen(database.session())) == ([], before)
 
 
 def test_a_transaction_that_is_ended_from_outside_is_undone_at_once(
@@ -116,7 +123,7 @@ def test_a_transaction_that_is_ended_from_outside_is_undone_at_once(
     run(session, "BEGIN", *CHANGES[:7], "SET idle_in_transaction_session_timeout = '10ms'")
     until(lambda: database.catalog.uncommitted is None)
     assert error_of(session, "COMMIT").sqlstate == "25P03"
-    assert (seen(session), left_over(database)) == (before, [])
+    assert (seen(session), orphaned_objects(database)) == (before, [])
 
 
 @pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
@@ -134,4 +141,4 @@ def test_prepared_by_name_it_outlives_the_process(
         run(session, "SET lock_timeout = '10ms'")
         assert error_of(session, "FROM people").sqlstate == "55P03"
         run(session, f"{end} PREPARED 'p'")
-        assert (left_over(database), seen(session)) == ([], made[2 if end == "COMMIT" else 1])
+        assert (orphaned_objects(database), seen(session)) == ([], made[2 if end == "COMMIT" else 1])

@@ -9,7 +9,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
-from tests.engine.commands.ddl.transactional.migration import CHANGES, SETUP, left_over, run, seen
+from tests.engine.commands.ddl.transactional.migration import CHANGES, SETUP, orphaned_objects, run, seen
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.legacy_tables import legacy_tables
 
@@ -70,7 +70,7 @@ def test_rollback_undoes_each_kind_of_change(database: Database, session: Sessio
         ],
     ]:
         run(session, "BEGIN", *statements, "ROLLBACK")
-        assert (seen(session), left_over(database)) == (before, []), statements
+        assert (seen(session), orphaned_objects(database)) == (before, []), statements
     run(session, "DELETE FROM notes WHERE n = 1", "DELETE FROM pets", "DELETE FROM people WHERE name = 'P3'")
     assert rows(session, "SELECT (SELECT count(*) FROM notes), count(*) FROM people") == [(8, 19)]
     assert error_of(session, "INSERT INTO things VALUES (2, 'z')").sqlstate == "23503"
@@ -86,7 +86,7 @@ def test_a_transaction_sees_what_it_does_and_ends_as_a_whole(
         run(session, f"BEGIN ISOLATION LEVEL {level}", "SELECT count(*) FROM people", *CHANGES)
         assert seen(session) == alone(len(CHANGES))
         run(session, end)
-        assert (seen(session), left_over(database)) == (alone(count), [])
+        assert (seen(session), orphaned_objects(database)) == (alone(count), [])
 
 
 @pytest.mark.slow
@@ -102,7 +102,7 @@ def test_it_goes_back_to_savepoints_and_on_from_there(
         run(session, f"ROLLBACK TO s{at}")
         assert seen(session) == alone(at), at
     run(session, *CHANGES[2:6], "COMMIT")
-    assert (seen(session), left_over(database)) == (alone(6), [])
+    assert (seen(session), orphaned_objects(database)) == (alone(6), [])
 
 
 @pytest.mark.slow
@@ -110,7 +110,7 @@ def test_it_goes_back_to_savepoints_and_on_from_there(
 def test_a_migration_that_fails_leaves_nothing(database: Database, session: Session) -> None:
     run(session, "BEGIN", *CHANGES[:7])
     assert error_of(session, "ALTER TABLE fresh ALTER v TYPE INTEGER").sqlstate == "22P02"
-    assert (seen(database.session()), left_over(database)) == (alone(0), [])
+    assert (seen(database.session()), orphaned_objects(database)) == (alone(0), [])
     assert error_of(session, "CREATE TABLE more (a INTEGER)").sqlstate == "25P02"
     assert session.execute("COMMIT").tag == "ROLLBACK"
 

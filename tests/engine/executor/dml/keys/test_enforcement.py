@@ -130,7 +130,7 @@ def test_changes_do_what_they_do_in_sqlite(
     if seed % 2:  # Two values are many.
         for module in (checks, actions, differences, enforcement):
             monkeypatch.setattr(module, "MAX_LISTED_VALUES", 1)
-        monkeypatch.setattr(differences, "_MOST_READ", 2)
+        monkeypatch.setattr(differences, "_MAX_ROWS_READ", 2)
     with Database.open(tmp_path / "database") as database, database.session() as session:
         play(session, seed, 40)
         shutil.copytree(tmp_path / "database", tmp_path / "crashed")

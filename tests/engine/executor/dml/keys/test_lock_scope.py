@@ -6,7 +6,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
-from tests.engine.executor.support import Beside, until
+from tests.engine.executor.support import BackgroundSession, until
 from tests.engine.gateway.support import error_of, rows
 
 pytestmark = pytest.mark.sql
@@ -54,7 +54,7 @@ def test_an_insert_that_waits_for_a_parent_keeps_no_cascade_waiting(
     session.execute("BEGIN")
     session.execute("DELETE FROM p WHERE id = 1")
     session.execute("INSERT INTO c VALUES (2)")
-    with Beside(database, "INSERT INTO c VALUES (1)") as inserting:
+    with BackgroundSession(database, "INSERT INTO c VALUES (1)") as inserting:
         until(lambda: any(not lock.granted for lock in database.gateway.transactions.locks.snapshot()))
         session.execute("DELETE FROM p WHERE id = 2")
         session.execute("COMMIT")

@@ -45,7 +45,7 @@ def test_an_invalid_path_fails_although_no_row_matches(session):
 
 
 def test_serial_keys_are_reserved_before_they_are_returned(database, session, monkeypatch):
-    monkeypatch.setattr("duckraft.engine.gateway.sequence_blocks.BLOCK", 3)
+    monkeypatch.setattr("duckraft.engine.gateway.sequence_blocks.BLOCK_SIZE", 3)
     session.execute("CREATE SEQUENCE keys")
     session.execute("CREATE TABLE s (id INT PRIMARY KEY DEFAULT nextval('keys'), n INT)")
     for _ in range(12):

@@ -24,7 +24,7 @@ TOTAL = "SELECT sum(n) FROM t WHERE id BETWEEN ? AND ?"
 
 @pytest.fixture
 def filled(session, monkeypatch):
-    monkeypatch.setattr(row_cache, "_SETTLED_MISSES", 0)
+    monkeypatch.setattr(row_cache, "_WARMUP_MISSES", 0)
     session.execute("CREATE TABLE t (id INT PRIMARY KEY, n INT, name VARCHAR, price DECIMAL(6, 2))")
     session.execute("INSERT INTO t SELECT range, 10, 'n' || range % 3, nullif(range, 2) / 2 FROM range(20)")
     return session

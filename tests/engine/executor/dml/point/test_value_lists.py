@@ -21,7 +21,7 @@ def test_negative_decimals_keep_all_their_digits(session: Session) -> None:
     assert found == [(Decimal(value),)]
 
 
-def test_a_list_counts_as_one_transaction_on_whichever_road(database: Database, session: Session) -> None:
+def test_a_list_counts_as_one_transaction_on_whichever_path(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE t (k INTEGER, v VARCHAR) SHARD BY HASH (k) SHARDS 2")
     outcomes = database.gateway.transactions.outcomes
     for values in ("'a'", "upper('a')", "7"):

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from duckraft.engine.postgres.dialect.additions import is_about_catalog, translated
+from duckraft.engine.postgres.dialect.additions import translated, uses_pg_catalog
 from duckraft.engine.postgres.dialect.additions.catalog_queries import RewriteContext, rewritten
 from tests.engine.postgres.pg_catalog.support import Asking
 
@@ -177,4 +177,4 @@ def test_a_list_in_from_has_the_name_that_it_is_given(ask: Asking) -> None:
 def test_numbers_are_those_of_postgresql(ask: Asking, sql: str, expected: str) -> None:
     found = translated(ask.session.context, sql)
     assert re.sub(r' AS "\w+"', "", found) == expected
-    assert not is_about_catalog(found)
+    assert not uses_pg_catalog(found)

@@ -136,7 +136,7 @@ def test_rows_in_a_select_list_are_taken_apart(ask: Asking) -> None:
     assert sorted(rows) == [(0, 0, "SELECT", False), (10, 10, "SELECT", True), (10, 10, "UPDATE", False)]
 
 
-def test_the_rights_of_each_row_stand_in_a_from(ask: Asking) -> None:
+def test_the_privileges_of_each_row_stand_in_a_from(ask: Asking) -> None:
     rows = ask(
         f"SELECT a.grantee, a.is_grantable FROM (SELECT {_RIGHTS} AS acl) AS x, aclexplode(x.acl) AS a"
         " WHERE a.privilege_type = 'SELECT' ORDER BY 1"

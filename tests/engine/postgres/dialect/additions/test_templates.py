@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.postgres.dialect.additions.templates import to_read, to_write
+from duckraft.engine.postgres.dialect.additions.templates import strftime_format, strptime_format
 
 
 @pytest.mark.parametrize(
@@ -32,7 +32,7 @@ from duckraft.engine.postgres.dialect.additions.templates import to_read, to_wri
     ],
 )
 def test_what_to_char_writes(template: str, expected: tuple[str, str] | None) -> None:
-    assert to_write(template) == expected
+    assert strftime_format(template) == expected
 
 
 @pytest.mark.parametrize(
@@ -40,4 +40,4 @@ def test_what_to_char_writes(template: str, expected: tuple[str, str] | None) ->
     [("FMDD month YYYY", "%d %B %Y"), ("DD/MM/YY", None), ("YYYYMMDD", "%Y%m%d"), ("HH24:MI", None)],
 )
 def test_what_to_date_reads(template: str, expected: str | None) -> None:
-    assert to_read(template) == (expected and (expected, ""))
+    assert strptime_format(template) == (expected and (expected, ""))

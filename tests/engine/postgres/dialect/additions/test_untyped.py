@@ -6,7 +6,7 @@ import pytest
 
 from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.postgres.dialect.additions import translated
-from duckraft.engine.postgres.dialect.additions.untyped import types_of_texts
+from duckraft.engine.postgres.dialect.additions.untyped import complex_parameter_types
 from tests.engine.postgres.pg_catalog.support import Asking
 
 pytestmark = pytest.mark.sql("embedded", "distributed")
@@ -69,7 +69,9 @@ def test_other_texts_stay_as_they_are(photos: Asking, sql: str) -> None:
 
 def test_the_places_of_parameters_tell_their_types(photos: Asking) -> None:
     context = photos.session.context
-    assert types_of_texts(context, "INSERT INTO photos (id, raw, note, tags) VALUES ($1, $2, $3, $4)") == {
+    assert complex_parameter_types(
+        context, "INSERT INTO photos (id, raw, note, tags) VALUES ($1, $2, $3, $4)"
+    ) == {
         2: "BLOB",
         4: "VARCHAR[]",
     }
