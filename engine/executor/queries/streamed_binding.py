@@ -55,6 +55,7 @@ QUEUED_BATCHES = 4
 MAX_CONCURRENT_SHARDS = 4
 """One scan reads at most this many shards per node concurrently."""
 
+_INTERRUPT_INTERVAL_S = 0.02
 _DESTINATION = "__duckraft_destination"
 
 
@@ -246,7 +247,10 @@ class Streams:
         for channel in channels:
             channel.close()
         for thread in threads:
-            thread.join()
+            while thread.is_alive():
+                if isinstance(self.failure, QueryCanceledError):
+                    self.interrupt()  # DuckDB ignores an interrupt that arrives before the fragment starts.
+                thread.join(_INTERRUPT_INTERVAL_S)
         if self._remote is not None:
             self._remote.close()
         with suppress(Error):

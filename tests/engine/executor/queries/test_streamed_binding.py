@@ -9,6 +9,7 @@ import pytest
 from duckraft.engine import interruption
 from duckraft.engine.database import Database
 from duckraft.engine.errors import DataError, ProgrammingError, QueryCanceledError
+from duckraft.engine.executor.queries.streamed_binding import Streams
 from duckraft.engine.planner.plan import ExchangeKind
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
@@ -139,6 +140,29 @@ def test_cancelling_ends_every_fragment(database: Database, session: Session) ->
     assert len(raised) == 1
     assert left_behind(database, session) == ([], [], [])
     assert rows(session, "SELECT count(*) FROM t") == [(1000,)]
+
+
+def test_a_fragment_that_starts_just_after_the_cancel_is_interrupted(session, monkeypatch):
+    is_closing, outcomes = threading.Event(), []
+    close, arrow_stream = Streams.close, duck.arrow_stream
+
+    def start_late(connection, *arguments):
+        if not threading.current_thread().name.startswith("duckraft-fragment"):
+            return arrow_stream(connection, *arguments)
+        session.cancel()
+        is_closing.wait(30)
+        try:
+            outcomes.append(duck.rows(connection, "SELECT max(hash(range)) FROM range(2_000_000_000)"))
+        except QueryCanceledError:
+            outcomes.append("interrupted")
+        return iter(())
+
+    monkeypatch.setattr(duck, "arrow_stream", start_late)
+    monkeypatch.setattr(Streams, "close", lambda streams: (is_closing.set(), close(streams)))
+    with pytest.raises(QueryCanceledError):
+        rows(session, "SELECT g, count(*) FROM t GROUP BY g")
+    assert outcomes
+    assert outcomes == ["interrupted"] * len(outcomes)
 
 
 def test_a_cancel_request_does_not_interrupt_the_begin_of_planning(session, monkeypatch):
