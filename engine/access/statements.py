@@ -45,7 +45,7 @@ _GRANT_USAGE = (
     " GRANT role TO role; REVOKE … FROM role."
 )
 DEFAULT_USAGE = (
-    "ALTER DEFAULT PRIVILEGES [FOR ROLE role [, …]] [IN SCHEMA schema [, …]] {GRANT | REVOKE} right [, …]"
+    "ALTER DEFAULT PRIVILEGES [FOR ROLE role [, …]] [IN SCHEMA schema [, …]] {GRANT | REVOKE} privilege [, …]"
     " ON {TABLES | SEQUENCES} {TO | FROM} role [, …]"
 )
 _IMPLICIT_PRIVILEGES = {

@@ -90,7 +90,7 @@ COMMANDS = (
         name="GRANT ROLE",
     ),
     Command(
-        "REVOKE right [, …] {ON [TABLE] table [, …] | ON SYSTEM} FROM role [, …]",
+        "REVOKE privilege [, …] {ON [TABLE] table [, …] | ON SYSTEM} FROM role [, …]",
         "Revoke privileges, in the same forms as `GRANT`, including `REVOKE role FROM role`.",
         "REVOKE INSERT ON orders FROM ada",
         _GROUP,

@@ -224,7 +224,7 @@ COMMANDS = (
         columns=_COMMITS,
     ),
     Command(
-        "RESTORE TABLE table {AS OF 'moment' | BEFORE POSITION n} [AS name]",
+        "RESTORE TABLE table {AS OF 'timestamp' | BEFORE POSITION n} [AS name]",
         "[Restore](backups.md) a table to a point in time, under its own or another unused name.",
         "RESTORE TABLE orders AS OF '10 minutes ago' AS orders_before",
         _GROUP,

@@ -20,7 +20,7 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
 
 SUBSCRIPTIONS = SystemTable(
     "subscriptions",
-    "[Subscriptions](mirroring.md) to PostgreSQL. In a cluster, only the primary has the figures; `SHOW` asks it.",
+    "[Subscriptions](mirroring.md) to PostgreSQL. In a cluster, only the primary has the statistics; `SHOW` asks it.",
     (
         SystemColumn("name", "VARCHAR", "subscription name"),
         SystemColumn(
