@@ -335,9 +335,9 @@ def _secrets_in_options(lexemes: _Lexemes, first: int, expected: _Next = _Next.O
 
 
 def _expected_after_option(lexemes: _Lexemes, index: int) -> _Next | None:
-    """Return what follows an option name: another option, a safe value, role names or a secret.
+    """Return what follows an option name in SQL being redacted: an option, a safe value, role names or a secret.
 
-    None means that the word does not seem to be an option name.
+    An unknown option's value counts as a secret. None means that the word does not seem to be an option name.
     """
     word = lexemes[index].upper
     if word in allowlist.FLAGS:

@@ -172,7 +172,10 @@ def _edits(reader: Reader, opening: int, closing: int, rows: _Rows) -> Iterator[
 
 
 def _as_condition(reader: Reader, opening: int, closing: int, rows: _Rows, column: str) -> _Edit | None:
-    """Return an edit that turns `= (…)`, `IN (…)` or `= ANY (ARRAY(…))` in a WHERE clause into a value list, if any."""
+    """Return an edit that replaces a WHERE comparison with a locking subquery by `IN (…)` of the subquery's rows.
+
+    It handles `IN (…)`, `= ANY (…)`, `= ANY (ARRAY(…))`, and `= (…)` with at most one row. Otherwise return None.
+    """
     if (reader.word(opening - 1), reader.symbol(opening - 2), reader.symbol(closing + 1)) == (
         "ARRAY",
         "(",

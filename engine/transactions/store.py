@@ -226,7 +226,7 @@ class ShardStore:
     def backing_up(self, position: Callable[[], int]) -> Iterator[int | None]:
         """Write a checkpoint, and allow only urgent ones during the block. Raises like `checkpoint`.
 
-        Yield the result of `position` from before the shard's next commit, or None if no checkpoint was possible.
+        Call `position` before the shard's next commit and yield its result, or None if no checkpoint was possible.
         """
         with self.mutex:
             # Point writes continue during the first checkpoint, which leaves little work for the second.

@@ -174,9 +174,9 @@ def outcome_unknown() -> Error:
 
 
 def _root_sqlstate(error: Error) -> str:
-    """Return the SQLSTATE of a failure's root cause, such as 53200 for lack of memory, or else XX000.
+    """Return 53200 if an error reports lack of memory, its own SQLSTATE in class 53, 58 or XX, or else XX000.
 
-    DuckDB reports a failed commit or checkpoint under a class of its own.
+    The message is searched too, because DuckDB reports a failed commit or checkpoint under a class of its own.
     """
     if mentions_memory(error):
         return "53200"

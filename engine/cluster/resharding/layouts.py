@@ -52,7 +52,7 @@ def linked_layout(gateway: Gateway, names: Sequence[TableKey]) -> Layout:
 
 
 def check_unlinked(gateway: Gateway, layout: Layout) -> None:
-    """Raise NotSupportedError if a foreign key enforced by DuckDB links the layout to other tables."""
+    """Raise NotSupportedError if a foreign key enforced by DuckDB links the resharded tables to any other table."""
     others = linked_layout(gateway, [table.key for table in layout.tables]).tables[len(layout.tables) :]
     if others:
         raise foreign_key_error(

@@ -78,9 +78,9 @@ def run_insert(
     parameters: Parameters,
     locked: WriteTarget | None,
 ) -> Result:
-    """Run an INSERT. `locked` is its target, if that is a catalog table.
+    """Run an INSERT. Raises errors.Error, in which case no shard has changed.
 
-    Raises errors.Error, in which case no shard has changed.
+    `locked` describes the rows locked for it. It is None for a table outside the catalog, such as a temporary one.
     """
     with numbered_from(statement.text):
         return _insert(gateway, connections, statement.numbered, parameters, locked)

@@ -136,7 +136,7 @@ class Participant(Protocol):
         """
 
     def with_rowid(self, table: Table, shard: int) -> str:
-        """Return SQL for a shard's rows, in which a write can find by `rowid` the rows that were read earlier."""
+        """Return a FROM item for a shard's rows, whose `rowid` lets a write find rows that were read earlier."""
 
     # Reads
 

@@ -303,7 +303,7 @@ class AccessControl:
         return client.identity if is_own else self.identity_of(client.role)
 
     def _limits_of(self, client: Client) -> _Limits:
-        """Return a client's limits, cached per version of the roles because every statement needs them."""
+        """Return a client's time limit, quota, write access, roles and locked settings, cached until roles change."""
         rules, (known, limits) = self.rules, self._limits
         if known is not rules:
             self._limits = rules, (limits := {})

@@ -41,7 +41,10 @@ def role_oid(name: str) -> int:
 
 
 def tables(access: Access) -> dict[str, Columns]:
-    """Return the source tables of roles, memberships, owners, grants and policies for the catalog, by name."""
+    """Return the source tables of pg_catalog's roles, memberships, owners, grants and policies.
+
+    The result has the form `{table: {column: (type, values)}}`.
+    """
     roles = [role for role in access.roles.values() if role.name != SYSTEM_ROLE]
     return {
         "source_roles": columns(

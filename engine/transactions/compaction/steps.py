@@ -156,7 +156,10 @@ class ShardSteps:
 
 
 def hides_rowid(connection: duck.Connection, table: str) -> bool:
-    """Return whether a table has a column named rowid, so that any step moves all its rows. Raises errors.Error."""
+    """Return whether a column named rowid hides DuckDB's own, so that compaction must move all rows at once.
+
+    Raises errors.Error.
+    """
     return any(name.lower() == "rowid" for name, *_ in duck.rows(connection, f"DESCRIBE {table}"))
 
 

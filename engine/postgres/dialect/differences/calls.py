@@ -243,7 +243,10 @@ def _extract(statement: Statement, _: int, spans: list[tuple[int, int]]) -> str 
 
 
 def _date_part(statement: Statement, _: int, spans: list[tuple[int, int]]) -> str | None:
-    """Translate `date_part('part', time)`, which returns a DOUBLE PRECISION that includes the fraction."""
+    """Translate `date_part('part', value)` for any date, time or interval, to return a DOUBLE.
+
+    Seconds and milliseconds keep their fraction. Return None unless there are two arguments.
+    """
     if len(spans) != 2:
         return None
     field, value = (statement.written(*span) for span in spans)
