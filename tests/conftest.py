@@ -17,8 +17,9 @@ os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 # Importing NumPy would start threads that spin for a while, in each of these processes.
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 # DuckDB's parser and binder make thousands of small allocations, of which glibc caches seven for each size and thread.
-# A larger cache saves about a fifth of a small statement's time. It applies to workers and to what they start.
-os.environ.setdefault("GLIBC_TUNABLES", "glibc.malloc.tcache_count=1000")
+# A larger cache saves about a fifth of a small statement's time, and transparent huge pages about 5 % more.
+# Both apply to workers and to the processes that they start.
+os.environ.setdefault("GLIBC_TUNABLES", "glibc.malloc.tcache_count=1000:glibc.malloc.hugetlb=1")
 
 # Other workers compete for the processors, so the time one example takes says nothing. Failures print how to replay.
 settings.register_profile("duckraft", deadline=None, print_blob=True)

@@ -28,9 +28,9 @@ QUICK, SLOW, ALL = "quick", "slow", "all"
 
 SLOW_FOLDERS = ("tests/clients/", "tests/cluster/")
 
-_FEWEST_SAMPLED = 2
+_MIN_SAMPLED = 2
 
-_MEMORY, _ROOM_BYTES = "/dev/shm", 4 << 30
+_MEMORY, _MIN_FREE_BYTES = "/dev/shm", 4 << 30
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -52,11 +52,11 @@ def selected_tier(config: pytest.Config) -> str:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """The quick tier keeps its files in memory where there is room, so it does not wait for fsync."""
+    """The quick tier keeps its files in memory if enough is free, so it does not wait for fsync."""
     if (
         selected_tier(config) == QUICK
         and os.access(_MEMORY, os.W_OK)
-        and shutil.disk_usage(_MEMORY).free > _ROOM_BYTES
+        and shutil.disk_usage(_MEMORY).free > _MIN_FREE_BYTES
     ):
         os.environ.setdefault("PYTEST_DEBUG_TEMPROOT", _MEMORY)
 
@@ -97,7 +97,7 @@ def outside_sample(items: list[pytest.Item], one_in: int, seed: int) -> set[pyte
     omitted = set()
     for (name, configuration), cases in matrices.items():
         random.Random(f"{seed} {name} {configuration}").shuffle(cases)
-        omitted.update(cases[max(_FEWEST_SAMPLED if configuration is None else 1, len(cases) // one_in) :])
+        omitted.update(cases[max(_MIN_SAMPLED if configuration is None else 1, len(cases) // one_in) :])
     return omitted
 
 

@@ -15,7 +15,7 @@ from xdist.scheduler import LoadFileScheduling
 from .tiers import QUICK, selected_tier
 
 _CLUSTERS = "tests/cluster/"
-_MOST_WORKERS = 8
+_MAX_WORKERS = 8
 _YOUNG_OBJECTS = 10_000
 """With Python's 700, collections take 6 % of the CPU time."""
 
@@ -34,7 +34,7 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
     files = {argument.partition("::")[0] for argument in config.args}
     if len(files) == 1 and files.pop().endswith(".py"):
         return 0
-    return min(len(os.sched_getaffinity(0)) + (selected_tier(config) != QUICK), _MOST_WORKERS)
+    return min(len(os.sched_getaffinity(0)) + (selected_tier(config) != QUICK), _MAX_WORKERS)
 
 
 @pytest.hookimpl(trylast=True)

@@ -41,7 +41,8 @@ print(resident_mb() - before)
 
 
 @pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="only glibc keeps that much")
-def test_threads_that_have_freed_much_keep_little() -> None:
+def test_threads_that_have_freed_much_keep_little(monkeypatch) -> None:
+    monkeypatch.delenv("GLIBC_TUNABLES")  # Measure the allocator as a server finds it.
     left = {}
     for limited in (False, True):
         command = [sys.executable, "-c", _WORK.format(limited=limited)]

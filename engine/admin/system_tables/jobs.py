@@ -31,7 +31,7 @@ TABLES = (
     SystemTable(
         "jobs",
         "[TTLs, scheduled refreshes and compactions](materialized-views.md). In a cluster, only the primary has the "
-        "figures; `SHOW` asks it.",
+        "statistics; `SHOW` asks it.",
         (
             SystemColumn("table_schema", "VARCHAR", "schema"),
             SystemColumn("table_name", "VARCHAR", "table or materialized view"),
