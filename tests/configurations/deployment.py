@@ -32,7 +32,7 @@ from .groups import linked_groups, with_groups
 Fill = Callable[[Session], object]
 """Creates what tests start from. Its session is closed afterwards."""
 
-_SHARDS = 3
+SHARDS = 3
 _GROUPS = ("g1", "g2")
 
 
@@ -74,11 +74,11 @@ class ServedDatabase:
 class Deployment:
     """In memory, until `close`. engine: the database that has the catalog. database: what a test opens sessions on."""
 
-    def __init__(self, configuration: Configuration, fill: Fill | None = None) -> None:
+    def __init__(self, configuration: Configuration, fill: Fill | None = None, shards: int = SHARDS) -> None:
         self._fill = fill
         with ExitStack() as stack:
             threads = 2 if configuration is Configuration.EMBEDDED else 1  # One is cheaper on small tables.
-            self.engine = stack.enter_context(Database.open(shards=_SHARDS, threads=threads))
+            self.engine = stack.enter_context(Database.open(shards=shards, threads=threads))
             self.database: Database | ServedDatabase = self.engine
             if configuration is Configuration.SERVER:
                 with self.engine.session() as session:

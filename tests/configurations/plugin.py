@@ -6,6 +6,11 @@
 
 The tests of a file share one database for each configuration (`deployment.py`). All embedded cases and a
 fixed sample of the others are in the quick tier.
+
+Other tests get a new database, unless they have one of these marks, which do not change their ids:
+
+    @pytest.mark.shared_database              # shares one with the file's other tests that have the mark
+    @pytest.mark.shared_database(fill=fill)   # shares one that `fill` has filled; also for `sql` tests
 """
 
 from __future__ import annotations
@@ -20,7 +25,7 @@ from duckraft.engine.cluster.distributed.ddl import tables
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 
-from .deployment import Configuration, Deployment, Fill
+from .deployment import SHARDS, Configuration, Deployment, Fill
 from .groups import groups_for_every_table
 
 SAMPLE = 20
@@ -34,6 +39,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--configuration",
         choices=[one.value for one in Configuration],
         help="run all tests of SQL behaviour in this configuration, and no others",
+    )
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line(
+        "markers", "shared_database(fill=None): shares its database with other tests of its file"
     )
 
 
@@ -86,7 +97,7 @@ def configuration() -> Configuration | None:
 
 
 @pytest.fixture(scope="module")
-def _spare() -> Iterator[dict[tuple[Configuration, Fill | None], Deployment]]:
+def _spare() -> Iterator[dict[tuple[Configuration, Fill | None, int], Deployment]]:
     """The databases that earlier tests of the file have left."""
     spare = {}
     yield spare
@@ -97,9 +108,10 @@ def _spare() -> Iterator[dict[tuple[Configuration, Fill | None], Deployment]]:
 @pytest.fixture
 def database_with(
     request: pytest.FixtureRequest, configuration: Configuration | None, _spare: dict
-) -> Iterator[Callable[[Fill | None], Database]]:
+) -> Iterator[Callable[..., Database]]:
     """Gives a database as a function fills it. That runs again only after a test that has changed something."""
     is_internal = request.node.get_closest_marker("internals") is not None
+    shared = request.node.get_closest_marker("shared_database")
     with ExitStack() as stack:
 
         def release(key: tuple, deployment: Deployment) -> None:
@@ -108,9 +120,11 @@ def database_with(
             else:
                 deployment.close()
 
-        def acquire(fill: Fill | None) -> Database:
-            key = (configuration or Configuration.EMBEDDED, fill)
-            if is_internal or (configuration, fill) == (None, None):
+        def acquire(fill: Fill | None, shards: int = SHARDS) -> Database:
+            if shared is not None:
+                fill = shared.kwargs.get("fill", fill)
+            key = (configuration or Configuration.EMBEDDED, fill, shards)
+            if is_internal or (configuration, fill, shared) == (None, None, None):
                 deployment = stack.enter_context(closing(Deployment(*key)))
             else:
                 deployment = _spare.pop(key, None) or Deployment(*key)
@@ -123,7 +137,7 @@ def database_with(
 
 @pytest.fixture
 def database(database_with: Callable[[Fill | None], Database]) -> Database:
-    """An empty database in memory with three shards. Only tests with the mark `sql` share one."""
+    """An empty database in memory with three shards. Only tests marked `sql` or `shared_database` share one."""
     return database_with(None)
 
 
