@@ -13,10 +13,9 @@ from duckraft.shell.settings import Settings
 
 
 @pytest.fixture
-def database() -> Iterator[Database]:
-    """Yield an in-memory database with two shards."""
-    with Database.open(None, shards=2) as opened:
-        yield opened
+def database(database_with) -> Database:
+    """Return an empty in-memory database with two shards."""
+    return database_with(None, shards=2)
 
 
 @pytest.fixture

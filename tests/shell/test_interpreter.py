@@ -14,6 +14,8 @@ from duckraft.shell.interpreter import Interpreter
 
 from .tutorial import PAGE, examples
 
+pytestmark = pytest.mark.shared_database
+
 
 @pytest.mark.slow
 def test_rows_go_to_standard_output_and_tags_to_standard_error(
@@ -59,6 +61,7 @@ def test_errors_can_be_passed_over_and_are_remembered(
     assert shell.exit_code == exit_codes.SQL_ERROR
 
 
+@pytest.mark.internals
 def test_a_script_knows_how_its_statements_ended(
     shell: Interpreter, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -119,6 +122,7 @@ def test_echo_and_timing_are_not_data(shell: Interpreter, capsys: pytest.Capture
     assert err.startswith("select 1 as a\nTime: ")
 
 
+@pytest.mark.internals
 def test_who_has_seen_the_echo_can_interrupt_what_it_shows(
     shell: Interpreter, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -187,6 +191,7 @@ def test_quit_leaves_what_follows_undone(shell: Interpreter, capsys: pytest.Capt
     assert capsys.readouterr().out == ""
 
 
+@pytest.mark.internals
 def test_an_exception_that_nobody_foresaw_is_an_error_like_others(
     shell: Interpreter, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -201,6 +206,7 @@ def test_an_exception_that_nobody_foresaw_is_an_error_like_others(
     assert "Traceback" not in err
 
 
+@pytest.mark.internals
 @pytest.mark.slow
 def test_the_tutorial_shows_what_happens(shell: Interpreter, capsys: pytest.CaptureFixture[str]) -> None:
     shell.settings.quiet = True

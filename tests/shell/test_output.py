@@ -15,6 +15,8 @@ from duckraft.shell.formats import BINARY_FORMATS, BY_SUFFIX, FORMATS
 from duckraft.shell.interpreter import Interpreter
 from tests.shell.support import command_line, environment
 
+pytestmark = pytest.mark.shared_database
+
 
 def test_every_ending_means_a_format_that_there_is() -> None:
     assert set(BY_SUFFIX.values()) <= {*FORMATS, *BINARY_FORMATS}

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 
 import pytest
 
-from duckraft.engine.database import Database
 from tests.engine.postgres.pg_catalog.support import ask as ask
 from tests.engine.postgres.pg_catalog.support import empty as empty
 from tests.engine.postgres.pg_catalog.support import shop as shop
@@ -14,8 +13,8 @@ from tests.proxy.postgres.wire_client import Client
 
 
 @pytest.fixture
-def client() -> Iterator[Client]:
-    with Database.open(shards=2) as database, database.session() as session:
+def client(database_with) -> Iterator[Client]:
+    with database_with(None, shards=2).session() as session:
         session.execute("CREATE TABLE t (id BIGINT PRIMARY KEY, n VARCHAR)")
         session.execute("INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c')")
         yield Client(session)

@@ -14,6 +14,8 @@ from duckraft.proxy.postgres import messages as m
 from tests.engine.two_nodes import Node, two_nodes
 from tests.proxy.postgres.wire_client import Client
 
+pytestmark = pytest.mark.shared_database
+
 
 def test_a_query_is_answered_with_its_rows(client: Client) -> None:
     assert client.say(m.Query("SELECT id FROM t ORDER BY id")) == "T D(1) D(2) D(3) C(SELECT 3) ZI"
@@ -41,6 +43,7 @@ def test_several_statements_in_one_query_are_one_transaction(client: Client) -> 
     )
 
 
+@pytest.mark.internals
 def test_several_statements_with_a_definition_are_all_made_or_none(client: Client) -> None:
     several = "INSERT INTO t VALUES (4, 'd'); CREATE TABLE u (a INTEGER); INSERT INTO u VALUES ({})"
     assert client.say(m.Query(several.format("'x'"))) == "C(INSERT 0 1) C(CREATE TABLE) E(22P02) ZI"
@@ -48,6 +51,7 @@ def test_several_statements_with_a_definition_are_all_made_or_none(client: Clien
     assert client.say(m.Query("SELECT count(*) FROM t, u")) == "T D(4) C(SELECT 1) ZI"
 
 
+@pytest.mark.internals
 @pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ"])
 def test_cursors_and_settings_outlive_a_definition_and_rollback_undoes_it(client: Client, level: str) -> None:
     client.say(m.Query(f"BEGIN ISOLATION LEVEL {level}"), m.Query("SET LOCAL work_mem = '7MB'"))
@@ -62,6 +66,7 @@ def test_cursors_and_settings_outlive_a_definition_and_rollback_undoes_it(client
     assert client.say(m.Query("FROM u"), m.Query("SELECT nextval('u_a_seq')")) == "E(42P01) ZI E(42704) ZI"
 
 
+@pytest.mark.internals
 def test_a_transaction_in_which_a_definition_fails_has_failed(client: Client) -> None:
     client.say(m.Query("BEGIN"))
     assert client.say(m.Query("CREATE TABLE t (a INTEGER)")) == "E(42P07) ZE"
@@ -110,6 +115,7 @@ def test_settings_and_cursors_of_several_statements_end_with_their_transaction(c
     assert client.say(m.Query("FETCH c")) == "E(34000) ZI"
 
 
+@pytest.mark.internals
 def test_a_commit_that_fails_at_sync_is_followed_by_ready(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -244,6 +250,7 @@ def test_names_are_taken_once(client: Client) -> None:
     assert client.say(m.Bind("", "q", (), (), ()), m.Sync()) == "E(26000) ZI"
 
 
+@pytest.mark.internals
 def test_what_only_running_tells_is_described_too(client: Client) -> None:
     assert client.say(m.Parse("", "EXPLAIN SELECT 1", ()), m.Describe("S", ""), m.Sync()) == "1 t T ZI"
     told = client.say(m.Bind("", "", (), (), ()), m.Describe("P", ""), m.Execute("", 0), m.Sync())
@@ -281,6 +288,7 @@ def test_every_statement_waits_while_the_server_is_paused(client: Client, sql: s
     assert client.waited == waited + 1
 
 
+@pytest.mark.internals
 def test_literals_are_told_to_repeat_and_nothing_else(client: Client) -> None:
     for sql, repeats in (
         ("SELECT 1", True),
@@ -293,6 +301,7 @@ def test_literals_are_told_to_repeat_and_nothing_else(client: Client) -> None:
         assert client.backend.is_cacheable is repeats
 
 
+@pytest.mark.internals
 def test_a_statement_whose_columns_have_changed_since_it_was_prepared_says_so(client: Client) -> None:
     client.say(m.Parse("p", "SELECT * FROM t WHERE id = $1", ()), m.Describe("S", "p"), m.Sync())
     run = (m.Bind("", "p", (), (b"1",), ()), m.Describe("P", ""), m.Execute("", 0), m.Sync())
@@ -324,6 +333,7 @@ def test_local_and_global_say_nothing_about_a_temporary_table(client: Client) ->
         assert client.say(m.Query(f"DROP TABLE temp.{name}")) == "C(DROP TABLE) ZI"
 
 
+@pytest.mark.internals
 def test_names_may_begin_with_that_of_the_database(client: Client) -> None:
     client.say(m.Query("CREATE SCHEMA s"))
     assert (
@@ -334,6 +344,7 @@ def test_names_may_begin_with_that_of_the_database(client: Client) -> None:
     assert client.say(m.Query("COPY duckraft.s.u (b) TO STDOUT")).endswith("C(COPY 1) ZI")
 
 
+@pytest.mark.internals
 @pytest.mark.parametrize(
     ("sql", "told"),
     [
@@ -357,12 +368,14 @@ def test_public_is_known_inside_of_other_statements(client: Client, sql: str, to
     assert client.say(m.Query(sql)) == told
 
 
+@pytest.mark.internals
 def test_an_index_is_made_whatever_postgresql_calls_its_kind(client: Client) -> None:
     sql = "CREATE INDEX i ON t USING btree (n varchar_pattern_ops DESC, id int8_ops)"
     assert client.say(m.Query(sql)) == "C(CREATE INDEX) ZI"
     assert client.say(m.Query("CREATE INDEX j ON t (n, x_ops)")) == "E(42703) ZI"
 
 
+@pytest.mark.internals
 def test_a_dump_of_postgresql_is_loaded(client: Client) -> None:
     client.say(m.Query("SET default_table_strategy = 'reference'"))
     for sql, tag in {
@@ -384,6 +397,7 @@ def test_a_dump_of_postgresql_is_loaded(client: Client) -> None:
     assert client.say(m.Query("DROP SEQUENCE people_id_seq")) == "E(2BP01) ZI"
 
 
+@pytest.mark.internals
 @pytest.mark.parametrize("function", ["pg_cancel_backend", "pg_catalog.pg_terminate_backend"])
 def test_sessions_are_stopped_by_their_process(client: Client, function: str) -> None:
     told = client.say(m.Query(f"SELECT {function}(9999)"))

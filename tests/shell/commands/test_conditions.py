@@ -8,6 +8,8 @@ from duckraft.shell import exit_codes
 from duckraft.shell.exceptions import StopScript
 from duckraft.shell.interpreter import Interpreter
 
+pytestmark = pytest.mark.shared_database
+
 Capture = pytest.CaptureFixture[str]
 
 LADDER = """

@@ -10,6 +10,8 @@ from duckraft.shell.commands.registry import run_command
 from duckraft.shell.exceptions import CommandError
 from duckraft.shell.interpreter import Interpreter
 
+pytestmark = pytest.mark.shared_database
+
 
 @pytest.mark.parametrize("line", [".mode csv", "\\pset format csv", ".mode CSV;"])
 def test_the_format_can_be_set(shell: Interpreter, line: str) -> None:

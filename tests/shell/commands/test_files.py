@@ -10,6 +10,8 @@ import pytest
 from duckraft.shell.exceptions import Quit, StopScript
 from duckraft.shell.interpreter import Interpreter
 
+pytestmark = pytest.mark.shared_database
+
 
 def test_results_go_to_a_file_and_back(
     shell: Interpreter, capsys: pytest.CaptureFixture[str], tmp_path: Path

@@ -9,6 +9,8 @@ from duckraft.shell.commands.registry import COMMANDS, run_command
 from duckraft.shell.exceptions import CommandError
 from duckraft.shell.interpreter import Interpreter
 
+pytestmark = pytest.mark.shared_database
+
 Capture = pytest.CaptureFixture[str]
 
 

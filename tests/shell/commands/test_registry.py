@@ -19,6 +19,8 @@ from duckraft.shell.exceptions import CommandError, Quit
 from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.script import CommandLine, parse
 
+pytestmark = pytest.mark.shared_database
+
 
 def test_no_name_is_taken_twice() -> None:
     assert len(BY_NAME) == sum(len(command.names) for command in COMMANDS)

@@ -13,6 +13,8 @@ from duckraft.shell.exceptions import StopScript
 from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.runtime import orderly_termination
 
+pytestmark = pytest.mark.shared_database
+
 Capture = pytest.CaptureFixture[str]
 
 
@@ -28,6 +30,7 @@ def test_a_statement_is_run_again_and_again(shell: Interpreter, capsys: Capture)
     assert err.count("every 0 s") == 3
 
 
+@pytest.mark.internals
 def test_ctrl_c_ends_it_and_not_the_prompt(
     shell: Interpreter, capsys: Capture, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -9,6 +9,8 @@ import pytest
 from duckraft.shell.exceptions import StopScript
 from duckraft.shell.interpreter import Interpreter
 
+pytestmark = pytest.mark.shared_database
+
 Capture = pytest.CaptureFixture[str]
 
 

@@ -10,6 +10,7 @@ from prompt_toolkit.completion import CompleteEvent
 from prompt_toolkit.document import Document
 
 from duckraft.engine.admin import registry
+from duckraft.engine.session import Session
 from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.prompt.catalog_reader import CatalogReader
 from duckraft.shell.prompt.completion import ShellCompleter
@@ -18,13 +19,18 @@ TAB = CompleteEvent(completion_requested=True)
 TYPING = CompleteEvent(text_inserted=True)
 
 
+def fill(session: Session) -> None:
+    session.execute("create table ducks (id int primary key, weight double, name varchar)")
+    session.execute('create table geese (id int, age int, "flies far" boolean)')
+    session.execute("create schema pond")
+    session.execute("create table pond.fish (a int)")
+
+
+pytestmark = pytest.mark.shared_database(fill=fill)
+
+
 @pytest.fixture
 def completer(shell: Interpreter) -> Iterator[ShellCompleter]:
-    shell.settings.quiet = True
-    shell.run_text(
-        "create table ducks (id int primary key, weight double, name varchar);"
-        'create table geese (id int, age int, "flies far" boolean); create schema pond; create table pond.fish (a int)'
-    )
     reader = CatalogReader(lambda: shell.database)
     reader.refresh()
     assert reader.wait(60)

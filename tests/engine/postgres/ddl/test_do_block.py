@@ -43,6 +43,7 @@ def test_an_error_undoes_what_the_block_has_done(client: Client) -> None:
     assert client.rows("SELECT table_name FROM duckdb_tables()") == [("b",)]
 
 
+@pytest.mark.shared_database
 def test_another_language_is_refused_by_its_name(client: Client) -> None:
     assert '"plperl"' in client.error("DO LANGUAGE plperl $$ BEGIN NULL; END $$").message
 
@@ -53,6 +54,7 @@ def test_other_errors_are_told(client: Client) -> None:
     assert client.error(sql).sqlstate == "42710"
 
 
+@pytest.mark.shared_database
 @pytest.mark.parametrize(
     ("body", "sqlstate"),
     [

@@ -9,6 +9,8 @@ from duckraft.engine.errors import ProgrammingError
 from duckraft.proxy.postgres.state import ClientState
 from tests.proxy.postgres.statements.client import Client
 
+pytestmark = pytest.mark.shared_database
+
 
 @pytest.mark.parametrize(
     ("statement", "name", "value"),
@@ -102,6 +104,7 @@ def test_what_is_set_locally_ends_with_the_transaction(client: Client) -> None:
     assert client.value("SELECT current_setting('TimeZone')") != "Asia/Tokyo"
 
 
+@pytest.mark.internals
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("statement", "undo"),
@@ -210,12 +213,14 @@ def test_show_all_lists_every_setting(client: Client) -> None:
     assert "TimeZone" in listed
 
 
+@pytest.mark.internals
 def test_settings_of_duckdb_stay_its_own(client: Client) -> None:
-    client.run("SET threads TO 2")
-    assert client.value("SELECT current_setting('threads')") == 2
+    client.run("SET threads TO 3")
+    assert client.value("SELECT current_setting('threads')") == 3
     client.run("RESET threads")
 
 
+@pytest.mark.internals
 def test_what_resets_no_setting_of_a_session_is_the_engines(client: Client) -> None:
     for statement in (
         "RESET ALERT lock_wait",
@@ -297,6 +302,7 @@ def test_a_value_may_be_an_escape_string(client: Client) -> None:
     assert client.value("SHOW application_name") == "it's"
 
 
+@pytest.mark.internals
 def test_set_config_sets_what_it_reports(client: Client) -> None:
     assert client.value("SELECT set_config('threads', '1', false)") == "1"
     assert client.value("SELECT value FROM duckdb_settings() WHERE name = 'threads'") == "1"

@@ -13,10 +13,9 @@ from .client import Client
 
 
 @pytest.fixture
-def database() -> Iterator[Database]:
-    """Yield an empty in-memory database."""
-    with Database.open(None) as database:
-        yield database
+def database(database_with) -> Database:
+    """Return an empty in-memory database with four shards."""
+    return database_with(None, shards=4)
 
 
 @pytest.fixture

@@ -13,6 +13,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.services.sessions import Client as Sender
 from duckraft.engine.postgres.pg_catalog.types import BYTEA
+from duckraft.engine.session import Session
 from duckraft.proxy.postgres.state import ClientState
 from duckraft.proxy.postgres.statements import copy_lines
 from duckraft.proxy.postgres.statements.copy_binary import SIGNATURE, TRAILER
@@ -21,9 +22,12 @@ from tests.engine.cluster.distributed.in_process import InProcess
 from .client import Client
 
 
-@pytest.fixture(autouse=True)
-def _table(client: Client) -> None:
+def fill(session: Session) -> None:
+    client = Client(ClientState(session.database, lambda: session))
     client.run("CREATE TABLE t (a INTEGER, b VARCHAR, c DOUBLE DEFAULT 7.5) SHARD BY HASH (a) SHARDS 3")
+
+
+pytestmark = pytest.mark.shared_database(fill=fill)
 
 
 @pytest.mark.slow
@@ -292,6 +296,7 @@ def test_a_copy_in_a_transaction_is_part_of_it(client: Client) -> None:
     client.run("ROLLBACK")
 
 
+@pytest.mark.internals
 @pytest.mark.slow
 def test_who_had_a_temporary_table_copies_in_a_transaction(database: Database) -> None:
     with database.session(Sender("somebody", "postgres")) as session:
@@ -306,6 +311,7 @@ def test_who_had_a_temporary_table_copies_in_a_transaction(database: Database) -
         assert client.copy_in("COPY copied FROM STDIN", b"1\n2\n") == 2
 
 
+@pytest.mark.internals
 def test_reference_temporary_and_evenly_spread_tables_are_filled(client: Client) -> None:
     client.run("CREATE TABLE r (a INTEGER PRIMARY KEY, b VARCHAR) REFERENCE")
     client.run("CREATE TEMP TABLE m (a INTEGER, b VARCHAR)")
@@ -324,6 +330,7 @@ def test_reference_temporary_and_evenly_spread_tables_are_filled(client: Client)
     assert client.value("SELECT count(*) FROM r") == 2
 
 
+@pytest.mark.internals
 def test_more_rows_than_stay_in_memory(client: Client) -> None:
     data = b"".join(b"%d\tname of %d\t%d.5\n" % (number, number, number) for number in range(300_000))
     assert client.copy_in("COPY t FROM STDIN", data) == 300_000
@@ -398,6 +405,7 @@ def test_a_value_that_would_lose_something_is_refused(
     assert client.rows("SELECT n = 0.00001234, v FROM t") == [(True, "five ")]
 
 
+@pytest.mark.internals
 def test_a_distributed_table_takes_rows_as_any_other(client: Client, database: Database) -> None:
     groups = {name: Database.open(None, shards=2) for name in ("a", "b")}
     database.gateway.groups = InProcess(groups)

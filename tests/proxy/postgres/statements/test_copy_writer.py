@@ -18,6 +18,7 @@ def _table(client: Client) -> None:
 _ROWS = "(SELECT * FROM t ORDER BY a)"
 
 
+@pytest.mark.shared_database
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("sql", "data"),
@@ -48,6 +49,7 @@ def test_what_is_written(client: Client, sql: str, data: bytes | None) -> None:
         assert written == data
 
 
+@pytest.mark.shared_database
 @pytest.mark.parametrize("options", ["", "CSV", "(FORMAT csv, HEADER)", "BINARY", "(FORMAT binary)"])
 def test_what_was_written_is_read_again(client: Client, options: str) -> None:
     client.run("CREATE TABLE k AS FROM t WHERE false")
@@ -109,6 +111,7 @@ def test_the_signature_of_the_binary_format_is_in_the_first_message(client: Clie
     assert client.copy_messages("COPY (SELECT 1 WHERE false) TO STDOUT BINARY") == [SIGNATURE + TRAILER]
 
 
+@pytest.mark.shared_database
 @pytest.mark.parametrize(
     ("sql", "sqlstate"),
     [

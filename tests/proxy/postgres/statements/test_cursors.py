@@ -6,6 +6,8 @@ import pytest
 
 from .client import Client
 
+pytestmark = pytest.mark.shared_database
+
 
 def test_a_cursor_gives_its_rows_bit_by_bit(client: Client) -> None:
     client.run("BEGIN")
