@@ -105,14 +105,15 @@ FRAMES: dict[str, Any] = {
 
 @pytest.mark.quick
 @pytest.mark.parametrize("kind", FRAMES)
-def test_each_kind_has_the_types_and_values_that_duckdb_reads(reading: Connection, kind: str) -> None:
+def test_each_kind_has_the_types_and_values_that_duckdb_reads(
+    plain_cursor, reading: Connection, kind: str
+) -> None:
     def read(connection: Any) -> Any:
         frame = FRAMES[kind]()  # noqa: F841
         types = connection.execute("DESCRIBE frame").fetchall()
         return types, connection.execute("SELECT COLUMNS(*)::VARCHAR FROM frame").fetchall()
 
-    with duckdb.connect() as plain:
-        assert read(reading) == read(plain)
+    assert read(reading) == read(plain_cursor)
 
 
 @pytest.mark.quick_cases(3)

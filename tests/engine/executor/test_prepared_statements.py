@@ -33,12 +33,12 @@ def database(database_with) -> Database:
 
 
 @pytest.fixture
-def plain() -> duckdb.DuckDBPyConnection:
+def plain(plain_cursor) -> duckdb.DuckDBPyConnection:
     """One DuckDB with the same table."""
-    connection = duckdb.connect()
+    plain_cursor.execute("DROP TABLE IF EXISTS t")
     for sql in TABLE:
-        connection.execute(sql)
-    return connection
+        plain_cursor.execute(sql)
+    return plain_cursor
 
 
 @pytest.mark.parametrize(

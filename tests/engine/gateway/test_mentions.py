@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.gateway.mentions import mentions
-from duckraft.engine.storage import duck
 
 
 @pytest.mark.parametrize(
@@ -21,11 +20,10 @@ from duckraft.engine.storage import duck
         ("SELEC", []),
     ],
 )
-def test_mentions(sql: str, expected: list[str]) -> None:
-    connection = duck.open_instance(1, None)
+def test_mentions(duck_cursor, sql: str, expected: list[str]) -> None:
     written = sql.encode()
     found = []
-    for mention in mentions(connection, [sql])[0]:
+    for mention in mentions(duck_cursor, [sql])[0]:
         assert written[mention.place :].decode().lstrip('"').lower().startswith(mention.name[0].lower())
         found.append((mention.kind, mention.name))
     wanted = [one.split(" ", 1) for one in expected]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import duckdb
 import pyarrow as pa
 import pytest
 
@@ -28,7 +27,7 @@ CASES = [
 
 
 @pytest.mark.parametrize(("kind", "certain", "doubtful"), CASES)
-def test_it_agrees_with_duckdb_or_declines(kind, certain, doubtful):
+def test_it_agrees_with_duckdb_or_declines(plain_cursor, kind, certain, doubtful):
     columns, texts = (
         [Column("value", kind), Column("text", "VARCHAR")],
         pa.array([None, *certain], pa.string()),
@@ -36,11 +35,10 @@ def test_it_agrees_with_duckdb_or_declines(kind, certain, doubtful):
     for some in (texts, texts.slice(1)):
         batch = parse_string_columns([some, some], columns)
         assert has_types(batch.schema, columns)
-        with duckdb.connect() as connection:
-            rows = connection.from_arrow(pa.table(batch))
-            assert rows.project("typeof(value), value::TEXT").fetchall() == (
-                rows.project(f"'{kind}', CAST(text AS {kind})::TEXT").fetchall()
-            )
+        rows = plain_cursor.from_arrow(pa.table(batch))
+        assert rows.project("typeof(value), value::TEXT").fetchall() == (
+            rows.project(f"'{kind}', CAST(text AS {kind})::TEXT").fetchall()
+        )
     assert [text for text in doubtful if parse_string_columns([pa.array([text])], columns[:1])] == []
 
 

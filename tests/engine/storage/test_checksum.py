@@ -12,28 +12,32 @@ from duckraft.engine.storage.settings import apply_baseline
 from duckraft.engine.types import Column
 
 
-def _of(query: str, *, zone: str = "UTC") -> Checksum:
-    connection = duck.open_instance()
-    duck.execute(connection, f"SET TimeZone = '{zone}'")
-    duck.execute(connection, f"CREATE TABLE t AS {query}")
-    apply_baseline(connection)
-    return checksum(connection, "t", [Column(row[0], row[1]) for row in duck.rows(connection, "DESCRIBE t")])
+def _of(instance: duck.Connection, query: str, *, zone: str = "UTC") -> Checksum:
+    with duck.cursor(instance) as connection:
+        duck.execute(connection, f"SET TimeZone = '{zone}'")
+        duck.execute(connection, f"CREATE OR REPLACE TABLE t AS {query}")
+        apply_baseline(connection)
+        return checksum(
+            connection, "t", [Column(row[0], row[1]) for row in duck.rows(connection, "DESCRIBE t")]
+        )
 
 
-def test_it_is_what_the_definition_says() -> None:
-    found = _of("SELECT * FROM (VALUES (1, 'apple', NULL::DOUBLE), (NULL, 'ü!', 0.5)) v(a, b, c)")
+def test_it_is_what_the_definition_says(duck_cursor) -> None:
+    found = _of(
+        duck_cursor, "SELECT * FROM (VALUES (1, 'apple', NULL::DOUBLE), (NULL, 'ü!', 0.5)) v(a, b, c)"
+    )
     rows = ["1:15:appleN", "N3:ü!3:0.5"]
     digests = [int.from_bytes(md5(row.encode()).digest()[8:], "little") for row in rows]
     assert found == Checksum(2, sum(digests) % (1 << 64))
     assert str(found) == f"2 rows, {found.value:016x}"
 
 
-def test_the_order_of_the_rows_does_not_matter_and_their_number_does() -> None:
+def test_the_order_of_the_rows_does_not_matter_and_their_number_does(duck_cursor) -> None:
     rows = "SELECT i, i % 7 AS n, 'x' || i AS v FROM range(1000) t(i)"
-    assert _of(f"{rows} ORDER BY i") == _of(f"{rows} ORDER BY n, v DESC")
-    assert _of(f"{rows} UNION ALL SELECT 5, 5, 'x5'") != _of(rows)
-    assert _of(f"{rows} UNION ALL SELECT 5, 5, 'x5'").rows == 1001
-    assert _of("SELECT 1 AS a WHERE false") == Checksum(0, 0)
+    assert _of(duck_cursor, f"{rows} ORDER BY i") == _of(duck_cursor, f"{rows} ORDER BY n, v DESC")
+    assert _of(duck_cursor, f"{rows} UNION ALL SELECT 5, 5, 'x5'") != _of(duck_cursor, rows)
+    assert _of(duck_cursor, f"{rows} UNION ALL SELECT 5, 5, 'x5'").rows == 1001
+    assert _of(duck_cursor, "SELECT 1 AS a WHERE false") == Checksum(0, 0)
 
 
 @pytest.mark.parametrize(
@@ -48,8 +52,8 @@ def test_the_order_of_the_rows_does_not_matter_and_their_number_does() -> None:
         ("0.1::DOUBLE", "0.30000000000000004 - 0.2::DOUBLE"),
     ],
 )
-def test_values_that_differ_in_any_way_differ_here(one: str, other: str) -> None:
-    assert _of(f"SELECT {one} AS v") != _of(f"SELECT {other} AS v")
+def test_values_that_differ_in_any_way_differ_here(duck_cursor, one: str, other: str) -> None:
+    assert _of(duck_cursor, f"SELECT {one} AS v") != _of(duck_cursor, f"SELECT {other} AS v")
 
 
 @pytest.mark.parametrize(
@@ -61,24 +65,25 @@ def test_values_that_differ_in_any_way_differ_here(one: str, other: str) -> None
         ("INTERVAL '1 day 1 us'", "INTERVAL '24 hours 1 us'"),
     ],
 )
-def test_what_an_update_may_leave_in_place_of_its_equal_is_the_same_here(one: str, other: str) -> None:
-    assert _of(f"SELECT {one} AS v") == _of(f"SELECT {other} AS v")
-    connection = duck.open_instance()
-    duck.execute(connection, f"CREATE TABLE t AS SELECT {one} AS v")
-    duck.execute(connection, f"UPDATE t SET v = {other}")
+def test_what_an_update_may_leave_in_place_of_its_equal_is_the_same_here(
+    duck_cursor, one: str, other: str
+) -> None:
+    assert _of(duck_cursor, f"SELECT {one} AS v") == _of(duck_cursor, f"SELECT {other} AS v")
+    duck.execute(duck_cursor, f"CREATE OR REPLACE TABLE t AS SELECT {one} AS v")
+    duck.execute(duck_cursor, f"UPDATE t SET v = {other}")
     texts = f"SELECT CAST(v AS VARCHAR), CAST({one} AS VARCHAR), CAST({other} AS VARCHAR) FROM t"
-    ((found, before, wanted),) = duck.rows(connection, texts)
+    ((found, before, wanted),) = duck.rows(duck_cursor, texts)
     assert found == before != wanted, "DuckDB writes what was to be written: checksums can be exact"
 
 
-def test_text_does_not_run_from_one_column_into_the_next() -> None:
-    assert _of("SELECT 'ab' AS a, 'c' AS b") != _of("SELECT 'a' AS a, 'bc' AS b")
-    assert _of("SELECT '1:a' AS a, '' AS b") != _of("SELECT '' AS a, '1:a' AS b")
+def test_text_does_not_run_from_one_column_into_the_next(duck_cursor) -> None:
+    assert _of(duck_cursor, "SELECT 'ab' AS a, 'c' AS b") != _of(duck_cursor, "SELECT 'a' AS a, 'bc' AS b")
+    assert _of(duck_cursor, "SELECT '1:a' AS a, '' AS b") != _of(duck_cursor, "SELECT '' AS a, '1:a' AS b")
 
 
-def test_the_time_zone_of_the_session_does_not_matter() -> None:
+def test_the_time_zone_of_the_session_does_not_matter(duck_cursor) -> None:
     query = "SELECT TIMESTAMPTZ '2020-01-01 12:00:00+00' AS v, [TIMESTAMPTZ '2020-06-01 12:00:00+00'] AS w"
-    assert _of(query) == _of(query, zone="Asia/Tokyo")
+    assert _of(duck_cursor, query) == _of(duck_cursor, query, zone="Asia/Tokyo")
 
 
 def test_macros_called_like_its_functions_do_not_matter() -> None:

@@ -51,10 +51,10 @@ def connection() -> Iterator[duck.Connection]:
     ],
 )
 def test_exceptions_become_errors(
-    connection: duck.Connection, sql: str, kind: type[errors.Error], sqlstate: str, at: str | None
+    duck_cursor: duck.Connection, sql: str, kind: type[errors.Error], sqlstate: str, at: str | None
 ) -> None:
     with pytest.raises(kind) as caught:
-        duck.rows(connection, sql)
+        duck.rows(duck_cursor, sql)
     error = caught.value
     assert (error.sqlstate, error.message) == (sqlstate, error.message)
     assert "{" not in error.message

@@ -23,14 +23,13 @@ PLACES = (
 
 
 @pytest.mark.parametrize("place", PLACES)
-def test_the_longest_leaves_as_it_is_and_a_longer_one_does_not(place: str) -> None:
-    with duck.open_instance(threads=1) as connection:
-        for sign in (1, -1):
-            query = f"SELECT {place.format(f'to_months(99999) + to_microseconds({sign} * $1)')} AS v"
-            own = connection.sql(query, params=[LONGEST_US]).to_arrow_table()
-            assert pa.Table.from_batches(duck.arrow_stream(connection, query, [LONGEST_US], 10)) == own
-            with pytest.raises(Error, match="292 years"):
-                list(duck.arrow_stream(connection, query, [LONGEST_US + 1], 10))
+def test_the_longest_leaves_as_it_is_and_a_longer_one_does_not(duck_cursor, place: str) -> None:
+    for sign in (1, -1):
+        query = f"SELECT {place.format(f'to_months(99999) + to_microseconds({sign} * $1)')} AS v"
+        own = duck_cursor.sql(query, params=[LONGEST_US]).to_arrow_table()
+        assert pa.Table.from_batches(duck.arrow_stream(duck_cursor, query, [LONGEST_US], 10)) == own
+        with pytest.raises(Error, match="292 years"):
+            list(duck.arrow_stream(duck_cursor, query, [LONGEST_US + 1], 10))
 
 
 def test_a_load_stores_no_other_interval_than_it_was_given() -> None:

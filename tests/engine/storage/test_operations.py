@@ -112,11 +112,10 @@ def _bound(connection: duckdb.DuckDBPyConnection, value: Any) -> tuple[Any, ...]
 @pytest.mark.parametrize(
     "value", _VALUES, ids=[f"{at} {type(value).__name__}" for at, value in enumerate(_VALUES)]
 )
-def test_a_parameter_is_bound_as_the_same_value_of_the_same_type(value: Any) -> None:
-    connection = duckdb.connect()
+def test_a_parameter_is_bound_as_the_same_value_of_the_same_type(plain_cursor, value: Any) -> None:
     (again,) = decode(encode([Operation("SELECT ?", [value])]))
     assert isinstance(again.parameters, list)
-    assert _bound(connection, again.parameters[0]) == _bound(connection, value)
+    assert _bound(plain_cursor, again.parameters[0]) == _bound(plain_cursor, value)
 
 
 def test_text_parameters_by_name_or_number_and_settings_come_back() -> None:
@@ -193,24 +192,23 @@ _TYPES = {
 
 
 @pytest.mark.parametrize("kind", _TYPES)
-def test_rows_of_every_type_come_back_as_they_were(kind: str) -> None:
-    connection = duck.open_instance()
+def test_rows_of_every_type_come_back_as_they_were(duck_cursor, kind: str) -> None:
     duck.execute(
-        connection,
-        f"CREATE TABLE t AS SELECT CAST({_TYPES[kind]} AS {kind}) AS v, 1 AS n UNION ALL SELECT NULL, 2",
+        duck_cursor,
+        f"CREATE OR REPLACE TABLE t AS SELECT CAST({_TYPES[kind]} AS {kind}) AS v, 1 AS n UNION ALL SELECT NULL, 2",
     )
-    duck.execute(connection, "CREATE TABLE copy AS FROM t LIMIT 0")
-    (rows,) = rows_of(connection, "FROM t", [kind, "INTEGER"])
+    duck.execute(duck_cursor, "CREATE OR REPLACE TABLE copy AS FROM t LIMIT 0")
+    (rows,) = rows_of(duck_cursor, "FROM t", [kind, "INTEGER"])
     (operation,) = decode(encode([Operation(f"INSERT INTO copy FROM {ROWS_NAME}", rows=rows)]))
-    duck.execute(connection, "BEGIN")
-    apply(connection, operation)
-    apply(connection, operation)
-    duck.execute(connection, "COMMIT")
+    duck.execute(duck_cursor, "BEGIN")
+    apply(duck_cursor, operation)
+    apply(duck_cursor, operation)
+    duck.execute(duck_cursor, "COMMIT")
     whole = "SELECT typeof(v), CAST(v AS VARCHAR), n FROM"
-    before = duck.rows(connection, f"{whole} t ORDER BY n")
-    assert duck.rows(connection, f"{whole} copy ORDER BY n") == [row for row in before for _ in range(2)]
-    assert repr(duck.rows(connection, "FROM copy ORDER BY n LIMIT 1")) == repr(
-        duck.rows(connection, "FROM t LIMIT 1")
+    before = duck.rows(duck_cursor, f"{whole} t ORDER BY n")
+    assert duck.rows(duck_cursor, f"{whole} copy ORDER BY n") == [row for row in before for _ in range(2)]
+    assert repr(duck.rows(duck_cursor, "FROM copy ORDER BY n LIMIT 1")) == repr(
+        duck.rows(duck_cursor, "FROM t LIMIT 1")
     )
 
 

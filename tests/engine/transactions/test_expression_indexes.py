@@ -10,7 +10,6 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.session import Session
-from duckraft.engine.storage import duck
 from duckraft.engine.transactions.expression_indexes import expression_indexes
 from tests.engine.gateway.support import contents, error_of, rows
 
@@ -128,6 +127,7 @@ def test_an_alteration_is_refused_whose_rows_an_index_does_not_take(
     session.execute("INSERT INTO a VALUES (2, 127)")
 
 
+@pytest.mark.shared_database
 @pytest.mark.parametrize(
     ("keys", "may_fail"),
     [
@@ -145,12 +145,12 @@ def test_an_alteration_is_refused_whose_rows_an_index_does_not_take(
         ("(s[1])", True),
     ],
 )
-def test_only_expressions_that_may_fail_cost_anything(keys: str, may_fail: bool) -> None:
-    instance = duck.open_instance(1, None)
-    instance.execute("ATTACH ':memory:' AS duckraft_s0")
-    instance.execute("CREATE TABLE duckraft_s0.t (id INT, s VARCHAR, f STRUCT(d INT))")
-    instance.execute(f"CREATE INDEX i ON duckraft_s0.t ({keys})")
-    assert len(expression_indexes(instance)) == may_fail
+def test_only_expressions_that_may_fail_cost_anything(duck_cursor, keys: str, may_fail: bool) -> None:
+    duck_cursor.execute("DETACH DATABASE IF EXISTS duckraft_s0")
+    duck_cursor.execute("ATTACH ':memory:' AS duckraft_s0")
+    duck_cursor.execute("CREATE TABLE duckraft_s0.t (id INT, s VARCHAR, f STRUCT(d INT))")
+    duck_cursor.execute(f"CREATE INDEX i ON duckraft_s0.t ({keys})")
+    assert len(expression_indexes(duck_cursor)) == may_fail
 
 
 @pytest.mark.slow

@@ -28,28 +28,25 @@ _CALLS = [
 
 @pytest.mark.parametrize("zone", ["UTC", "Asia/Kathmandu"])
 @pytest.mark.parametrize("call", _CALLS)
-def test_the_value_is_that_of_the_transaction_and_of_its_type(call: str, zone: str) -> None:
-    connection = duck.open_instance()
-    duck.execute(connection, f"SET TimeZone = '{zone}'")
-    duck.execute(connection, "BEGIN")
-    composed = with_time_literals(connection, f"SELECT {call}")
+def test_the_value_is_that_of_the_transaction_and_of_its_type(duck_cursor, call: str, zone: str) -> None:
+    duck.execute(duck_cursor, f"SET TimeZone = '{zone}'")
+    duck.execute(duck_cursor, "BEGIN")
+    composed = with_time_literals(duck_cursor, f"SELECT {call}")
     assert call not in composed.sql
     same = f"SELECT a = b, typeof(a) = typeof(b) FROM ({composed.sql}) x(a), (SELECT {call}) y(b)"
-    assert duck.rows(connection, same) == [(True, True)]
+    assert duck.rows(duck_cursor, same) == [(True, True)]
 
 
-def test_with_its_values_a_text_may_run_again() -> None:
-    connection = duck.open_instance()
+def test_with_its_values_a_text_may_run_again(duck_cursor) -> None:
     text = "UPDATE t SET seen = now(), day = current_date - 1 WHERE name = 'now()'"
     assert not is_replayable(text)
-    assert is_replayable(with_time_literals(connection, text).sql)
+    assert is_replayable(with_time_literals(duck_cursor, text).sql)
     plain = "UPDATE t SET a = 1"
-    assert with_time_literals(connection, plain).sql == plain
+    assert with_time_literals(duck_cursor, plain).sql == plain
 
 
-def test_an_error_behind_a_value_has_its_position_in_the_users_text() -> None:
-    connection = duck.open_instance()
+def test_an_error_behind_a_value_has_its_position_in_the_users_text(duck_cursor) -> None:
     text = "SELECT now(), nosuch"
     with pytest.raises(ProgrammingError) as raised:
-        execute(connection, with_time_literals(connection, text))
+        execute(duck_cursor, with_time_literals(duck_cursor, text))
     assert raised.value.position == text.index("nosuch") + 1

@@ -3,7 +3,6 @@
 import random
 from contextlib import suppress
 
-import duckdb
 import pytest
 
 from duckraft.engine.executor.dml.point import json_functions as json
@@ -32,7 +31,7 @@ CALLS = {
 
 
 @pytest.mark.parametrize("call", CALLS)
-def test_a_function_agrees_with_duckdb(call):
+def test_a_function_agrees_with_duckdb(plain_cursor, call):
     (function, paths), pick, cases = CALLS[call], random.Random(1), []
     for _ in range(1500):
         text, path = document(pick), pick.choice(paths)
@@ -40,5 +39,4 @@ def test_a_function_agrees_with_duckdb(call):
             cases.append((text, path, function(text, json.path_of(path))))
     assert len(cases) > 10
     query = f"SELECT d, p, {call} FROM (SELECT unnest($1)::JSON AS d, unnest($2) AS p)"
-    with duckdb.connect() as plain:
-        assert cases == plain.execute(query, [[case[at] for case in cases] for at in (0, 1)]).fetchall()
+    assert cases == plain_cursor.execute(query, [[case[at] for case in cases] for at in (0, 1)]).fetchall()

@@ -41,28 +41,27 @@ VALUES: dict[str, list[Any]] = {
 
 
 @pytest.mark.parametrize("kind", VALUES)
-def test_values_are_as_duckdb_takes_them(session: Session, kind: str) -> None:
+def test_values_are_as_duckdb_takes_them(plain_cursor, session: Session, kind: str) -> None:
     table = f"CREATE TABLE t (id INTEGER PRIMARY KEY, v {kind}, w {kind} NOT NULL)"
     session.execute(f"{table} SHARD BY HASH (id) SHARDS 2")
-    with duckdb.connect() as plain:
-        plain.execute(table)
-        given = [None, *VALUES[kind]]
-        number = 0
-        for _ in range(ROUNDS):
-            for value in given:
-                row = [number, value, VALUES[kind][0] if number % 5 else value]
-                number += 1
-                outcomes = []
-                for execute, error in ((session.execute, Error), (plain.execute, duckdb.Error)):
-                    try:
-                        execute("INSERT INTO t VALUES (?, ?, ?)", row)
-                    except error:  # type: ignore[misc]
-                        outcomes.append("refused")
-                    else:
-                        outcomes.append("taken")
-                assert outcomes[0] == outcomes[1], row
-        asked = "SELECT id, v, w FROM t ORDER BY id"
-        assert session.execute(asked).fetchall() == plain.execute(asked).fetchall()
+    plain_cursor.execute(f"DROP TABLE IF EXISTS t; {table}")
+    given = [None, *VALUES[kind]]
+    number = 0
+    for _ in range(ROUNDS):
+        for value in given:
+            row = [number, value, VALUES[kind][0] if number % 5 else value]
+            number += 1
+            outcomes = []
+            for execute, error in ((session.execute, Error), (plain_cursor.execute, duckdb.Error)):
+                try:
+                    execute("INSERT INTO t VALUES (?, ?, ?)", row)
+                except error:  # type: ignore[misc]
+                    outcomes.append("refused")
+                else:
+                    outcomes.append("taken")
+            assert outcomes[0] == outcomes[1], row
+    asked = "SELECT id, v, w FROM t ORDER BY id"
+    assert session.execute(asked).fetchall() == plain_cursor.execute(asked).fetchall()
 
 
 def test_literals_are_read_as_duckdb_reads_them(session: Session) -> None:
