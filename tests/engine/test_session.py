@@ -18,14 +18,18 @@ from tests.engine.gateway.support import error_of, rows
 pytestmark = pytest.mark.sql
 
 
-@pytest.fixture
-def table(session: Session) -> None:
+def fill(session: Session) -> None:
     """t: ten rows by hash of k."""
     session.execute("CREATE TABLE t (k INT, v VARCHAR) SHARD BY HASH (k)")
     session.execute("INSERT INTO t SELECT range, 'v' || range FROM range(10)")
 
 
-@pytest.mark.usefixtures("table")
+@pytest.fixture
+def table(session: Session) -> None:
+    fill(session)
+
+
+@pytest.mark.shared_database(fill=fill)
 @pytest.mark.parametrize(
     ("sql", "parameters"),
     [
@@ -43,7 +47,7 @@ def test_parameters_of_every_style(session: Session, sql: str, parameters: Param
         assert rows(session, sql, parameters) == [("v3",)]
 
 
-@pytest.mark.usefixtures("table")
+@pytest.mark.shared_database(fill=fill)
 @pytest.mark.parametrize(
     ("sql", "sqlstate", "at"),
     [

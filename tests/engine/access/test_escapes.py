@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from duckraft.engine.database import Database
+from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.postgres.pg_catalog.population import refresh
 from duckraft.engine.session import Session
-from tests.engine.access.conftest import SessionFactory, refused
+from tests.engine.access.conftest import SessionFactory, made, refused
 
 pytestmark = pytest.mark.slow
 
@@ -60,6 +62,14 @@ def test_another_letter_is_no_name_of_a_table(keys: Database, as_user: SessionFa
     assert session.execute(own).fetchall() == [(1,)]
 
 
+@pytest.fixture(scope="module")
+def with_definer() -> Iterator[Database]:
+    """Yield a shared database with one more grant to bob. Tests must not modify it."""
+    with made() as database:
+        database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
+        yield database
+
+
 @pytest.mark.quick
 @pytest.mark.parametrize(
     "sql",
@@ -72,11 +82,9 @@ def test_another_letter_is_no_name_of_a_table(keys: Database, as_user: SessionFa
         "CREATE TYPE enum AS ENUM (TABLE told)",
     ],
 )
-def test_the_values_of_an_enum_are_no_way_to_a_table(
-    database: Database, as_user: SessionFactory, sql: str
-) -> None:
-    database.session().execute("GRANT DEFINE ON SYSTEM TO bob")
-    assert refused(as_user("bob"), sql) == "42501"
+def test_the_values_of_an_enum_are_no_way_to_a_table(with_definer: Database, sql: str) -> None:
+    with with_definer.session(Client("bob", "postgres", "203.0.113.9:1", "test")) as session:
+        assert refused(session, sql) == "42501"
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 import pytest
 
 from duckraft.engine.catalog.model import Catalog
@@ -9,9 +11,10 @@ from duckraft.engine.catalog.store import MemoryCatalogStore
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, ProgrammingError
 from duckraft.engine.executor.privileges import permission
+from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.parser.statement import Statement
 from duckraft.engine.session import Session
-from tests.engine.access.conftest import SessionFactory, refused
+from tests.engine.access.conftest import SessionFactory, made, refused
 from tests.engine.access.denied_statements import CHANGES, READS_SECRET
 
 
@@ -184,6 +187,14 @@ def test_who_restarts_identities_owns_the_table(database: Database, as_user: Ses
     assert refused(session, "TRUNCATE TABLE numbered RESTART IDENTITY") == ""
 
 
+@pytest.fixture(scope="module")
+def with_writer() -> Iterator[Database]:
+    """Yield a shared database with one more grant to eve. Tests must not modify it."""
+    with made() as database:
+        database.session().execute("GRANT INSERT, UPDATE, DELETE ON orders TO eve")
+        yield database
+
+
 @pytest.mark.parametrize(
     "sql",
     [
@@ -206,11 +217,9 @@ def test_who_restarts_identities_owns_the_table(database: Database, as_user: Ses
         "EXPLAIN DELETE FROM orders WHERE id = 1",
     ],
 )
-def test_what_a_change_reads_needs_the_privilege_to_read(
-    database: Database, as_user: SessionFactory, sql: str
-) -> None:
-    database.session().execute("GRANT INSERT, UPDATE, DELETE ON orders TO eve")
-    assert refused(as_user("eve"), sql) == "42501"
+def test_what_a_change_reads_needs_the_privilege_to_read(with_writer: Database, sql: str) -> None:
+    with with_writer.session(Client("eve", "postgres", "203.0.113.9:1", "test")) as session:
+        assert refused(session, sql) == "42501"
 
 
 def test_roles_and_public_pass_their_privileges_on(database: Database, as_user: SessionFactory) -> None:

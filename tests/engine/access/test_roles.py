@@ -106,10 +106,10 @@ def test_a_verifier_may_be_given_for_a_password(database: Database) -> None:
         ("CREATE USER", "42601"),
     ],
 )
-def test_what_cannot_be_is_told_and_changes_nothing(database: Database, sql: str, sqlstate: str) -> None:
-    before = database.catalog
-    assert refused(database.session(), sql) == sqlstate
-    assert database.catalog == before
+def test_what_cannot_be_is_told_and_changes_nothing(unchanged: Database, sql: str, sqlstate: str) -> None:
+    before = unchanged.catalog
+    assert refused(unchanged.session(), sql) == sqlstate
+    assert unchanged.catalog == before
 
 
 def test_if_exists_and_if_not_exists(database: Database) -> None:

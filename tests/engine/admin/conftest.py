@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 import pytest
 
 from duckraft.engine.database import Database
@@ -9,7 +11,8 @@ from tests.engine.admin.fake_cluster import FakeCluster
 
 
 @pytest.fixture
-def cluster(database: Database) -> FakeCluster:
+def cluster(database: Database) -> Iterator[FakeCluster]:
     found = FakeCluster()
     database.gateway.cluster = found
-    return found
+    yield found
+    database.gateway.cluster = None  # The next test may use the same database.

@@ -57,6 +57,7 @@ def test_a_built_in_rule_is_altered_and_had_back(session: Session) -> None:
     assert rule(session, "lock_wait") == before
 
 
+@pytest.mark.shared_database
 @pytest.mark.parametrize(
     ("statement", "sqlstate", "position"),
     [

@@ -9,6 +9,7 @@ from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.session import Session
 
 
+@pytest.mark.shared_database
 @pytest.mark.parametrize(
     "statement",
     [

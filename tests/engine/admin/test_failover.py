@@ -25,6 +25,7 @@ def test_the_offices_of_nodes_are_seen_and_changed(database: Database, cluster: 
     assert [event.kind for event in failover.events()] == ["primary"]
 
 
+@pytest.mark.shared_database
 @pytest.mark.parametrize("strategy", ["", "soon", "delayed", "manual 5s", "immediate 0"])
 def test_there_are_three_recovery_strategies(database: Database, cluster: FakeCluster, strategy: str) -> None:
     assert sqlstate_of(lambda: database.failover.set_recovery("n3", strategy)) == "22023"

@@ -83,6 +83,7 @@ def test_names_are_unique() -> None:
     assert len(registry.BY_NAME) == len(registry.COMMANDS)
 
 
+@pytest.mark.shared_database
 def test_help_lists_every_command_with_grammar_example_and_right(session: Session) -> None:
     result = session.execute("HELP")
     assert [column.name for column in result.columns] == [
@@ -105,6 +106,7 @@ def test_the_columns_of_a_command_are_told_before_it_runs(prepared: Session, com
     assert describe(prepared.context, command.example).columns == prepared.execute(command.example).columns
 
 
+@pytest.mark.shared_database
 @pytest.mark.parametrize(
     ("asked", "found"),
     [
@@ -120,6 +122,7 @@ def test_help_of_words_lists_the_commands_that_begin_so_or_have_them(
     assert {row[0] for row in session.execute(asked).fetchall()} == found
 
 
+@pytest.mark.shared_database
 @pytest.mark.parametrize(
     ("statement", "sqlstate", "hint"),
     [
@@ -143,6 +146,7 @@ def test_what_is_nearly_a_command_is_refused_with_what_was_meant(
     assert hint in (caught.value.hint or "")
 
 
+@pytest.mark.shared_database
 @pytest.mark.parametrize("statement", ["SELCT 1", "SHOW nosuch_table_at_all", "SELECT FORM x", "nonsense"])
 def test_other_errors_stay_duckdbs_own(session: Session, statement: str) -> None:
     with pytest.raises(Error) as caught:
@@ -150,6 +154,7 @@ def test_other_errors_stay_duckdbs_own(session: Session, statement: str) -> None
     assert "HELP" not in (caught.value.hint or "")
 
 
+@pytest.mark.shared_database
 @pytest.mark.quick_cases(13)
 @pytest.mark.parametrize("table", (SHARD_TABLES | LISTS).values(), ids=lambda table: table.name)
 def test_a_system_table_has_the_columns_that_it_says(prepared: Session, table: SystemTable) -> None:

@@ -9,6 +9,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 
 
+@pytest.mark.shared_database
 @pytest.mark.parametrize(
     ("other", "expected"),
     [

@@ -95,6 +95,7 @@ def test_without_data_it_cannot_be_read(database, session):
     assert refusal(session, "FROM later").sqlstate == "55000"
 
 
+@pytest.mark.shared_database(fill=fill)
 @pytest.mark.parametrize(
     ("sql", "sqlstate"),
     [
@@ -114,7 +115,8 @@ def test_without_data_it_cannot_be_read(database, session):
         ("REFRESH m", "42601"),
     ],
 )
-def test_what_is_refused_changes_nothing(database, session, sql, sqlstate):
+def test_what_is_refused_changes_nothing(database, sql, sqlstate):
+    session = database.session()
     assert refusal(session, sql).sqlstate == sqlstate
     assert [table.name for table in database.catalog.listed_tables()] == ["m", "t"]
     assert rows(session, "SELECT count(*) FROM m, t") == [(6,)]

@@ -38,6 +38,7 @@ def test_settings_hold_for_the_cluster(session: Session, cluster: FakeCluster) -
     assert cluster.configuration()["failure_timeout"] == "2s"
 
 
+@pytest.mark.shared_database
 @pytest.mark.parametrize(
     ("statement", "sqlstate", "hint"),
     [
@@ -83,10 +84,12 @@ def test_a_node_is_drained_resumed_and_removed(session: Session, cluster: FakeCl
     assert list(cluster.members) == ["n1", "n2"]
 
 
+@pytest.mark.shared_database
 def test_resume_alone_is_still_for_the_server(session: Session, cluster: FakeCluster) -> None:
     assert sqlstate_of(lambda: session.execute("RESUME")) == "0A000"
 
 
+@pytest.mark.shared_database
 def test_names_of_machines_are_names_of_nodes(session: Session, cluster: FakeCluster) -> None:
     node = cluster.members["n3"]
     cluster.members |= {"db-3.east": node, "db3.east": node}
@@ -95,6 +98,7 @@ def test_names_of_machines_are_names_of_nodes(session: Session, cluster: FakeClu
         assert cluster.members[name.strip('"')].recovery == "manual"
 
 
+@pytest.mark.shared_database
 @pytest.mark.parametrize(
     ("given", "kept"),
     [

@@ -103,11 +103,15 @@ def test_a_form_does_what_it_does_on_one_duckdb(tmp_path: Path, form: str) -> No
         assert "hash" in rows(session, f"EXPLAIN ROUTE FROM t WHERE {key} = 3")[0][2]
 
 
-@pytest.fixture
-def table(session: Session) -> None:
+def fill(session: Session) -> None:
     """t: ten rows by hash."""
     session.execute("CREATE TABLE t (k INT, v INT) SHARD BY HASH (k)")
     session.execute("INSERT INTO t SELECT range, range FROM range(10)")
+
+
+@pytest.fixture
+def table(session: Session) -> None:
+    fill(session)
 
 
 @pytest.mark.sql("embedded", "server")
@@ -125,7 +129,14 @@ def without_versions(catalog: Catalog) -> Catalog:
     return replace(catalog, version=0, grouped=grouped)
 
 
-@pytest.mark.usefixtures("table")
+def fill_with_view(session: Session) -> None:
+    fill(session)
+    # The first DDL transaction creates the reference shard, where outcomes are recorded.
+    for setup in ("BEGIN", "CREATE TABLE other (a INT)", "CREATE VIEW seen AS FROM t", "COMMIT"):
+        session.execute(setup)
+
+
+@pytest.mark.shared_database(fill=fill_with_view)
 @pytest.mark.parametrize(
     ("sql", "sqlstate"),
     [
@@ -148,9 +159,6 @@ def without_versions(catalog: Catalog) -> Catalog:
     ],
 )
 def test_an_error_changes_no_shard(database: Database, session: Session, sql: str, sqlstate: str) -> None:
-    # The first DDL transaction creates the reference shard, where outcomes are recorded.
-    for setup in ("BEGIN", "CREATE TABLE other (a INT)", "CREATE VIEW seen AS FROM t", "COMMIT"):
-        session.execute(setup)
     before, catalog = contents(database), database.catalog
     error = error_of(session, sql)
     assert (error.sqlstate, error.message) == (sqlstate, error.message)

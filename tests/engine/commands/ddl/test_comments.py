@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 
 import duckdb
@@ -91,6 +92,20 @@ def test_comments_are_those_of_duckdb(tmp_path: Path, later: list[str]) -> None:
         assert listed(lambda sql: rows(session, sql)) == wanted
 
 
+def fill(session: Session) -> None:
+    for sql in OBJECTS:
+        session.execute(sql)
+
+
+@pytest.fixture(scope="module")
+def reference() -> Iterator[tuple[duckdb.DuckDBPyConnection, list[object]]]:
+    """Yield a plain DuckDB with the objects, which tests must not modify, and the results of `LISTS` on it."""
+    with duckdb.connect() as plain:
+        plain.execute(";".join(OBJECTS))
+        yield plain, listed(lambda text: plain.execute(text).fetchall())
+
+
+@pytest.mark.shared_database(fill=fill)
 @pytest.mark.parametrize(
     "sql",
     [
@@ -106,17 +121,16 @@ def test_comments_are_those_of_duckdb(tmp_path: Path, later: list[str]) -> None:
         "COMMENT ON",
     ],
 )
-def test_what_duckdb_refuses_changes_nothing(database: Database, session: Session, sql: str) -> None:
-    plain = duckdb.connect()
-    for made in OBJECTS:
-        plain.execute(made)
-        session.execute(made)
+def test_what_duckdb_refuses_changes_nothing(
+    database: Database, session: Session, reference, sql: str
+) -> None:
+    plain, expected = reference
     with pytest.raises(duckdb.Error):
         plain.execute(sql)
     before = database.catalog
     assert isinstance(error_of(session, sql), Error)
     assert database.catalog == before
-    assert listed(lambda text: rows(session, text)) == listed(lambda text: plain.execute(text).fetchall())
+    assert listed(lambda text: rows(session, text)) == expected
 
 
 def test_comments_of_temporary_things_are_the_sessions_own(database: Database, session: Session) -> None:

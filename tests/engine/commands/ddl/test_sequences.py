@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Callable
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 
 import duckdb
@@ -115,12 +115,18 @@ SCRIPTS = [
 @pytest.mark.parametrize("clause", ["", "SHARD BY HASH ({column})", "REFERENCE"])
 @pytest.mark.parametrize("script", SCRIPTS, ids=range(len(SCRIPTS)))
 def test_values_are_those_of_duckdb(session: Session, script: list[str], clause: str) -> None:
-    plain = duckdb.connect()
-    for sql in script:
+    for sql, expected in zip(script, duckdb_answers(*script), strict=True):
         sharded = sql
         if sql.startswith("CREATE TABLE t (") and clause:
             sharded = f"{sql} {clause.format(column=sql.split('(')[1].split()[0])}"
-        assert answer(partial(rows, session, sharded)) == answer(partial(values, plain, sql)), sql
+        assert answer(partial(rows, session, sharded)) == expected, sql
+
+
+@cache
+def duckdb_answers(*script: str) -> list[object]:
+    """Return plain DuckDB's answer to each statement of a script."""
+    with duckdb.connect() as plain:
+        return [answer(partial(values, plain, sql)) for sql in script]
 
 
 def values(plain: duckdb.DuckDBPyConnection, sql: str) -> list[tuple[object, ...]]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 
 import duckdb
@@ -22,12 +23,12 @@ def table(session: Session, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     session.execute(TABLE)
 
 
-@pytest.fixture
-def plain() -> duckdb.DuckDBPyConnection:
-    """One DuckDB with the same table."""
-    connection = duckdb.connect()
-    connection.execute(TABLE)
-    return connection
+@pytest.fixture(scope="module")
+def plain() -> Iterator[duckdb.DuckDBPyConnection]:
+    """Yield a plain DuckDB with the same table, which tests must not modify."""
+    with duckdb.connect(config={"enable_external_file_cache": False}) as connection:
+        connection.execute(TABLE)
+        yield connection
 
 
 @pytest.mark.parametrize(

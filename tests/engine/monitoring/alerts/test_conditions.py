@@ -18,6 +18,7 @@ def looking(database: Database) -> Conditions:
     return Conditions(lambda owner: database.session(Client(owner, "alerts" if owner else "embedded")))
 
 
+@pytest.mark.shared_database
 @pytest.mark.parametrize(
     ("condition", "is_true", "value"),
     [
@@ -40,6 +41,7 @@ def test_a_look_tells_whether_it_is_true_and_what_it_compares(
     assert (look.is_true, look.value, look.error) == (is_true, value, "")
 
 
+@pytest.mark.shared_database
 @pytest.mark.parametrize(
     ("condition", "error"),
     [
@@ -93,6 +95,7 @@ def test_a_condition_sees_what_its_owner_may_see(session: Session, looking: Cond
     assert "permission denied" in looking.evaluate(rule).error
 
 
+@pytest.mark.shared_database
 @pytest.mark.parametrize(
     ("condition", "sqlstate", "position"),
     [

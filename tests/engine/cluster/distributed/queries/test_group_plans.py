@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import nullcontext
+from contextlib import contextmanager, nullcontext
 from unittest.mock import patch
 
 import pytest
@@ -22,13 +22,19 @@ FEW_BYTES = 2000
 """Less than one column of all rows."""
 
 
-@pytest.fixture
-def events() -> Iterator[Both]:
+@contextmanager
+def opened_with_events() -> Iterator[Both]:
     with opened("east", "west") as both:
         columns = "(id BIGINT, kind VARCHAR, payload VARCHAR, took INTERVAL)"
         both.create("events", columns, "SHARD BY HASH (id) ON GROUPS (east, west)")
         values = "range, 'K' || range % 100, repeat('x', 200), to_seconds(range)"
         both.change(f"INSERT INTO events SELECT {values} FROM range({ROWS})")
+        yield both
+
+
+@pytest.fixture
+def events() -> Iterator[Both]:
+    with opened_with_events() as both:
         yield both
 
 
@@ -139,6 +145,16 @@ def test_the_fallback_reads_tables_whose_names_it_cannot_replace(events: Both, i
     assert check(events, "SELECT max(id) FROM events").fragments()
 
 
+@pytest.fixture(scope="module")
+def with_macros() -> Iterator[Both]:
+    """Yield a shared database for queries that use the fallback and modify nothing."""
+    with opened_with_events() as events:
+        define(events, "CREATE TEMP VIEW sevens AS FROM events WHERE kind = 'K7'")
+        define(events, "CREATE MACRO below(n) AS TABLE FROM events WHERE id < n")
+        define(events, "CREATE MACRO latest(k) AS (SELECT max(e.id) FROM events AS e WHERE e.kind = k)")
+        yield events
+
+
 @pytest.mark.parametrize(
     "sql",
     [
@@ -151,13 +167,10 @@ def test_the_fallback_reads_tables_whose_names_it_cannot_replace(events: Both, i
         "SELECT id FROM query('FROM events WHERE id < 9')",
     ],
 )
-def test_the_fallback_filters_and_projects_inside_views_macros_and_stars(events: Both, sql: str) -> None:
-    define(events, "CREATE TEMP VIEW sevens AS FROM events WHERE kind = 'K7'")
-    define(events, "CREATE MACRO below(n) AS TABLE FROM events WHERE id < n")
-    define(events, "CREATE MACRO latest(k) AS (SELECT max(e.id) FROM events AS e WHERE e.kind = k)")
+def test_the_fallback_filters_and_projects_inside_views_macros_and_stars(with_macros: Both, sql: str) -> None:
     with patch.object(SessionEnvironment, "export", side_effect=UnsupportedError("no plan")):
-        events.check(sql)
-        assert analyzed(events, sql)["bytes"] < FEW_BYTES
+        with_macros.check(sql)
+        assert analyzed(with_macros, sql)["bytes"] < FEW_BYTES
 
 
 def test_the_fallback_keeps_what_is_used_without_being_named(events: Both) -> None:
