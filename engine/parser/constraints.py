@@ -19,6 +19,13 @@ _TABLE_CONSTRAINT_WORDS = frozenset({"CONSTRAINT", "FOREIGN", "UNIQUE", "PRIMARY
 """These words start a table constraint, whereas a column definition starts with its name."""
 
 _ORDER_WORDS = frozenset({"ASC", "DESC", "NULLS", "FIRST", "LAST"})
+_EXPRESSION_WORDS = frozenset(
+    {
+        *("AND", "OR", "NOT", "IN", "IS", "NULL", "TRUE", "FALSE", "AS", "DISTINCT", "FROM", "COLLATE"),
+        *("CASE", "WHEN", "THEN", "ELSE", "END", "ARRAY", "ASC", "DESC"),
+    }
+)
+"""These reserved words of expressions and index keys name a column only when quoted."""
 
 ACTIONS = ("NO ACTION", "RESTRICT", "CASCADE", "SET NULL", "SET DEFAULT")
 """These are the actions of `ON DELETE` and `ON UPDATE`."""
@@ -287,9 +294,15 @@ def substitute_columns(expression: str, written: Mapping[str, str]) -> str:
         one, before = lexemes[at], lexemes[at - 1].text.upper() if at else ""
         # A field of a struct, a type or a function may have a column's name.
         is_other = before in (".", "::", "AS") or [next_.text for next_ in lexemes[at + 1 : at + 2]] == ["("]
-        if one.kind in (Kind.WORD, Kind.QUOTED) and not is_other and one.identifier.lower() in written:
+        is_name = one.kind is Kind.QUOTED or (one.kind is Kind.WORD and one.upper not in _EXPRESSION_WORDS)
+        if is_name and not is_other and one.identifier.lower() in written:
             expression = expression[: one.start] + written[one.identifier.lower()] + expression[one.end :]
     return expression
+
+
+def uses_column(sql: str, column: str) -> bool:
+    """Return whether an expression, or a list of them, uses the column of this folded name."""
+    return substitute_columns(sql, {column: ""}) != sql
 
 
 def _parse_deferrability(item: list[Lexeme], at: int) -> tuple[bool, bool, int]:

@@ -28,12 +28,12 @@ from ...gateway.shards.names import shard_table, user_table
 from ...gateway.shards.stub_tables import defining_table
 from ...lazy import dataclass
 from ...parser.alter import Action, Alteration
-from ...parser.constraints import ForeignKeyClause, UniqueClause, foreign_keys_in, unique_keys_in
+from ...parser.constraints import ForeignKeyClause, UniqueClause, foreign_keys_in, unique_keys_in, uses_column
 from ...parser.edits import blanked
 from ...parser.lexer import Lexeme
 from ...types import quote_identifier
 from .catalog_foreign_keys import check_types, with_keys
-from .catalog_indexes import check_local_index, uses_column, with_index_for, without_catalog_index
+from .catalog_indexes import check_local_index, with_index_for, without_catalog_index
 from .distributed_tables import alter_in_groups
 from .foreign_keys import foreign_keys_to, without_keys_on
 from .index_detachment import alter_indexed_table
@@ -89,7 +89,11 @@ class AlteredKeys:
     def partial_indexes(self, table: Table) -> list[str]:
         """Return the partial indexes of the unaltered `table` that use the dropped column, and must be dropped too."""
         return [
-            key.name for key in table.unique_keys if key.condition and self.dropped in columns_in(table, key)
+            key.name
+            for key in table.unique_keys
+            if key.condition
+            and self.dropped
+            and uses_column(", ".join([*key.parts, key.condition]), self.dropped)
         ]
 
     def after(

@@ -16,7 +16,7 @@ from ...gateway.gateway import Gateway
 from ...gateway.participants.unique_checks import duplicate_error
 from ...gateway.shards.definitions import default_name, owners_of_index
 from ...gateway.shards.names import shard_table
-from ...parser.constraints import UniqueClause, index_clause, substitute_columns, text_after_name
+from ...parser.constraints import UniqueClause, index_clause, text_after_name
 from ...parser.lexer import significant
 from ...storage import duck, settings
 from ...types import quote_identifier
@@ -79,11 +79,6 @@ def without_catalog_index(table: Table, name: str) -> Table:
     )
     indexes = (one for one in table.indexes if one.name.lower() != name.lower())
     return replace(table, unique_keys=tuple(keys), indexes=tuple(indexes))
-
-
-def uses_column(sql: str, column: str) -> bool:
-    """Return whether an expression, or a list of them, uses the column of this folded name."""
-    return substitute_columns(sql, {column: ""}) != sql
 
 
 def with_indexes_rebound(gateway: Gateway, table: Table, renamed: tuple[str, str] | None) -> Table:

@@ -23,7 +23,8 @@ from ...gateway.names import full_type_names
 from ...gateway.shards.definitions import Constraint, comments_of, find_constraint, table_ddl
 from ...lazy import dataclass
 from ...parser.alter import Action, Alteration
-from ...parser.constraints import column_list_offset, is_table_constraint, items_of
+from ...parser.brackets import closing
+from ...parser.constraints import column_list_offset, is_table_constraint, items_of, uses_column
 from ...parser.lexer import significant
 from ...parser.names import folded
 from ...parser.sequences import mask_nextval
@@ -76,8 +77,8 @@ class RebuildPlan:
         ]
 
     def keeps(self, index: str) -> bool:
-        """Return whether an index survives the rebuild, because its SQL does not contain the dropped column's name."""
-        return self.gone is None or all(folded(one.identifier) != self.gone for one in significant(index))
+        """Return whether an index survives the rebuild, because its key does not use the dropped column."""
+        return self.gone is None or not _covers(index, self.gone)
 
 
 def is_unsupported(error: Error) -> bool:
@@ -120,11 +121,20 @@ def _without_column(current: RebuildPlan, name: str) -> RebuildPlan:
     kept = []
     for item in current.items:
         lexemes = significant(item)
-        named = lexemes if is_table_constraint(lexemes) else lexemes[:1]
-        if all(folded(one.identifier) != name for one in named):
+        is_dropped = (
+            _covers(item, name) if is_table_constraint(lexemes) else folded(lexemes[0].identifier) == name
+        )
+        if not is_dropped:
             kept.append(item)
     values = {column: value for column, value in current.values.items() if folded(column) != name}
     return replace(current, items=tuple(kept), values=values, gone=name)
+
+
+def _covers(sql: str, column: str) -> bool:
+    """Return whether a table constraint or CREATE INDEX uses a column in its key or its CHECK expression."""
+    lexemes = significant(sql)
+    opening = next(at for at, one in enumerate(lexemes) if one.text == "(")
+    return uses_column(sql[lexemes[opening].start : lexemes[closing(lexemes, opening)].end], column.lower())
 
 
 def _with_type(gateway: Gateway, current: RebuildPlan, alteration: Alteration) -> RebuildPlan:

@@ -9,7 +9,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
-from tests.engine.gateway.support import contents, error_of, rows
+from tests.engine.gateway.support import contents, create_legacy_table, error_of, rows
 
 pytestmark = pytest.mark.sql
 
@@ -174,3 +174,26 @@ def test_a_new_type_replaces_the_collation(session: Session) -> None:
     session.execute("INSERT INTO names VALUES (1, 'A')")
     session.execute("ALTER TABLE names ALTER v TYPE VARCHAR COLLATE noaccent")
     assert rows(session, "SELECT v = 'a', v = 'Ä' FROM names") == [(False, True)]
+
+
+@pytest.mark.parametrize("column", ["length", '"end"'])
+def test_dropping_a_column_keeps_checks_that_only_spell_its_name(session: Session, column: str) -> None:
+    session.execute(
+        f"CREATE TABLE words (k INT PRIMARY KEY, {column} INT, v TEXT, CHECK ({column} > k),"
+        " CHECK (CASE WHEN k > 0 THEN length(v) > 0 END))"
+    )
+    session.execute(f"ALTER TABLE words DROP {column}")
+    assert error_of(session, "INSERT INTO words VALUES (1, '')").sqlstate == "23514"
+
+
+@pytest.mark.sql("embedded")
+@pytest.mark.parametrize("column", ["key", "index", "words", "lower"])
+def test_dropping_a_column_keeps_legacy_keys_that_only_spell_its_name(session: Session, column: str) -> None:
+    create_legacy_table(session, f"CREATE TABLE words ({column} INT, k INT, v TEXT, PRIMARY KEY (k, v))")
+    session.execute("CREATE INDEX whole ON words (lower(v))")
+    session.execute("CREATE UNIQUE INDEX part ON words (k) WHERE lower(v) = 'b'")
+    session.execute(f"CREATE INDEX gone ON words ({column})")
+    session.execute(f"ALTER TABLE words DROP {column}")
+    assert error_of(session, "INSERT INTO words VALUES (1, 'a'), (1, 'a')").sqlstate == "23505"
+    indexes = rows(session, "SELECT index_name FROM duckdb_indexes() WHERE table_name = 'words' ORDER BY 1")
+    assert indexes == [("part",), ("whole",)]
