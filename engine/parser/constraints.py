@@ -116,15 +116,15 @@ def extract_foreign_keys(text: str, *, blanks: bool = False) -> tuple[str, list[
     """
     found: list[ForeignKeyClause] = []
     pieces: list[str] = []
-    position = 0
+    position = leading = 0
     items = items_of(significant(text))
     for number, item in enumerate(items):
         for clause in foreign_keys_in(item):
             start, end = clause.start, clause.end
-            if is_table_constraint(item) and number:  # Also remove the preceding comma.
+            if is_table_constraint(item) and number > leading:  # Also remove the preceding comma.
                 start = items[number - 1][-1].end
-            elif is_table_constraint(item) and len(items) > 1:
-                end = items[1][0].start
+            elif is_table_constraint(item) and number + 1 < len(items):
+                end, leading = items[number + 1][0].start, leading + 1
             pieces += [
                 text[position:start].rstrip() if not blanks else text[position:start],
                 " " * (end - start) * blanks,

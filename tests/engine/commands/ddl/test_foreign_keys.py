@@ -130,3 +130,11 @@ def test_a_key_that_duckdb_keeps_to_the_table_itself_goes_first(session: Session
     session.execute("ALTER TABLE c DROP CONSTRAINT c_up_id_fkey")
     session.execute("ALTER TABLE c DROP CONSTRAINT c_p_fkey")
     session.execute("DROP TABLE p")
+
+
+def test_several_foreign_keys_may_precede_the_columns(session: Session) -> None:
+    session.execute("CREATE TABLE ends (k INT PRIMARY KEY)")
+    session.execute(
+        "CREATE TABLE edges (FOREIGN KEY (a) REFERENCES ends, FOREIGN KEY (b) REFERENCES ends, a INT, b INT)"
+    )
+    assert error_of(session, "INSERT INTO edges VALUES (NULL, 1)").sqlstate == "23503"
