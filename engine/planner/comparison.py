@@ -47,7 +47,8 @@ class Constant:
         if self.negated:
             if isinstance(value, bool) or not isinstance(value, (int, float, Decimal)):
                 return UNDECIDED
-            value = -value
+            # Unary minus would round a Decimal to 28 digits.
+            value = value.copy_negate() if isinstance(value, Decimal) and value else -value
         if self.as_type is None or value is UNDECIDED:
             return value
         return coerce(value, _TYPE_ALIASES[self.as_type] if self.as_type in ("INT", "TEXT") else self.as_type)

@@ -152,3 +152,10 @@ def test_a_plan_that_is_kept_late_leads_no_query_of_a_newer_layout_to_another_sh
         plans.keep(sql, late.shape)
         plans.store_plan(plan_key(sql, [0]), [0], late)
         assert session.execute(sql, [key]).fetchall() == [(f"v{key}",)]
+
+
+def test_a_negative_decimal_key_is_routed_with_all_its_digits(session: Session) -> None:
+    session.execute("CREATE TABLE wide (k DECIMAL(38, 10)) SHARD BY HASH (k) SHARDS 8")
+    for key in ("-12345678901234567890.1234567891", "-12345678901234567890.1234567892"):
+        session.execute(f"INSERT INTO wide VALUES ({key})")
+        assert session.execute(f"SELECT k FROM wide WHERE k = {key}").fetchall() == [(Decimal(key),)]
