@@ -80,6 +80,7 @@ COMPARISONS = frozenset({EQUAL, "!=", "<", "<=", ">", ">="})
 BOOLEAN = "BOOLEAN"
 
 _INTEGER = re.compile(r"U?(?:TINYINT|SMALLINT|INTEGER|BIGINT|HUGEINT)")
+_DECIMAL = re.compile(r"DECIMAL\((\d+), ?(\d+)\)")
 _STRICT = frozenset({"CAST", "+", "-", "*", "/", "~~", "!~~", *COMPARISONS})
 """These operators return NULL if any argument is NULL."""
 _ARITHMETIC = frozenset({"+", "-", "*", "<<", "abs", "add", "subtract", "multiply", "factorial", "lcm"})
@@ -178,22 +179,30 @@ def cast(expression: Expr, sql_type: str) -> Expr:
 
 
 def _cast_can_fail(expression: Expr, sql_type: str) -> bool:
-    """Return whether a cast is treated as fallible: from text, from float to integer or DECIMAL, or integer narrowing.
+    """Return whether a cast is treated as fallible: from text, from float to integer or DECIMAL, or numeric narrowing.
 
     Text is VARCHAR or JSON, cast to anything but VARCHAR. An unknown source type counts as text, except for operators
-    such as `+` and `=`. Narrowing includes a change of signedness that loses values. All other casts count as safe,
-    even those from DECIMAL or from an integer to DECIMAL, which can overflow.
+    such as `+` and `=`. Narrowing includes a change of signedness that loses values. All other casts count as safe.
     """
     source = expression.type
     if source in ("VARCHAR", "JSON", ""):
         return sql_type != "VARCHAR" and (bool(source) or op_of(expression) not in _STRICT)
     if source in ("FLOAT", "DOUBLE"):
         return bool(_INTEGER.fullmatch(sql_type)) or sql_type.startswith("DECIMAL")
-    if not (_INTEGER.fullmatch(source) and _INTEGER.fullmatch(sql_type)):
-        return False
-    if source.startswith("U") == sql_type.startswith("U"):
-        return width(sql_type) < width(source)
-    return sql_type.startswith("U") or width(sql_type) <= width(source)
+    given, allowed = _range(source), _range(sql_type)
+    return given is not None and allowed is not None and (given[0] < allowed[0] or given[1] > allowed[1])
+
+
+def _range(sql_type: str) -> tuple[int, int] | None:
+    """Return the least and greatest value of an integer or DECIMAL type in units of 1e-38, or None for other types."""
+    if found := _DECIMAL.fullmatch(sql_type):
+        greatest = (10 ** int(found[1]) - 1) * 10 ** (38 - int(found[2]))
+        return -greatest, greatest
+    if not _INTEGER.fullmatch(sql_type):
+        return None
+    count = 1 << 8 * width(sql_type)
+    least = 0 if sql_type.startswith("U") else -count // 2
+    return least * 10**38, (least + count - 1) * 10**38
 
 
 def can_overflow(expression: Expr) -> bool:

@@ -246,3 +246,10 @@ def test_moved_rows_get_statistics_if_a_join_is_many_to_many(
     ):
         assert check(visits, sql).moves()
     assert read.called == is_buffered
+
+
+def test_a_decimal_cast_does_not_overflow_on_rows_that_a_subquery_excludes(both: Both) -> None:
+    both.session.execute("INSERT INTO a (k, x, m) VALUES (1000, 1000, 1000)")
+    small = "SELECT a.x, a.m FROM a JOIN c ON a.x = c.k AND a.m + c.k < 50"
+    for value in ("m::TINYINT", "m::DECIMAL(3, 1)", "x::DECIMAL(3, 1)"):
+        check(both, f"SELECT count(*) FROM ({small}) WHERE {value} % 2 = 1")
