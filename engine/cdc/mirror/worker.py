@@ -186,9 +186,13 @@ class Worker:
             self.progress.copy_error = None
         if due := [one for one in due if not one.error] or due[:1]:
             self._copying = frozenset(one.key for one in due)
-            self._copier = start_thread(
-                partial(self._copy, due), name=f"duckraft-copy-{self._name}", daemon=True
-            )
+            try:
+                self._copier = start_thread(
+                    partial(self._copy, due), name=f"duckraft-copy-{self._name}", daemon=True
+                )
+            except Error:
+                self._copying = frozenset()
+                raise
         return False
 
     def _copy(self, tables: Sequence[MirroredTable]) -> None:

@@ -8,7 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from duckraft.engine.cdc.mirror import apply_loop, batch
+from duckraft.engine.cdc.mirror import apply_loop, batch, worker
+from duckraft.engine.errors import OperationalError
 from duckraft.engine.retry import until
 from tests.engine.commands.incremental_views.model import assert_current, create
 
@@ -283,3 +284,21 @@ def test_a_second_worker_cannot_apply_the_same_changes(mirror):
         other.execute("UPDATE pg_replication.origins SET lsn = ?", [lsn])
         other.execute("COMMIT")
     mirror.check("t")
+
+
+@pytest.mark.sql("embedded")
+def test_a_copy_whose_thread_cannot_start_is_retried(mirror, monkeypatch):
+    start_thread, failures = (
+        worker.start_thread,
+        [OperationalError("no thread", sqlstate="53000", retryable=True)],
+    )
+
+    def fail_once(target, *, name, daemon):
+        if name.startswith("duckraft-copy") and failures:
+            raise failures.pop()
+        return start_thread(target, name=name, daemon=daemon)
+
+    monkeypatch.setattr(worker, "start_thread", fail_once)
+    mirror.subscribe("CREATE TABLE t AS SELECT 1 AS n")
+    mirror.check("t")
+    assert not failures
