@@ -17,7 +17,7 @@ from urllib.parse import quote, unquote
 
 from ...errors import Error
 from ...lazy import dataclass
-from .store import Aspect, Compare, KeyValue, Put, Relation, Store, Transaction, absent
+from .store import Aspect, Compare, Delete, KeyValue, Put, Relation, Store, Transaction, absent
 
 PREFIX = b"locks/"
 
@@ -51,8 +51,7 @@ def renew(store: Store, name: str, token: int, ttl_s: float) -> LeasedLock | Non
     held = holder(store, name)
     if held is None or held.token != token:
         return None
-    is_held = Compare(_key(name), Aspect.CREATE_REVISION, Relation.EQUAL, token)
-    return _put(store, name, held.owner, ttl_s, held.since, held.role, is_held, token)
+    return _put(store, name, held.owner, ttl_s, held.since, held.role, _is_held(name, token), token)
 
 
 def give_back(store: Store, name: str, token: int) -> bool:
@@ -60,8 +59,11 @@ def give_back(store: Store, name: str, token: int) -> bool:
     held = holder(store, name)
     if held is None or held.token != token:
         return False
-    store.revoke(held.lease)
-    return True
+    # Revoking the lease is not enough, because a concurrent renewal moves the key to another one.
+    outcome = store.commit(Transaction((_is_held(name, token),), (Delete(_key(name)),)))
+    with suppress(Error):  # The lease has no key left, and expires by itself.
+        store.revoke(held.lease)
+    return outcome.succeeded
 
 
 def holder(store: Store, name: str, *, serializable: bool = False) -> LeasedLock | None:
@@ -101,6 +103,11 @@ def _put(
         store.revoke(lease.id)
         return None
     return LeasedLock(name, owner, token or outcome.revision, lease.ttl_s, since, lease.id, role)
+
+
+def _is_held(name: str, token: int) -> Compare:
+    """Return the condition that a lock is still held with this token."""
+    return Compare(_key(name), Aspect.CREATE_REVISION, Relation.EQUAL, token)
 
 
 def _key(name: str) -> bytes:

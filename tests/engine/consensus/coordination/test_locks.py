@@ -47,3 +47,15 @@ def test_a_lock_lives_for_its_time_from_when_it_was_renewed(subject: Subject, na
     assert holder(subject.store, name) == renewed
     assert renew(subject.store, name, held.token, subject.ttl_s) is not None
     until(lambda: take(subject.store, name, "bob", TTL_S, 0.0) is not None)
+
+
+def test_a_lock_that_is_renewed_during_its_release_is_released(
+    subject: Subject, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    held = take(subject.store, name, "ada", TTL_S, 0.0)
+    assert held is not None
+    assert renew(subject.other, name, held.token, TTL_S) is not None
+    # The release reads the lock as it was before the renewal.
+    monkeypatch.setattr("duckraft.engine.consensus.coordination.locks.holder", lambda *_: held)
+    assert give_back(subject.store, name, held.token)
+    assert holder(subject.store, name) is None
