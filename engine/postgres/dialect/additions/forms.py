@@ -143,20 +143,22 @@ def alias_after(lexemes: list[Lexeme], closing: int) -> int | None:
 
 def multi_unnest_edits(lexemes: list[Lexeme], index: int, closing: int) -> Iterator[Edit]:
     """Rewrite a multi-argument `unnest` as parallel columns, with row numbers for WITH ORDINALITY."""
-    yield Edit(lexemes[index].start, lexemes[index].start, "(SELECT ")
     between = commas(lexemes, index + 1, closing)
+    if [one.upper for one in lexemes[closing + 1 : closing + 3]] == ["WITH", "ORDINALITY"]:
+        # The arrays are named in a subquery, so that each is translated and evaluated once.
+        names = [f"__array{number}" for number in range(len(between) + 1)]
+        columns = ", ".join(f"unnest({name})" for name in names)
+        lengths = ", ".join(f"len({name})" for name in names)
+        numbers = f"unnest(generate_series(1, greatest({lengths}))) AS ordinality"
+        yield Edit(
+            lexemes[index].start, lexemes[index + 1].end, f"(SELECT {columns}, {numbers} FROM (SELECT "
+        )
+        yield Edit(lexemes[closing].start, lexemes[closing + 2].end, f") AS __arrays({', '.join(names)}))")
+        return
+    yield Edit(lexemes[index].start, lexemes[index].start, "(SELECT ")
     for comma in between:
         yield Edit(comma.start, comma.end, "), unnest(")
-    numbers = ""
-    end = lexemes[closing].end
-    if (
-        text_at(lexemes, closing + 1).upper() == "WITH"
-        and text_at(lexemes, closing + 2).upper() == "ORDINALITY"
-    ):
-        first = "".join(lexeme.text for lexeme in lexemes[index + 2 :] if lexeme.start < between[0].start)
-        numbers = f", generate_subscripts({first}, 1)"
-        end = lexemes[closing + 2].end
-    yield Edit(lexemes[closing].start, end, f"){numbers})")
+    yield Edit(lexemes[closing].start, lexemes[closing].end, "))")
 
 
 def _subscript(lexemes: list[Lexeme], opening: int) -> Iterator[Edit]:

@@ -156,3 +156,9 @@ def test_a_name_is_taken_apart(ask: Asking) -> None:
     assert ask("""SELECT parse_ident('Main . "A ""b"".c"') FROM pg_class LIMIT 1""") == [
         (["main", 'A "b".c'],)
     ]
+
+
+@pytest.mark.parametrize("first", ["CAST([7] AS int[])", "'{7}'::int[]", "ARRAY[7]"])
+def test_ordinality_numbers_the_longest_of_several_arrays(ask: Asking, first: str) -> None:
+    rows = ask(f"SELECT * FROM unnest({first}, ARRAY[8, 9]) WITH ORDINALITY")
+    assert rows == [(7, 8, 1), (None, 9, 2)]
