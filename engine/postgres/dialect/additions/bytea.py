@@ -51,12 +51,12 @@ def read(text: str) -> bytes:
     return _ESCAPE.sub(lambda found: b"\\" if found[1] == b"\\" else bytes([int(found[1], 8)]), data)
 
 
-def literal(lexeme: Lexeme) -> Edit | None:
+def literal(lexeme: Lexeme, *, is_array: bool) -> Edit | None:
     """Return the edit that converts a literal of `bytea` or `bytea[]` to DuckDB's syntax.
 
     Return None if the lexeme has no string value. Raises DataError.
     """
-    items = items_of(lexeme)
+    items = items_of(lexeme) if is_array else None
     if items is not None:
         found = [None if item is None else _to_blob_text(item, lexeme) for item in items]
         return Edit(lexeme.start, lexeme.end, list_literal(found))
@@ -84,9 +84,14 @@ def casts(lexemes: list[Lexeme]) -> Iterator[Edit]:
         if is_operator or (text_at(lexemes, before).upper() == "AS" and is_cast(lexemes, before)):
             yield from _cast(lexemes, before, index, is_operator=is_operator)
         elif index + 1 < len(lexemes) and lexemes[index + 1].kind is Kind.STRING:
-            yield from _literals(lexemes[index + 1 : index + 2])
+            yield from _literals(lexemes[index + 1 : index + 2], is_array=False)
         else:
-            yield from _literals(_default(lexemes, index + 1))
+            yield from _literals(_default(lexemes, index + 1), is_array=_is_array(lexemes, index))
+
+
+def _is_array(lexemes: list[Lexeme], kind: int) -> bool:
+    """Return whether the type whose name is at index `kind` is an array."""
+    return text_at(lexemes, kind + 1).upper() in ("[", "ARRAY")
 
 
 def _default(lexemes: list[Lexeme], index: int) -> list[Lexeme]:
@@ -102,10 +107,10 @@ def _default(lexemes: list[Lexeme], index: int) -> list[Lexeme]:
     return []
 
 
-def _literals(lexemes: Iterable[Lexeme]) -> Iterator[Edit]:
+def _literals(lexemes: Iterable[Lexeme], *, is_array: bool) -> Iterator[Edit]:
     """Yield an edit for each string among the lexemes that converts its `bytea` escapes to DuckDB's."""
     for lexeme in lexemes:
-        edit = literal(lexeme) if lexeme.kind is Kind.STRING else None
+        edit = literal(lexeme, is_array=is_array) if lexeme.kind is Kind.STRING else None
         if edit is not None:
             yield edit
 
@@ -120,8 +125,11 @@ def _cast(lexemes: list[Lexeme], at: int, kind: int, *, is_operator: bool) -> It
     while text_at(lexemes, inner) == "(" and matching_parenthesis(lexemes, inner) == end - 1:
         inner, end = inner + 1, end - 1
     operand = lexemes[inner:end]
-    if text_at(lexemes, kind + 1) == "[" or (len(operand) == 1 and operand[0].kind is Kind.STRING):
-        yield from _literals(operand)
+    if len(operand) == 1 and operand[0].kind is Kind.STRING:
+        yield from _literals(operand, is_array=_is_array(lexemes, kind))
+    elif _is_array(lexemes, kind):
+        has_elements = text_at(lexemes, inner).upper() in ("[", "ARRAY")
+        yield from _literals(operand, is_array=not has_elements)
     elif (
         len(operand) != 1 or operand[0].kind is not Kind.PARAMETER
     ):  # A parameter's value already has this type.

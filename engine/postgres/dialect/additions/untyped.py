@@ -244,7 +244,7 @@ def _types_from_execute(context: Context, lexemes: list[Lexeme], first: int) -> 
 def _edit_for_type(kind: str | None, lexeme: Lexeme) -> Edit | None:
     """Return the edit that rewrites a `bytea`, timestamp, JSON or array literal for DuckDB, or None if not needed."""
     if kind in ("BLOB", "BLOB[]"):
-        return bytea.literal(lexeme)
+        return bytea.literal(lexeme, is_array=kind == "BLOB[]")
     if kind is not None and kind.startswith("TIMESTAMP"):
         return time_offsets.literal(lexeme)
     if kind is not None and (kind == "JSON" or _is_document(kind)):

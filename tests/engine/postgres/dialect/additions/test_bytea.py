@@ -30,6 +30,8 @@ pytestmark = pytest.mark.sql("embedded", "distributed")
         (r"'\x41'::bytea::bytea", b"A"),
         (r"'\x4142'::BLOB", b"A42"),
         (r"'\x4142'::text", r"\x4142"),
+        ("'{a}'::bytea", b"{a}"),
+        ("bytea '{}'", b"{}"),
     ],
 )
 def test_a_literal_is_the_bytes_it_means(empty: Asking, sql: str, expected: object) -> None:
