@@ -138,3 +138,9 @@ def test_a_shorter_length_applies_after_using_and_cuts_off_blanks(client: Client
     client.copy_in("COPY codes FROM STDIN", b'z  \t{"z   "}\n')
     assert client.rows("FROM codes ORDER BY a") == [("x", ["y "]), ("z", ["z "])]
     assert client.copy_error("COPY codes FROM STDIN", b'z\t{"z   ",long}\n').sqlstate == "22001"
+
+
+def test_an_added_unique_serial_column_is_not_null(client: Client) -> None:
+    client.run("CREATE TABLE a (b INTEGER)")
+    client.run("ALTER TABLE a ADD c SERIAL UNIQUE")
+    assert client.error("INSERT INTO a VALUES (1, NULL)").sqlstate == "23502"
