@@ -237,7 +237,8 @@ def _checked_bits(text: str) -> str:
 
 def _array(text: str) -> str:
     """Convert a PostgreSQL array literal to a JSON array of strings. JSON passes unchanged. Raises ValueError."""
-    if text.lstrip().startswith("[") and isinstance(json.loads(text), list):
+    # An array with explicit bounds, such as `[1:2]={1,2}`, also starts with a bracket.
+    if text.rstrip().endswith("]") and isinstance(json.loads(text), list):
         return text
     return json.dumps(parse_array_text(text.encode()), default=bytes.decode)
 

@@ -418,3 +418,9 @@ def test_a_distributed_table_takes_rows_as_any_other(client: Client, database: D
     assert client.copy_out("COPY (SELECT v FROM u WHERE k = 7) TO STDOUT") == b"x7\n"
     for group in groups.values():
         group.close()
+
+
+def test_an_array_may_have_explicit_bounds(client: Client) -> None:
+    client.run("CREATE TABLE bounded (a INTEGER[])")
+    client.copy_in("COPY bounded FROM STDIN", b"[1:2]={1,2}\n[1,2]\n")
+    assert client.rows("FROM bounded") == [([1, 2],)] * 2
