@@ -228,8 +228,13 @@ def _set_transaction(state: ConfiguredClient, name: str, values: list[str] | Non
     value = ", ".join(values or [])
     if name == "transaction_read_only":
         value = "READ ONLY" if values and is_on(name, value) else "READ WRITE"
-    text = TRANSACTION_SETTINGS[name].format(value)
-    return SettingChange("SET", lambda: state.session.execute(text).close())
+
+    def change() -> None:
+        is_default = values is None and name == "transaction_isolation"
+        mode = state.settings.get("default_transaction_isolation") if is_default else value
+        state.session.execute(TRANSACTION_SETTINGS[name].format(mode)).close()
+
+    return SettingChange("SET", change)
 
 
 def _values(words: Words) -> list[str] | None:

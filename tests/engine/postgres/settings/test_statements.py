@@ -322,3 +322,9 @@ def test_any_spelling_of_true_makes_a_transaction_read_only(client) -> None:
     client.run("BEGIN")
     client.run("SET transaction_read_only = 't'")
     assert client.value("SHOW transaction_read_only") == "on"
+
+
+def test_the_isolation_level_can_be_set_to_its_default(client: Client) -> None:
+    client.run("BEGIN ISOLATION LEVEL SERIALIZABLE")
+    client.run("SET transaction_isolation = DEFAULT")
+    assert client.value("SHOW transaction_isolation") == "read committed"
