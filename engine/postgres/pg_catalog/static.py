@@ -11,6 +11,7 @@ from ...parser.lexer import Kind, significant
 from ...parser.reader import Reader
 from ...types import Row, quote_string
 from ...version import __version__
+from ..settings.parameters import KNOWN
 from .contents import ENUM_ARRAYS, INFORMATION_NAMESPACE, OWNER, PUBLIC_SCHEMA, SYSTEM_NAMESPACE, Contents
 from .defaults import format_default
 from .layout import SCHEMA as S
@@ -202,36 +203,20 @@ def _unquote_key(part: str) -> str:
     return lexemes[0].identifier
 
 
+_LISTED_SETTINGS = (
+    *("server_version", "server_version_num", "server_encoding", "client_encoding"),
+    *("standard_conforming_strings", "integer_datetimes", "datestyle", "intervalstyle"),
+    *("max_identifier_length", "max_index_keys", "bytea_output", "lc_collate"),
+    *("lc_ctype", "is_superuser", "default_tablespace", "default_table_access_method"),
+    *("lc_messages", "lc_monetary", "lc_numeric", "lc_time"),
+    *("work_mem", "data_checksums", "block_size", "wal_level", "ssl", "max_prepared_transactions"),
+)
 SETTING_VALUES = (
-    ("server_version", "15.0"),
-    ("server_version_num", "150000"),
-    ("server_encoding", "UTF8"),
-    ("client_encoding", "UTF8"),
+    *((name, KNOWN[name].default) for name in _LISTED_SETTINGS),
     ("search_path", PUBLIC_SCHEMA),
-    ("standard_conforming_strings", "on"),
-    ("integer_datetimes", "on"),
-    ("datestyle", "ISO, MDY"),
-    ("intervalstyle", "postgres"),
-    ("max_identifier_length", "63"),
-    ("max_index_keys", "32"),
-    ("bytea_output", "hex"),
-    ("lc_collate", "C"),
-    ("lc_ctype", "C"),
-    ("is_superuser", "on"),
-    ("default_tablespace", ""),
-    ("default_table_access_method", "duckdb"),
-    ("lc_messages", "C"),
-    ("lc_monetary", "C"),
-    ("lc_numeric", "C"),
-    ("lc_time", "C"),
-    ("work_mem", "4MB"),
-    ("data_checksums", "off"),
-    ("block_size", "8192"),
-    ("wal_level", "replica"),
     ("config_file", ""),
     ("hba_file", ""),
     ("data_directory", ""),
-    ("ssl", "off"),
 )
 
 SETTINGS = dict(SETTING_VALUES)

@@ -111,7 +111,7 @@ _FIXED = (
     _fixed("lc_collate", "C"),
     _fixed("lc_ctype", "C"),
     _fixed("wal_level", "replica"),
-    _fixed("max_prepared_transactions", "0"),
+    _fixed("max_prepared_transactions", "262143"),  # There is no limit; this is PostgreSQL's maximum.
     _fixed("max_connections", "100"),
     _fixed("ssl", "off"),
     _fixed("data_checksums", "on"),
@@ -214,7 +214,7 @@ _STORED_ONLY = (
             ("lc_numeric", "C"),
             ("lc_time", "C"),
             ("default_tablespace", ""),
-            ("default_table_access_method", "heap"),
+            ("default_table_access_method", "duckdb"),
             ("default_text_search_config", "pg_catalog.simple"),
             ("temp_tablespaces", ""),
             ("timezone_abbreviations", "Default"),

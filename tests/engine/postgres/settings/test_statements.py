@@ -328,3 +328,9 @@ def test_the_isolation_level_can_be_set_to_its_default(client: Client) -> None:
     client.run("BEGIN ISOLATION LEVEL SERIALIZABLE")
     client.run("SET transaction_isolation = DEFAULT")
     assert client.value("SHOW transaction_isolation") == "read committed"
+
+
+def test_pg_settings_agrees_with_show(client: Client) -> None:
+    listed = dict(client.rows("SELECT name, setting FROM pg_settings"))
+    for name in ("data_checksums", "default_table_access_method", "max_prepared_transactions"):
+        assert listed[name] == client.value(f"SHOW {name}")
