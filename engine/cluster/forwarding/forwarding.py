@@ -327,9 +327,13 @@ def _forward_with_local_rows(
         query, values = secured.statement.text, secured.parameters
     rows = Source(INPUT_ROWS, rewrite_current_setting(query), values)
     rest = statement.with_text(storing_sql(context, statement, fed))
-    result = _forward(context, cluster, rest, fed.rest_parameters, [rows])
-    if is_file:
-        result.tag = f"COPY {result.rowcount}"
+    if not is_file:
+        return _forward(context, cluster, rest, fed.rest_parameters, [rows])
+    from ...executor.dml.copy_from import reporting_rejects
+
+    with reporting_rejects(context.gateway, context.connections, statement.numbered, parameters):
+        result = _forward(context, cluster, rest, fed.rest_parameters, [rows])
+    result.tag = f"COPY {result.rowcount}"
     return result
 
 

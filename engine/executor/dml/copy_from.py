@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 
 from ...catalog.model import Table
 from ...errors import NotSupportedError
@@ -13,6 +14,7 @@ from ...gateway.gateway import Gateway
 from ...gateway.participants.statements import row_count_result
 from ...gateway.results.result import Result, columns_of
 from ...lazy import dataclass
+from ...parser.classify import StatementKind
 from ...parser.insert import CopyParts, parse_copy
 from ...parser.lexer import Kind, significant
 from ...parser.parameters import check_parameters, parameters_in
@@ -131,7 +133,7 @@ def as_insert(
 ) -> tuple[str, str] | None:
     """Split a COPY … FROM with numbered parameters into a query that reads its file and an INSERT from `rows`.
 
-    Return None if the target is not a catalog table. Raises errors.Error.
+    Run the query inside `reporting_rejects`. Return None if the target is not a catalog table. Raises errors.Error.
     """
     text = statement.text
     parts = statement.copy_from
@@ -143,10 +145,22 @@ def as_insert(
     given, count = _columns(table, described.insertable, parts)
     file = _file(parts.file, parameters)
     _validate(connections, table, described, text, parts, file)
-    options = dict(parts.options)
-    query = _file_query(file, format_of(file, options), options, given[:count])
+    kind = format_of(file, dict(parts.options))
+    query = _file_query(file, kind, with_rejects(kind, dict(parts.options)), given[:count])
     names = ", ".join(quote_identifier(column.name) for column in given[:count])
     return query, f"INSERT INTO {'.'.join(map(quote_identifier, parts.name))} ({names}) {rows}"
+
+
+def reporting_rejects(
+    gateway: Gateway, connections: SessionConnections, statement: Statement, parameters: Parameters
+) -> AbstractContextManager[None]:
+    """Return a context that warns about the lines that the query of `as_insert` skips, if this is a COPY … FROM."""
+    parts = statement.copy_from if statement.kind is StatementKind.COPY_FROM else None
+    if parts is None or (table := gateway.find_placed(parts.name)) is None:
+        return nullcontext()
+    options = dict(parts.options)
+    kind = format_of(_file(parts.file, parameters), options)
+    return report_rejects(connections, table, with_rejects(kind, options))
 
 
 def _validate(

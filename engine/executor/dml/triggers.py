@@ -31,7 +31,7 @@ from ..privileges.triggers import check_may_fire
 from ..queries.own_writes import own_writes_overlay
 from ..queries.row_numbers import with_rowids
 from ..used_tables import uses_of
-from .copy_from import as_insert
+from .copy_from import as_insert, reporting_rejects
 from .events import Event, defers_returning, events_of
 from .keys.enforcement import constraint_scope
 from .policy_checks import without_row_security
@@ -221,7 +221,8 @@ class _Steps:
         def run(sql: str, wants: WantsExact) -> Result:
             return self.step(context, Statement(sql), parameters_in(sql, parameters), wants, old)
 
-        return old or rows, rows, capture_into(context, rows, event.table, head, run)
+        with reporting_rejects(context.gateway, context.connections, Statement(event.head), parameters):
+            return old or rows, rows, capture_into(context, rows, event.table, head, run)
 
     def _truncate(self, statement: Statement, events: Sequence[Event]) -> Result:
         """Run a TRUNCATE, capturing the deleted rows that triggers read, and then fire its AFTER triggers."""

@@ -321,3 +321,10 @@ def test_many_rows_stream_in_a_transaction_and_survive_the_next_statement(replic
     arrow = replica.execute("SELECT range FROM range(5000), range(1) AS t(id)")
     assert arrow.fetch_arrow_table().num_rows == 5000
     replica.execute("ROLLBACK")
+
+
+def test_a_replica_reports_the_lines_that_copy_skips(replica: Session, tmp_path: Path) -> None:
+    file = tmp_path / "t.csv"
+    file.write_text("id,n\n4,d\nfive,e\n")
+    assert replica.execute(f"COPY t FROM '{file}' (HEADER, IGNORE_ERRORS true)").tag == "COPY 1"
+    assert [one.message for one in replica.take_notices()] == ['1 line was skipped while loading "t"']

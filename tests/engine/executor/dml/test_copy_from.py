@@ -143,3 +143,16 @@ def test_lines_that_the_user_keeps_aside_stay_there(session: Session, tmp_path: 
     file.write_text("k,v\n5,x\nsix,y\n")
     session.execute(f"COPY t (k, v) FROM '{file}' (STORE_REJECTS true)")
     assert rows(session, "SELECT line, column_name FROM reject_errors") == [(3, "k")]
+
+
+def test_skipped_lines_are_reported_for_a_table_with_a_trigger(session: Session, tmp_path: Path) -> None:
+    file = tmp_path / "bad.csv"
+    file.write_text("k,v\n5,x\nsix,y\n")
+    session.execute("CREATE TABLE seen (k INT)")
+    session.execute(
+        "CREATE TRIGGER noted AFTER INSERT ON t REFERENCING NEW TABLE AS added FOR EACH STATEMENT"
+        " INSERT INTO seen SELECT k FROM added"
+    )
+    session.take_notices()
+    assert session.execute(f"COPY t (k, v) FROM '{file}' (IGNORE_ERRORS true)").rowcount == 1
+    assert [one.message for one in session.take_notices()] == ['1 line was skipped while loading "t"']
