@@ -10,6 +10,7 @@ machine.
 from __future__ import annotations
 
 import json
+import math
 import re
 from base64 import b64encode
 from collections.abc import Callable, Sequence
@@ -330,6 +331,8 @@ def _ping(fields: dict[str, Any]) -> Ping:
         raise _protocol_error(
             f'"ping" must be a number, a string of up to {MAX_ID_CHARACTERS} characters, true or null'
         )
+    if isinstance(token, float) and not math.isfinite(token):
+        raise _protocol_error('the number in "ping" is out of range')
     return Ping(token)
 
 

@@ -73,6 +73,7 @@ def test_a_line_is_read(line: bytes, expected: Request | None) -> None:
         (b'{"cancel":false}', "08P01", None),
         (b'{"cancel":null}', "08P01", None),
         (b'{"ping":[]}', "08P01", None),
+        (b'{"ping":1e999}', "08P01", None),
         (b'{"login":"ada"}', "08P01", None),
         (b'{"login":{"user":1}}', "08P01", None),
         (b'{"login":{"protocol":2}}', "0A000", None),
