@@ -58,8 +58,14 @@ class Copy:
         r"""Return the SQL for the rows of a `\copy`: its own query, or a SELECT of its table's columns."""
         if self.subject.startswith("("):
             return self.subject[1:-1]
-        table, _, columns = self.subject.partition("(")
-        return f"SELECT {columns.rstrip(' )') or '*'} FROM {table}"
+        columns = self.subject[len(self.table) + 1 :]
+        return f"SELECT {columns.rstrip(' )') or '*'} FROM {self.table}"
+
+    @property
+    def table(self) -> str:
+        """Return the table's name as written, without the column list."""
+        end = next((one.start for one in significant(self.subject) if one.text == "("), None)
+        return self.subject[:end]
 
 
 def parse_copy(line: str) -> Copy:
@@ -162,7 +168,7 @@ def _upload(shell: Interpreter, copy: Copy, path: str) -> int:
     session, file = shell.session, LocalFile(path, copy.options)
     columns = session.execute(f"{copy.query} LIMIT 0").columns
     names = ", ".join(quote_identifier(column.name) for column in columns)
-    head = f"INSERT INTO {copy.subject.partition('(')[0]} ({names}) "
+    head = f"INSERT INTO {copy.table} ({names}) "
     # The text of a VARIANT does not preserve its type.
     insert = _insert_values if any("VARIANT" in column.type for column in columns) else _insert_texts
     begins = not session.in_transaction

@@ -168,3 +168,10 @@ def test_import_finds_the_header_and_matches_columns_by_name(shell: Interpreter,
     (tmp_path / "sheet.csv").write_text("id;born;name;;\n3;;Kurt;;\n")
     shell.run_text(f".import {tmp_path}/sheet.csv ducks")
     assert shell.query("SELECT name FROM ducks WHERE id = 3") == [("Kurt",)]
+
+
+def test_a_quoted_name_may_contain_parentheses(shell: Interpreter, tmp_path: Path) -> None:
+    shell.execute('CREATE TABLE "a(b" AS SELECT 1 AS "c)"')
+    run_command(shell, f'\\copy "a(b" to {tmp_path}/a.csv')
+    run_command(shell, f'\\copy "a(b" ("c)") from {tmp_path}/a.csv')
+    assert shell.query('FROM "a(b"') == [(1,), (1,)]
