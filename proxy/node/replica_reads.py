@@ -85,10 +85,10 @@ class NodeReads:
                 )
         return sorted(found, key=lambda one: one.number != self._links.me.number), settings.read_balancer
 
-    def mark(self, request: bytes, look: Callable[[], None], timeout_s: float) -> str:
+    def mark(self, request: bytes, take_snapshots: Callable[[], None], timeout_s: float) -> str:
         """Append a marker record at which replicas take snapshots to the Raft log, and return its name.
 
-        This waits until this node has reached the record and run the callback `tick` there.
+        This waits until this node has reached the record and run `take_snapshots` there.
         """
         name = secrets.token_hex(8)
 
@@ -101,7 +101,7 @@ class NodeReads:
             else:
                 b"".join(self._links.ask(primary, _PLACE_MARK, name.encode() + b"\n" + request, timeout_s))
 
-        self._replica.marked.run_at_marker(name, look, put, timeout_s)
+        self._replica.marked.run_at_marker(name, take_snapshots, put, timeout_s)
         return name
 
     def hold(self, node: int, mark: str, timeout_s: float) -> Callable[[], None]:

@@ -24,7 +24,7 @@ class Group(StrEnum):
 
 
 class ArgumentStyle(Enum):
-    """A `ArgumentStyle` says how a command's arguments are parsed."""
+    """An `ArgumentStyle` says how a command's arguments are parsed."""
 
     WORDS = "words, their quotes taken off"
     NAMES = 'words; double quotes stay, as `"a.b"` is one name and `a.b` two'

@@ -13,7 +13,7 @@ from duckraft.engine.parser.lexer import Kind, Lexeme, scan
 
 
 class Expected(Enum):
-    """A `Expected` is the kind of token that is expected at the cursor."""
+    """An `Expected` is the kind of token that is expected at the cursor."""
 
     START = auto()
     """The cursor is at the first word of a statement."""

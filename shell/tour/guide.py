@@ -30,7 +30,7 @@ _WAITING = "SELECT count(*) FROM duckraft.all_locks WHERE NOT granted"
 
 @dataclass(frozen=True, slots=True)
 class StepResult:
-    """An `StepResult` is a statement's result, with its command tag and duration."""
+    """A `StepResult` is a statement's result, with its command tag and duration."""
 
     columns: Sequence[Column]
     rows: Sequence[Row]

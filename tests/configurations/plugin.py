@@ -7,7 +7,7 @@
 The tests of a file share one database for each configuration (`deployment.py`). All embedded cases and a
 fixed sample of the others are in the quick tier.
 
-Other tests get a new database, unless they have one of these marks, which do not change their ids:
+Other tests get a new database, unless they have one of these marks:
 
     @pytest.mark.shared_database              # shares one with the file's other tests that have the mark
     @pytest.mark.shared_database(fill=fill)   # shares one that `fill` has filled; also for `sql` tests
@@ -39,12 +39,6 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--configuration",
         choices=[one.value for one in Configuration],
         help="run all tests of SQL behaviour in this configuration, and no others",
-    )
-
-
-def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line(
-        "markers", "shared_database(fill=None): shares its database with other tests of its file"
     )
 
 

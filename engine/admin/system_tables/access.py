@@ -110,7 +110,7 @@ TABLES = (
             SystemColumn("settings", "VARCHAR[]", "session defaults, as `name=value`"),
             SystemColumn("statement_limit_ms", "BIGINT", "`STATEMENT LIMIT`; `NULL`: none"),
             SystemColumn("concurrency_limit", "BIGINT", "`CONCURRENCY LIMIT`; `NULL`: none"),
-            SystemColumn("priority", "VARCHAR", "`low`, `normalize_key` or `high`; `NULL`: inherited"),
+            SystemColumn("priority", "VARCHAR", "`low`, `normal` or `high`; `NULL`: inherited"),
         ),
         _users,
     ),

@@ -138,7 +138,7 @@ def apply(
 
 
 class _Applier:
-    """A `_Applier` runs a staged write's operations on the shards, and collects their results."""
+    """An `_Applier` runs a staged write's operations on the shards, and collects their results."""
 
     def __init__(self, connection: duck.Connection, change: StagedChange) -> None:
         self.results: list[Result] = []

@@ -72,7 +72,7 @@ class Sender:
 
 
 class ResponseStream(Iterator[bytes]):
-    """An `ResponseStream` iterates over the pieces of a response. It closes itself at the end or on an error.
+    """A `ResponseStream` iterates over the pieces of a response. It closes itself at the end or on an error.
 
     If `reuse` is set, it receives the connection after a complete response, for another `ask` of the same service.
     """

@@ -78,7 +78,7 @@ def constraint_scope(
 
 
 class _Enforcer:
-    """A `_Enforcer` runs one statement, and queues the actions and checks that it requires."""
+    """An `_Enforcer` runs one statement, and queues the actions and checks that it requires."""
 
     def __init__(self, context: Context, change: Change, work: PendingKeyWork) -> None:
         self._context = context
