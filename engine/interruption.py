@@ -227,7 +227,7 @@ class Running:
             watchdog.watch(self, time.monotonic() + _UNWIND_POLL_S)
         return True
 
-    def renew(self) -> None:
+    def reset_cancel(self) -> None:
         """Clear the cancellation state of a statement that was rolled back and is about to be retried."""
         with self._lock:
             self._error, self._state, self._noticed_cpu_s = None, _State.STOPPABLE, None
@@ -385,7 +385,7 @@ def reset_cancel() -> None:
     """Clear the cancellation state of this thread's statement, which was rolled back and will be retried."""
     running = _current.get()
     if running is not None:
-        running.renew()
+        running.reset_cancel()
 
 
 def allow_cancel() -> None:
@@ -481,11 +481,11 @@ class Watchdog:
 
     def _run(self) -> None:
         """Call `expire` on each object at its deadline, until the watchdog has been idle for a while."""
-        while (expired := self._next()) is not None:
+        while (expired := self._wait_for_expired()) is not None:
             for target in expired:
                 target.expire()
 
-    def _next(self) -> list[Expiring] | None:
+    def _wait_for_expired(self) -> list[Expiring] | None:
         """Wait for the next deadline and return the expired objects, or None after being idle for a while."""
         with self._changed:
             now = time.monotonic()

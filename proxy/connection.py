@@ -273,7 +273,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
             self.address = str(Address(peer[0], peer[1]))
             keep_alive(transport.get_extra_info("socket"))
         self.is_encrypted = transport.get_extra_info("sslcontext") is not None
-        refused = self.server.joined(self)
+        refused = self.server.register(self)
         if refused is not None:
             self._end(refused)
             return
@@ -490,28 +490,28 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
         """Handle the client's queued messages in a worker, and clean up its session if it has disconnected."""
         try:
             first()
-            while (message := self._take()) is not None:
+            while (message := self._next_message()) is not None:
                 if isinstance(message, Fatal):
                     self._end_from_worker(message.error)
                 else:
                     self.handle(message)
         except ConnectionLost:
-            self._give_up()
+            self._mark_lost()
         except BaseException:
-            self._give_up()
+            self._mark_lost()
             self._clean_up()
             raise
         if self.lost:
             self._clean_up()
 
-    def _give_up(self) -> None:
+    def _mark_lost(self) -> None:
         """Mark the connection as lost, discard its queued messages and close it."""
         with self._changed:
             self.lost = True
             self._inbox.clear()
         self.close()
 
-    def _take(self) -> M | Fatal | None:
+    def _next_message(self) -> M | Fatal | None:
         """Pop the next queued message. Without one, flush the output, release the worker and return None."""
         while True:
             with self._changed:

@@ -117,7 +117,7 @@ class Databases:
                 hint="Stop the server and delete the database directory.",
             )
         with self._lock:
-            name = self._known(name)
+            name = self._canonical_name(name)
             # Open it only for the privilege check, since a damaged database cannot be opened.
             if permit is not None:
                 permit(self._get_or_open(name).catalog.access)
@@ -153,7 +153,7 @@ class Databases:
                 shutil.rmtree(entry, ignore_errors=True)
         return [unquote(one.name) for one in entries if one == _directory(self._path, unquote(one.name))]
 
-    def _known(self, name: str) -> str:
+    def _canonical_name(self, name: str) -> str:
         """Return a database's name in its original spelling. Raises ProgrammingError if it does not exist."""
         known = self._names.get(name.lower())
         if known is None:
@@ -162,7 +162,7 @@ class Databases:
 
     def _get_or_open(self, name: str) -> Database:
         """Return an additional database by name, opening it on first use. Raises if it does not exist."""
-        name = self._known(name)
+        name = self._canonical_name(name)
         if name.lower() not in self._open and self._path is not None:
             database = self.main.open_beside(name, _directory(self._path, name))
             self._open[name.lower()] = database
@@ -187,7 +187,7 @@ class Databases:
                 sync_directory(parent.parent)
                 shutil.rmtree(_temporary_path(path), ignore_errors=True)
                 if template is not None:
-                    shutil.copytree(_directory(parent, self._known(template)), _temporary_path(path))
+                    shutil.copytree(_directory(parent, self._canonical_name(template)), _temporary_path(path))
                     sync_tree(_temporary_path(path))
                 self._create_database(_temporary_path(path), name, owner).close()
                 _temporary_path(path).rename(path)
@@ -205,7 +205,7 @@ class Databases:
             )
         if permit is not None:
             permit(self._get_or_open(name).catalog.access)
-        self._close(self._known(name), force=False)
+        self._close(self._canonical_name(name), force=False)
 
     def _close(self, name: str, *, force: bool) -> None:
         """Close a database once its clients have left. Raises OperationalError if they do not."""

@@ -243,7 +243,7 @@ def _stop(server: Server) -> None:
     """Handle a signal: the first requests a graceful shutdown, and the next forces it."""
     server.was_signaled = True
     if server.stop_requested.done():
-        server.hurry()
+        server.force_stop()
     else:
         server.request_stop()
 

@@ -19,20 +19,20 @@ class PendingConnections(Generic[T]):
     """This set groups connections by client address. It is not thread-safe."""
 
     def __init__(self) -> None:
-        self._places: dict[T, str] = {}
+        self._origins: dict[T, str] = {}
         self._by_origin: dict[str, dict[T, None]] = {}
 
     def __len__(self) -> int:
-        return len(self._places)
+        return len(self._origins)
 
     def join(self, one: T, address: str) -> None:
         """Register a connection that has not logged in. `address` is `HOST:PORT`, or "" for a Unix socket."""
-        self._places[one] = client_origin(address)
-        self._by_origin.setdefault(self._places[one], {})[one] = None
+        self._origins[one] = client_origin(address)
+        self._by_origin.setdefault(self._origins[one], {})[one] = None
 
     def leave(self, one: T) -> None:
         """Remove a connection that has closed or authenticated, if it is in the set."""
-        origin = self._places.pop(one, None)
+        origin = self._origins.pop(one, None)
         if origin is not None:
             del self._by_origin[origin][one]
             if not self._by_origin[origin]:
@@ -45,4 +45,4 @@ class PendingConnections(Generic[T]):
         """
         largest = max(self._by_origin.values(), key=len, default={})
         found = next(filter(is_evictable, largest), None)
-        return next(filter(is_evictable, self._places), None) if found is None else found
+        return next(filter(is_evictable, self._origins), None) if found is None else found

@@ -40,7 +40,7 @@ class RateLimit:
 
     def __init__(self, now: Callable[[], float]) -> None:
         self._now = now
-        self._known: BoundedCache[_Key, _Failures] = BoundedCache(_MAX_ENTRIES)
+        self._failures: BoundedCache[_Key, _Failures] = BoundedCache(_MAX_ENTRIES)
         self._lock = threading.Lock()
 
     def check(self, user: str, address: str) -> None:
@@ -65,18 +65,18 @@ class RateLimit:
                 failures = self._recent(key) or _Failures()
                 failures.count += 1
                 failures.last_at = self._now()
-                self._known[key] = failures
+                self._failures[key] = failures
 
     def succeeded(self, user: str, address: str) -> None:
         """Clear the failures of this user from this address after a successful login."""
         with self._lock:
-            self._known.pop(_key(user, address), None)
+            self._failures.pop(_key(user, address), None)
 
     def _recent(self, key: _Key) -> _Failures | None:
         """Return a key's failed logins, or None if it has none or they have expired, which deletes them."""
-        found = self._known.get(key)
+        found = self._failures.get(key)
         if found is not None and self._now() - found.last_at > _EXPIRY_S:
-            del self._known[key]
+            del self._failures[key]
             return None
         return found
 

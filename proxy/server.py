@@ -124,7 +124,7 @@ class Server:
         self.connections: set[Connection[Any]] = set()
         self._pending_logins: PendingConnections[Connection[Any]] = PendingConnections()
         """These connections have not logged in yet."""
-        self._places = 0
+        self._used_slots = 0
         """This counts the occupied connection slots."""
         self._lock = threading.Lock()
         """This lock guards the three attributes above."""
@@ -203,7 +203,7 @@ class Server:
         """Return whether the server has stopped accepting new clients."""
         return self._stopping
 
-    def joined(self, connection: Connection[Any]) -> Error | None:
+    def register(self, connection: Connection[Any]) -> Error | None:
         """Register a new connection. Return the error to reject it with, or None if it is accepted."""
         listening = connection.listening
         listening.accepted += 1
@@ -248,9 +248,9 @@ class Server:
         with self._lock:
             # A client that disconnected during login would never release its slot.
             if connection.is_limited and not connection.has_slot and not connection.lost:
-                if self._places >= max_slots and not self._free_slot():
+                if self._used_slots >= max_slots and not self._free_slot():
                     return self._too_many_clients_error()
-                self._places += 1
+                self._used_slots += 1
                 connection.has_slot = True
             self._pending_logins.leave(connection)
         return None
@@ -261,7 +261,7 @@ class Server:
         for one in list(self.connections):
             if one.has_slot and not one.is_heard and one.last_used_at < cutoff:
                 one.has_slot = False
-                self._places -= 1
+                self._used_slots -= 1
                 self.loop.call_soon_threadsafe(one.evict)
                 return True
         return False
@@ -290,7 +290,7 @@ class Server:
         with self._lock:
             self.connections.discard(connection)
             self._pending_logins.leave(connection)
-            self._places -= connection.has_slot
+            self._used_slots -= connection.has_slot
             connection.has_slot = False
         if not self.connections:
             self._empty.set()
@@ -311,7 +311,7 @@ class Server:
             connection.close_when_idle()
         await self._await_clients(self.limits.drain_timeout_s)
         self._sweeper.cancel()
-        self.hurry()
+        self.force_stop()
         await self._await_clients(2 * SWEEP_S)
         self._stop_listening(of_whole_sessions=False)
         for end in self.at_end:
@@ -336,7 +336,7 @@ class Server:
         """Run blocking startup or shutdown work on the reserved thread."""
         await self.loop.run_in_executor(self._executor, work)
 
-    def hurry(self) -> None:
+    def force_stop(self) -> None:
         """Cancel all running statements and close all connections. Clients that do not read lose their replies."""
         for connection in list(self.connections):
             connection.cancel()

@@ -36,14 +36,14 @@ class Output:
         self.settings = settings
         self.interactive = interactive
         self._redirection: Destination | None = None
-        self._next: Destination | None = None
+        self._one_shot: Destination | None = None
         self.before_text: Callable[[], None] = _nothing
         """This callback runs before anything is written to the terminal."""
 
     @property
     def _destination(self) -> Destination | None:
         """Return the file or pipe that gets the next result, or None for standard output."""
-        return self._next or self._redirection
+        return self._one_shot or self._redirection
 
     @property
     def rows_stream(self) -> TextIO:
@@ -60,12 +60,12 @@ class Output:
     def redirect_next(self, target: str) -> None:
         """Send only the next result to a file or `|program`. Raises OSError."""
         self.close_one_shot()
-        self._next = Destination(target)
+        self._one_shot = Destination(target)
 
     @contextmanager
     def as_one_result(self) -> Iterator[None]:
         """Keep a one-result redirection (`.once`) open for all output of the block, then close it. Raises OSError."""
-        previous, following, self._next = self._redirection, self._next, None
+        previous, following, self._one_shot = self._redirection, self._one_shot, None
         self._redirection = following or previous
         try:
             yield
@@ -76,7 +76,7 @@ class Output:
 
     def close_one_shot(self) -> None:
         """Close the file or pipe of a one-result redirection, if any. Raises OSError if flushing it fails."""
-        destination, self._next = self._next, None
+        destination, self._one_shot = self._one_shot, None
         if destination is not None:
             destination.close()
 

@@ -12,14 +12,14 @@ class PermissionCache:
     """The sessions of a database share this thread-safe cache of successful privilege checks."""
 
     def __init__(self) -> None:
-        self._known: BoundedCache[tuple[str, str], int] = BoundedCache(_CACHE_SIZE)
+        self._versions: BoundedCache[tuple[str, str], int] = BoundedCache(_CACHE_SIZE)
 
     def knows(self, user: str, shape: str, version: int) -> bool:
         """Return whether a user is known to be allowed to run a statement shape at this catalog version."""
-        return self._known.get((user, shape)) == version
+        return self._versions.get((user, shape)) == version
 
     def learn(self, user: str, shape: str, version: int) -> None:
         """Record that a user may run a statement shape at this catalog version."""
         if len(shape) > _MAX_SHAPE_CHARS:
             return
-        self._known[user, shape] = version
+        self._versions[user, shape] = version

@@ -102,13 +102,13 @@ class _Run:
 class Archiver:
     """Each database has one thread-safe archiver, obtained with `gateway.shared(Archiver)`.
 
-    `chores` are callbacks that archive additional data. The primary calls them every few seconds and before each base
+    `hooks` are callbacks that archive additional data. The primary calls them every few seconds and before each base
     backup.
     """
 
     def __init__(self, gateway: Gateway) -> None:
         guard_against_fork(self)
-        self.chores: list[Callable[[Timeline], None]] = []
+        self.hooks: list[Callable[[Timeline], None]] = []
         self._gateway = gateway
         self._run: _Run | None = None
         self._failure = ""
@@ -166,7 +166,7 @@ class Archiver:
             )
         with gateway.writing() as transactions:
             transactions.lock_timeout_s = DDL_WAIT_S
-            with transactions.defining(lambda: DdlScope(is_global=True)), gateway.write_lock:
+            with transactions.ddl_locks(lambda: DdlScope(is_global=True)), gateway.write_lock:
                 settings = replace(gateway.catalog.archive, capture=changed(gateway.catalog.archive.capture))
                 gateway.catalogs.publish(replace(gateway.catalog.next_version(), archive=settings))
         interruption.allow_cancel()
@@ -185,7 +185,7 @@ class Archiver:
             settings, run = self._gateway.catalog.archive, self._run
             if self._is_closed or (run is not None and run.name == settings.timeline):
                 return
-            self._end(0)
+            self._stop_archiving(0)
             self._failure = ""
             if run is not None and not settings.location:
                 run.source.end()
@@ -265,7 +265,7 @@ class Archiver:
         """Upload the remaining WAL if the store accepts it promptly, and stop. This is idempotent."""
         with self._lock:
             self._is_closed = True
-            self._end(CLOSE_S)
+            self._stop_archiving(CLOSE_S)
         if self._thread is not None:
             self._thread.join(_STOP_WAIT_S)
 
@@ -297,7 +297,7 @@ class Archiver:
                 raise InterfaceError("the database is closed")
             had_run = self._run is not None
             # End the old run first, or WAL that it released would be missing from the new timeline.
-            self._end(0)
+            self._stop_archiving(0)
         source = self._source() or MergedLogs.begin(gateway, directory)
         try:
             time_us, first = source.now_us(), source.beginning()
@@ -325,7 +325,7 @@ class Archiver:
         atexit.register(self._at_exit)
         self._thread = start_thread(self._maintain, self._run, name="duckraft-archive", daemon=True)
 
-    def _end(self, timeout_s: float) -> None:
+    def _stop_archiving(self, timeout_s: float) -> None:
         """Stop archiving the current timeline, if any, allowing `timeout_s` to upload the remaining WAL."""
         run, self._run = self._run, None
         if run is not None:
@@ -388,7 +388,7 @@ class Archiver:
 
     def _run_hooks(self, run: _Run) -> None:
         """Call each registered callback that archives additional data to the timeline."""
-        for hook in self.chores:
+        for hook in self.hooks:
             hook(run.timeline())
 
     def _is_backup_due(self, run: _Run) -> bool:

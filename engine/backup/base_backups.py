@@ -70,7 +70,7 @@ class Backup:
         self._check = check
         self._id = new_name(source.now_us())
         self._numbers = itertools.count()
-        self._known: dict[str, Piece] = {}
+        self._archived_pieces: dict[str, Piece] = {}
         self._sent: list[str] = []
 
     def take(self, directory: Path, *, is_whole: bool = False) -> BaseBackup:
@@ -79,7 +79,7 @@ class Backup:
         With `is_whole`, no blocks of earlier backups are reused. A failed upload is deleted. Raises errors.Error.
         """
         try:
-            base = self._take(directory, is_whole=is_whole)
+            base = self._upload_files(directory, is_whole=is_whole)
         except BaseException:
             # Otherwise each failed attempt would further fill a store that lacks space.
             with suppress(Error):
@@ -88,14 +88,16 @@ class Backup:
         self._timeline.add_base(base)
         return base
 
-    def _take(self, directory: Path, *, is_whole: bool) -> BaseBackup:
+    def _upload_files(self, directory: Path, *, is_whole: bool) -> BaseBackup:
         """Upload the shard files, and return the backup's manifest with the catalog, without recording it.
 
         Raises OperationalError (55006) if the archived WAL has a gap after the backup's start.
         """
-        start = self._start()
+        start = self._wait_for_start_position()
         before = None if is_whole else self._timeline.newest_base()
-        self._known = {one.digest: one for one in self._timeline.available_pieces(before)} if before else {}
+        self._archived_pieces = (
+            {one.digest: one for one in self._timeline.available_pieces(before)} if before else {}
+        )
         try:
             with self._gateway.write_lock:
                 data = (directory / CATALOG_NAME).read_bytes()
@@ -103,7 +105,9 @@ class Backup:
                 position = self._source.position_of_catalog(catalog)
                 stores = dict(self._gateway.transactions.stores)
             files = tuple(
-                self._copy(stores[one.number], directory, one.file) for one in catalog.shards if one.file
+                self._upload_shard(stores[one.number], directory, one.file)
+                for one in catalog.shards
+                if one.file
             )
         except OSError as error:
             raise file_error(error, f'cannot read the files of "{directory}" for a base backup') from None
@@ -123,7 +127,7 @@ class Backup:
             raise _busy_error("a gap appeared in the WAL during the backup")
         return base
 
-    def _start(self) -> int:
+    def _wait_for_start_position(self) -> int:
         """Return the position at which the backup's replay starts, once the archive has the WAL from there.
 
         Raises OperationalError (55006) on timeout.
@@ -141,15 +145,15 @@ class Backup:
             position
         )
 
-    def _copy(self, store: ShardStore, directory: Path, name: str) -> ShardFile:
+    def _upload_shard(self, store: ShardStore, directory: Path, name: str) -> ShardFile:
         """Checkpoint a shard and upload its file in pieces, again if another checkpoint changed it meanwhile."""
         for _ in range(_MAX_COPY_ATTEMPTS):
             overruns = store.overrun_backups
             with self._checkpointed(store, name) as position, (directory / name).open("rb") as file:
-                pieces = tuple(in_parallel(self._send, self._read(file)))
+                pieces = tuple(in_parallel(self._upload_piece, self._read(file)))
             if store.overrun_backups == overruns:
                 return ShardFile(store.number, name, position, pieces)
-            self._known.update((piece.digest, piece) for piece in pieces)
+            self._archived_pieces.update((piece.digest, piece) for piece in pieces)
         raise _busy_error(f'"{name}" kept changing while it was being copied')
 
     @contextmanager
@@ -184,10 +188,10 @@ class Backup:
             self._check()
             yield file.read(min(PIECE_BYTES, size_bytes - at))
 
-    def _send(self, data: bytes) -> Piece:
+    def _upload_piece(self, data: bytes) -> Piece:
         """Upload a piece of a file unless one with the same SHA-256 is archived, and return its reference."""
         digest = hashlib.sha256(data).hexdigest()
-        piece = self._known.get(digest)
+        piece = self._archived_pieces.get(digest)
         if piece is None:
             piece = Piece(
                 f"{self._timeline.name}/{BLOCKS}/{self._id}/{next(self._numbers)}", digest, len(data)

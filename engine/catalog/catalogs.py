@@ -72,20 +72,20 @@ class Catalogs:
     def publish(self, catalog: Catalog) -> None:
         """Save a catalog and make it current, discarding any catalog that was saved ahead."""
         interruption.forbid_cancel()
-        catalog = self._following(catalog)
+        catalog = self._with_dependents(catalog)
         self._save(catalog)
         self.adopt(catalog)
 
     def note(self, catalog: Catalog) -> None:
         """Save a catalog ahead of the DDL that it describes, without making it current."""
         interruption.forbid_cancel()
-        saved_ahead = self._following(catalog)
+        saved_ahead = self._with_dependents(catalog)
         self._save(saved_ahead)
         self._saved_ahead = saved_ahead
 
     def conclude(self, catalog: Catalog) -> None:
         """Make a catalog current and try to save it, once all shards have applied its DDL. This never raises."""
-        self.adopt(self._following(catalog))
+        self.adopt(self._with_dependents(catalog))
         with suppress(Error):
             self._save(self.active_rules)
 
@@ -131,7 +131,7 @@ class Catalogs:
         with self.saving(catalog):
             self._store.save(catalog)
 
-    def _following(self, catalog: Catalog) -> Catalog:
+    def _with_dependents(self, catalog: Catalog) -> Catalog:
         """Return a new catalog with owners, grants and options adjusted for created, renamed and dropped objects.
 
         The result also passes through the hook that `watched` has installed, if any.

@@ -29,13 +29,13 @@ class Appender:
         listed = ", ".join(map(quote_identifier, columns or connection.table(table).columns))
         self._width = len(snippets.split_list(listed))
         self._insert = f"INSERT INTO {snippets.quoted(table)} ({listed})"
-        self._waiting: list[tuple[Any, ...] | pa.Table] = []
+        self._buffer: list[tuple[Any, ...] | pa.Table] = []
 
     def append_row(self, *values: Any) -> None:
         """Append one row, given as one value per column."""
         if len(values) != self._width:
             raise InvalidInputException(f"expected {self._width} values per row, got {len(values)}")
-        self._waiting.append(values)
+        self._buffer.append(values)
 
     def append_rows(self, rows: Iterable[Sequence[Any]]) -> None:
         """Buffer several rows, each a sequence of one value per column, until `flush`."""
@@ -63,11 +63,11 @@ class Appender:
         if table.num_columns != self._width:
             raise InvalidInputException(f"expected {self._width} values per row, got {table.num_columns}")
         if table.num_rows:
-            self._waiting.append(table)
+            self._buffer.append(table)
 
     def flush(self) -> None:
         """Insert the buffered rows atomically. After an error they stay buffered until `clear`."""
-        runs = [list(run) for _, run in groupby(self._waiting, _schema)]
+        runs = [list(run) for _, run in groupby(self._buffer, _schema)]
         if not runs:
             return
         connection = self._connection
@@ -81,7 +81,7 @@ class Appender:
 
     def clear(self) -> None:
         """Discard the buffered rows."""
-        self._waiting = []
+        self._buffer = []
 
     def __enter__(self) -> Appender:
         return self

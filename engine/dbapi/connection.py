@@ -214,7 +214,7 @@ class Connection(DuckDBMethods, FetchMethods):
         """Open another connection to the same database, with its own session. Closing it closes nothing else."""
         self._check_open()
         other = Connection(self._database, owns=False, autocommit=self._runner.autocommit)
-        other._take(self._settings)
+        other._apply_settings(self._settings)
         return other
 
     def partitions(self, sql: str, parameters: Parameters = None) -> Partitions:
@@ -283,7 +283,7 @@ class Connection(DuckDBMethods, FetchMethods):
         if self._closed:
             raise with_duckdb_class(InterfaceError("the connection is closed"))
 
-    def _take(self, settings: Mapping[str, str]) -> None:
+    def _apply_settings(self, settings: Mapping[str, str]) -> None:
         """Run SET for each of a new connection's settings. On an error, close the connection and re-raise."""
         self._settings = settings
         try:

@@ -85,7 +85,7 @@ def connection_to(
     except BaseException:
         database.close()
         raise
-    connection._take(as_sql)
+    connection._apply_settings(as_sql)
     return connection
 
 

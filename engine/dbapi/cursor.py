@@ -85,7 +85,7 @@ class Cursor(FetchMethods):
         returns rows. Execution stops at the first error, and earlier statements are not undone.
         """
         self._check_open()
-        self._end()
+        self._close_result()
         self._set_result(self.connection._run(sql, parameters, self.messages))
         return self
 
@@ -95,7 +95,7 @@ class Cursor(FetchMethods):
         Inside an existing transaction, undoing the work before an error is left to that transaction.
         """
         self._check_open()
-        self._end()
+        self._close_result()
         with self.connection._between_statements():
             self._set_result(self.connection._runner.run_many(sql, seq_of_parameters, self.messages))
         return self
@@ -143,7 +143,7 @@ class Cursor(FetchMethods):
     def close(self) -> None:
         """Close the cursor and discard unread rows. This is idempotent."""
         self._closed = True
-        self._end()
+        self._close_result()
 
     def __enter__(self) -> Cursor:
         self._check_open()
@@ -163,7 +163,7 @@ class Cursor(FetchMethods):
         if self._is_own:
             self.connection._last = result
 
-    def _end(self) -> None:
+    def _close_result(self) -> None:
         """Close the cursor's current result, discarding unread rows, and clear its notices."""
         self.messages.clear()
         result, self._result = self._result, None

@@ -118,7 +118,7 @@ class Subscription:
             self.close()
             raise StopIteration
         if first[_KIND] in _END_MARKERS:
-            self._ended(first)
+            self._advance_position(first)
         self._current = Transaction(first, self._changes(first))
         return self._current
 
@@ -153,9 +153,9 @@ class Subscription:
                     InterfaceError("the subscription was closed in the middle of a transaction")
                 )
             row = following
-        self._ended(row)
+        self._advance_position(row)
 
-    def _ended(self, mark: Row) -> None:
+    def _advance_position(self, mark: Row) -> None:
         """Make the position of a commit or progress row the point at which the stream resumes."""
         self.position, self._received = mark[_POSITION], 0
         self._request = replace(self._request, position=self.position, with_snapshot=False)

@@ -159,7 +159,7 @@ class CachedPlans:
             return None
         return [*given, *plan.literals]
 
-    def guard(self, plan: CachedPlan, task: Task[Result | None]) -> Task[Result | None]:
+    def run_guarded(self, plan: CachedPlan, task: Task[Result | None]) -> Task[Result | None]:
         """Run a cached plan's coroutine and return its result, or None if the general path must retry the statement.
 
         Other errors abort the transaction, and are raised in a thread rather than the event loop.

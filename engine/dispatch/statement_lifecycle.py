@@ -84,7 +84,7 @@ class StatementLifecycle:
         execution, context.wants_arrow = context.execution, arrow
         try:
             running.enter(has_thread=False)
-            result = yield from self.cached_plans.guard(plan, plan.task(arguments))
+            result = yield from self.cached_plans.run_guarded(plan, plan.task(arguments))
             if result is None:
                 running.on_end = None
             else:

@@ -140,7 +140,7 @@ class Context:
         self.group_sessions: GroupSessions | None = None
         self.commit_pause: CommitPause | None = None
         self.reads = ReadConsistency()
-        self.limits = TransactionLimits(self.connections.transactions, self._give_up)
+        self.limits = TransactionLimits(self.connections.transactions, self._abandon_remote)
         self.parsed = ParseCache(gateway)
         self.collations = Collations(partial(self.connections.reader, None), lambda: gateway.catalog.grouped)
         self.binder = GatewayBinder(
@@ -206,7 +206,7 @@ class Context:
         self.connections.transactions.check_version = partial(layout_changes.check_version, self)
         self.connections.transactions.on_read_lock = self._on_read_lock
 
-    def _give_up(self) -> None:
+    def _abandon_remote(self) -> None:
         """Abandon the remote parts of a transaction that was aborted from outside."""
         self.at_primary.give_up()
         if self.group_sessions is not None:

@@ -44,14 +44,14 @@ def drop_removed_objects(gateway: Gateway, before: Catalog, after: Catalog) -> N
         # A table that is being replaced keeps its view if that will find all rows of the renamed replacement.
         other = after.table(table.schema, table.name + REPLACEMENT)
         if table.key not in ready and (other is None or other.shard_numbers != table.shard_numbers):
-            gateway.views.hide(table)
+            gateway.views.drop_views(table)
     for key, one in before.grouped.items():
         if key not in after.grouped:
             gateway.views.drop_stub(one)
     sequences = {each.key: each.sql for each in after.sequences}
     for sequence in before.sequences:
         if sequences.get(sequence.key) != sequence.sql:
-            gateway.sequences.hide(sequence)
+            gateway.sequences.drop(sequence)
     schemas = _schemas(after)
     for schema in _schemas(before) - schemas:
         with suppress(Error):

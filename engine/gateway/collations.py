@@ -32,19 +32,19 @@ class Collations:
     ) -> None:
         self._grouped = grouped
         self._reader = reader
-        self._known: dict[tuple[str, str], tuple[int, bool]] = {}
+        self._cache: dict[tuple[str, str], tuple[int, bool]] = {}
 
     def has(self, table: Table) -> bool:
         """Return whether any column of the table has a collation."""
         if (grouped := self._grouped().get(table.key)) is not None:
             return any(map(_has_collate, grouped.made_by))
-        known = self._known.get(table.key)
+        known = self._cache.get(table.key)
         if known is not None and known[0] == table.version:
             return known[1]
         with self._reader() as connection:
             text = table_ddl(connection, table) or ""
         found = _has_collate(text)
-        self._known[table.key] = (table.version, found)
+        self._cache[table.key] = (table.version, found)
         return found
 
 

@@ -23,15 +23,15 @@ class _SequenceNameCache:
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
-        self._known: BoundedCache[tuple[str, str], tuple[Table, dict[str, tuple[str, ...]]]] = BoundedCache(
+        self._cache: BoundedCache[tuple[str, str], tuple[Table, dict[str, tuple[str, ...]]]] = BoundedCache(
             _CACHE_CAPACITY
         )
 
     def of(self, table: Table) -> dict[str, tuple[str, ...]]:
         """Return the cached sequence name of each auto-increment column, by folded column name."""
-        known = self._known.get(table.key)
+        known = self._cache.get(table.key)
         if known is None or known[0] is not table:
-            known = self._known[table.key] = (table, self._read(table))
+            known = self._cache[table.key] = (table, self._read(table))
         return known[1]
 
     def _read(self, table: Table) -> dict[str, tuple[str, ...]]:

@@ -38,7 +38,7 @@ _PREPARES = re.compile(r"\bprepare\b", re.IGNORECASE)
 
 
 class SequenceBlocks:
-    """This class manages a database's gateway sequences and their blocks. `make` and `hide` need the write lock."""
+    """This class manages a database's gateway sequences and their blocks. `make` and `drop` need the write lock."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
@@ -97,7 +97,7 @@ class SequenceBlocks:
             duck.execute(self._gateway.instance, f"SELECT setval({quote_string(name)}, {sequence.reserved})")
             self._blocks[sequence.key] = (sequence.reserved, sequence.reserved)
 
-    def hide(self, sequence: Sequence) -> None:
+    def drop(self, sequence: Sequence) -> None:
         """Drop from the gateway a sequence that is no longer in the catalog. Raises errors.Error."""
         name = f"{HOME}.{quote_identifier(sequence.schema)}.{quote_identifier(sequence.name)}"
         duck.execute(self._gateway.instance, f"DROP SEQUENCE IF EXISTS {name}")

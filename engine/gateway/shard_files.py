@@ -101,7 +101,7 @@ class ShardFiles:
         """Create shards durably before the block, and expose them to transactions after it. Raises errors.Error."""
         try:
             with self._transactions.memory.reserve():
-                self._make(numbers)
+                self._create(numbers)
             yield
         except BaseException as error:
             if isinstance(error, Error) and not error.outcome_known:
@@ -114,7 +114,7 @@ class ShardFiles:
             raise
         self._admit(numbers)
 
-    def _make(self, numbers: Sequence[int]) -> None:
+    def _create(self, numbers: Sequence[int]) -> None:
         """Create and attach shards. Raises errors.Error or OSError."""
         database_id = self._catalogs.active_rules.database_id
         # An open transaction that has listed DuckDB's tables blocks writing a file that was empty at that time. If

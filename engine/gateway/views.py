@@ -125,7 +125,7 @@ class GatewayViews:
     def drop_stub(self, one: DistributedTable) -> None:
         """Drop the stub table and the views of a distributed table."""
         self._stubs.pop(one.table.key, None)
-        self.hide(one.table)
+        self.drop_views(one.table)
         stub_tables.drop(self._instance, one.table)
 
     def refresh_since(self, version: int) -> None:
@@ -140,7 +140,7 @@ class GatewayViews:
         self._catalogs.publish(catalog)
         self.refresh_since(before)
 
-    def hide(self, table: Table) -> None:
+    def drop_views(self, table: Table) -> None:
         """Drop the views of a table."""
         self._unreadable = [other for other in self._unreadable if other.key != table.key]
         for name in (table.name, row_view_name(table)):
@@ -167,7 +167,7 @@ class GatewayViews:
         count = -1
         while self._waiting and len(self._waiting) != count:
             count = len(self._waiting)
-            self._waiting = [known for known in self._waiting if not self._make(known, names)]
+            self._waiting = [known for known in self._waiting if not self._try_create(known, names)]
 
     def refresh_triggers(self) -> None:
         """Update `duckdb_triggers()` to list the triggers of the current catalog."""
@@ -182,7 +182,7 @@ class GatewayViews:
         self._waiting = [known for known in self._waiting if known.definition.key != key]
         return len(self._waiting) < count
 
-    def _make(self, known: ParsedDefinition, names: KnownNames) -> bool:
+    def _try_create(self, known: ParsedDefinition, names: KnownNames) -> bool:
         """Try to create a definition with its comments, and return whether that succeeded."""
         # If DuckDB accepts only the original, unqualified text, that is better than losing the object.
         for text in (known, replace(known, places=(), mentions=())):

@@ -38,19 +38,19 @@ class Shapes:
     """`Shapes` caches the shapes of statement texts. It is not thread-safe."""
 
     def __init__(self) -> None:
-        self._known: BoundedCache[str, Shape] = BoundedCache(MAX_CACHED_TEXTS)
+        self._cache: BoundedCache[str, Shape] = BoundedCache(MAX_CACHED_TEXTS)
 
     def of(self, text: str) -> Shape:
         """Return a statement's normalized text with `?` for values, its fingerprint and its kind, using a cache."""
-        known = self._known.get(text)
+        known = self._cache.get(text)
         if known is not None:
             return known
         text = text[:MAX_TEXT_LENGTH]
         found = fingerprint(text)
         key = text if found is None else found[0]
-        known = self._known.get(key)
+        known = self._cache.get(key)
         if known is None:
-            known = self._known[key] = shape_of(text)
+            known = self._cache[key] = shape_of(text)
         return known
 
 

@@ -52,7 +52,7 @@ class Traces:
         self._shapes = Shapes()
         self._waiting: deque[tuple[Execution, str, Costs | None]] = deque()
         self._closing = threading.Event()
-        self._thread = start_thread(self._make, name="duckraft-traces", daemon=True)
+        self._thread = start_thread(self._run, name="duckraft-traces", daemon=True)
 
     def add(self, execution: Execution) -> None:
         """Queue a finished statement for tracing."""
@@ -67,7 +67,7 @@ class Traces:
         self._closing.set()
         self._thread.join(_CLOSE_S)
 
-    def _make(self) -> None:
+    def _run(self) -> None:
         """Create the spans of queued statements periodically until `close`. This is the background thread's loop."""
         is_closing = False
         while not is_closing:

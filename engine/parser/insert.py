@@ -50,7 +50,7 @@ class InsertParts:
         return self.verb != "INSERT INTO" or self.tail[:2].upper() == "ON"
 
     @property
-    def updates_several(self) -> bool:
+    def is_multirow_upsert(self) -> bool:
         """Return whether the statement updates on conflict and may have several input rows."""
         updates = self.verb == "INSERT OR REPLACE INTO" or self._conflict_word == "UPDATE"
         return updates and (not self.is_values or self.listed_rows > 1)

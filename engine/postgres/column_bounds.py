@@ -59,7 +59,7 @@ class Bound:
             if not isinstance(value, str):
                 return value is None or len(str(value)) <= self.length
             if len(value) > self.length and len(value.rstrip(" ")) > self.length:
-                raise self.refusal(value)
+                raise self.limit_error(value)
             return len(value) <= self.length
         try:
             number = Decimal(str(value))
@@ -67,7 +67,7 @@ class Bound:
             return True
         whole, decimals = digits_of(number)
         if not number.is_finite() or decimals > DEFAULT_SCALE or whole > MAX_PRECISION - DEFAULT_SCALE:
-            raise self.refusal(str(value))
+            raise self.limit_error(str(value))
         return True
 
     def guarded(self, expression: str) -> str:
@@ -99,7 +99,7 @@ class Bound:
             return f"list_transform({expression}, lambda __element: left(__element, {self.length}))"
         return f"left({expression}, {self.length})"
 
-    def refusal(self, value: str) -> DataError:
+    def limit_error(self, value: str) -> DataError:
         """Return the DataError for a string that is too long for the column (22001) or a number out of range
         (22003)."""
         if self.length:
@@ -148,4 +148,4 @@ def translate_guard_error(error: Error) -> Error:
     if found is None:
         return error
     bound = Bound(found[1], found[3] or "", int(found[4] or 0))
-    return bound.refusal(found[5])
+    return bound.limit_error(found[5])

@@ -216,7 +216,7 @@ class Preparer(Generic[_P]):
             session.catch_up()
             self.has_caught_up = True
 
-    def renewed(self, prepared: _P) -> _P:
+    def revalidate(self, prepared: _P) -> _P:
         """Return the statement, prepared again if the schema, session state or search path has outdated it.
 
         Raises errors.Error, for example if its result types have changed.
@@ -359,7 +359,7 @@ class Preparer(Generic[_P]):
         Raises errors.Error, for example if a value exceeds its column's limit.
         """
         if not prepared.is_current(self._state):
-            prepared = self.renewed(prepared)
+            prepared = self.revalidate(prepared)
         if values and prepared.written is not None and not prepared.written.fits(values):
             return self._prepare_again(prepared, prepared.types, values, guards_all=True)
         is_of_session = prepared.is_catalog and self._state.session.context.has_own_state

@@ -25,23 +25,24 @@ class AckPolicy:
 
     def is_asynchronous(self, modes: Collection[str]) -> bool:
         """Return whether a commit to tables with these modes need only be durable on the primary."""
-        return all(mode is ReplicationMode.ASYNC for mode, _ in self._read(modes))
+        return all(mode is ReplicationMode.ASYNC for mode, _ in self._parse_modes(modes))
 
     def is_met_by(self, replicas: int, modes: Collection[str]) -> bool:
         """Return whether acknowledgments from this many replicas always satisfy all these replication modes."""
         return all(
-            mode is not ReplicationMode.SYNC and required <= replicas for mode, required in self._read(modes)
+            mode is not ReplicationMode.SYNC and required <= replicas
+            for mode, required in self._parse_modes(modes)
         )
 
     def has_enough(self, index: int, matches: Mapping[int, int], modes: Collection[str]) -> bool:
         """Return whether enough replicas have the entry at `index`. `matches` holds each peer's match index."""
         reachable = [match for number, match in matches.items() if self.is_present(number)]
         having = sum(match >= index for match in reachable)
-        required = self._read(modes)
+        required = self._parse_modes(modes)
         if any(mode is ReplicationMode.SYNC for mode, _ in required):
             return having == len(reachable)
         return having >= min(len(reachable), max(replicas for _, replicas in required))
 
-    def _read(self, modes: Collection[str]) -> list[tuple[ReplicationMode, int]]:
+    def _parse_modes(self, modes: Collection[str]) -> list[tuple[ReplicationMode, int]]:
         """Parse replication modes into (mode, replica count) pairs, using the cluster's default where none is given."""
         return [parse_replication_mode(mode or self.mode) for mode in modes or ("",)]

@@ -148,7 +148,7 @@ class Journal:
                 if record.kind in (Kind.COMMIT, Kind.CATALOG):
                     self._tickets[entry.index] = Ticket(entry.term)
                     if not self._open_term:  # An earlier record has just been abandoned.
-                        self._give_up(entry.index)
+                        self._abandon_from(entry.index)
                 elif record.kind is Kind.MARK:
                     self._marks.add(entry.index)  # Record it now, or an ASYNC commit could overtake it.
 
@@ -221,7 +221,7 @@ class Journal:
         ticket.resolved.wait(COMMIT_TIMEOUT_S)
         with self._guard:
             if not ticket.resolved.is_set:
-                self._give_up(index)
+                self._abandon_from(index)
             has_its_turn = ticket.change is None or self._wait_for_prior_snapshots(ticket, ticket.change)
             del self._tickets[index]
         if ticket.committed is None:
@@ -291,12 +291,12 @@ class Journal:
         """Have the replay thread apply a committed record and all later ones instead of their sessions."""
         del self._applying[change.index]
         self._backlog.insert(bisect([one.index for one in self._backlog], change.index), change)
-        self._give_up(change.index)
+        self._abandon_from(change.index)
         for index, ticket in self._tickets.items():
             ticket.is_overtaken = ticket.is_overtaken or index > change.index
         self._work.notify_all()
 
-    def _give_up(self, first: int) -> None:
+    def _abandon_from(self, first: int) -> None:
         """Block appends, and wake the sessions awaiting records from `first` on. Replay applies any that commit."""
         self._open_term, self._abandoned_index = 0, max([first, *self._tickets])
         for index, ticket in self._tickets.items():
@@ -354,7 +354,7 @@ class Journal:
     def _wake_replay(self) -> None:
         """End the replay thread's pause or its wait for records. The caller holds `_guard`."""
         self._is_woken = True
-        self.pacing.hurry()
+        self.pacing.suspend_pacing()
         self._work.notify_all()
 
     def _may_replay(self) -> bool:
@@ -538,7 +538,7 @@ class Journal:
         if ticket is None or ticket.term != entry.term or ticket.resolved.is_set:
             self._backlog.append(change)
             if kind is not Kind.COMMIT:  # A query waits for a MARK, and DDL should show everywhere soon.
-                self.pacing.hurry()
+                self.pacing.suspend_pacing()
         elif ticket.is_early:
             del self._tickets[entry.index]
             if entry.index in self._applying:
@@ -582,7 +582,7 @@ class Journal:
             self.led_s = now_s
         with self._guard:
             if self._tickets and now_s - self.led_s > _ELECTIONS * self.driver.silence_s:
-                self._give_up(min(self._tickets))  # The quorum is lost indefinitely.
+                self._abandon_from(min(self._tickets))  # The quorum is lost indefinitely.
             if self._term_and_leader != (status.term, status.leader):
                 self._term_and_leader = status.term, status.leader
                 self._wake_replay()

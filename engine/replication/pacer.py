@@ -30,7 +30,7 @@ class ReplayPacer:
         self._wanted_until_s = float("-inf")
         self._is_wanted = threading.Event()
 
-    def hurry(self) -> None:
+    def suspend_pacing(self) -> None:
         """Wake the log replay thread from its batching pause, and keep it from pausing for the next second."""
         self._wanted_until_s = self._clock() + _NO_PAUSE_S
         self._is_wanted.set()

@@ -82,7 +82,7 @@ class RowWrites:
         for key, values in later._updated.items():
             self.update(key, values)
 
-    def logged(self, table: str) -> Iterator[tuple[str, list[Any], int]]:
+    def wal_statements(self, table: str) -> Iterator[tuple[str, list[Any], int]]:
         """Yield the net deletes, updates and inserts for the WAL, as (SQL, parameters, length of the INSERT prefix).
 
         `table` includes the schema.

@@ -131,7 +131,7 @@ class CommitPipeline:
                 yield BLOCKING
                 writer.store.memtable.flush()  # Before logging, a failure only aborts the transaction.
                 writer.verify()
-        operations = {} if wal is None else {writer.number: writer.inline() for writer in writers}
+        operations = {} if wal is None else {writer.number: writer.encode_pending() for writer in writers}
         commit = _Commit(wal, transaction, writers, operations, Signal())
         try:
             interrupt = yield from self._run(commit)

@@ -100,7 +100,7 @@ class ExpressionIndexes:
         self._ddl_lock = ddl_lock
         self._instance = instance
         self._version = version
-        self._known: tuple[int, Mapping[Hashable, Sequence[ExpressionIndex]]] = (-1, {})
+        self._cache: tuple[int, Mapping[Hashable, Sequence[ExpressionIndex]]] = (-1, {})
 
     def written(self, transaction: Transaction) -> Sequence[ExpressionIndex]:
         """Return the indexes whose expressions may fail, on the tables that a transaction may have written.
@@ -121,11 +121,11 @@ class ExpressionIndexes:
 
     def forget(self) -> None:
         """Invalidate the cache, because a shard's indexes have changed without a new version."""
-        self._known = (-1, {})
+        self._cache = (-1, {})
 
     def _current(self) -> Mapping[Hashable, Sequence[ExpressionIndex]]:
         """Return the cached indexes by their table's lock resource, reloading them after a schema change."""
-        version, known = self._known
+        version, known = self._cache
         if version != self._version():
             version = self._version()
             try:
@@ -133,7 +133,7 @@ class ExpressionIndexes:
             except ProgrammingError:  # DuckDB lists no indexes while one is on a table that is not committed.
                 with self._ddl_lock:
                     known = self._read()
-            self._known = version, known
+            self._cache = version, known
         return known
 
     def _read(self) -> Mapping[Hashable, Sequence[ExpressionIndex]]:

@@ -320,7 +320,7 @@ class Locks:
                     interruption.check()
                     left_s = math.inf if timeout_s is None else begun + timeout_s - time.monotonic()
                     if left_s <= 0:
-                        self._give_up(request)
+                        self._raise_timeout(request)
                     elif not event.wait(min(left_s, _DEADLOCK_CHECK_S)):
                         self._resolve_deadlocks(request)
                         self._overtake_yielding(request)
@@ -393,7 +393,7 @@ class Locks:
             if (event := self._wakers.get(request)) is not None:
                 event.set()
 
-    def _give_up(self, request: Request) -> None:
+    def _raise_timeout(self, request: Request) -> None:
         """Raise LockTimeoutError, unless the wait has ended in another way at the last moment."""
         with self._mutex:
             if not self._table.is_waiting(request):

@@ -156,7 +156,7 @@ class PreparedTransactions:
         self._locks = locks
         self._staged = staged
         self._active = active
-        self._known: dict[str, Prepared] = {}
+        self._by_name: dict[str, Prepared] = {}
         self._guard = threading.Lock()
         """This lock is held while the ownership of a prepared transaction's locks changes."""
         self._tables: set[int] = set()
@@ -177,13 +177,13 @@ class PreparedTransactions:
                 hint=f"The maximum length is {NAME_BYTES_MAX} bytes.",
             )
         with self._guard:
-            if public in map(public_name, self._known):
+            if public in map(public_name, self._by_name):
                 raise ProgrammingError(
                     f'transaction identifier "{public}" is already in use',
                     sqlstate="42710",
                     hint="Use SHOW TRANSACTIONS to list prepared transactions.",
                 )
-            found = self._known[name] = Prepared(name, transaction, session=transaction.session)
+            found = self._by_name[name] = Prepared(name, transaction, session=transaction.session)
             return found
 
     def detach(self, prepared: Prepared, owner: Owner) -> Head:
@@ -223,22 +223,22 @@ class PreparedTransactions:
     def keep(self, prepared: Prepared, head: Head) -> None:
         """Mark a transaction as prepared in memory and attach its metadata, if it is still registered."""
         with self._guard:
-            if self._known.get(prepared.name) is prepared:
+            if self._by_name.get(prepared.name) is prepared:
                 _mark_prepared(prepared, head)
 
     def give_up(self, prepared: Prepared) -> None:
         """Release a transaction whose PREPARE seems to have failed, unless `load` has since found it prepared."""
         with self._guard:
             if prepared.head is None:
-                if self._known.get(prepared.name) is prepared:
-                    del self._known[prepared.name]
+                if self._by_name.get(prepared.name) is prepared:
+                    del self._by_name[prepared.name]
                 self._release(prepared.transaction)
 
     @property
     def names(self) -> Sequence[str]:
         """Return the names of all prepared transactions that are not yet known to have ended."""
         with self._guard:
-            return [name for name, one in self._known.items() if one.head is not None]
+            return [name for name, one in self._by_name.items() if one.head is not None]
 
     @property
     def unresolved(self) -> Sequence[str]:
@@ -248,13 +248,13 @@ class PreparedTransactions:
         """
         with self._guard:
             return [
-                name for name, one in self._known.items() if one.head is not None or name.startswith(PREFIX)
+                name for name, one in self._by_name.items() if one.head is not None or name.startswith(PREFIX)
             ]
 
     def orphans(self, sessions: Collection[str]) -> Sequence[str]:
         """Return the names of the prepared transactions whose session is not among the open `sessions`."""
         with self._guard:
-            return [name for name, one in self._known.items() if one.head and one.session not in sessions]
+            return [name for name, one in self._by_name.items() if one.head and one.session not in sessions]
 
     # Ending
 
@@ -262,7 +262,7 @@ class PreparedTransactions:
     def ending(self, name: str, may_end: Callable[[Owner], bool]) -> Iterator[tuple[Prepared, Head]]:
         """Claim a prepared transaction in order to end it. Raises errors.Error if it is missing, busy or forbidden."""
         with self._guard:
-            found = self._known.get(name)
+            found = self._by_name.get(name)
             if found is None or found.head is None:
                 raise ProgrammingError(
                     f'prepared transaction with identifier "{name}" does not exist',
@@ -288,7 +288,7 @@ class PreparedTransactions:
 
     def check_owner(self, name: str, may_end: Callable[[Owner], bool]) -> None:
         """Raise errors.Error unless the prepared transaction still exists and `may_end` accepts its owner."""
-        found = self._known.get(name)
+        found = self._by_name.get(name)
         if found is None or found.head is None:
             raise _unresolved_error(public_name(name))
         if not may_end(found.head.owner):
@@ -301,14 +301,14 @@ class PreparedTransactions:
     def check(self, prepared: Prepared) -> None:
         """Raise OperationalError if the transaction's locks have moved to another node, or were reloaded here."""
         with self._guard:
-            if self._known.get(prepared.name) is not prepared:
+            if self._by_name.get(prepared.name) is not prepared:
                 raise _unresolved_error(prepared.name)
 
     def end(self, prepared: Prepared) -> None:
         """Forget a prepared transaction that was committed or rolled back, and release its locks."""
         with self._guard:
-            if self._known.get(prepared.name) is prepared:
-                del self._known[prepared.name]
+            if self._by_name.get(prepared.name) is prepared:
+                del self._by_name[prepared.name]
                 self._release(prepared.transaction)
 
     # Taking over
@@ -338,11 +338,11 @@ class PreparedTransactions:
 
     def _load(self, head: Head) -> None:
         """Register a stored prepared transaction, and reacquire its locks without waiting."""
-        known = self._known.get(head.name)
+        known = self._by_name.get(head.name)
         if known is None or known.transaction.id != head.transaction:
             one = Transaction(head.transaction, _session(head.name), head.isolation, head.read_only)
             one.modes, one.started_at = set(head.modes), head.at
-            known = self._known[head.name] = Prepared(head.name, one)
+            known = self._by_name[head.name] = Prepared(head.name, one)
             self._active[one.id] = one
             self._locks.enlist(one.id, one.session)
         known.write_sets = None
@@ -360,11 +360,11 @@ class PreparedTransactions:
     def _forget(self) -> None:
         """Drop all prepared transactions from memory with their locks, and mark those being prepared as lost."""
         self._staged.discard()
-        for prepared in list(self._known.values()):
+        for prepared in list(self._by_name.values()):
             if prepared.head is None:
                 prepared.is_lost = True
             else:
-                del self._known[prepared.name]
+                del self._by_name[prepared.name]
                 self._release(prepared.transaction)
 
     def _release(self, transaction: Transaction) -> None:

@@ -90,12 +90,12 @@ class Supervisor:
             self.cause = self.last_cause = cause
             self.generation += 1
             if self.restart is None:
-                self._give_up(cause)
+                self._fail_permanently(cause)
             elif not self._closing.is_set():
                 try:
                     self._thread = start_thread(self._run, self.restart, cause, name="duckraft-restart")
                 except OperationalError as error:
-                    self._give_up(error)
+                    self._fail_permanently(error)
 
     def wait(self) -> int:
         """Wait for any restart of DuckDB to finish, and return `generation`, the count of its failures.
@@ -127,7 +127,7 @@ class Supervisor:
             pause_s = RETRY_PAUSES_S[0] if is_in_use else next(pauses_s, None)
             if pause_s is None:
                 with self._changed:
-                    self._give_up(error)
+                    self._fail_permanently(error)
                 return
             if self._closing.wait(pause_s):
                 return
@@ -146,7 +146,7 @@ class Supervisor:
                 self._changed.notify_all()
             return self._attempt_error
 
-    def _give_up(self, error: Error) -> None:
+    def _fail_permanently(self, error: Error) -> None:
         """Mark the database as permanently down, log why, wake the waiters and call `on_failure`."""
         if self.restart is None:
             hint = "The database has no WAL to recover from. Open it again, and reload its data."

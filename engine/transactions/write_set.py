@@ -217,7 +217,7 @@ class WriteSet:
         for batches in self.batches.values():
             yield from batches.operations()
         for name, table in self.tables.items():
-            for sql, parameters, head in table.writes.logged(name):
+            for sql, parameters, head in table.writes.wal_statements(name):
                 yield Operation(sql, parameters, head=head)
         yield from self.captured
 

@@ -92,7 +92,7 @@ class ShardWriter:
     @property
     def is_large(self) -> bool:
         """Return whether the operations warrant WAL records of their own, or already have some."""
-        return bool(self._logged) or self._has_many_rows() or len(self.inline()) >= LARGE_BYTES
+        return bool(self._logged) or self._has_many_rows() or len(self.encode_pending()) >= LARGE_BYTES
 
     def _has_many_rows(self) -> bool:
         """Return whether the rows of the operations not yet logged take at least `LARGE_BYTES`."""
@@ -147,7 +147,7 @@ class ShardWriter:
             self.log_pending()
         return len(self._logged)
 
-    def inline(self) -> bytes:
+    def encode_pending(self) -> bytes:
         """Encode the operations that are not logged yet, for the record that commits or prepares the transaction."""
         return encode(self._pending) if self._pending else b""
 
@@ -157,7 +157,7 @@ class ShardWriter:
             if self.store.log is not None:
                 yield self.store.log.read(sequence).body
         if self._pending:
-            yield self.inline()
+            yield self.encode_pending()
 
     def rebuild(self, own: Settings) -> None:
         """Redo the writes on a new snapshot. `own` has the connection's settings. Raises errors.Error."""

@@ -152,7 +152,7 @@ class LineRows:
             session.transaction_state = str(line["end"]["transaction"])
         elif "columns" not in line:  # A header here belongs to a fetch whose caller was interrupted.
             self._is_finished = True
-            session._ended(line)
+            session._handle_end(line)
         elif "schema" in line and not skips_rows:
             self.drain()
             raise QueryCanceledError("canceling statement due to user request")

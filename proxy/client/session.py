@@ -306,7 +306,7 @@ class RemoteSession:
     def _result(self, reply: dict[str, Any]) -> Result:
         """Build a `Result` from a statement's first reply: a tag and row count, or a stream of rows."""
         if "columns" not in reply:
-            rows = self._ended(reply)
+            rows = self._handle_end(reply)
             return Result((), str(reply["end"]["tag"]), rowcount=-1 if rows is None else rows)
         self._collect_notices(reply)
         columns = tuple(Column(one["name"], one["type"]) for one in reply["columns"])
@@ -335,7 +335,7 @@ class RemoteSession:
         """Mark the last statement as running again, so that its rows can be fetched a second time."""
         self._running, self._rows = identifier, rows
 
-    def _ended(self, reply: dict[str, Any]) -> int | None:
+    def _handle_end(self, reply: dict[str, Any]) -> int | None:
         """Record the transaction state and notices of a statement's final reply; return its row count or None."""
         end = reply.get("end")
         if not isinstance(end, dict):
@@ -382,7 +382,7 @@ class RemoteSession:
             return
         if isinstance(reply, dict) and reply.get("id") == identifier and "columns" not in reply:
             if "undefined" not in reply:
-                self._ended(reply)
+                self._handle_end(reply)
             self._unread = None
 
     def _reply(self) -> dict[str, Any]:

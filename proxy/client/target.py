@@ -112,7 +112,7 @@ class Target:
 
     def each(self) -> Iterator[Target]:
         """Yield this target, and then a copy with each of the other servers first."""
-        servers = self._places
+        servers = self._servers
         for index, (host, port) in enumerate(servers):
             yield replace(self, host=host, port=port, others=(*servers[index + 1 :], *servers[:index]))
 
@@ -122,11 +122,11 @@ class Target:
         database = f"/{quote(self.database, safe='')}" if self.database else ""
         if self.socket:
             return f"{SCHEME}{user}{database or '/'}?socket={self.socket}"
-        servers = (f"[{host}]:{port}" if ":" in host else f"{host}:{port}" for host, port in self._places)
+        servers = (f"[{host}]:{port}" if ":" in host else f"{host}:{port}" for host, port in self._servers)
         return f"{SCHEME}{user}{','.join(servers)}{database}"
 
     @property
-    def _places(self) -> tuple[tuple[str, int], ...]:
+    def _servers(self) -> tuple[tuple[str, int], ...]:
         """Return the (host, port) of every server, in the order in which they are tried."""
         return ((self.host, self.port), *self.others)
 

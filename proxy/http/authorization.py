@@ -67,7 +67,7 @@ class Authorizer:
         self._logins = server.logins
         self._host = host.lower()
         self._key = secrets.token_bytes(32)
-        self._known: BoundedCache[bytes, tuple[float, Visitor]] = BoundedCache(_LOGIN_CACHE_SIZE)
+        self._login_cache: BoundedCache[bytes, tuple[float, Visitor]] = BoundedCache(_LOGIN_CACHE_SIZE)
 
     def admit(self, request: Request) -> Visitor:
         """Return an HTTP request's visitor after checking its Basic login and MONITOR privilege. This may block.
@@ -130,7 +130,7 @@ class Authorizer:
     def _authenticate(self, header: str, address: str) -> Visitor:
         """Authenticate an Authorization header. Successes are cached, since browsers send it with every request."""
         digest = hmac.digest(self._key, header.encode(), hashlib.sha256)
-        until, known = self._known.get(digest, (0.0, None))
+        until, known = self._login_cache.get(digest, (0.0, None))
         if known is not None and until > time.monotonic() and self._has_same_password(known):
             return Visitor(known.user, address, known.verifier)
         user, password = _user_and_password(header)
@@ -148,7 +148,7 @@ class Authorizer:
         self._logins.succeeded(user, address)
         self._access.record(client, "log-in")
         visitor = Visitor(user, address, verifier)
-        self._known[digest] = (time.monotonic() + _LOGIN_CACHE_TTL_S, visitor)
+        self._login_cache[digest] = (time.monotonic() + _LOGIN_CACHE_TTL_S, visitor)
         return visitor
 
 

@@ -67,7 +67,7 @@ class HttpServer:
 
         options: dict[str, Any] = {}
         if self._server.tls is not None:
-            context = self._following(self._server.tls)
+            context = self._reloadable_context(self._server.tls)
             options["ssl_context_factory"] = lambda *_: context
         config = uvicorn.Config(
             application(self._server, self.address.host, self._is_closing),
@@ -102,7 +102,7 @@ class HttpServer:
         except Exception:
             log.exception("HTTP server stopped unexpectedly")
 
-    def _following(self, context: ssl.SSLContext) -> ssl.SSLContext:
+    def _reloadable_context(self, context: ssl.SSLContext) -> ssl.SSLContext:
         """Make a TLS context switch each connection to the current certificate, so that RELOAD takes effect."""
 
         def choose(connection: ssl.SSLObject, *_: object) -> None:

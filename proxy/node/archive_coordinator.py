@@ -95,7 +95,7 @@ class ArchiveCoordinator:
             self._turn_off()
         else:
             self._turned_off = set()
-            if self._expire not in (chores := archiver_of(self._gateway).chores):
+            if self._expire not in (chores := archiver_of(self._gateway).hooks):
                 chores.append(self._expire)
             self._advance_archives()
             with suppress(Error):

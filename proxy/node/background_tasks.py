@@ -65,7 +65,7 @@ class BackgroundTasks:
         self._coordination = coordination
         self._high_water = high_water
         self._has_failed = has_failed
-        self._give_up = give_up
+        self._abandon_requests = give_up
         self._health = Health(replica.gateway)
         with replica.gateway.internal_connection() as connection:
             self._threads = int(duck.rows(connection, "SELECT system.main.current_setting('threads')")[0][0])
@@ -81,7 +81,7 @@ class BackgroundTasks:
         self.leadership = Leadership(links, replica, self.state, self.reports, self.detector)
         replica.gateway.shared(NodeFormats).reported = self._catalog_formats
         self._replicas_keep_up = True
-        self._looking: PeriodicTask | None = None
+        self._report_task: PeriodicTask | None = None
         self._periodic_tasks: list[PeriodicTask] = []
         self.watchers: list[Callable[[], None]] = []
         """`wake_tasks` calls these callbacks."""
@@ -102,8 +102,8 @@ class BackgroundTasks:
             )
         )
         self.state.start(self._on_settings_changed)
-        self._looking = PeriodicTask("reports", self._tick, INTERVAL_S)
-        self._periodic_tasks = [self._looking, PeriodicTask("health", self._health.tick, _HEALTH_S)]
+        self._report_task = PeriodicTask("reports", self._tick, INTERVAL_S)
+        self._periodic_tasks = [self._report_task, PeriodicTask("health", self._health.tick, _HEALTH_S)]
         if self._coordination.server() is None:
             self._periodic_tasks.append(PeriodicTask("coordination", self._maintain_store, _STORE_S))
         self._links.on_loss = self.wake_tasks
@@ -113,8 +113,8 @@ class BackgroundTasks:
 
         This never blocks.
         """
-        if self._looking is not None:
-            self._looking.wake()
+        if self._report_task is not None:
+            self._report_task.wake()
         for watcher in self.watchers:
             watcher()
 
@@ -142,12 +142,12 @@ class BackgroundTasks:
 
         This also abandons the requests to silent nodes, and tells Raft when the link to its leader is lost.
         """
-        self.detector.tick(INTERVAL_S if self._looking is None else self._looking.interval_s)
+        self.detector.tick(INTERVAL_S if self._report_task is None else self._report_task.interval_s)
         members = self.state.members
         own = self.reports.exchange({member.number for member in members} - {self._links.me.number})
         received = self.reports.heard()
         for number, one in received.items():
-            self._high_water.hear(number, one.report.marks)
+            self._high_water.merge_marks(number, one.report.marks)
         self.primary_monitor.tick()
         self._record_events(members, received)
         self.freshness.tick(own.applied)
@@ -159,7 +159,7 @@ class BackgroundTasks:
             self._replica.journal.driver.report_unreachable(status.leader)
         for member in members:
             if status.leader not in (None, member.number) and self.detector.is_silent(member.number):
-                self._give_up(member.number)
+                self._abandon_requests(member.number)
         self.leadership.tick(own)
         self._tune_raft_groups()
 
@@ -175,8 +175,8 @@ class BackgroundTasks:
                 may_quiesce=self.detector.allows_quiescence(log.status().membership.members), slack_s=slack_s
             )
         is_idle, now_s = data.status().is_quiescent, time.monotonic()
-        if self._looking is not None:
-            self._looking.interval_s = IDLE_INTERVAL_S if is_idle else INTERVAL_S
+        if self._report_task is not None:
+            self._report_task.interval_s = IDLE_INTERVAL_S if is_idle else INTERVAL_S
         if is_idle and now_s > self._trimmed_s + _TRIM_S:
             self._trimmed_s = now_s
             trim_malloc()

@@ -66,12 +66,12 @@ class Balancer:
         """These are the nodes, groups and settings of the last round, or None if this node was not balancing."""
         self._changed_s = self._measured_s = self._acted_s = -math.inf
         self._is_closed = False
-        self._looking = PeriodicTask("balancer", self.tick, _POLL_S)
+        self._task = PeriodicTask("balancer", self.tick, _POLL_S)
 
     def close(self) -> None:
         """Stop the balancer and cancel its running statement. This is idempotent."""
         self._is_closed = True
-        self._looking.close()
+        self._task.close()
 
     def tick(self) -> None:
         """On the primary, measure or rebalance as `balancing` says, and wait for any statement that starts."""

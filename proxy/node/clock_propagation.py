@@ -41,7 +41,7 @@ class ClockPropagator:
         self._peer_time_us = time_us
         return b"%b%d%b\n%b" % (_BEGIN, time_us, _END, lines)
 
-    def takes(self, line: bytes) -> bool:
+    def consume_time(self, line: bytes) -> bool:
         """Advance the commit clock if a received line is a `{"time":…}` message, and return whether it was."""
         if not line.startswith(_BEGIN):
             return False
@@ -64,6 +64,6 @@ class ClockWire(Wire):
 
     def receive(self) -> bytes | Frame:
         """Return the next line or frame from another node, first applying any clock updates that precede it."""
-        while isinstance(found := super().receive(), bytes) and self._propagator.takes(found):
+        while isinstance(found := super().receive(), bytes) and self._propagator.consume_time(found):
             pass
         return found

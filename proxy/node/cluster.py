@@ -171,7 +171,7 @@ class NodeCluster:
                 return
             self._check_disks(of_this_node=True)
             position = max(position, journal.barriers.index(timeout_s))
-        journal.pacing.hurry()
+        journal.pacing.suspend_pacing()
         wait_for_position = journal.wait_catalog if only_definitions else journal.wait_applied
         if position and not wait_for_position(position, timeout_s):
             raise OperationalError(

@@ -27,7 +27,7 @@ class ClusterState:
         self._coordination = coordination
         self._configuration = configuration
         self._events = events
-        self._following: list[MirrorThread[tuple[Presence, ...]] | MirrorThread[Configuration]] = []
+        self._mirrors: list[MirrorThread[tuple[Presence, ...]] | MirrorThread[Configuration]] = []
         self.members: Sequence[Member] = _members(coordination.members.members(serializable=True))
         known = configuration.read(serializable=True)
         self._version = known.version
@@ -45,14 +45,14 @@ class ClusterState:
             self._update_settings(configuration)
             on_settings()
 
-        self._following = [
+        self._mirrors = [
             MirrorThread("members", self._coordination.members.follow, self._update_members),
             MirrorThread("settings", self._configuration.follow, take),
         ]
 
     def close(self) -> None:
         """Stop mirroring the members and settings from the coordination store. This is idempotent."""
-        for one in self._following:
+        for one in self._mirrors:
             one.close()
 
     def values(self) -> dict[str, str]:

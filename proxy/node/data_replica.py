@@ -103,7 +103,7 @@ class DataReplica:
         self.replica.must_retain_log = self._has_live_learner
         self.database = Database(self.replica.gateway)
         channel.deliver_to(self.journal.driver.receive)
-        links.serve(_SERVICE, self._send)
+        links.serve(_SERVICE, self._send_base_backup)
         self.replica.start()
 
     def wait_until_ready(self, has_failed: Callable[[], bool]) -> None:
@@ -180,7 +180,7 @@ class DataReplica:
                     )
                 self._closing.wait(_PAUSE_S)
 
-    def _send(self, peer: Peer, _request: bytes) -> Iterable[bytes]:
+    def _send_base_backup(self, peer: Peer, _request: bytes) -> Iterable[bytes]:
         """Stream a base backup to another node, which rejoins as a learner.
 
         If that node had files before, it has lost the entries that it acknowledged and the votes that it cast.

@@ -58,11 +58,11 @@ class HighWaterMarks:
         try:
             payload = json.loads(b"".join(self._links.ask(address, _SERVICE, b"", _REQUEST_TIMEOUT_S)))
             for number, marks in payload.items():
-                self.hear(int(number), marks_of(marks))
+                self.merge_marks(int(number), marks_of(marks))
         except (Error, ValueError, TypeError, AttributeError) as error:
             log.info("could not get this node's last known log position from %s: %s", address, error)
 
-    def hear(self, number: int, marks: Marks) -> None:
+    def merge_marks(self, number: int, marks: Marks) -> None:
         """Update the highest (term, log index) remembered for a node in each Raft group from reported values."""
         with self._lock:
             known = self._marks.setdefault(number, {})

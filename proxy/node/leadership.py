@@ -161,7 +161,7 @@ class Leadership:
         """Hurry replay, and reply whether this node reached a log position in time and is serving clients."""
         position, within_s = json.loads(request)
         journal = self._replica.journal
-        journal.pacing.hurry()
+        journal.pacing.suspend_pacing()
         has_caught_up = until(lambda: journal.position >= position, within_s, _STEP_S)
         return [json.dumps(has_caught_up and self.is_serving).encode()]
 

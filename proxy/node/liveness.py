@@ -70,15 +70,15 @@ class LivenessAnnouncer:
             links.learn(number, peer_address)
         links.serve(_SERVICE, self._answer)
         links.serve(REMOVAL, self._answer_removal)
-        self._following: Mirror[tuple[Presence, ...]] | None = None
+        self._mirror: Mirror[tuple[Presence, ...]] | None = None
         self._closing = threading.Event()
         self._thread = start_thread(self._run, name="duckraft-liveness", daemon=True)
 
     def close(self) -> None:
         """Withdraw the node's presence, so that the other members need not wait for it. This is idempotent."""
         self._closing.set()
-        if self._following is not None:
-            self._following.close()
+        if self._mirror is not None:
+            self._mirror.close()
         self._thread.join()
 
     def __enter__(self) -> LivenessAnnouncer:
@@ -126,7 +126,7 @@ class LivenessAnnouncer:
         with self._coordination.presence(member) as is_in_contact:
             self._needs_address_exchange = False
             with self._members.follow() as following:
-                self._following = following
+                self._mirror = following
                 self._update_addresses(following.value)
                 while is_in_contact() and not self._closing.is_set():
                     if following.poll(_POLL_S):

@@ -150,8 +150,8 @@ def _run(options: NodeOptions, announce: Announce) -> bool:
             member.data.replica.gateway.groups = groups
             recovery = GroupRecovery(member.data.database, groups.condition)
             running.callback(recovery.close)
-            groups.on_loss = recovery.hurry
-            background.watchers.append(recovery.hurry)
+            groups.on_loss = recovery.wake
+            background.watchers.append(recovery.wake)
             running.callback(
                 ArchiveCoordinator(member.data.replica.gateway, groups, lambda: background.state.texts).close
             )

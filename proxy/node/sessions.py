@@ -87,7 +87,7 @@ class NodeSessions:
         self._opened: dict[int, weakref.WeakSet[NodeSession]] = {}
         """These are the outgoing sessions, by node number."""
         for service in _SERVICES:
-            links.serve_sockets(service, self._take)
+            links.serve_sockets(service, self._accept)
 
     def serve(self, server: Server) -> None:
         """Accept sessions from other nodes on this server's database, until the server stops."""
@@ -147,7 +147,7 @@ class NodeSessions:
         for session in list(self._opened.pop(node, ())):
             session.close()
 
-    def _take(self, peer: Peer, argument: bytes, connected: socket.socket) -> None:
+    def _accept(self, peer: Peer, argument: bytes, connected: socket.socket) -> None:
         """Serve another node's session on an incoming socket, for the client that it names. Runs in a worker.
 
         Raises OperationalError (57P03) if this node's server is not running.
@@ -240,7 +240,7 @@ class NodeSession(RemoteSession):
         """Build the result that begins with this reply, which may be one line that already has all its rows."""
         if "values" not in (end := reply.get("end", ())):
             return super()._result(reply)
-        self._ended(reply)
+        self._handle_end(reply)
         columns, rows = [Column(*one) for one in end["columns"]], [*map(tuple, end["values"])]
         return Result(columns, end["tag"], rows=rows, rowcount=end["rows"], kept_rows=len(rows))
 
@@ -365,7 +365,7 @@ class NodeConnection(LinesConnection):
         """Parse a line from another node, in the current or legacy format. A clock update returns None."""
         if line.startswith(request_codec.START):
             return request_codec.decode(line)
-        return None if self._propagator.takes(line) else legacy_protocol.read_line(line)
+        return None if self._propagator.consume_time(line) else legacy_protocol.read_line(line)
 
     def try_fast_path(self, data: bytes) -> Task[None] | None:
         """Return a task that runs one short line of requests on the event loop, or None if a worker must.
@@ -381,7 +381,7 @@ class NodeConnection(LinesConnection):
         if (
             not line.startswith(request_codec.START)
             or b"\n" in first
-            or (first and not self._propagator.takes(first))
+            or (first and not self._propagator.consume_time(first))
         ):
             return None
         request = request_codec.decode(line)

@@ -364,7 +364,7 @@ class Backend:
             return self._run_transaction_control(prepared.sql)
         if prepared.kind not in DDL_KINDS:
             return self._preparer.run(prepared, values)
-        with self._state.defining(prepared.sql):
+        with self._state.ddl_scope(prepared.sql):
             return self._preparer.run(prepared, values)
 
     def _begin_statement(self, prepared: Prepared) -> None:
@@ -521,7 +521,7 @@ class Backend:
         if known is None:
             what = f'prepared statement "{name}"' if name else "unnamed prepared statement"
             raise ProgrammingError(f"{what} does not exist", sqlstate="26000")
-        known = self._statements[name] = self._preparer.renewed(known)
+        known = self._statements[name] = self._preparer.revalidate(known)
         return known
 
     def _portal(self, name: str) -> Portal:

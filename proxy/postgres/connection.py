@@ -86,7 +86,7 @@ class PostgresConnection(Connection[messages.Message]):
         self._application = ""
         self._backend: Backend | None = None
         self._series: Series | None = None
-        self._known: dict[bytes, bytes] = {}
+        self._cached_responses: dict[bytes, bytes] = {}
         """This caches constant responses, keyed by the bytes of their series."""
 
     def parse(self, data: bytes) -> Iterable[messages.Message]:
@@ -135,11 +135,11 @@ class PostgresConnection(Connection[messages.Message]):
             return None
         if not self.server.may_run.is_set():
             return None
-        if self._known and (known := self._known.get(data)) is not None:
+        if self._cached_responses and (known := self._cached_responses.get(data)) is not None:
             self.listening.statements += 1
             return known
-        if (answer := backend.try_cached(data)) is not None and self._known:
-            self._known.clear()  # The cached responses report that no transaction is open.
+        if (answer := backend.try_cached(data)) is not None and self._cached_responses:
+            self._cached_responses.clear()  # The cached responses report that no transaction is open.
         return answer
 
     def _begin_series(self, data: bytes, found: list[messages.Message]) -> None:
@@ -156,8 +156,12 @@ class PostgresConnection(Connection[messages.Message]):
     def _end_series(self, backend: Backend, series: Series) -> None:
         """Stop recording a response, and cache it by its request bytes if constant and outside a transaction."""
         self._series = None
-        if backend.is_cacheable and backend.status == b"I" and len(self._known) < _CACHED_RESPONSES_MAX:
-            self._known[series.data] = b"".join(series.sent)
+        if (
+            backend.is_cacheable
+            and backend.status == b"I"
+            and len(self._cached_responses) < _CACHED_RESPONSES_MAX
+        ):
+            self._cached_responses[series.data] = b"".join(series.sent)
 
     def send(self, data: bytes, *more: Piece) -> None:
         """Send bytes to the client, and record them if the response may be cached. Raises ConnectionLost."""
@@ -195,8 +199,8 @@ class PostgresConnection(Connection[messages.Message]):
             series = self._series
             if series is not None and message is series.last:
                 self._end_series(backend, series)
-            if self._known and not backend.is_cacheable:
-                self._known.clear()
+            if self._cached_responses and not backend.is_cacheable:
+                self._cached_responses.clear()
         elif isinstance(message, messages.StartupMessage):
             self._startup_steps = self._start(message)
             next(self._startup_steps, None)

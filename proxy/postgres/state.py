@@ -188,7 +188,7 @@ class ClientState:
             self._session.context.connections.transactions.fail(error)
 
     @contextmanager
-    def defining(self, sql: str) -> Iterator[None]:
+    def ddl_scope(self, sql: str) -> Iterator[None]:
         """Run a DDL statement outside the open transaction if that is necessary and safe. Raises errors.Error.
 
         A REPEATABLE READ transaction cannot contain DDL on distributed tables, but many drivers begin a transaction

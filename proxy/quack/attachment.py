@@ -102,7 +102,7 @@ class Attachment(Connection[Job]):
 
     async def log_in(self, token: Token) -> None:
         """Authenticate the client and start the session. Raises errors.Error, which ends the session."""
-        refused = self.server.joined(self)
+        refused = self.server.register(self)
         if refused is not None:
             raise refused
         try:

@@ -88,7 +88,7 @@ class Batches:
         self._delivered.add(index)
         return self._buffered[index]
 
-    async def following(self) -> tuple[int, list[Chunk]]:
+    async def fetch_next(self) -> tuple[int, list[Chunk]]:
         """Wait for the next result batch, remove it from the buffer, and return its number and chunks.
 
         At the end of the result there are no chunks.

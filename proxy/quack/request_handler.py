@@ -223,7 +223,7 @@ class RequestHandler:
             raise result_closed()
         batches = query.batches
         if self.version == 1:
-            index, chunks = await batches.following()
+            index, chunks = await batches.fetch_next()
         else:
             # When it fetches the row count of an INSERT, a client acknowledges the very batch that it requests.
             batches.acknowledge(min(request.ack_index, request.batch_index - 1))

@@ -62,7 +62,7 @@ class Rows:
         `is_over` is then exact unless `rows` is 0. Raises OperationalError (54000) if all rows exceed one response.
         """
         if rows is None:
-            found = self._take(_MAX_RESPONSE_BYTES)
+            found = self._pop_chunks(_MAX_RESPONSE_BYTES)
             if self._has_more():
                 raise OperationalError(
                     f"result exceeds the limit of {_MAX_RESPONSE_BYTES >> 20} MB for a single response",
@@ -70,7 +70,7 @@ class Rows:
                     hint="Set a query_uuid in the request and fetch the rows in batches.",
                 )
             return found
-        found = self._take(BATCH_BYTES, rows)
+        found = self._pop_chunks(BATCH_BYTES, rows)
         if rows:
             self._has_more()
         return found
@@ -78,12 +78,12 @@ class Rows:
     def batch(self) -> list[Chunk]:
         """Consume the result's next batch of about 4 MiB, and return its encoded chunks, or an empty list at the
         end."""
-        found = self._take(BATCH_BYTES)
+        found = self._pop_chunks(BATCH_BYTES)
         if not self._may_wait():
             self._has_more()
         return found
 
-    def _take(self, max_bytes: int, max_rows: float = float("inf")) -> list[Chunk]:
+    def _pop_chunks(self, max_bytes: int, max_rows: float = float("inf")) -> list[Chunk]:
         """Consume and return chunks until they reach `max_bytes` or `max_rows`, or the result ends."""
         found: list[Chunk] = []
         size = rows = 0

@@ -147,18 +147,18 @@ class Runner:
                 key: self._materialize(one, at, cleanup) for at, (key, one) in enumerate(streams.items())
             }
             text = _with_relations(sql, calls, [f"(FROM {names[call.stream_id]})" for call in calls])
-            result = self._send(to_duckraft_syntax(text))
+            result = self._execute_internal(to_duckraft_syntax(text))
         return rows_of(result, self._version, is_counted=True)
 
     def _materialize(self, stream: Stream, number: int, cleanup: ExitStack) -> str:
         """Copy a stream into a temporary table that `cleanup` will drop, and return the table's name."""
         name = quote_identifier(f"rows of the client {number}")
         rows = _select_uploaded(stream.types, stream.names)
-        self._send(f"CREATE OR REPLACE TEMP TABLE {name} AS {rows}", stream.reader()).close()
+        self._execute_internal(f"CREATE OR REPLACE TEMP TABLE {name} AS {rows}", stream.reader()).close()
 
         def drop() -> None:
             with suppress(Error):  # A failed transaction drops the table on rollback.
-                self._send(f"DROP TABLE temp.{name}").close()
+                self._execute_internal(f"DROP TABLE temp.{name}").close()
 
         cleanup.callback(drop)
         return name
@@ -181,7 +181,7 @@ class Runner:
         """Call the pre-statement hook, and then issue the client's deferred BEGIN unless the statement is a query."""
         self._before(kind not in RUN_WHILE_PAUSED)
         if self._has_deferred_begin and kind is not StatementKind.QUERY:
-            self._send(_BEGIN).close()
+            self._execute_internal(_BEGIN).close()
             self._has_deferred_begin = False
 
     def _run_one(self, sql: str, *, is_clients_own: bool) -> Rows:
@@ -240,7 +240,7 @@ class Runner:
             raise table_changed_error(table)
         columns = [table.columns[position - 1] for position in scan.positions]
         selected = ", ".join(column.value for column in columns)
-        rows = rows_of(self._send(f"SELECT {selected} FROM {table.full_name}"), self._version)
+        rows = rows_of(self._execute_internal(f"SELECT {selected} FROM {table.full_name}"), self._version)
         if list(rows.types) != [column.type for column in columns]:
             rows.close()
             raise table_changed_error(table)
@@ -276,14 +276,14 @@ class Runner:
     def _load(self, sql: str, rows: Callable[[], pa.RecordBatchReader]) -> Result:
         """Insert uploaded rows, retrying once if that is safe. The engine cannot, as it reads the rows only once."""
         try:
-            return self._send(sql, rows())
+            return self._execute_internal(sql, rows())
         except OperationalError as error:
             is_safe_to_retry = error.retryable and error.is_undone and error.sqlstate in _RETRYABLE_STATES
             if not is_safe_to_retry or self._session.in_transaction:
                 raise
-        return self._send(sql, rows())
+        return self._execute_internal(sql, rows())
 
-    def _send(self, sql: str, rows: pa.RecordBatchReader | None = None) -> Result:
+    def _execute_internal(self, sql: str, rows: pa.RecordBatchReader | None = None) -> Result:
         """Run internally generated SQL in DuckDB's dialect, whatever the session's dialect is."""
         return self._session.execute(sql, rows=rows, arrow=wire.wants_arrow, written=sql)
 

@@ -83,7 +83,7 @@ class Stream:
         """This counts the NULLs received in each column."""
         self._schema = wire.arrow_schema(self.types)
         self._file = tempfile.SpooledTemporaryFile(_IN_MEMORY_BYTES, dir=str(directory))  # noqa: SIM115  (until `close`)
-        self._places: dict[int, tuple[int, int, int]] = {}
+        self._extents: dict[int, tuple[int, int, int]] = {}
         """This maps each batch number to its file offset, byte length and chunk count."""
         self._total: int | None = None
         self._lock = threading.Lock()
@@ -107,14 +107,18 @@ class Stream:
             pieces.append(chunk.data)
             count, nulls = count + chunk.rows, _added(nulls, nulls_in(chunk))
         with self._lock:
-            if index in self._places:
+            if index in self._extents:
                 return
             if self._file.closed:
                 raise result_closed()
             if index < 1 or self.has_ended:
                 raise _violation(f"batch {index} does not belong to the stream")
             try:
-                self._places[index] = (self._file.seek(0, 2), self._file.write(b"".join(pieces)), len(pieces))
+                self._extents[index] = (
+                    self._file.seek(0, 2),
+                    self._file.write(b"".join(pieces)),
+                    len(pieces),
+                )
             except OSError as error:
                 raise file_error(error, _FAILED) from None
             self.count, self.nulls = self.count + count, _added(self.nulls, nulls)
@@ -122,7 +126,7 @@ class Stream:
     def end(self, total: int) -> None:
         """Mark the stream complete. Raises OperationalError unless exactly batches 1 to `total` have arrived."""
         with self._lock:
-            if len(self._places) != total or max(self._places, default=0) != total:
+            if len(self._extents) != total or max(self._extents, default=0) != total:
                 raise _violation(f"received batches do not match the {total} batches declared for the stream")
             self._total = total
 
@@ -137,7 +141,7 @@ class Stream:
 
     def _batches(self) -> Iterator[pa.RecordBatch]:
         """Read the stored batches back in numeric order, and yield each chunk as an Arrow batch."""
-        for _, (start, size, count) in sorted(self._places.items()):
+        for _, (start, size, count) in sorted(self._extents.items()):
             with self._lock:
                 try:
                     self._file.seek(start)

@@ -96,7 +96,7 @@ class Command:
         """Return the usage line."""
         return f"{self.name} {self.arguments}".rstrip()
 
-    def takes(self, count: int) -> bool:
+    def accepts_count(self, count: int) -> bool:
         """Return whether the command accepts `count` arguments."""
         arguments = self.arguments.split()
         needed = sum(not argument.startswith("[") for argument in arguments if not argument.startswith("..."))

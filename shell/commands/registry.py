@@ -148,7 +148,7 @@ def _run_first(shell: Interpreter, line: str) -> str:
         )
     except UnfinishedQuoteError as error:
         raise CommandError(f"{name}: {error}") from None
-    if not command.takes(len(words)):
+    if not command.accepts_count(len(words)):
         raise CommandError(f"usage: {command.usage} (see \\? {command.name})")
     command.run(shell, words)
     return following

@@ -70,4 +70,4 @@ def test_failures_are_forgotten_after_a_while_and_bounded() -> None:
         limit.failed("bob", "h")
     clock.now += 601
     assert not limited(limit, "bob", "h")
-    assert len(limit._known) <= 10_000
+    assert len(limit._failures) <= 10_000

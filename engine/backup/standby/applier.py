@@ -94,7 +94,7 @@ class Applier:
         self._check = check
         self._shard_position = _stored_position(gateway, source)
         self._held: tuple[Catalog, PendingChange] | None = None
-        self._waiting: list[Commit] = []
+        self._batch: list[Commit] = []
         self._batch_bytes = 0
         self._connections = SessionConnections(gateway.instance, gateway.transactions, STANDBY)
 
@@ -121,9 +121,9 @@ class Applier:
 
     def finish(self) -> None:
         """Apply the batched commits, unless they are part of pending DDL."""
-        if not self._waiting or self._held is not None:
+        if not self._batch or self._held is not None:
             return
-        commits, self._waiting, self._batch_bytes = self._waiting, [], 0
+        commits, self._batch, self._batch_bytes = self._batch, [], 0
         self._commit(commits)
 
     def record_idle_position(self, place: ReplayPosition) -> None:
@@ -204,17 +204,17 @@ class Applier:
         """
         if self._held is not None:
             # A source that crashed during DDL redoes it shard by shard, so those commits must be applied together.
-            self._waiting.append(commit)
+            self._batch.append(commit)
             if self._commit_pending_ddl(*self._held):
-                self._waiting = []
+                self._batch = []
             return
         # DuckDB cannot combine everything in one transaction, such as indexing rows that were just modified.
         is_alone = commit.size_bytes > BATCH_BYTES or _has_ddl(commit)
         if is_alone:
             self.finish()
-        self._waiting.append(commit)
+        self._batch.append(commit)
         self._batch_bytes += commit.size_bytes
-        if is_alone or len(self._waiting) >= BATCH_COMMITS or self._batch_bytes >= BATCH_BYTES:
+        if is_alone or len(self._batch) >= BATCH_COMMITS or self._batch_bytes >= BATCH_BYTES:
             self.finish()
         if is_alone:
             self._conclude_replacement()
@@ -260,12 +260,12 @@ class Applier:
 
         Roll back and return False if only some of them would have it, and otherwise return True.
         """
-        gateway, last = self._gateway, _position_after(self._waiting[-1])
+        gateway, last = self._gateway, _position_after(self._batch[-1])
         position = replace(last, resume=self.place.resume)
         with self._apply_lock, gateway.write_lock:
             try:
                 with self._write_transaction() as transaction:
-                    self._run(transaction, self._waiting, position)
+                    self._run(transaction, self._batch, position)
                     lacking = self._shards_without_ddl(pending, transaction.writers)
                     if not lacking:
                         way_back = encode(gateway.catalog).decode()

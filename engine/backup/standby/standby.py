@@ -72,7 +72,7 @@ class Standby:
         self._apply_lock = interruption.CancellableLock()
         """This lock is held while applying changes or promoting."""
         self._reading: tuple[Timeline, Changes, Applier] | None = None
-        self._last = _Round()
+        self._last_round = _Round()
         self._until_us = 0
         self._timeline_problem: Error | None = None
         """This explains why the source may no longer be writing to the followed timeline."""
@@ -94,7 +94,7 @@ class Standby:
         position = replay_position(self._gateway, source)
         as_of_us = max(position.time_us, self._until_us)
         lag_s = max(time.time() - as_of_us / 1e6, 0.0)
-        problem = self._last.error or self._timeline_problem
+        problem = self._last_round.error or self._timeline_problem
         return StandbyStatus(source.location, source.timeline, position.position, as_of_us, lag_s, problem)
 
     def promote(self, *, waits: bool = True) -> StandbyStatus:
@@ -134,7 +134,7 @@ class Standby:
         self._catch_up_requested_at = requested_at = time.monotonic()
         self._wake.set()
         for _ in attempts(None, _STEP_S):
-            if (last := self._last).begun_at >= requested_at:
+            if (last := self._last_round).begun_at >= requested_at:
                 break
             self._check()
         if (problem := last.error or self._timeline_problem) is not None:
@@ -174,12 +174,12 @@ class Standby:
         while not self._is_closed and (source := self._gateway.catalog.standby) is not None:
             self._wake.clear()
             if self._is_primary():
-                self._last = self._run_round(source)
+                self._last_round = self._run_round(source)
             else:
                 self._stop_reading()
-                self._last, self._timeline_problem = _Round(), None
+                self._last_round, self._timeline_problem = _Round(), None
             if not self._is_closed:
-                self._wake.wait(POLL_S if self._last.error is None else RETRY_S)
+                self._wake.wait(POLL_S if self._last_round.error is None else RETRY_S)
         self._stop_reading()
 
     def _run_round(self, source: Source) -> _Round:
@@ -190,7 +190,7 @@ class Standby:
         except Exception as error:  # A bug must be reported, and not silently end the thread.
             failure = as_error(error)
             self._stop_reading()
-            is_new = self._last.error is None or self._last.error.message != failure.message
+            is_new = self._last_round.error is None or self._last_round.error.message != failure.message
             if is_new and self._is_primary() and self._gateway.catalog.standby and not self._is_closed:
                 log.warning("standby replay failed: %s", failure.message, exc_info=failure is not error)
             return _Round(begun_at, failure)

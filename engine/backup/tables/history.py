@@ -102,7 +102,7 @@ class TableHistory:
         """Return the owner and grants that a table or sequence had at the restore target and has not lost since."""
         return ObjectPrivileges.on((RELATION, *key), self._target_catalog.access) & self._privileges[key]
 
-    def last_drawn(self, sequence: FormerSequence) -> int | None:
+    def last_issued(self, sequence: FormerSequence) -> int | None:
         """Return the furthest value that a sequence may have issued, even after the restore target, or None."""
         return self._last[sequence.kept.key]
 

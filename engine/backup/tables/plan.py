@@ -32,7 +32,7 @@ class PostLoadStatement:
     what: str
     sql: str
 
-    def left_out(self, why: str) -> Notice:
+    def skip_warning(self, why: str) -> Notice:
         """Return the warning that this statement was skipped."""
         return _warning(f"{self.what} was not restored: {why}", self.sql)
 
@@ -126,7 +126,7 @@ class Plan:
         self._taken.add(folded(name))
         self._ensure_schema(name[0])
         self.statements += self._former.sequence_statements(
-            sequence, name, self._history.last_drawn(sequence)
+            sequence, name, self._history.last_issued(sequence)
         )
         self.privileges[(RELATION, *folded(name))] = self._history.privileges(entry.key)
         return name
@@ -185,7 +185,7 @@ class Plan:
             if self._gateway.catalog.listed_table(one.schema, one.name) is not None:
                 what = f'a foreign key of "{display_name((one.schema, one.name))}"'
                 self.notices.append(
-                    PostLoadStatement(what, one.sql).left_out("other tables are not modified")
+                    PostLoadStatement(what, one.sql).skip_warning("other tables are not modified")
                 )
 
     def _add_triggers(self) -> None:
@@ -197,7 +197,7 @@ class Plan:
             privileges = ObjectPrivileges.on(target, self._former.catalog.access)
             # A trigger without an owner would run as a superuser.
             if privileges.owner and privileges.owner not in identities:
-                self.notices.append(addition.left_out("its owner no longer exists"))
+                self.notices.append(addition.skip_warning("its owner no longer exists"))
             elif self._add(addition):
                 self.privileges[target] = privileges
 
@@ -207,7 +207,7 @@ class Plan:
         If the table is restored under another name, record a warning instead and return False.
         """
         if self._is_copy:
-            self.notices.append(addition.left_out("the table has a different name"))
+            self.notices.append(addition.skip_warning("the table has a different name"))
         else:
             self.additions.append(addition)
         return not self._is_copy

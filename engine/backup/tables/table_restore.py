@@ -216,7 +216,7 @@ def _try_restore(
                     else error.message
                 )
                 plan.additions.remove(addition)
-                plan.notices.append(addition.left_out(why))
+                plan.notices.append(addition.skip_warning(why))
                 return None
         _restore_metadata(session.context, former, plan, name)
     recheck_cancel()

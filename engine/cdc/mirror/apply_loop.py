@@ -49,7 +49,7 @@ class Stream:
     ) -> None:
         self._session, self._control, self._migrations = session, control, migrations
         self._subscription, self._name, self._progress = subscription, subscription.name, progress
-        self._origin, self._next = origin, origin
+        self._origin, self._next_origin = origin, origin
         tables = [
             (one, one.stale.start_lsn if one.stale else origin.lsn)
             for one in subscription.tables
@@ -151,8 +151,8 @@ class Stream:
         """
         if not self._in_transaction:
             self._session.execute("BEGIN").close()
-        if not self._in_transaction or self._next is not self._origin:
-            origins.advance(self._session, self._name, self._origin, self._next)
+        if not self._in_transaction or self._next_origin is not self._origin:
+            origins.advance(self._session, self._name, self._origin, self._next_origin)
         self._in_transaction = True
 
     def _commit(self, lsn: int) -> None:
@@ -163,14 +163,14 @@ class Stream:
         )
         self._check_source_schema()
         time_us = max(batch.last_commit.time_us if batch.last_commit else 0, progress.time_at(lsn))
-        self._next = Origin(lsn, self._generation, time_us, batch.last_commit)
+        self._next_origin = Origin(lsn, self._generation, time_us, batch.last_commit)
         batch.flush()
         crashpoints.reach("subscription-applied")
         origins.commit(self._session)
         crashpoints.reach("subscription-committed")
         has_joined, self._origin, self._in_transaction = (
             self._generation > self._origin.generation,
-            self._next,
+            self._next_origin,
             False,
         )
         if has_joined:

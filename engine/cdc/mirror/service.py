@@ -39,7 +39,7 @@ class SubscriptionService:
         self._gateway, self._open_session = gateway, open_session
         self._statement = interruption.CancellableLock()
         """This lock is held for a whole statement, which may wait for the source."""
-        self._guard = threading.Lock()
+        self._workers_lock = threading.Lock()
         self._workers: dict[str, Worker] = {}
         self._paused = ""
         self._is_closed = False
@@ -153,7 +153,7 @@ class SubscriptionService:
 
     def wake(self) -> None:
         """On the primary, start a worker for each subscription that has a slot and no running worker."""
-        with self._guard:
+        with self._workers_lock:
             if self._is_closed or not self._gateway.accepts_writes:
                 return
             self._workers = {name: one for name, one in self._workers.items() if one.is_alive}
@@ -163,7 +163,7 @@ class SubscriptionService:
 
     def close(self) -> None:
         """Stop all workers and wait for them, and let no new ones start."""
-        with self._guard:
+        with self._workers_lock:
             self._is_closed = True
         for worker in list(self._workers.values()):
             worker.stop()
@@ -181,7 +181,7 @@ class SubscriptionService:
                 records.find(self._gateway, name)
             elif any(one.name == name for one in self._gateway.catalog.subscriptions):
                 raise ProgrammingError(f'subscription "{name}" already exists', sqlstate="42710")
-            with self._guard:
+            with self._workers_lock:
                 self._paused, worker = name, self._workers.get(name)
             try:
                 if worker is not None:

@@ -268,7 +268,7 @@ class CapturedFeed:
             if not earliest:
                 self._check_stalled()
                 self._wait()
-        self._logs.trust()
+        self._logs.reset_late_groups()
 
     def _all_capture(self) -> bool:
         """Return whether row changes are logged for all existing subscribed tables, in every replication group."""

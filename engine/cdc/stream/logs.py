@@ -178,7 +178,7 @@ class MergedLogs:
             if log.catalog is None or not log.catalog.archive.capture:
                 self._late.add(name)
 
-    def trust(self) -> None:
+    def reset_late_groups(self) -> None:
         """Stop treating the replication groups that now log row changes as possibly lacking commit decisions.
 
         This is safe when nothing before the current position is wanted.

@@ -169,16 +169,16 @@ class _Runner:
             mover.fill()
         elif is_reversible:
             # Wait first, so that a program that opens the database for one statement has exited.
-            self._idle(mover, _FOLLOW_S)
+            self._wait_for_reversal(mover, _FOLLOW_S)
         mover.run_steps(rules.catch_up(mover.move))
-        while is_reversible and not self._idle(mover, _FOLLOW_S):
+        while is_reversible and not self._wait_for_reversal(mover, _FOLLOW_S):
             cutover.check_schema(sites, task, plan)
             with mover.throttled():
                 mover.run_steps(rules.copy_recent_writes(mover.move))
             self._failures = self._faults = 0
         mover.run_steps(rules.switch(mover.move))
 
-    def _idle(self, mover: Mover, duration_s: float) -> bool:
+    def _wait_for_reversal(self, mover: Mover, duration_s: float) -> bool:
         """Wait for up to `duration_s`, and return whether REVERSE TASK has asked to restore the old layout."""
         ends_at = time.monotonic() + duration_s
         while not (now := self._rest(mover.task, 0.0)).is_reversing and time.monotonic() < ends_at:

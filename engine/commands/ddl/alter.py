@@ -276,7 +276,7 @@ def _rename_table(
 
     before = gateway.catalog.version
     alter_indexed_table(gateway, connections, table, statements, catalog_after, name=name)
-    gateway.views.hide(table)
+    gateway.views.drop_views(table)
     gateway.views.refresh_since(before)
 
 

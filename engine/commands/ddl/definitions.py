@@ -101,7 +101,7 @@ def _run_outside_catalog(context: Context, statement: Statement, run: Callable[[
         return run()
     kind = statement.object_kind if statement.kind in CREATE_OBJECT else ""
     is_temporary = statement.is_temporary or targets_temporary(context, statement)
-    with connections.transactions.undo_log.defining(connections.gateway, kind, name):
+    with connections.transactions.undo_log.recording_ddl(connections.gateway, kind, name):
         result = run()
     if kind not in KINDS and not is_temporary:
         context.notices.append(_NOT_TRANSACTIONAL)
@@ -134,7 +134,7 @@ def locked_for_ddl(
     find_scope = partial(scope_of, context, statement)
     if (transaction := transactions.explicit) is None:
         with (
-            transactions.defining(find_scope, wait) as scope,
+            transactions.ddl_locks(find_scope, wait) as scope,
             gateway.write_lock,
             _notifying_snapshots(gateway, scope),
         ):

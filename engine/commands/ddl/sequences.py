@@ -63,7 +63,7 @@ def drop_sequence(gateway: Gateway, connections: SessionConnections, statement: 
     changed = gateway.catalog.without_sequence(sequence.schema, sequence.name)
     if dependents and statement.cascades:
         drop_tables(gateway, dependents, changed)
-        gateway.sequences.hide(sequence)
+        gateway.sequences.drop(sequence)
     else:
         _check_dependents(sequence, dependents)
         run_and_publish(gateway, connections, sql, None, lambda: changed)

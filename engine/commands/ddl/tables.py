@@ -237,12 +237,12 @@ def finish_drop(
 ) -> None:
     """Remove dropped tables' views, owned sequences and shard data here, once the catalog records the DROP."""
     for sequence in owned:
-        gateway.sequences.hide(sequence)
+        gateway.sequences.drop(sequence)
     for table in tables:
         if table.is_distributed:
             gateway.views.drop_stub(before.grouped[table.key])
         else:
-            gateway.views.hide(table)
+            gateway.views.drop_views(table)
     gateway.views.refresh_since(before.version)
     sweep(gateway, [table for table in tables if not table.is_distributed])
 
@@ -313,7 +313,7 @@ def finish_replacement(gateway: Gateway, existing: Table, staged: Table) -> Tabl
                     new = table_on(number, staged.schema, staged.name)
                     writer.execute(f"DROP TABLE IF EXISTS {old}")
                     writer.execute(f"ALTER TABLE {new} RENAME TO {quote_identifier(table.name)}")
-    gateway.views.hide(staged)
+    gateway.views.drop_views(staged)
     gateway.views.show(table)
     gateway.catalogs.conclude(gateway.catalog.without_table(staged).with_table(table))
     return table
@@ -328,7 +328,7 @@ def _build(creation: Creation, table: Table) -> Result:
         gateway.views.show(table)
         gateway.catalogs.publish(gateway.catalog.with_table(replace(table, state=TableState.READY)))
     except BaseException as error:
-        gateway.views.hide(table)
+        gateway.views.drop_views(table)
         _undo_creation(gateway, table, error)
         raise
     return create_table_result(count)

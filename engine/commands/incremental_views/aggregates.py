@@ -150,7 +150,7 @@ class AggregateRewriter:
     def _state_layout(self, call: Node) -> tuple[str, tuple[str, str]] | None:
         """Ask DuckDB for the plain type of a call's state, and for the texts that restore the state from it."""
         exported = self._parser.sql(call | {"export_state": True, "filter": None})
-        query, connection = self._select.selecting(exported), self._parser.connection
+        query, connection = self._select.select_sql(exported), self._parser.connection
         with suppress(NotSupportedError):
             kind = value_type(duck.relation(connection, query, None).types[0])
             lexemes = significant(text := empty_query_like(connection, query))

@@ -97,7 +97,7 @@ class FlatSelect:
         joins = ((alias, frozenset(map(condition_signature, on))) for alias, on in self.left_joins.items())
         return frozenset([*tables, *joins])
 
-    def selecting(self, listed: str) -> str:
+    def select_sql(self, listed: str) -> str:
         """Return SQL that selects a list of expressions from this SELECT's tables, to find their types."""
         tables = (f"{user_table(table)} AS {quote_identifier(alias)}" for alias, table in self.tables.items())
         return f"SELECT {listed} FROM {', '.join(tables)}"
@@ -111,7 +111,7 @@ class FlatSelect:
         """Return the type of a resolved expression."""
         if is_column(expression):
             return self.column(expression).type
-        return self.parser.describe(self.selecting(self.parser.sql(expression)))[0].type
+        return self.parser.describe(self.select_sql(self.parser.sql(expression)))[0].type
 
     def resolve(self, part: Any, scope: Scope, bound: frozenset[str] = frozenset()) -> Any:
         """Return a copy of expressions with each name replaced by the resolved expression that it means.
@@ -186,7 +186,7 @@ class FlatSelect:
         columns = scope.relations.get(relation.lower()) if relation else scope.columns
         if columns is None:
             value = self._column(self.parser.column(relation), scope)
-            fields = self.parser.describe(self.selecting(f"unnest({self.parser.sql(value)})"))
+            fields = self.parser.describe(self.select_sql(f"unnest({self.parser.sql(value)})"))
             columns = [(one.name, self._field(value, [one.name])) for one in fields]
 
         def means(listed: Node, name: str, value: Node) -> bool:

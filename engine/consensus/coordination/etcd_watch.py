@@ -98,7 +98,7 @@ class EtcdWatch(Watch):
         self._highest_revision = 0
         """This is the highest revision that etcd has reported. A lower one later means that revisions were lost."""
         self._changed = threading.Condition()
-        self._read: deque[Change] = deque()
+        self._buffer: deque[Change] = deque()
         self._error: Error | None = None
         self.stream: Stream | None = None
         self._backoff_s = 0.0
@@ -113,16 +113,16 @@ class EtcdWatch(Watch):
         """Wait for the next buffered change, or return None on timeout or if closed. Raises CompactedError."""
         deadline = time.monotonic() + timeout_s
         with self._changed:
-            while not (self._read or self._error or self._closed):
+            while not (self._buffer or self._error or self._closed):
                 remaining_s = deadline - time.monotonic()
                 if remaining_s <= 0:
                     return None
                 self._changed.wait(remaining_s)
             if self._closed:
                 return None
-            if self._read:
+            if self._buffer:
                 self._changed.notify_all()
-                return self._read.popleft()
+                return self._buffer.popleft()
             assert self._error is not None
             raise self._error
 
@@ -163,7 +163,7 @@ class EtcdWatch(Watch):
                 return
         for result in stream:
             if result.get("canceled"):
-                self._cancelled(result)
+                self._on_cancelled(result)
                 return
             if result.get("created") and revision_of(result) < self._highest_revision:
                 self._fail(
@@ -179,18 +179,18 @@ class EtcdWatch(Watch):
                 # A progress notification: all watched changes up to this revision have been delivered.
                 self._next = max(self._next, revision_of(result) + 1)
             for change in _changes(result, self._namespace):
-                self._take(change)
+                self._enqueue(change)
 
-    def _take(self, change: Change) -> None:
+    def _enqueue(self, change: Change) -> None:
         """Queue a change for `poll`, waiting while the buffer is full, and advance the revision to resume at."""
         with self._changed:
-            while len(self._read) >= _MAX_BUFFERED_CHANGES and not self._closed:
+            while len(self._buffer) >= _MAX_BUFFERED_CHANGES and not self._closed:
                 self._changed.wait()
-            self._read.append(change)
+            self._buffer.append(change)
             self._next = change.revision + 1
             self._changed.notify_all()
 
-    def _cancelled(self, result: Mapping[str, Any]) -> None:
+    def _on_cancelled(self, result: Mapping[str, Any]) -> None:
         """Handle etcd's cancellation of the watch: fail it after a compaction, and otherwise back off."""
         if int(result.get("compact_revision", 0)):
             self._fail(

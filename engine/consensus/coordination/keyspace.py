@@ -177,10 +177,10 @@ class KeySpace:
             case KeepAlive(lease):
                 return Number(lease) if self._leases.renew(lease) else Refused(lease=lease)
             case Revoke(lease):
-                return Number(int(self._end(lease)))
+                return Number(int(self._end_lease(lease)))
             case Tick(keeper, number, elapsed_ms):
                 for lease in self._leases.tick(keeper, number, elapsed_ms):
-                    self._end(lease)
+                    self._end_lease(lease)
                 return Number(self._leases.clock_ms)
             case OpenSession():
                 return Number(self._sessions.open())
@@ -237,7 +237,7 @@ class KeySpace:
             self._leases.move(key, old.lease, 0)
             change.events.append(Event(KeyValue(key, b"", 0, change.revision, 0), deleted=True))
 
-    def _end(self, lease: int) -> bool:
+    def _end_lease(self, lease: int) -> bool:
         """End a lease and delete its keys. Return whether it existed."""
         keys = self._leases.end(lease)
         if keys is None:

@@ -66,7 +66,7 @@ class RenewedLease:
         if self._closing.is_set():
             return
         self._closing.set()
-        self._end()
+        self._mark_expired()
         self._thread.join()
         # If the store is unreachable or already closed, the lease expires by itself.
         with suppress(OperationalError, InterfaceError):
@@ -84,7 +84,7 @@ class RenewedLease:
             try:
                 self._renew()
             except Error:  # The lease has expired, or the store is closed or rejects this client.
-                self._end()
+                self._mark_expired()
                 return
 
     def _renew(self) -> None:
@@ -106,7 +106,7 @@ class RenewedLease:
                     self._trusted_until_s = began_s + self.ttl_s * _TRUSTED_FRACTION
             return
 
-    def _end(self) -> None:
+    def _mark_expired(self) -> None:
         """Mark the lease as no longer alive, for good, without contacting the store."""
         with self._lock:
             self._is_expired = True

@@ -34,7 +34,7 @@ class MirrorThread(Generic[_Value]):
         self, name: str, create_mirror: Callable[[], Mirror[_Value]], on_change: Callable[[_Value], object]
     ) -> None:
         self._create_mirror = create_mirror
-        self._take = on_change
+        self._on_change = on_change
         self._mirror: Mirror[_Value] | None = None
         self._closing = threading.Event()
         self._thread = start_thread(self._run, name=f"duckraft-{name}", daemon=True)
@@ -56,7 +56,7 @@ class MirrorThread(Generic[_Value]):
                 while not self._closing.is_set() and self._mirror.poll(0 if needs_callback else _POLL_S):
                     needs_callback = True  # Changes that arrive together are reported in one call.
                 if needs_callback:
-                    self._take(self._mirror.value)
+                    self._on_change(self._mirror.value)
                     needs_callback = False
             except InterfaceError:  # The store is closed.
                 break

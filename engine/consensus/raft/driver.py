@@ -395,11 +395,11 @@ class Driver:
     def _run_queued_calls(self, wait_s: float) -> None:
         """Wait for a call, then run only the calls queued by then, so that a steady stream cannot starve ticks."""
         with suppress(Empty):
-            self._make(self._calls.get(timeout=max(0.0, wait_s)))
+            self._run_call(self._calls.get(timeout=max(0.0, wait_s)))
             for _ in range(self._calls.qsize()):
-                self._make(self._calls.get_nowait())
+                self._run_call(self._calls.get_nowait())
 
-    def _make(self, call: Callable[[], None]) -> None:
+    def _run_call(self, call: Callable[[], None]) -> None:
         """Run a queued call under the lock of the Raft state, ignoring Refused."""
         with self._core_lock, suppress(Refused):
             call()
@@ -503,7 +503,7 @@ class Driver:
             while True:
                 # The fatal error may recur, but the remaining callers must still be answered.
                 with suppress(Error):
-                    self._make(self._calls.get_nowait())
+                    self._run_call(self._calls.get_nowait())
         self._status = self._build_status()
         self._application.ended()
 

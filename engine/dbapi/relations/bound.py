@@ -82,7 +82,7 @@ class BoundRelation(FetchMethods):
     def __len__(self) -> int:
         query = self._query if self._query.is_limited else self._query.ordered("")
         counted = query if query.keeps_rows and not query.is_limited else query.nested(self.alias)
-        return int(self._fetch_all(counted.selecting("count(*)").text)[0][0])
+        return int(self._fetch_all(counted.with_select_list("count(*)").text)[0][0])
 
     def __contains__(self, name: str) -> bool:
         return name in self.columns
@@ -156,7 +156,7 @@ class BoundRelation(FetchMethods):
         types = [transport_type(column.type) for column in self._columns]
         if types != [column.type for column in self._columns]:
             casts = (f"CAST(#{number} AS {kind})" for number, kind in enumerate(types, start=1))
-            query = query.nested(self.alias).selecting(", ".join(casts))
+            query = query.nested(self.alias).with_select_list(", ".join(casts))
         with self._lock:
             first = self._execute(query, as_arrow=True).fetch_arrow_table()
         return Preview(self._columns, first)

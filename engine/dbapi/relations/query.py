@@ -99,7 +99,7 @@ class Query:
         """Return the query with an additional WHERE condition."""
         return replace(self, conditions=(*self.conditions, condition), written="")
 
-    def selecting(self, items: str, group: str = "") -> Query:
+    def with_select_list(self, items: str, group: str = "") -> Query:
         """Return the query with a new select list and grouping."""
         return replace(self, items=items, group=group, written="")
 

@@ -69,7 +69,7 @@ class Relation(BoundRelation, Shortcuts):
             query = self._query_to_extend(items, keeps_cut=True)
         else:
             query = self._query_to_extend(items, keeps_order=False)
-        return self._derive("PROJECTION", query.selecting(items))
+        return self._derive("PROJECTION", query.with_select_list(items))
 
     select = project
 
@@ -78,7 +78,7 @@ class Relation(BoundRelation, Shortcuts):
         items = _sql(aggr_expr, Expression.as_select)
         group = _sql(group_expr, str) if isinstance(group_expr, Expression) or group_expr else "ALL"
         query = self._query_to_extend(f"{items}, {group}", keeps_order=False)
-        return self._derive("AGGREGATE", query.selecting(items, group))
+        return self._derive("AGGREGATE", query.with_select_list(items, group))
 
     def group_by(self, *columns: str | Expression) -> Groups:
         """Group the rows by these columns, for a following `agg`."""

@@ -32,9 +32,9 @@ class Qualifier:
     """A `Qualifier` qualifies the names of one statement."""
 
     def __init__(self, path: SearchPath, namespace: Namespace, head: Head) -> None:
-        self._known = namespace
+        self._namespace = namespace
         self._head = head
-        self._places = [PathEntry(place.database or HOME, place.schema) for place in path.searched]
+        self._path_entries = [PathEntry(place.database or HOME, place.schema) for place in path.searched]
         self._path_databases = {place.database.lower() for place in path.places}
         """The path names these databases. Only for them is `database.name` resolved through the path."""
         self._database = path.current.database or HOME
@@ -51,7 +51,7 @@ class Qualifier:
             ):
                 yield from self._qualify_with(self._target_schema, created)
         elif used and used[0].sort is ReferenceKind.RELATION:
-            self._target_schema = self._find(used[0], self._places)
+            self._target_schema = self._find(used[0], self._path_entries)
         for reference in (*used, *references):
             yield from (
                 self._qualify_schema(reference)
@@ -63,7 +63,7 @@ class Qualifier:
         """Return the schema in which to create an object, or None if its name needs no qualification."""
         if created.sort is ReferenceKind.SCHEMA:
             return PathEntry(self._database, MAIN) if len(created.name) == 1 else None
-        existing = (one for one in self._candidates(created, self._places) if self._has_schema(one))
+        existing = (one for one in self._candidates(created, self._path_entries) if self._has_schema(one))
         place = next(existing, None)
         if place is None and len(created.name) == 1:
             raise ProgrammingError(
@@ -72,7 +72,9 @@ class Qualifier:
                 hint="None of the schemas in the search path exists.",
                 position=created.start + 1,
             )
-        is_unknown = place is None and len(created.name) == 2 and not self._known.is_database(created.name[0])
+        is_unknown = (
+            place is None and len(created.name) == 2 and not self._namespace.is_database(created.name[0])
+        )
         return (
             PathEntry(self._database, created.name[0])
             if is_unknown and created.name[0].lower() != "temp"
@@ -81,7 +83,7 @@ class Qualifier:
 
     def _has_schema(self, place: PathEntry) -> bool:
         """Return whether the schema of a search path entry exists. `temp.main` always does."""
-        return _same(place, _TEMPORARY) or self._known.has_schema(place.database, place.schema)
+        return _same(place, _TEMPORARY) or self._namespace.has_schema(place.database, place.schema)
 
     def _qualify_schema(self, schema: Reference) -> Iterator[Edit]:
         """Yield the edit that prefixes a bare schema name with the current database, if that is an attached one."""
@@ -92,7 +94,9 @@ class Qualifier:
         """Look up a referenced name in the search path, and yield the edits that qualify it, if it needs any."""
         in_target_schema = self._resolves_in_target_schema(reference)
         places = (
-            [self._target_schema, *self._places] if self._target_schema and in_target_schema else self._places
+            [self._target_schema, *self._path_entries]
+            if self._target_schema and in_target_schema
+            else self._path_entries
         )
         if self._is_temporary(reference) and not reference.is_parent:
             return
@@ -106,7 +110,7 @@ class Qualifier:
         """Return whether a name, bare or qualified by `main`, refers to a temporary object of the session."""
         *qualifiers, last = reference.name
         may_be = [part.lower() for part in qualifiers] in ([], [MAIN])
-        return may_be and self._known.has(reference.sort, _TEMPORARY.database, MAIN, last)
+        return may_be and self._namespace.has(reference.sort, _TEMPORARY.database, MAIN, last)
 
     def _resolves_in_target_schema(self, reference: Reference) -> bool:
         """Return whether DuckDB resolves a name in the schema of the view or table that contains it, for any caller."""
@@ -136,17 +140,19 @@ class Qualifier:
         """
         *qualifiers, last = reference.name
         if reference.receiver is not None:
-            place = self._find(Reference(ReferenceKind.FUNCTION, (last,), 0, 0), self._places)
-            is_full = len(qualifiers) == 2 and self._known.has(ReferenceKind.FUNCTION, *reference.name)
+            place = self._find(Reference(ReferenceKind.FUNCTION, (last,), 0, 0), self._path_entries)
+            is_full = len(qualifiers) == 2 and self._namespace.has(ReferenceKind.FUNCTION, *reference.name)
             if place is not None and not _same(place, _HOME) and not is_full:
                 start, dot, end = reference.receiver
                 yield Edit(start, start, f"{self._qualified_sql(place, ReferenceKind.FUNCTION, (last,))}(")
                 yield Edit(dot, end, ", ")  # DuckDB accepts a trailing comma after the last argument.
                 return
         schema = qualifiers[0] if qualifiers else MAIN
-        if len(qualifiers) < 2 and self._known.has(reference.sort, HOME, schema, last):
-            is_builtin = reference.sort in (ReferenceKind.FUNCTION, ReferenceKind.TYPE) or not self._places
-            first = PathEntry("system", MAIN) if is_builtin else self._places[0]
+        if len(qualifiers) < 2 and self._namespace.has(reference.sort, HOME, schema, last):
+            is_builtin = (
+                reference.sort in (ReferenceKind.FUNCTION, ReferenceKind.TYPE) or not self._path_entries
+            )
+            first = PathEntry("system", MAIN) if is_builtin else self._path_entries[0]
             yield from self._qualify_with(
                 PathEntry(self._database, schema) if qualifiers else first, reference
             )
@@ -154,7 +160,7 @@ class Qualifier:
     def _find(self, reference: Reference, places: Sequence[PathEntry]) -> PathEntry | None:
         """Return the first schema that contains the named object, or None."""
         for place in self._candidates(reference, places):
-            if self._known.has(reference.sort, place.database, place.schema, reference.name[-1]):
+            if self._namespace.has(reference.sort, place.database, place.schema, reference.name[-1]):
                 return place
         return None
 
@@ -166,7 +172,7 @@ class Qualifier:
         found = [place for place in places if first.lower() == place.schema.lower()]
         if first.lower() in self._path_databases:
             found += [place for place in places if first.lower() == place.database.lower()]
-        if self._known.is_database(first):
+        if self._namespace.is_database(first):
             return [*found, PathEntry(first, MAIN)]
         return [*found, PathEntry(self._database, first)]
 
@@ -194,7 +200,7 @@ class Qualifier:
         # A schema alone also finds the tables on a shard, but macros and types exist only on the gateway.
         is_short = place.database.lower() == HOME and sort not in (ReferenceKind.FUNCTION, ReferenceKind.TYPE)
         parts = [place.schema, *name]
-        if not is_short or self._known.is_database(place.schema):
+        if not is_short or self._namespace.is_database(place.schema):
             parts.insert(0, place.database)
         return ".".join(part if bare and _PLAIN.fullmatch(part) else quote_identifier(part) for part in parts)
 

@@ -62,7 +62,7 @@ class Resolver:
     def __init__(self, context: Context, prepare: Callable[[], None]) -> None:
         self._context = context
         self._prepare = prepare
-        self._known = Namespace(context)
+        self._namespace = Namespace(context)
         self._texts: BoundedCache[tuple[str, bool], _Resolved] = BoundedCache(_CACHE_SIZE)
         self._has_names = False
         self._aliases: BoundedCache[str, str] = BoundedCache(_CACHE_SIZE)
@@ -93,7 +93,7 @@ class Resolver:
         return [
             name
             for name in names
-            if not any(self._known.has(ReferenceKind.RELATION, *place, name) for place in places)
+            if not any(self._namespace.has(ReferenceKind.RELATION, *place, name) for place in places)
         ]
 
     def _dependencies(self) -> tuple[object, ...]:
@@ -171,7 +171,7 @@ class Resolver:
         found = references(lexemes, head.rest, has_columns=head.has_columns)
         edits: list[Edit] = []
         if not is_default_path(path):
-            whole = schema_statements.search_path_edit(lexemes, path, self._known)
+            whole = schema_statements.search_path_edit(lexemes, path, self._namespace)
             if whole is not None:
                 return [whole]
             edits += self._qualification_edits(lexemes, path, head, found)
@@ -207,7 +207,7 @@ class Resolver:
         self._has_names = True
         self._prepare()
         passed = arguments.tables_of_macros(lexemes, found, self._context.gateway.catalog.definitions)
-        edits = list(Qualifier(path, self._known, head).edits([*found.names, *passed]))
+        edits = list(Qualifier(path, self._namespace, head).edits([*found.names, *passed]))
         for query in found.queries:
             text = query.string or ""
             inner = self._edits(text, only_names=False)

@@ -81,7 +81,7 @@ class Event:
         """Return whether a trigger reads the old rows of an UPDATE."""
         return self.name == "UPDATE" and any(one.parts.old_table for one in self.triggers)
 
-    def returned(self, rows: str) -> str:
+    def returning_sql(self, rows: str) -> str:
         """Return the query that evaluates the RETURNING list over the table `rows`."""
         # The subquery hides the staging table's rowid, which could be mistaken for the target's.
         return f"SELECT {self.returning}\nFROM (SELECT * FROM {rows}) AS {quote_identifier(self.alias)}"

@@ -105,7 +105,7 @@ def _insert(
             return run_on_connection(
                 connections, connections.gateway, whole, parameters, "INSERT 0", returning=returning
             )
-    rejects_duplicates = connections.refuses_repeated_keys and parts.updates_several
+    rejects_duplicates = connections.refuses_repeated_keys and parts.is_multirow_upsert
     shard, is_batch = (None, False) if locked is None else (locked.turn, locked.is_batch)
     if shard is None and not is_batch:
         shard = values_shard(gateway, table, parts, sql, parameters)
@@ -116,7 +116,7 @@ def _insert(
         result = combined(
             "INSERT 0", participant.execute(table, shards, sql, parameters, returning=parts.returning)
         )
-        if parts.updates_several and result.rowcount < parts.listed_rows:
+        if parts.is_multirow_upsert and result.rowcount < parts.listed_rows:
             check_values_duplicates(gateway, connections, sql, parameters)
         return result
     check_parameters(sql, parameters)
@@ -134,7 +134,7 @@ def _load(
 ) -> Result:
     """Evaluate an INSERT's rows centrally, handle row-level security and conflicts, and load them into shards."""
     participant = participant_of(gateway, connections, table)
-    rejects_duplicates = connections.refuses_repeated_keys and parts.updates_several
+    rejects_duplicates = connections.refuses_repeated_keys and parts.is_multirow_upsert
     is_staged = connections.transactions.keys.on_staged is not None
     is_batch = locked is not None and locked.is_batch
     connections.transactions.overlay_own_writes(f"{parts.prefix} {parts.body}")
@@ -172,7 +172,7 @@ def _load(
         elif enforced:
             key = enforced[0].columns if all(enforced[0].columns) else enforced[0].parts
             report_duplicates(connections, table, key, delete_duplicates(connection, enforced, rows))
-        elif rejects_duplicates or (conflict is not None and parts.updates_several):
+        elif rejects_duplicates or (conflict is not None and parts.is_multirow_upsert):
             check_duplicate_input(connections, gateway, table, parts, rows)
         if conflict is not None:
             return run_upsert_as_merge(
@@ -335,7 +335,7 @@ def _job(
     alias = f" AS {quote_identifier(parts.alias)}" if parts.alias else ""
     names = tuple(column.name for column in columns)
     conflict = parse_conflict(parts.tail)
-    unique = conflict_columns(gateway, table, parts) if parts.updates_several else ()
+    unique = conflict_columns(gateway, table, parts) if parts.is_multirow_upsert else ()
     return Load(
         table,
         names,

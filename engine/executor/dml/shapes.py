@@ -205,7 +205,7 @@ class WriteShapes:
             parameter_count(text),
             self._is_replayable(table, text),
             parts.returning,
-            parts.updates_several,
+            parts.is_multirow_upsert,
             pinned,
         )
 

@@ -44,7 +44,7 @@ def _cached_write(context: Context, sql: str, parameters: Parameters) -> BoundWr
         return None
     if context.connections.refuses_repeated_keys and "conflict" in sql.lower():
         parts = parse_insert(sql)
-        if parts is None or parts.updates_several:
+        if parts is None or parts.is_multirow_upsert:
             return None
     known = context.gateway.shared(WriteShapes).find(sql, parameters)
     return known if known is not None and known.shape.is_replayable else None

@@ -106,7 +106,7 @@ class _Steps:
         tag = f"{event.tag} {count}"
         if event.returning is None:
             return Result((), tag, rowcount=count)
-        query = event.returned(rows)
+        query = event.returning_sql(rows)
         wants = wants_exact(self.context.returning_as_arrow, statement.text, event.table)
         connection = self.context.connections.gateway
         with at_position(None):
@@ -167,7 +167,7 @@ class _Steps:
             count = self.change(statement, parameters).rowcount
             return create_temp_table(context, self.stack, f'SELECT CAST({count} AS BIGINT) AS "Count"')
         (event,) = self._fire_before_triggers(statement)
-        query = event.returned(self._write_and_fire(event, parameters)[0])
+        query = event.returning_sql(self._write_and_fire(event, parameters)[0])
         return create_temp_table(context, self.stack, query, parameters_in(query, parameters))
 
     def _fire_before_triggers(self, statement: Statement) -> list[Event]:

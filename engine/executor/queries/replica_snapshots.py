@@ -137,7 +137,7 @@ class MarkedSnapshots:
         """
         callback = self._callbacks.get(mark)
         if callback is not None:
-            callback.come()
+            callback.fire()
             return
         try:
             wanted = Request.decode(request)
@@ -145,9 +145,9 @@ class MarkedSnapshots:
             return  # Another version wrote the request. The coordinator will find no snapshots here.
         numbers = wanted.shards.get(self._number, ())
         if numbers and not self._is_closed:
-            self._take(mark, numbers, wanted.other_shards)
+            self._take_snapshots(mark, numbers, wanted.other_shards)
 
-    def _take(self, mark: str, numbers: Collection[int], other_shards: Collection[int]) -> None:
+    def _take_snapshots(self, mark: str, numbers: Collection[int], other_shards: Collection[int]) -> None:
         """Open a snapshot connection for each of these shards, or record the error, and wake the marker's waiters."""
         found = self._snapshots(mark)
         try:
@@ -257,7 +257,7 @@ class _MarkerCallback:
         self._is_over = False
         self._error: Exception | None = None
 
-    def come(self) -> None:
+    def fire(self) -> None:
         """Run the callback now that its Raft log marker is applied, and wake the waiter, unless that has given up."""
         with self._lock:
             if self._is_over:

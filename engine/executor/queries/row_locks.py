@@ -101,24 +101,24 @@ class _RowLocker:
     def _lock(self, found: list[Row]) -> list[Row]:
         """Lock rows in order until there are enough, and return them without the skipped ones."""
         if all(target.lock.wait is not Wait.SKIP for target in self.query.targets):
-            self._take(lock_key for row in found for lock_key in self._places(row))
+            self._acquire(lock_key for row in found for lock_key in self._lock_keys(row))
             return found
         rows: list[Row] = []
         for row in found:
             if self.query.wanted is not None and len(rows) >= self.query.wanted:
                 break
-            if all(self._take([lock_key]) for lock_key in self._places(row)):
+            if all(self._acquire([lock_key]) for lock_key in self._lock_keys(row)):
                 rows.append(row)
         return rows
 
-    def _places(self, row: Row) -> Iterator[_LockKey]:
+    def _lock_keys(self, row: Row) -> Iterator[_LockKey]:
         """Yield the (target, shard, key) locks that a result row needs. A key of None means the whole shard."""
         keys = row[len(row) - self.query.hidden :]
         for target in self.query.targets:
             for shard, key in target.places(keys):
                 yield target, shard, key
 
-    def _take(self, lock_keys: Iterable[_LockKey]) -> bool:
+    def _acquire(self, lock_keys: Iterable[_LockKey]) -> bool:
         """Acquire the locks that are not yet held. Return False if one was skipped."""
         new = [lock_key for lock_key in dict.fromkeys(lock_keys) if lock_key not in self.locked]
         for participant, rows, lock in self._batches(new):
@@ -139,7 +139,7 @@ class _RowLocker:
 
     def _release_unneeded(self, rows: list[Row]) -> None:
         """Release the locks that the returned `rows` do not need."""
-        needed = {lock_key for row in rows for lock_key in self._places(row)}
+        needed = {lock_key for row in rows for lock_key in self._lock_keys(row)}
         for participant, unneeded, lock in self._batches(self.locked - needed):
             participant.unlock(unneeded, shared=lock.shared)
 

@@ -73,7 +73,7 @@ class GroupSessions:
         """This is true if the running query is part of a write, and so must read inside its transaction."""
         self.adopted: object = None
         """This session coordinates this transaction although its client is connected to another node."""
-        self.forms = FragmentSchemaCache()
+        self.fragment_schemas = FragmentSchemaCache()
         self.own_settings: dict[str, Setting] = {}
         self._sessions: dict[str, RemoteSession] = {}
         self._fenced_in_transaction: set[str] = set()

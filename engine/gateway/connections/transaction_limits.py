@@ -48,26 +48,26 @@ class TransactionLimits:
         self.idle_timeout_s: float | None = None
         self._transactions = transactions
         self._on_end = on_end
-        self._calls = threading.Lock()
+        self._busy_lock = threading.Lock()
         """The session holds this lock while it runs a statement, as does a thread that aborts its transaction."""
         self._running: Running | None = None
         self._timed: tuple[Transaction | None, float | None] = (None, None)
         """This is the transaction that is being timed, and its timeout."""
         self._begun_at = 0.0
         self._transaction_timer: _Timer | None = None
-        self._idle: _Timer | None = None
+        self._idle_timer: _Timer | None = None
 
     def enter(self, running: Running | None, *, waits: bool) -> bool:
         """Mark the session as busy and stop its idle timer. Return False if that would block and `waits` is false.
 
         `running` is None for a statement that cannot be canceled.
         """
-        if not self._calls.acquire(waits):
+        if not self._busy_lock.acquire(waits):
             return False
         self._running = running
-        if self._idle is not None:
-            watchdog.forget(self._idle)
-            self._idle = None
+        if self._idle_timer is not None:
+            watchdog.forget(self._idle_timer)
+            self._idle_timer = None
         return True
 
     def leave(self) -> None:
@@ -84,21 +84,21 @@ class TransactionLimits:
             if transaction.failure is not None:
                 self._fail()
             elif self.idle_timeout_s is not None:
-                self._idle = _Timer(self._on_idle_timeout)
-                watchdog.watch(self._idle, time.monotonic() + self.idle_timeout_s)
+                self._idle_timer = _Timer(self._on_idle_timeout)
+                watchdog.watch(self._idle_timer, time.monotonic() + self.idle_timeout_s)
         finally:
-            self._calls.release()
+            self._busy_lock.release()
 
     def close(self, stop: Callable[[], None]) -> None:
         """Cancel the timers when the session ends. Call `stop` repeatedly until any running statement has ended."""
-        while not self._calls.acquire(timeout=_RETRY_INTERVAL_S):
+        while not self._busy_lock.acquire(timeout=_RETRY_INTERVAL_S):
             stop()
         try:
             self._reset_transaction_timer(None)
-            if self._idle is not None:
-                watchdog.forget(self._idle)
+            if self._idle_timer is not None:
+                watchdog.forget(self._idle_timer)
         finally:
-            self._calls.release()
+            self._busy_lock.release()
 
     def end(self, transaction: Transaction, error: QueryCanceledError) -> None:
         """Fail an open transaction with an error, cancel its statement, and roll it back once its session is idle.
@@ -143,11 +143,11 @@ class TransactionLimits:
 
     def _on_idle_timeout(self, timer: _Timer) -> None:
         """Roll back the open transaction when its idle timer expires, unless the session has been active since."""
-        if not self._calls.acquire(blocking=False):
+        if not self._busy_lock.acquire(blocking=False):
             return
         try:
             transaction, running = self._transactions.explicit, self._running
-            if timer is not self._idle or transaction is None or self.idle_timeout_s is None:
+            if timer is not self._idle_timer or transaction is None or self.idle_timeout_s is None:
                 return
             if running is not None:  # Otherwise the last statement was over when the timer began.
                 ends_at = running.left_at + self.idle_timeout_s
@@ -159,11 +159,11 @@ class TransactionLimits:
                 running.stop(error)
             self._fail()
         finally:
-            self._calls.release()
+            self._busy_lock.release()
 
     def _roll_back_when_idle(self, transaction: Transaction) -> None:
         """Roll back a transaction that must end: now if its session is idle, or else as soon as it is."""
-        if not self._calls.acquire(blocking=False):
+        if not self._busy_lock.acquire(blocking=False):
             self._schedule_rollback(transaction)
             return
         try:
@@ -174,7 +174,7 @@ class TransactionLimits:
             else:
                 self._fail()
         finally:
-            self._calls.release()
+            self._busy_lock.release()
 
     def _schedule_rollback(self, transaction: Transaction) -> None:
         """Schedule another attempt to roll back a transaction whose session is busy."""
@@ -185,7 +185,7 @@ class TransactionLimits:
     def _fail(self) -> None:
         """Roll back the open transaction, leave it in the failed state, and call `on_end`.
 
-        The caller holds `_calls`.
+        The caller holds `_busy_lock`.
         """
         with suppress(Error):  # If a shard could not roll back, the next statement detects that.
             self._transactions.fail()

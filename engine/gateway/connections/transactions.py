@@ -446,7 +446,7 @@ class SessionTransactions:
     # Writes and DDL
 
     @contextmanager
-    def defining(
+    def ddl_locks(
         self, scope: Callable[[], DdlScope], wait: Callable[[DdlScope], object] | None = None
     ) -> Iterator[DdlScope]:
         """Hold the DDL and table locks of autocommit DDL during the block, and yield its scope. Raises errors.Error."""

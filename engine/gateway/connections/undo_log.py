@@ -51,7 +51,7 @@ class UndoLog:
         return len(self._changes)
 
     @contextmanager
-    def defining(self, connection: duck.Connection, kind: str, name: str) -> Iterator[None]:
+    def recording_ddl(self, connection: duck.Connection, kind: str, name: str) -> Iterator[None]:
         """Record the objects that the block's DDL creates. One that replaces an existing object is not undone."""
         self._saved.clear()
         before = (

@@ -239,7 +239,7 @@ class EnforcedKeys:
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
-        self._known: tuple[Mapping[tuple[str, str], Table], dict[tuple[str, str], TableKeys]] = ({}, {})
+        self._cache: tuple[Mapping[tuple[str, str], Table], dict[tuple[str, str], TableKeys]] = ({}, {})
 
     def of(self, table: Table) -> TableKeys:
         """Return a table's cross-shard unique keys and the foreign keys from and to it, cached per catalog.
@@ -247,10 +247,10 @@ class EnforcedKeys:
         Raises errors.Error if DuckDB cannot provide the types.
         """
         catalog = self._gateway.placed
-        tables, known = self._known
+        tables, known = self._cache
         if tables is not catalog.tables:
             known = {}
-            self._known = (catalog.tables, known)
+            self._cache = (catalog.tables, known)
         found = known.get(table.key)
         if found is None:
             table = (

@@ -85,7 +85,7 @@ class LocalBatch:
             and not any(column.null_count for columns in unique for column in columns)
         ):
             shard_key = [named[name.lower()] for name in self._table.shard_key]
-            self._take(batch.column(-1), shard_key, map(hash_columns, self._unique, unique))
+            self._record_hashes(batch.column(-1), shard_key, map(hash_columns, self._unique, unique))
         else:
             with connect() as connection:
                 self._record_selected_hashes(
@@ -109,9 +109,11 @@ class LocalBatch:
     def _record_selected_hashes(self, selected: Iterable[pa.RecordBatch]) -> None:
         """Record for locking the key hashes that DuckDB has computed with the select list of `_select`."""
         for numbers, *columns in (batch.columns for batch in selected):
-            self._take(numbers, columns, map(as_uint64, columns[len(self._types) :]))
+            self._record_hashes(numbers, columns, map(as_uint64, columns[len(self._types) :]))
 
-    def _take(self, numbers: pa.Array, shard_key: Sequence[pa.Array], unique: Iterable[Words]) -> None:
+    def _record_hashes(
+        self, numbers: pa.Array, shard_key: Sequence[pa.Array], unique: Iterable[Words]
+    ) -> None:
         """Count rows, and record their shard key and unique key hashes by shard, unless there are too many to lock."""
         self._rows += len(numbers)
         if not len(numbers) or numbers.null_count or self._rows > MAX_LOCKED_ROWS:
@@ -301,13 +303,13 @@ class _BufferedTables:
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
-        self._known: dict[tuple[str, str], tuple[Table, _Buffered | None]] = {}
+        self._cache: dict[tuple[str, str], tuple[Table, _Buffered | None]] = {}
 
     def of(self, table: Table) -> _Buffered | None:
         """Return a table's cached NOT NULL and default columns, or None if only DuckDB can check its rows."""
-        known = self._known.get(table.key)
+        known = self._cache.get(table.key)
         if known is None or known[0] is not table:
-            known = self._known[table.key] = table, self._read(table)
+            known = self._cache[table.key] = table, self._read(table)
         return known[1]
 
     def _read(self, table: Table) -> _Buffered | None:

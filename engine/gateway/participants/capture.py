@@ -38,13 +38,13 @@ class Captures:
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
-        self._known: tuple[object, dict[tuple[str, str], Capture | None]] = (None, {})
+        self._cache: tuple[object, dict[tuple[str, str], Capture | None]] = (None, {})
 
     def of(self, table: Table) -> Capture | None:
         """Return how a table's changes are captured for subscribers and incremental views, or None if they are not."""
-        catalog, (seen, known) = self._gateway.catalog, self._known
+        catalog, (seen, known) = self._gateway.catalog, self._cache
         if seen is not catalog:
-            self._known = _, known = catalog, {}
+            self._cache = _, known = catalog, {}
         if table.key not in known:
             known[table.key] = capture_of(catalog, table)
         return known[table.key]

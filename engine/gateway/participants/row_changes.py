@@ -164,16 +164,16 @@ class _UniqueKeys:
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
-        self._known: tuple[int, dict[tuple[str, str], list[tuple[str, ...]]]] = (-1, {})
+        self._cache: tuple[int, dict[tuple[str, str], list[tuple[str, ...]]]] = (-1, {})
 
     def of(self, connection: duck.Connection, table: Table) -> list[tuple[str, ...]]:
         """Return the columns of each unique key that DuckDB enforces on a table, cached unless DDL is pending."""
         catalog = self._gateway.catalog
         if catalog.pending is not None:
             return unique_keys(connection, table)
-        version, known = self._known
+        version, known = self._cache
         if version != catalog.version:
-            self._known = _, known = catalog.version, {}
+            self._cache = _, known = catalog.version, {}
         if table.key not in known:
             known[table.key] = unique_keys(connection, table)
         return known[table.key]

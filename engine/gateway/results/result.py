@@ -232,7 +232,7 @@ class Result:
                 lambda: self._read_or_end(lambda: duck.guarded(lambda: take(source), self._text))
             )
         except BaseException:
-            self._give_up()
+            self._abandon()
             raise
         self._count_rows(len(next(iter(taken.values())) if isinstance(taken, dict) else taken))
         self._finish()
@@ -272,7 +272,7 @@ class Result:
             self._failure = QueryCanceledError(
                 "the subscription was ended by the next statement of its session"
             )
-            self._give_up()
+            self._abandon()
         try:
             arrow = self._arrow
             if arrow is not None and self._arrow_pending and self._read_or_end(lambda: arrow.keep(count)):
@@ -338,7 +338,7 @@ class Result:
         """Discard the unread rows. This is idempotent."""
         self._closed = True
         deque(self._ahead, maxlen=0)  # This also ends any active iteration.
-        self._give_up()
+        self._abandon()
         if self._rerun_result is not None:
             self._rerun_result.close()
 
@@ -518,7 +518,7 @@ class Result:
         """Rerun the query for Arrow, and read the rows from the new result."""
         if self.running is not None:
             self.running.on_end = None  # The rerun counts as the same statement.
-        self._give_up()
+        self._abandon()
         self._arrow_only = True
         try:
             self._rerun_result = rerun(self.arrow_types)
@@ -548,7 +548,7 @@ class Result:
         if self.execution is not None:
             self.execution.rows += count
 
-    def _give_up(self) -> None:
+    def _abandon(self) -> None:
         """Abandon the pending rows and end the stream."""
         if isinstance(self._source, duck.Connection):
             with suppress(Error):  # Its session may be closed already.

@@ -28,7 +28,7 @@ class AlertBoard:
     """An `AlertBoard` holds the state of each rule that has been evaluated."""
 
     def __init__(self) -> None:
-        self._known: dict[str, Entry] = {}
+        self._entries: dict[str, Entry] = {}
         self._fired_here: set[str] = set()
         """These are the keys of unresolved alerts that this node reported as fired."""
         self._history: deque[AlertEvent] = deque(maxlen=HISTORY)
@@ -40,7 +40,7 @@ class AlertBoard:
         """Update an alert's state and history from an evaluation, and return the event to send, if any."""
         with self._lock:
             after, event = next_state(rule, self.state(rule.key), evaluation, now, is_silenced=is_silenced)
-            self._known[rule.key] = Entry(rule.name, rule.level, after)
+            self._entries[rule.key] = Entry(rule.name, rule.level, after)
             if event is not None:
                 self._history.append(event)
                 if event.event is AlertEventKind.FIRED and rule.key not in PER_NODE_RULES:
@@ -57,21 +57,21 @@ class AlertBoard:
     def keep(self, keys: Collection[str], now: float) -> list[AlertEvent]:
         """Drop the alerts that are not in `keys`, and return `resolved` events for those that had fired."""
         with self._lock:
-            gone = [self._known.pop(key) for key in [known for known in self._known if known not in keys]]
-            self._fired_here &= self._known.keys()
+            gone = [self._entries.pop(key) for key in [known for known in self._entries if known not in keys]]
+            self._fired_here &= self._entries.keys()
             events = [one.over(now, "its rule was dropped") for one in gone if one.state.is_told]
             self._history.extend(events)
             return events
 
     def state(self, key: str) -> AlertState | None:
         """Return an alert's state, or None before its first evaluation."""
-        known = self._known.get(key)
+        known = self._entries.get(key)
         return None if known is None else known.state
 
     def snapshot(self) -> Snapshot:
         """Return the state that other nodes need to display the alerts and take over evaluation."""
         with self._lock:
-            entries = {key: one for key, one in self._known.items() if key not in PER_NODE_RULES}
+            entries = {key: one for key, one in self._entries.items() if key not in PER_NODE_RULES}
             events = [event for event in self._history if event.name.lower() not in PER_NODE_RULES]
             return Snapshot(entries, tuple(events[-_SHARED:]))
 
@@ -81,7 +81,7 @@ class AlertBoard:
         Earlier snapshots cannot be used to find these alerts, because messages from two nodes may be reordered.
         """
         with self._lock:
-            fired = {key: self._known[key] for key in self._fired_here}
+            fired = {key: self._entries[key] for key in self._fired_here}
             events = [
                 one.over(now, "another node now evaluates it")
                 for key, one in fired.items()
@@ -90,8 +90,8 @@ class AlertBoard:
             self._fired_here.clear()
             known = set(self._history)
             self._history.extend(event for event in (*snapshot.events, *events) if event not in known)
-            own = {key: one for key, one in self._known.items() if key in PER_NODE_RULES}
-            self._known = {**snapshot.entries, **own}
+            own = {key: one for key, one in self._entries.items() if key in PER_NODE_RULES}
+            self._entries = {**snapshot.entries, **own}
             return events
 
     def history(self) -> list[AlertEvent]:

@@ -70,12 +70,12 @@ def place_aggregate(planning: PlanningContext, node: Aggregate, child: Placed, *
     phases = split(planning, node, child.placement)
     if phases is None:
         reason = "an aggregate function needs all rows of a group"
-        needed = node.needs(frozenset())
+        needed = node.required_columns(frozenset())
         return _local(node, planning.together(child, node.common_keys, needed, reason, is_final=is_final))
     partial = Placed(phases.first(child.node, node.keys), child.placement)
     if _should_skip_partial(planning, node, child, partial, is_final=is_final):
         reason = "the GROUP BY keys are nearly unique"
-        needed = node.needs(frozenset())
+        needed = node.required_columns(frozenset())
         return _local(node, planning.together(child, node.keys, needed, reason, is_final=is_final))
     final = replace(node, child=partial.node, calls=phases.final)
     needed, reason = partial.node.columns, "partial aggregates are merged"
@@ -101,7 +101,7 @@ def _should_skip_partial(
         return False
     estimator = planning.estimator
     whole, reduced = (
-        estimator.bytes(child.node, node.needs(frozenset())),
+        estimator.bytes(child.node, node.required_columns(frozenset())),
         estimator.bytes(partial.node, partial.node.columns),
     )
     return whole < _MAX_TRANSFER_RATIO * reduced and estimator.is_nearly_unique(child.node, node.keys)
@@ -142,7 +142,7 @@ def by_distinct_argument(
             parts.setdefault(call.arguments, {})[column] = call
     if len(parts) < 2 or node.sets or child.placement.is_colocated_by(node.keys):
         return None
-    needed = node.needs(frozenset())
+    needed = node.required_columns(frozenset())
     if any(key.collation for key in node.keys) or not planning.is_large(child.node, needed, is_final=False):
         return None
     child = planning.repeatable(child, needed)

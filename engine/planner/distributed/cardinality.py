@@ -66,7 +66,7 @@ class Estimator:
     ) -> None:
         self._statistics = statistics
         self._ctes = ctes
-        self._places = places
+        self._location_count = places
         self._is_upper_bound = is_bound
         self._rows: dict[Node, float] = {}
         self._distinct: dict[tuple[Node, frozenset[Expr]], float] = {}
@@ -143,7 +143,7 @@ class Estimator:
             case SetOperation():
                 return sum(map(self.rows, node.inputs))
             case Aggregate() if node.is_partial:
-                return min(self.rows(node.child), self.distinct(node.child, node.keys) * self._places)
+                return min(self.rows(node.child), self.distinct(node.child, node.keys) * self._location_count)
             case Aggregate():
                 return sum(self.distinct(node.child, keys) for keys in node.sets or [node.keys])
             case Distinct():

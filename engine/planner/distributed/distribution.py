@@ -122,8 +122,8 @@ class Distribution:
         if node.site is Site.COORDINATOR:
             return Placed(node, Placement(Kind.SINGLE, (COORDINATOR,)))
         if node.site is Site.RECURSION:
-            return Placed(node, Placement(Kind.SINGLE, self.planning.everywhere, is_fixed=True))
-        return Placed(node, Placement(Kind.REPLICATED, self.planning.everywhere))
+            return Placed(node, Placement(Kind.SINGLE, self.planning.all_locations, is_fixed=True))
+        return Placed(node, Placement(Kind.REPLICATED, self.planning.all_locations))
 
     def _reference(self, node: Reference) -> Placed:
         """Return a read of a shared CTE with the locations of its rows.
@@ -138,7 +138,7 @@ class Distribution:
 
     def _unary(self, node: Unary, wanted: frozenset[Column], *, is_final: bool) -> Placed:
         """Plan a single-input operator where its input is, moving rows first for a window, DISTINCT, sort or sample."""
-        planning, needed = self.planning, node.needs(wanted) & node.child.columns
+        planning, needed = self.planning, node.required_columns(wanted) & node.child.columns
         if isinstance(node, Filter) and isinstance(node.child, Window) and not node.traits:
             return self._window(node.child, needed, node.conditions, is_final=is_final).under(node)
         if isinstance(node, Window):
@@ -160,7 +160,7 @@ class Distribution:
         """Place an aggregate and its input, aggregating below joins or per DISTINCT argument if that moves less."""
         planning = self.planning
         if (eager := find_eager_aggregation(planning, node)) is None:
-            child = self._input(node, node.needs(wanted) & node.child.columns, is_final=is_final)
+            child = self._input(node, node.required_columns(wanted) & node.child.columns, is_final=is_final)
         else:
             node = eager.aggregate
             child = place_inner_joins(planning, eager.join, eager.wanted, eager).extended(eager.keys)
@@ -193,7 +193,7 @@ class Distribution:
 
         `conditions` are the filters directly above it. A bound on a rank among them is also applied before rows move.
         """
-        needed = node.needs(wanted) & node.child.columns
+        needed = node.required_columns(wanted) & node.child.columns
         child = self._input(node, needed, is_final=is_final)
         if not child.placement.is_colocated_by(node.partition):
             if (bound := _rank_bound(node, conditions)) is not None:
@@ -209,7 +209,7 @@ class Distribution:
     def _limit(self, node: Limit, wanted: frozenset[Column], *, is_final: bool) -> Placed:
         """Place a LIMIT, applying it at each location before the rows are gathered."""
         sort = node.child if isinstance(node.child, Sort) and node.child.is_deterministic else None
-        needed = wanted if sort is None else sort.needs(wanted)
+        needed = wanted if sort is None else sort.required_columns(wanted)
         child = self._place(node.child if sort is None else sort.child, needed, is_final=is_final)
 
         def sorted_(placed: Placed) -> Placed:
@@ -242,7 +242,7 @@ class Distribution:
         Raises UnsupportedError if each step of a recursion would need new volatile values from the groups.
         """
         planning = self.planning
-        locations, moved = planning.everywhere, list(branches)
+        locations, moved = planning.all_locations, list(branches)
         # Inputs that cannot move determine the location.
         for at, branch in sorted(enumerate(branches), key=lambda pair: pair[1].can_move):
             common = tuple(location for location in locations if location in branch.placement.places)

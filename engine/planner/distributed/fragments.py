@@ -71,9 +71,9 @@ class _Fragmenter:
         self._query = query
         self._environment = environment
         self._estimator = estimator
-        self._places: dict[Consumer, Locations] = {None: (COORDINATOR,)}
+        self._locations: dict[Consumer, Locations] = {None: (COORDINATOR,)}
         self._readers: dict[str, dict[Consumer, None]] = {name: {} for name in query.ctes}
-        self._read: dict[str, set[Column]] = {name: set() for name in query.ctes}
+        self._cte_columns: dict[str, set[Column]] = {name: set() for name in query.ctes}
         self._materialized: dict[str, PlannedExchange] = {}
         self._exchanges: dict[Hashable, PlannedExchange] = {}
         self._hints: list[str] = []
@@ -81,9 +81,11 @@ class _Fragmenter:
         self._visit(query.root, None)
         for name in reversed(list(query.ctes)):
             readers = self._readers[name]
-            locations = tuple(sorted({location for reader in readers for location in self._places[reader]}))
+            locations = tuple(
+                sorted({location for reader in readers for location in self._locations[reader]})
+            )
             if len(readers) > 1 and locations != (COORDINATOR,):
-                self._places[name], readers = locations, {name: None}
+                self._locations[name], readers = locations, {name: None}
             for reader in readers:
                 self._visit(query.ctes[name], reader)
 
@@ -92,9 +94,9 @@ class _Fragmenter:
         for node in _fragment_operators(top):
             if isinstance(node, Reference):
                 self._readers[node.name][fragment] = None
-                self._read[node.name].update(node.outputs.values())
+                self._cte_columns[node.name].update(node.outputs.values())
             elif isinstance(node, Exchange):
-                self._places[node] = node.sources
+                self._locations[node] = node.sources
                 self._visit(node.child, node)
 
     def plan(self, catalog_version: int) -> Plan:
@@ -103,7 +105,10 @@ class _Fragmenter:
         pieces, _ = self._render(None, query.root, query.outputs, [*map(quote_identifier, query.names)])
         merge = tuple(piece for piece in pieces if isinstance(piece, str | FragmentSlot))
         at_groups = [
-            node for key in self._places if self._places[key] != (COORDINATOR,) for node in self._nodes(key)
+            node
+            for key in self._locations
+            if self._locations[key] != (COORDINATOR,)
+            for node in self._nodes(key)
         ]
         done = {"the groups": steps(at_groups) or "scan", "the coordinator": steps(self._nodes(None))}
         return Plan(
@@ -122,7 +127,7 @@ class _Fragmenter:
         return [
             name
             for name, readers in self._readers.items()
-            if fragment in readers and name not in self._places
+            if fragment in readers and name not in self._locations
         ]
 
     def _nodes(self, fragment: Consumer) -> list[Node]:
@@ -138,13 +143,13 @@ class _Fragmenter:
         self, fragment: Consumer, top: Node, columns: Sequence[Column], names: Sequence[str] | None = None
     ) -> tuple[list[Piece | FragmentSlot], Writer]:
         """Render a fragment as SQL pieces, and return them with the writer that named its columns."""
-        locations, slots = self._places[fragment], list[Piece | FragmentSlot]()
+        locations, slots = self._locations[fragment], list[Piece | FragmentSlot]()
 
         def name_of(node: Scan | Exchange | Reference) -> tuple[str, Sequence[Column]]:
             outputs = node.outputs if isinstance(node, Exchange) else ()
             if isinstance(node, Reference):
-                outputs = in_order(self._read[node.name])
-                if node.name not in self._places:
+                outputs = in_order(self._cte_columns[node.name])
+                if node.name not in self._locations:
                     return node.name, outputs
             if isinstance(node, Scan) and locations == (COORDINATOR,):
                 return self._environment.name_at_coordinator(node.table), ()
@@ -153,7 +158,7 @@ class _Fragmenter:
 
         writer = Writer(name_of)
         ctes = [
-            f"{name} AS MATERIALIZED ({writer.query(self._query.ctes[name], in_order(self._read[name]))})"
+            f"{name} AS MATERIALIZED ({writer.query(self._query.ctes[name], in_order(self._cte_columns[name]))})"
             for name in self._inlined(fragment)
         ]
         text = (f"WITH {', '.join(ctes)} " if ctes else "") + writer.query(top, columns, names)
@@ -199,7 +204,7 @@ class _Fragmenter:
 
     def _materialize(self, name: str) -> PlannedExchange:
         """Create, remember and return the plan step that materializes a CTE in place for several fragments to read."""
-        source, _ = self._fragment(name, self._query.ctes[name], in_order(self._read[name]))
+        source, _ = self._fragment(name, self._query.ctes[name], in_order(self._cte_columns[name]))
         reason = "several fragments read it"
         self._materialized[name] = PlannedExchange(
             _exchange_name(source), ExchangeKind.MATERIALIZE, source, source.shards, None, reason, 0, 0
@@ -218,7 +223,7 @@ class _Fragmenter:
             f"fragment_{self._count}",
             tuple(piece for piece in pieces if not isinstance(piece, FragmentSlot)),
             tuple(
-                coordinator if location == COORDINATOR else location for location in self._places[fragment]
+                coordinator if location == COORDINATOR else location for location in self._locations[fragment]
             ),
             _routes(nodes),
             steps(nodes) or "scan",

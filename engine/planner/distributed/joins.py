@@ -86,7 +86,7 @@ def place_join(planning: PlanningContext, join: Join, wanted: frozenset[Column])
     """
     if is_inner_join(join):
         return place_inner_joins(planning, join, wanted)
-    needed = join.needs(wanted)
+    needed = join.required_columns(wanted)
     left, right = (planning.place(below, needed & below.columns) for below in join.inputs)
     if join.traits & Trait.PINNED:
         left, right = (
@@ -108,7 +108,7 @@ def _fenced(planning: PlanningContext, placed: Placed) -> Placed:
         return placed
     if not any(isinstance(one, Join) for one in join.left.walk()):
         return placed
-    if not planning.is_large(join.right, join.needs(frozenset()), is_final=False):
+    if not planning.is_large(join.right, join.required_columns(frozenset()), is_final=False):
         return placed
     is_few = estimator.rows(join.left) < _FENCE_ROW_RATIO * estimator.rows(join.right)
     return Placed(replace(join, is_fenced=is_few), placed.placement)
@@ -269,7 +269,7 @@ def _rank(
     estimator, cost = planning.estimator, _cheapest(planning, join, left, right, wanted).cost
     larger = max(left, right, key=lambda one: estimator.rows(one.node))
     share = estimator.rows(join) / estimator.rows(larger.node)
-    before = max(estimator.bytes(one, join.needs(wanted)) for one in join.inputs)
+    before = max(estimator.bytes(one, join.required_columns(wanted)) for one in join.inputs)
     growth = max(0.0, estimator.bytes(join, wanted) - before)
     replicated = [one.placement.kind is Kind.REPLICATED for one in (left, right)]
     if not cost and replicated[0] == replicated[1] and share < 1 / _SELECTIVE:
@@ -299,7 +299,7 @@ def _with_reduction(
     copies = {column: planning.columns.like(column) for column in in_order(columns_of(k.left for k in keys))}
     source = Reference(name, {copy: column for column, copy in copies.items()})
     conditions = tuple(compare(key.right, key.op, substitute(key.left, copies)) for key in keys)
-    needed = join.needs(wanted)
+    needed = join.required_columns(wanted)
     semi = _push_down_semi_join(
         Join(JoinKind.SEMI, right.logical, source, conditions, is_reduction=True, is_sunk=True)
     )
@@ -360,7 +360,7 @@ def _options(
         return [_Option(joined, 0.0)]
     return [
         _Option(joined, _added_cost(planning, (left, right), moved, joined))
-        for moved in _exchange_candidates(planning, join, left, right, join.needs(wanted))
+        for moved in _exchange_candidates(planning, join, left, right, join.required_columns(wanted))
         if (joined := _in_place(join, *moved)) is not None
     ]
 

@@ -72,7 +72,7 @@ class Node:
         """Return whether the same input rows, in any order, always give the same output."""
         return not self.traits & Trait.VOLATILE and not isinstance(self, Window | Distinct | Limit | Clause)
 
-    def needs(self, wanted: frozenset[Column]) -> frozenset[Column]:
+    def required_columns(self, wanted: frozenset[Column]) -> frozenset[Column]:
         """Return a superset of the input columns required to produce `wanted`."""
         return wanted | columns_of(self.expressions)
 

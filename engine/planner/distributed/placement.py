@@ -212,7 +212,7 @@ class PlanningContext:
         return tuple(range(self.environment.group_count))
 
     @property
-    def everywhere(self) -> tuple[int, ...]:
+    def all_locations(self) -> tuple[int, ...]:
         """Return the location numbers of all replication groups and of the coordinator."""
         return (*self.groups, COORDINATOR)
 
@@ -235,7 +235,7 @@ class PlanningContext:
     def gather(self, placed: Placed, wanted: frozenset[Column], reason: str) -> Placed:
         """Return a plan subtree with an exchange on top that gathers all its rows at one location."""
         node = exchange(placed, ExchangeKind.GATHER, wanted, reason)
-        return Placed(node, Placement(Kind.SINGLE, self.everywhere))
+        return Placed(node, Placement(Kind.SINGLE, self.all_locations))
 
     def broadcast(
         self,
@@ -245,7 +245,7 @@ class PlanningContext:
         kind: ExchangeKind = ExchangeKind.BROADCAST,
     ) -> Placed:
         """Return a plan subtree with an exchange on top that copies all its rows to every location that reads them."""
-        return Placed(exchange(placed, kind, wanted, reason), Placement(Kind.REPLICATED, self.everywhere))
+        return Placed(exchange(placed, kind, wanted, reason), Placement(Kind.REPLICATED, self.all_locations))
 
     def shuffle(
         self, placed: Placed, scheme: Scheme, keys: Sequence[Expr], wanted: frozenset[Column], reason: str

@@ -56,7 +56,7 @@ def _pruned(
         return _pruned(node.inputs[0], wanted, cte_columns, is_ordered=is_ordered)
     if isinstance(node, Reference):
         cte_columns[node.name] = cte_columns.get(node.name, frozenset()).union(node.outputs.values())
-    needed, keeps_order = node.needs(wanted), _depends_on_order(node, is_ordered=is_ordered)
+    needed, keeps_order = node.required_columns(wanted), _depends_on_order(node, is_ordered=is_ordered)
     return node.mapped(
         lambda below: _pruned(below, needed & below.columns, cte_columns, is_ordered=keeps_order)
     )
@@ -74,7 +74,7 @@ def _narrowed(node: Node, wanted: frozenset[Column]) -> Node:
         case Aggregate():
             return replace(node, calls={one: call for one, call in node.calls.items() if one in wanted})
         case Exchange():
-            return replace(node, outputs=in_order(node.needs(wanted)))
+            return replace(node, outputs=in_order(node.required_columns(wanted)))
         case SetOperation() if node.is_union_all:
             kept = [at for at, column in enumerate(node.outputs) if column in wanted]
             branches = tuple((below, tuple(own[at] for at in kept)) for below, own in node.branches)

@@ -228,7 +228,7 @@ class _Reader:
         if extracted.unnests:
             node = Unnest(node, extracted.unnests)
         node = Extend(node, values)
-        if not node.needs(frozenset(outputs)) <= node.columns:
+        if not node.required_columns(frozenset(outputs)) <= node.columns:
             raise UnsupportedError("DuckDB's plan reads a column that its input does not have")
         if keys is not None:
             node = _distinct(node, keys, order, outputs)

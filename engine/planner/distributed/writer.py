@@ -144,11 +144,11 @@ class Writer:
             case Reference():
                 return self._exchange_or_cte(node, node.outputs)
             case Join():
-                return self._join(node, node.needs(wanted))
+                return self._join(node, node.required_columns(wanted))
             case SetOperation():
                 return self._set_operation(node)
             case Unary():
-                return self._unary(node, node.needs(wanted))
+                return self._unary(node, node.required_columns(wanted))
         raise AssertionError(node)
 
     def _exchange_or_cte(self, node: Exchange | Reference, sources: Mapping[Column, Column]) -> _Select:

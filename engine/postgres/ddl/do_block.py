@@ -120,27 +120,27 @@ class DoBlock(Statement):
         if has_savepoint:
             self._state.session.execute(f"SAVEPOINT {_SAVEPOINT}")
         try:
-            self._take(self._steps)
+            self._run_steps(self._steps)
         except Error as error:
             handler = next((steps for states, steps in self._handlers if states & {error.sqlstate, ""}), None)
             if handler is None or isinstance(error, QueryCanceledError):
                 raise
             if has_savepoint:
                 self._state.session.execute(f"ROLLBACK TO {_SAVEPOINT}")
-            self._take(handler)
+            self._run_steps(handler)
         if has_savepoint:
             self._state.session.execute(f"RELEASE {_SAVEPOINT}")
 
-    def _take(self, steps: tuple[_Step, ...]) -> None:
+    def _run_steps(self, steps: tuple[_Step, ...]) -> None:
         """Execute a DO block's statements in order, following its IF branches and discarding all results."""
         for step in steps:
             if isinstance(step, str):
                 own = self._find(step)
                 (own.run() if own else self._state.run(step)).close()
             elif self._state.run(f"SELECT ({step.condition}) IS TRUE").fetchall() == [(True,)]:
-                self._take(step.steps)
+                self._run_steps(step.steps)
             else:
-                self._take(step.otherwise)
+                self._run_steps(step.otherwise)
 
 
 def _texts(steps: tuple[_Step, ...]) -> Iterator[str]:

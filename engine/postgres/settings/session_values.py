@@ -104,7 +104,7 @@ class SessionSettings:
         self._gateway = gateway
         self._session = session
         self._values = dict(facts)
-        self._waiting: dict[str, str] = {}
+        self._pending: dict[str, str] = {}
         """These settings are applied to the session once it exists."""
         self._before: dict[str, str] = {}
         """This holds each setting's value from before the transaction changed it."""
@@ -116,7 +116,7 @@ class SessionSettings:
         """This is the path derived from `search_path`. DuckDB's USE can give the session a different one."""
         self._start = {name.lower(): self._checked(name, value) for name, value in start.items()}
         self._values.update(self._start)
-        self._waiting.update(
+        self._pending.update(
             (name, value) for name, value in self._start.items() if self._is_engine_setting(name)
         )
 
@@ -139,9 +139,9 @@ class SessionSettings:
             return "on"  # Drivers read these settings to find the primary among several hosts.
         if folded in TRANSACTION_SETTINGS:
             return self._transaction_setting(folded)
-        if is_security_setting(folded) and folded not in self._waiting:
+        if is_security_setting(folded) and folded not in self._pending:
             return self._session().context.security.get(folded)
-        if folded in SESSION_SETTINGS and folded not in self._waiting:
+        if folded in SESSION_SETTINGS and folded not in self._pending:
             return self._session().context.own_settings.get(folded, SESSION_SETTINGS[folded].default)
         if folded == SEARCH_PATH and (path := self._session().context.search_path) is not self._path:
             return _DEFAULT_PATH if path is None else ", ".join(map(str, dict.fromkeys(path.searched)))
@@ -232,7 +232,7 @@ class SessionSettings:
 
     def apply_to_session(self, session: ClientSession) -> None:
         """Apply the pending settings to a newly created session. Raises errors.Error."""
-        waiting, self._waiting = self._waiting, {}
+        waiting, self._pending = self._pending, {}
         for name, value in waiting.items():
             self._apply(session, name, value)
 

@@ -181,7 +181,7 @@ class Changes:
                 key = self._timeline.key(segment)
                 self._records.extend(list(decode(self._timeline.objects.get(key), f'the segment "{key}"')))
             while self._records:
-                change = self._take(self._records[0])
+                change = self._consume(self._records[0])
                 self._records.popleft()
                 if change is not None:
                     yield change
@@ -222,7 +222,7 @@ class Changes:
             "base backup. See SHOW BACKUPS.",
         )
 
-    def _take(self, record: Record) -> Change | None:
+    def _consume(self, record: Record) -> Change | None:
         """Consume an archived WAL record, buffering its writes.
 
         Return the commit or catalog change it ends, or None.

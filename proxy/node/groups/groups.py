@@ -79,17 +79,17 @@ class NodeGroups:
         """Called when the link to a process of a group fails."""
         self._known = records.read(serializable=True)
         self._supervisor = Supervisor(me, options, records, self._known)
-        self._looking = PeriodicTask("groups' primaries", self._tick, _POLL_S)
+        self._task = PeriodicTask("groups' primaries", self._tick, _POLL_S)
         self._maintenance = GroupMaintenance(home, records, self.guests)
-        self._following = MirrorThread("groups", records.follow, self._take)
+        self._mirror = MirrorThread("groups", records.follow, self._update_groups)
 
     def close(self) -> None:
         """Close the sessions in the groups, and stop the local group processes gracefully. This is idempotent."""
         self._maintenance.close()
-        self._looking.close()
-        self._following.close()
+        self._task.close()
+        self._mirror.close()
         self._is_closed = True
-        self._take(KnownGroups())
+        self._update_groups(KnownGroups())
         self._supervisor.close()
 
     def processes(self) -> int:
@@ -205,7 +205,7 @@ class NodeGroups:
             if self._is_closed:
                 raise OperationalError("this node is shutting down", sqlstate="57P03", retryable=True)
             if group.id not in self._clients:
-                # The caller's record may be older than the addresses that `_take` has given the other clients.
+                # The caller's record may be older than the addresses that `_update_groups` has given the other clients.
                 latest = next((one for one in self._known.groups if one.id == group.id), group)
                 self._clients[group.id] = GroupClient(
                     self._me, self._credentials, latest, lambda: self.on_loss()
@@ -223,7 +223,7 @@ class NodeGroups:
         for group_client in clients:
             group_client.tick()
 
-    def _take(self, known: KnownGroups) -> None:
+    def _update_groups(self, known: KnownGroups) -> None:
         """Apply a change of the groups or their addresses from the coordination store."""
         self._known = self._supervisor.known = known
         self._supervisor.wake()

@@ -60,7 +60,7 @@ class GroupRecovery:
         ]
         self._deadlocks = PeriodicTask("groups' deadlocks", partial(break_deadlocks, waiting), DEADLOCKS_S)
 
-    def hurry(self) -> None:
+    def wake(self) -> None:
         """Wake the threads that resolve prepared transactions and interrupted DDL, without blocking.
 
         The primary then polls faster for a while. Call this after a suspected failure or this node's promotion.

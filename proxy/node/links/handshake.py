@@ -124,7 +124,7 @@ class Handshake:
         self._sent_hello = json.dumps(fields).encode()
         return self._sent_hello
 
-    def hear(self, data: bytes) -> Hello:
+    def receive_hello(self, data: bytes) -> Hello:
         """Parse and validate the peer's greeting, which is not yet authenticated."""
         hello = Hello.parse(data)
         self._received_hello = data

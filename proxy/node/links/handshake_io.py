@@ -26,7 +26,7 @@ async def initiate_handshake(sock: socket.socket, handshake: Handshake) -> Hello
     """Perform the dialer's side of the handshake, and return the peer's greeting. Raises errors.Error, OSError."""
     loop = asyncio.get_running_loop()
     await loop.sock_sendall(sock, frame(Kind.HELLO, handshake.hello()))
-    hello = handshake.hear(await _read(sock, Kind.HELLO))
+    hello = handshake.receive_hello(await _read(sock, Kind.HELLO))
     await loop.sock_sendall(sock, frame(Kind.PROOF, handshake.proof()))
     handshake.check(await _read(sock, Kind.PROOF))
     return hello
@@ -41,7 +41,7 @@ async def accept_handshake(
     """
     loop = asyncio.get_running_loop()
     try:
-        hello = handshake.hear(await _read(sock, Kind.HELLO))
+        hello = handshake.receive_hello(await _read(sock, Kind.HELLO))
         await loop.sock_sendall(sock, frame(Kind.HELLO, handshake.hello()))
         handshake.check(await _read(sock, Kind.PROOF))
         admit(hello)

@@ -85,9 +85,9 @@ class Link:
         if address != self.address:
             self.address = address
             self.cut("the node address changed")
-            self.hurry()
+            self.wake()
 
-    def hurry(self) -> None:
+    def wake(self) -> None:
         """End any reconnection backoff, because the peer is known to be up."""
         self._wakeup.set()
 

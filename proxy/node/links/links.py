@@ -297,7 +297,7 @@ class Links:
             if self._closed:
                 return
             self._closed = True
-            ending = asyncio.run_coroutine_threadsafe(self._end(), self._loop)
+            ending = asyncio.run_coroutine_threadsafe(self._shut_down(), self._loop)
         ending.result()
         self._services.close()
         self._loop.call_soon_threadsafe(self._loop.stop)
@@ -350,16 +350,16 @@ class Links:
         """Start a background task that runs until it is canceled."""
         task = self._loop.create_task(work)
         self._tasks.add(task)  # The event loop holds only weak references to tasks.
-        task.add_done_callback(self._ended)
+        task.add_done_callback(self._on_task_done)
         return task
 
-    def _ended(self, task: asyncio.Task[None]) -> None:
+    def _on_task_done(self, task: asyncio.Task[None]) -> None:
         """Forget a finished background task, and log its exception if it failed."""
         self._tasks.discard(task)
         if not task.cancelled() and (bug := task.exception()) is not None:
             log.error("node connection closed after an unexpected error", exc_info=bug)
 
-    async def _end(self) -> None:
+    async def _shut_down(self) -> None:
         """Cancel all other tasks on the event loop, and close the connections to all peers."""
         tasks = asyncio.all_tasks() - {asyncio.current_task()}
         for task in tasks:
@@ -400,7 +400,7 @@ class Links:
         )
         node.accepted.add(wire)
         if node.link is not None:
-            node.link.hurry()
+            node.link.wake()
 
     async def _await_unless_silent(
         self, address: Address, number: int | None, timeout_s: float, work: Coroutine[Any, Any, T]

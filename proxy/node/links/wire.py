@@ -195,11 +195,11 @@ class Wire:
         self._contact.heard_at = time.monotonic()
         try:
             for header, body in self._reader.received(count):
-                self._take(header, body)
+                self._handle_frame(header, body)
         except Error as error:
             self.close(error.message)
 
-    def _take(self, header: Header, body: memoryview) -> None:
+    def _handle_frame(self, header: Header, body: memoryview) -> None:
         """Handle a received frame: deliver a completed message or answer a ping. Raises OperationalError (08P01)."""
         if header.kind is Kind.DATA:
             message = self._assembler.add(header, body)

@@ -104,7 +104,7 @@ class ChunkReader:
         if not 0 < rows <= max(CHUNK_ROWS, reader.left):
             raise reader.error(f"a chunk has {rows} rows in {reader.left} bytes")
         reader.expect(101, "a chunk")
-        if not (self._encoded_types and reader.takes(self._encoded_types)):
+        if not (self._encoded_types and reader.consume_if(self._encoded_types)):
             self._read_types()
         count = reader.expect(102, "a chunk").unsigned()
         if not count or count != len(self._types):

@@ -115,7 +115,7 @@ class Reader:
         """Reset the allocation budget, because the values decoded so far have been released."""
         self._budget_bytes = MAX_DECODED_BYTES
 
-    def takes(self, expected: bytes) -> bool:
+    def consume_if(self, expected: bytes) -> bool:
         """Consume `expected` if it comes next, and return whether it did."""
         found = self.data.startswith(expected, self.at)
         if found:
@@ -124,7 +124,7 @@ class Reader:
 
     def has(self, number: int) -> bool:
         """Consume this field ID if it comes next, and return whether it did."""
-        return self.takes(field(number))
+        return self.consume_if(field(number))
 
     def expect(self, number: int, of: str) -> Reader:
         """Consume a required field ID and return this reader. `of` names the enclosing object for errors."""
@@ -134,7 +134,7 @@ class Reader:
 
     def end(self, of: str) -> None:
         """Consume the required end marker of an object."""
-        if not self.takes(END):
+        if not self.consume_if(END):
             raise self._unexpected(f"the end of {of}")
 
     def _unexpected(self, expected: str) -> OperationalError:

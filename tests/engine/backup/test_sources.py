@@ -58,7 +58,7 @@ def test_what_a_lost_primary_could_not_send_comes_from_the_next(members: Members
         for member in members.running.values():  # Only its spool has the load now.
             wait_for(lambda member=member: member.replica.journal.driver.entry(loaded) is None)
         members.cut.add(old.number)
-        archiver_of(old.database)._end(0)
+        archiver_of(old.database)._stop_archiving(0)
         new = members.primary()
         new.run("INSERT INTO t VALUES (100)")
         wait_for(lambda: archiver_of(new.database).status().error)

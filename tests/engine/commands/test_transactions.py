@@ -183,7 +183,7 @@ def test_a_transaction_is_not_idle_while_rows_are_read(session: Session) -> None
     session.execute("SET idle_in_transaction_session_timeout = '1h'")
     session.execute("BEGIN")
     result = session.execute("SELECT range FROM range(1000000000)")
-    timer, running = session.context.limits._idle, result.running
+    timer, running = session.context.limits._idle_timer, result.running
     assert timer is not None
     assert running is not None
     running.left_at -= 7200  # As if the query had come two hours ago.

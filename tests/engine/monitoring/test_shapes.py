@@ -48,5 +48,5 @@ def test_any_number_of_texts_and_any_length_take_bounded_memory(monkeypatch: pyt
     known = Shapes()
     for number in range(100):
         known.of(f"SELECT a{number}" + " + a" * 10_000)
-        assert len(known._known) <= 10
-        assert all(len(text) <= shapes.MAX_TEXT_LENGTH for text in known._known)
+        assert len(known._cache) <= 10
+        assert all(len(text) <= shapes.MAX_TEXT_LENGTH for text in known._cache)

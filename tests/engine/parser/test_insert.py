@@ -62,7 +62,7 @@ def test_forms_of_the_rows(
 def test_what_becomes_of_rows_in_conflict(text: str, updates_several: bool, ignores: bool) -> None:
     parts = parse_insert(text)
     assert parts is not None
-    assert (parts.updates_several, parts.ignores) == (updates_several, ignores)
+    assert (parts.is_multirow_upsert, parts.ignores) == (updates_several, ignores)
 
 
 def test_by_name_and_by_position() -> None:

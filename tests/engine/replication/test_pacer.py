@@ -39,7 +39,7 @@ def test_it_goes_on_where_nothing_is_gained(replayed: list[Change]) -> None:
 def test_it_goes_on_for_a_while_behind_a_reader() -> None:
     now_s = [0.0]
     pacing = ReplayPacer(lambda: now_s[0])
-    pacing.hurry()
+    pacing.suspend_pacing()
     assert not pacing.pause_after([SMALL], 0.001)
     now_s[0] = 2.0
     assert pacing.pause_after([SMALL], 0.001)
@@ -59,5 +59,5 @@ def test_a_reader_ends_the_rest(monkeypatch) -> None:
     with ThreadPoolExecutor(1) as replica:
         resting = replica.submit(pacing.pause_after, [SMALL], 600.0)
         assert is_about_to_rest.wait(60)
-        pacing.hurry()
+        pacing.suspend_pacing()
         assert resting.result(60)

@@ -116,7 +116,7 @@ def test_a_commit_logged_while_an_earlier_one_is_given_up_is_left_to_the_replay(
 
         def late(*arguments: Any) -> None:
             with journal._guard:
-                journal._give_up(earlier)
+                journal._abandon_from(earlier)
             append(*arguments)
 
         with monkeypatch.context() as patch:

@@ -33,7 +33,7 @@ class Fixture:
         self.noted: list[str] = []
         self.now_s = 0.0
         self.balancer = Balancer(database, self.noted.append, lambda: self.now_s)
-        self.balancer._looking.close()  # The tests look themselves.
+        self.balancer._task.close()  # The tests look themselves.
 
     def live(self, seconds: int) -> None:
         for _ in range(seconds):

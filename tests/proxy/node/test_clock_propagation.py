@@ -22,5 +22,5 @@ def test_a_clock_that_is_behind_goes_on_from_the_other_one_and_tells_nothing_twi
         assert behind.next_us() == 901
         wire.send(b"b\n")
         lines = there.recv(100).splitlines()
-        assert ([line for line in lines if not carrier.takes(line)], len(lines)) == ([b"a", b"b"], 3)
+        assert ([line for line in lines if not carrier.consume_time(line)], len(lines)) == ([b"a", b"b"], 3)
         assert ahead.next_us() == 902

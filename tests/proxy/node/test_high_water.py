@@ -23,7 +23,7 @@ def test_what_one_node_remembers_outlives_the_others_and_tells_an_older_copy() -
         addresses = {state.number: state.address for state in three.states()}
         first, second, third = HighWaterMarks(one), HighWaterMarks(two), HighWaterMarks(three)
         third.follow("database", lambda: STATUS)
-        first.hear(3, third.own())
+        first.merge_marks(3, third.own())
         second.ask([addresses[1]])  # It has started again, and so does the first one afterwards.
         HighWaterMarks(one)
         third.ask([addresses[1], addresses[2]])

@@ -205,7 +205,7 @@ def test_a_copy_of_the_database_that_was_not_whole_yet_is_no_older_one(
     nodes.start("n2", first.address)  # Only a primary sends files, and n1 alone would be no quorum.
     third = nodes.start("n3", first.address)
     nodes.ask("CREATE TABLE t AS SELECT 7 AS a")
-    first.high_water.hear(third.links.me.number, third.high_water.own())
+    first.high_water.merge_marks(third.links.me.number, third.high_water.own())
     nodes.stop("n3")
     set_files_aside(nodes.path / "n3")
 

@@ -32,7 +32,7 @@ def session(database: Database) -> Iterator[Session]:
 def running(session: Session) -> Iterator[RunningServer]:
     with serving(session.database, QuackConnection) as found:
         yield found
-        found.server.loop.call_soon_threadsafe(found.server.hurry)
+        found.server.loop.call_soon_threadsafe(found.server.force_stop)
 
 
 @pytest.fixture

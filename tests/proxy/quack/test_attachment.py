@@ -83,7 +83,7 @@ def test_who_leaves_while_it_logs_in_takes_no_place(
     until(lambda: not running.server.connections)
     has_left.set()
     until(one.over.done)
-    assert (running.server._places, _ask(session, LISTED)) == (0, [])
+    assert (running.server._used_slots, _ask(session, LISTED)) == (0, [])
 
 
 @pytest.mark.quick

@@ -147,7 +147,7 @@ def finish(context: Context) -> None:
         return  # The transaction with that DDL may be waiting for the caller to end it.
     if gateway.catalog.strays or any(one.change is not None for one in gateway.catalog.grouped.values()):
         # No table is locked here: the groups wait for their users, and new statements wait in `wait_until_applied`.
-        with context.connections.transactions.defining(DdlScope), gateway.write_lock:
+        with context.connections.transactions.ddl_locks(DdlScope), gateway.write_lock:
             finish_all(gateway, sessions_of(context))
 
 

@@ -236,7 +236,7 @@ def _publish(gateway: Gateway, sessions: GroupSessions, one: DistributedTable, m
     }
     gateway.catalogs.publish(catalog.with_distributed(one).with_strays(left))
     if old_local is not None:
-        gateway.views.hide(old_local)
+        gateway.views.drop_views(old_local)
     gateway.views.create_stubs([one])
     if old_local is not None:
         sweep_shards(gateway, [old_local])

@@ -147,7 +147,7 @@ def update_views(gateway: Gateway, before: Catalog, shadow: Shadow) -> None:
     after = gateway.catalog
     for name in shadow.names:
         if name in before.tables and name not in after.tables:
-            gateway.views.hide(before.tables[name])
+            gateway.views.drop_views(before.tables[name])
         if name in before.grouped and name not in after.grouped:
             gateway.views.drop_stub(before.grouped[name])
     gateway.views.show(*live_tables(after, shadow))

@@ -194,7 +194,7 @@ def _drop_changed(gateway: Gateway, uncommitted: Uncommitted, level: int) -> lis
     gateway.catalogs.publish(replace(catalog, sequences=was.sequences, uncommitted=uncommitted))
     left = [table for table in gateway.catalog.tables.values() if gateway.catalog.table(*table.key) is None]
     for table in left:
-        gateway.views.hide(table)
+        gateway.views.drop_views(table)
     sweep(gateway, left)
     return [
         image for image in uncommitted.images_at(level).values() if gateway.catalog.table(*image.key) is None
@@ -217,7 +217,7 @@ def _restore_definitions(gateway: Gateway, before: Catalog, changed: Mapping[Key
     checkpoint_before_drop(gateway, (one for one in now.definitions if one not in before.definitions))
     gateway.catalogs.publish(after.next_version())
     for sequence in changed.values():
-        gateway.sequences.hide(sequence)
+        gateway.sequences.drop(sequence)
     sync_with_catalog(
         gateway, replace(now, sequences=tuple(one for one in now.sequences if one.key not in changed))
     )

@@ -79,7 +79,7 @@ class Difference:
         else:
             self._after = self._read(self._queries)
 
-    def come(self, key: Key) -> tuple[ShardValue, ...] | None:
+    def added_values(self, key: Key) -> tuple[ShardValue, ...] | None:
         """Return a (shard, value) pair for each key value that the statement added, or None if there are too many."""
         if self._before is None:
             found = self._except(key, *reversed(self._relations), limit=MAX_LISTED_VALUES + 1)

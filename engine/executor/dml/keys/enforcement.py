@@ -120,11 +120,11 @@ class _Enforcer:
         """Queue the uniqueness and foreign key checks for the key values that the statement added."""
         only_new = difference.newer is not None
         for unique in breaks.uniques:
-            placed = difference.come(unique.key)
+            placed = difference.added_values(unique.key)
             if placed != ():
                 self._work.checks.append(UniqueCheck(self._finder, unique, placed, rows))
         for link in breaks.parents:
-            placed = difference.come(link.child)
+            placed = difference.added_values(link.child)
             if placed != ():
                 values = None if placed is None else frozenset(value for _, value in placed)
                 self._work.checks.append(
@@ -141,8 +141,8 @@ class _Enforcer:
         actions: list[Action] = []
         if acts_on_delete and (deleted := updates.deleted[link] if is_tracked else gone):
             actions.append(Action(link, definition.on_delete, dict.fromkeys(deleted)))
-        if is_tracked and link.acts_on_update and updates.renewed[link]:
-            actions.append(Action(link, definition.on_update, updates.renewed[link]))
+        if is_tracked and link.acts_on_update and updates.updated[link]:
+            actions.append(Action(link, definition.on_update, updates.updated[link]))
         if gone is not None and not (gone := gone.union(*(action.values for action in actions))):
             return
         verbs = [definition.on_delete] * change.deletes + [definition.on_update] * change.may_set(link.parent)

@@ -21,7 +21,7 @@ class KeyUpdates:
     def __init__(self, links: Sequence[BoundForeignKey]) -> None:
         self.links = links
         self.deleted: dict[BoundForeignKey, set[Value]] = {link: set() for link in links}
-        self.renewed: dict[BoundForeignKey, dict[Value, tuple[str | None, ...] | None]] = {
+        self.updated: dict[BoundForeignKey, dict[Value, tuple[str | None, ...] | None]] = {
             link: {} for link in links
         }
 
@@ -49,4 +49,4 @@ class KeyUpdates:
                     found = duck.rows(
                         connection, f"SELECT {', '.join(old_values + new_values)} {rows} AND ({changes})"
                     )
-                    self.renewed[link].update((row[:count], row[count:]) for row in found)
+                    self.updated[link].update((row[:count], row[count:]) for row in found)

@@ -84,7 +84,7 @@ class PointPlan:
     computed: list[Evaluate] = field(default_factory=list)
     is_random: bool = False
 
-    def extended(self, arguments: Arguments, row: Row) -> Row:
+    def with_computed_columns(self, arguments: Arguments, row: Row) -> Row:
         """Return a row followed by its computed result columns. Raises UnsupportedError."""
         return (*row, *[value(arguments, row) for value in self.computed]) if self.computed else row
 

@@ -292,14 +292,14 @@ class _Execution:
             if plan.key_set is None:
                 row = self._read_one(transaction, numbers[0], key)
                 is_match = not plan.filters or self._matches(arguments, row)
-                row = plan.extended(arguments, row) if is_match and row else None
+                row = plan.with_computed_columns(arguments, row) if is_match and row else None
                 rows = [tuple([row[at] for at in plan.output])] if row else []
             else:
                 found = self._read_many(transaction, list(zip(numbers, keys, strict=True)))
                 if plan.filters:
                     found = [row for row in found or [None] if self._matches(arguments, row)]
                 rows = plan.row_set.result(
-                    [plan.extended(arguments, row) for row in found if row], plan.output
+                    [plan.with_computed_columns(arguments, row) for row in found if row], plan.output
                 )
                 numbers = sorted(set(numbers))
         except ProgrammingError:
@@ -478,7 +478,7 @@ class _Execution:
             old = self._lookup(transaction, number, key) if key else None
             if (change := self._change(bindings[0], old, row)) is not None:
                 writes.append((number, key, old, *change))
-                rows.append(plan.extended(bindings[0], change[0] or old or row))
+                rows.append(plan.with_computed_columns(bindings[0], change[0] or old or row))
         return writes, rows
 
     def _change(

@@ -48,7 +48,7 @@ class PointPlans:
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
-        self._known = _CacheEntries(-1)
+        self._entries = _CacheEntries(-1)
 
     def accept(self, shape: str, *, draws_keys: bool = False) -> None:
         """Record that DuckDB has run a statement, so that the same SQL with any literals may get a fast path plan."""
@@ -103,9 +103,9 @@ class PointPlans:
 
     def _current(self) -> _CacheEntries:
         """Return the cache entries, after discarding them if the catalog version has changed."""
-        entries, version = self._known, self._gateway.catalog.version
+        entries, version = self._entries, self._gateway.catalog.version
         if entries.version != version:
-            entries = self._known = _CacheEntries(version)
+            entries = self._entries = _CacheEntries(version)
         return entries
 
     def _table(self, known: _CacheEntries, name: tuple[str, ...]) -> PointTable:

@@ -17,8 +17,8 @@ SECRET = b"the secret of the cluster"
 
 def greet(dialer: Handshake, acceptor: Handshake) -> tuple[Hello, Hello]:
     """Let them talk; what the acceptor and the dialer heard."""
-    heard = acceptor.hear(dialer.hello())
-    told = dialer.hear(acceptor.hello())
+    heard = acceptor.receive_hello(dialer.hello())
+    told = dialer.receive_hello(acceptor.hello())
     acceptor.check(dialer.proof())
     dialer.check(acceptor.proof())
     return heard, told
@@ -49,8 +49,8 @@ def test_another_secret_or_another_channel_fails(other: Handshake) -> None:
 
 def test_the_dialer_notices_an_acceptor_without_the_secret() -> None:
     one, other = dialer(), acceptor(b"another secret than this")
-    other.hear(one.hello())
-    one.hear(other.hello())
+    other.receive_hello(one.hello())
+    one.receive_hello(other.hello())
     with pytest.raises(OperationalError, match="different cluster secret"):
         one.check(other.proof())
 
@@ -58,13 +58,13 @@ def test_the_dialer_notices_an_acceptor_without_the_secret() -> None:
 def test_nothing_that_was_overheard_helps() -> None:
     one, other = dialer(), acceptor()
     hello = one.hello()
-    other.hear(hello)
-    one.hear(other.hello())
+    other.receive_hello(hello)
+    one.receive_hello(other.hello())
     proof = one.proof()
     other.check(proof)
 
     again = acceptor()
-    again.hear(hello)
+    again.receive_hello(hello)
     again.hello()
     with pytest.raises(OperationalError, match="different cluster secret"):
         again.check(proof)
@@ -75,8 +75,8 @@ def test_nothing_that_was_overheard_helps() -> None:
 def test_a_greeting_that_was_changed_on_the_way_fails() -> None:
     one, other = dialer(), acceptor()
     changed = json.loads(one.hello()) | {"service": "remove"}
-    other.hear(json.dumps(changed).encode())
-    one.hear(other.hello())
+    other.receive_hello(json.dumps(changed).encode())
+    one.receive_hello(other.hello())
     with pytest.raises(OperationalError, match="different cluster secret"):
         other.check(one.proof())
 
@@ -86,9 +86,9 @@ def greeting(**changes: Any) -> bytes:
 
 
 def test_versions_must_meet_and_what_is_new_does_not_harm() -> None:
-    assert acceptor().hear(greeting(newest=7, colour="green")).newest == 7
+    assert acceptor().receive_hello(greeting(newest=7, colour="green")).newest == 7
     with pytest.raises(OperationalError, match="supports node protocol versions 2 to 3") as raised:
-        acceptor().hear(greeting(oldest=2, newest=3))
+        acceptor().receive_hello(greeting(oldest=2, newest=3))
     assert raised.value.sqlstate == "0A000"
 
 
@@ -114,5 +114,5 @@ def test_versions_must_meet_and_what_is_new_does_not_harm() -> None:
 )
 def test_a_malformed_greeting_is_refused(data: bytes) -> None:
     with pytest.raises(Error, match="malformed greeting") as raised:
-        acceptor().hear(data)
+        acceptor().receive_hello(data)
     assert raised.value.sqlstate == "08P01"
