@@ -139,8 +139,8 @@ def _restore(call: Call) -> Result:
         raise ProgrammingError("cannot execute RESTORE TABLE in a read-only transaction", sqlstate="25006")
     table, other = _schema_and_name(call, given.names["table"]), given.names.get("name")
     name = None if other is None else _schema_and_name(call, other if other[1:] else (table[0], *other))
-    if "moment" in given.strings:
-        found = backups.restore_table(table, name, _parse_time_us(call, given.strings["moment"]), None)
+    if "timestamp" in given.strings:
+        found = backups.restore_table(table, name, _parse_time_us(call, given.strings["timestamp"]), None)
     else:
         found = backups.restore_table(table, name, None, given.numbers["n"] - 1)
     call.add_notices(found.notices)

@@ -197,6 +197,7 @@ def test_settings_of_our_own_are_read_like_others(database: Database, session: S
         "consistency": "weak",
         "fast_path": "verify",
         "result_cache": "off",
+        "view_rewrite": "off",
         "result_cache_size": "64MB",
         "slow_query_values": "masked",
         "dialect": "duckdb",  # In the other one these queries mean PostgreSQL's settings.
