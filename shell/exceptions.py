@@ -7,7 +7,7 @@ class CommandError(Exception):
     """A shell command was used incorrectly or has failed. The message is shown to the user."""
 
 
-class StopScript(Exception):  # noqa: N818  (not an error: one was told already)
+class StopScript(Exception):  # noqa: N818  (not an error: one was already reported)
     """A script ends here because a statement or command in it failed."""
 
 

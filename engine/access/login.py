@@ -8,13 +8,14 @@ from ipaddress import ip_address
 from ..errors import ProgrammingError
 
 
-def check_exposure(hosts: Iterable[str], has_users: bool, told: bool) -> None:
+def check_exposure(hosts: Iterable[str], has_users: bool, is_intended: bool) -> None:
     """Raise ProgrammingError if other machines could connect without a password.
 
-    `hosts` are the listen addresses, where a path is a local Unix socket. `told` means that open access is intended.
+    `hosts` are the listen addresses, where a path is a local Unix socket. `is_intended` means that open access is
+    intended.
     """
     exposed = [host for host in hosts if not is_loopback(host)]
-    if exposed and not has_users and not told:
+    if exposed and not has_users and not is_intended:
         raise ProgrammingError(
             f'"{exposed[0]}" is reachable from other machines, but no users are defined: anyone would have '
             "full access",

@@ -35,7 +35,7 @@ class Reference:
     - `in_string` means that it is written as a string literal and must remain one.
     - `is_parent` marks the table that a foreign key references.
     - `receiver` has, for a call like `x.f(…)`, the offsets of `x`, the dot, and the end of the opening parenthesis.
-    - `behind` is a column name that follows it within the span.
+    - `suffix` is a column name that follows it within the span.
     - `is_source` marks a function in FROM, or a type that supplies a PIVOT's values.
     """
 
@@ -46,7 +46,7 @@ class Reference:
     in_string: bool = False
     is_parent: bool = False
     receiver: tuple[int, int, int] | None = None
-    behind: tuple[str, ...] = ()
+    suffix: tuple[str, ...] = ()
     is_source: bool = False
 
 

@@ -14,8 +14,8 @@ from . import requests
 class State(Enum):
     """A `State` is the login state of a connection."""
 
-    OPEN = "nobody must log in, and nothing was run yet"
-    GUARDED = "somebody must log in"
+    OPEN = "no login is needed, and nothing was run yet"
+    GUARDED = "the client must log in"
     CHALLENGED = "the server waits for the response to its challenge"
     READY = "statements are run"
 

@@ -28,7 +28,7 @@ class ArgumentStyle(Enum):
 
     WORDS = "words, their quotes taken off"
     NAMES = 'words; double quotes stay, as `"a.b"` is one name and `a.b` two'
-    TARGET = "words; but behind a `|` the rest of the line is one, a program"
+    TARGET = "words; but after a `|` the rest of the line is one, a program"
     LINE = "the rest of the line as it stands, as one word"
 
 

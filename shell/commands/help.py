@@ -27,8 +27,8 @@ def overview(commands: Sequence[Command], columns: int | None) -> str:
         lines += ["", group]
         for one in members:
             usage = f"{_GAP}{one.usage:{width}}{_GAP}"
-            room = len(one.help) if columns is None else max(columns - len(usage), _MIN_WIDTH)
-            lines.append(usage + f"\n{' ' * len(usage)}".join(wrap(one.help, room)))
+            space = len(one.help) if columns is None else max(columns - len(usage), _MIN_WIDTH)
+            lines.append(usage + f"\n{' ' * len(usage)}".join(wrap(one.help, space)))
     return "\n".join(
         [*lines, "", "Use \\? COMMAND for details on a command, and \\h for help on SQL statements."]
     )

@@ -101,12 +101,12 @@ def _head_and_tail(batches: Iterable[Batch], max_rows: int) -> tuple[list[Batch]
     count = in_last = 0
     bottom_rows = max_rows // 2
     for batch in batches:
-        room = len(batch) if max_rows == 0 else max(max_rows - count, 0)
+        space = len(batch) if max_rows == 0 else max(max_rows - count, 0)
         count += len(batch)
-        if room:
-            first.append(batch.part(0, min(room, len(batch))))
-        if room < len(batch):
-            last.append(batch.part(room, len(batch)))
+        if space:
+            first.append(batch.part(0, min(space, len(batch))))
+        if space < len(batch):
+            last.append(batch.part(space, len(batch)))
             in_last += len(last[-1])
             while in_last - len(last[0]) >= bottom_rows and len(last) > 1:
                 in_last -= len(last.popleft())
@@ -170,7 +170,7 @@ def fit(
             del chosen[left_out], natural[left_out], min_widths[left_out]
         else:
             chosen[gap], natural[gap], min_widths[gap] = _OMITTED_COLUMNS, 1, 1
-    room = available - 3 * len(chosen) - 1
+    space = available - 3 * len(chosen) - 1
     # All text columns are truncated to the same width: the largest at which the table fits.
     cap = max(natural)
     cuttable = [not column.is_number and not column.gap for column in chosen]
@@ -179,10 +179,10 @@ def fit(
         return [min(width, limit) if cuts else width for width, cuts in zip(natural, cuttable, strict=True)]
 
     low = 1
-    if sum(widths(cap)) > room:
+    if sum(widths(cap)) > space:
         while low < cap:
             middle = (low + cap + 1) // 2
-            low, cap = (middle, cap) if sum(widths(middle)) <= room else (low, middle - 1)
+            low, cap = (middle, cap) if sum(widths(middle)) <= space else (low, middle - 1)
     return chosen, widths(cap)
 
 

@@ -173,7 +173,8 @@ class Worker:
     def _poll_copies(self) -> bool:
         """Start a thread that copies the stale tables that are due, and return whether one was already running.
 
-        A new copy's snapshot is later than everything committed so far, which can therefore still be confirmed.
+        A new copy's snapshot is later than everything committed so far, so that can still be confirmed to the
+        publisher. No copy starts while a table is joining. Raises RestartError if the subscription has stopped.
         """
         is_running, subscription, now_s = bool(self._copying), self._subscription, time.monotonic()
         if not subscription.is_active:

@@ -85,7 +85,7 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
         _check_format(context, access, after)
         if access.has_users and context.gateway.server is not None:
             addresses = [listener.address for listener in context.gateway.server.listeners()]
-            check_exposure(map(_host, addresses), after.has_users, told=False)
+            check_exposure(map(_host, addresses), after.has_users, is_intended=False)
         return after
 
     # Compute the verifier before taking the lock, since that is deliberately slow.

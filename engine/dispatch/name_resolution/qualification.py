@@ -186,7 +186,7 @@ class Qualifier:
                 yield Edit(reference.start, reference.end, text)
         elif not (is_home and qualifiers and qualifiers[0].lower() == place.schema.lower()):
             text = self._qualified_sql(
-                place, reference.sort, (last, *reference.behind), bare=reference.in_string
+                place, reference.sort, (last, *reference.suffix), bare=reference.in_string
             )
             # In this position a type name cannot be qualified.
             if reference.sort is ReferenceKind.TYPE and reference.is_source:

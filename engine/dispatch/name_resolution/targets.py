@@ -110,7 +110,7 @@ def _ddl_head(lexemes: list[Lexeme], words: list[str]) -> Head:
 def _table_of_column(column: Reference) -> Reference:
     """Return the table part of a qualified column name, with the span of the whole name."""
     return (
-        column if len(column.name) == 1 else replace(column, name=column.name[:-1], behind=column.name[-1:])
+        column if len(column.name) == 1 else replace(column, name=column.name[:-1], suffix=column.name[-1:])
     )
 
 

@@ -362,7 +362,7 @@ def load_all(
     if locked is not None and locked.is_batch:
         job = replace(job, is_batch=True, reads_tables=locked.reads_tables)
     if isinstance(job.table.strategy, SpreadStrategy):
-        job = replace(job, dealt=participant.turn(job.table))
+        job = replace(job, row_offset=participant.turn(job.table))
     if gateway.catalog.sequences:
         job = _with_sequence_defaults(gateway, job)
     with single_stream_scans_for(gateway, connections, job.query, job.parameters):

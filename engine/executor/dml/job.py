@@ -34,7 +34,7 @@ class Load:
     - `identified_by` has the columns that identify RETURNING rows if a shard reorders them (`returning_order.py`).
     - `unique` has the key columns of an upsert. Of several rows with the same key, the first wins.
     - `has_condition` says that the upsert's WHERE may skip other rows too.
-    - `dealt` is the row offset for round robin, so that a small load continues where the last one ended.
+    - `row_offset` is the row offset for round robin, so that a small load continues where the last one ended.
     - `is_batch` and `reads_tables` are as in `WriteTarget`.
     - `handed` is the select list of the user's query, if that reads only the caller's Arrow rows.
     """
@@ -50,7 +50,7 @@ class Load:
     identified_by: tuple[str, ...] = ()
     unique: tuple[str, ...] = ()
     has_condition: bool = False
-    dealt: int = 0
+    row_offset: int = 0
     is_batch: bool = False
     reads_tables: bool = True
     handed: str = ""

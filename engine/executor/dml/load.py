@@ -198,7 +198,7 @@ def _split_by_shard(
     With `placement`, the rows are also split by their shard inside a replication group, which then need not copy them
     again. Raises NoShardError.
     """
-    strategy, offset = job.table.strategy, job.dealt
+    strategy, offset = job.table.strategy, job.row_offset
     for batch in numbered:
         rows = batch.select(range(batch.num_columns - 1))
         if isinstance(strategy, SpreadStrategy):

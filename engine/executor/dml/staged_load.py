@@ -107,7 +107,7 @@ def _input_order(job: Load) -> str:
 
 def _round_robin_query(job: Load, strategy: SpreadStrategy) -> str:
     """Return the SQL of a bulk insert's rows, with an added column of round-robin shard numbers."""
-    number = f"(system.main.row_number() OVER () - 1 + {job.dealt}) % {strategy.shard_count}"
+    number = f"(system.main.row_number() OVER () - 1 + {job.row_offset}) % {strategy.shard_count}"
     return f"SELECT *, CAST({number} AS USMALLINT) AS {SHARD} FROM ({job.query}\n)"
 
 

@@ -129,7 +129,7 @@ class ExpressionReader:
             return at
         if following == "(" and token in ("CAST", "TRY_CAST", "unnest", "GROUPING"):
             items.append(self._special(token, tokens.inside(at + 1)))
-            return tokens.behind(at + 1)
+            return tokens.after(at + 1)
         if token == "COLLATE":
             return self._collated(at + 1, items)
         if token == "(":
@@ -139,14 +139,14 @@ class ExpressionReader:
         elif token in ("[", "{"):
             inner = _spaced(self._items(tokens.inside(at)))
             subject = [items.pop()] if items and not isinstance(items[-1], str) else []
-            items.append(term("", *subject, token, *inner, tokens[tokens.behind(at) - 1]))
+            items.append(term("", *subject, token, *inner, tokens[tokens.after(at) - 1]))
         elif token == "__mark_join_marker" and self.mark is not None:
             items.append(self.mark)
         elif _LITERAL.match(token) and "IS" not in (tokens[at - 1], tokens[at - 2]):
             items.append(term("literal", token))
         else:
             items.append(token)
-        return tokens.behind(at)
+        return tokens.after(at)
 
     def _parenthesis(self, at: int, items: list[Item]) -> None:
         """Parse the parentheses at `at` into `items`, as an IN list, a call's arguments or a subexpression.
@@ -204,12 +204,12 @@ class ExpressionReader:
         """Parse the call whose function name is at `at`, and return it with the next index."""
         tokens = self._tokens
         name, function = unquoted(tokens[at]), self.function_name(tokens[at])
-        end, condition = tokens.behind(at + 1), None
+        end, condition = tokens.after(at + 1), None
         if tokens[end] == "FILTER":
             start, stop = tokens.inside(end + 1)
             condition, end = (start + 1, stop), stop + 1
         if tokens[end] == "OVER":
-            return self._window(name, function, at + 1, end + 1), tokens.behind(end + 1)
+            return self._window(name, function, at + 1, end + 1), tokens.after(end + 1)
         known = self._functions.get(name)
         if name in AGGREGATES or (known is not None and known.kind == "aggregate"):
             suffix = " EXPORT_STATE" if tokens[end] == "EXPORT_STATE" else ""
@@ -269,7 +269,7 @@ class ExpressionReader:
             end = next(tokens.find((start, stop), ("ORDER", "ROWS", "RANGE", "GROUPS")), stop)
             partition = self.read_list((start + 2, end))
         pieces = [f"{function}(", *_spaced(self._items(tokens.inside(arguments))), ") "]
-        call = term(name, *pieces, *_spaced(self._items((tokens.behind(arguments), stop + 1))))
+        call = term(name, *pieces, *_spaced(self._items((tokens.after(arguments), stop + 1))))
         is_number = name in ("row_number", "rank", "dense_rank", "count")
         column = self._columns.new(name, "BIGINT" if is_number else self.type_of(call))
         self.extracted.windows.setdefault(partition, {})[column] = call

@@ -150,13 +150,13 @@ class _Reader:
         """Parse the anchor and the recursive step of a CTE into a recursive `SetOperation` with its columns."""
         tokens = self._tokens
         anchor = self._query(tokens.inside(span[0]))
-        step = next(tokens.find((tokens.behind(span[0]), span[1]), ("(",)))
-        if tokens.behind(step) != span[1]:
-            raise tokens.unexpected(tokens.behind(step))
+        step = next(tokens.find((tokens.after(span[0]), span[1]), ("(",)))
+        if tokens.after(step) != span[1]:
+            raise tokens.unexpected(tokens.after(step))
         self._visible[written] = name, anchor[1]
         branches = anchor, self._query(tokens.inside(step))
         outputs = tuple(map(self._columns.like, anchor[1]))
-        operation = tokens.text((tokens.behind(span[0]), step))
+        operation = tokens.text((tokens.after(span[0]), step))
         return SetOperation(operation, outputs, branches, f"WITH RECURSIVE {name}{head} AS", name), outputs
 
     def _set_operation(self, span: Span) -> Relation:
@@ -167,8 +167,8 @@ class _Reader:
         """
         tokens = self._tokens
         starts = list(tokens.find(span, ("(",)))
-        words = {tokens.text((tokens.behind(one), other)) for one, other in pairwise(starts)}
-        if starts[:1] != [span[0]] or tokens.behind(starts[-1]) != span[1] or len(words) > 1:
+        words = {tokens.text((tokens.after(one), other)) for one, other in pairwise(starts)}
+        if starts[:1] != [span[0]] or tokens.after(starts[-1]) != span[1] or len(words) > 1:
             raise tokens.unexpected(span[0])
         operation, branches = words.pop() if words else UNION_ALL, []
         while starts:
@@ -218,7 +218,7 @@ class _Reader:
         if tokens[at] == "DISTINCT":
             if tokens[at + 1] != "ON":
                 raise tokens.unexpected(at)
-            keys, at = expressions.read_list(tokens.inside(at + 2)), tokens.behind(at + 2)
+            keys, at = expressions.read_list(tokens.inside(at + 2)), tokens.after(at + 2)
         order = expressions.read_list(clauses["ORDER"]) if "ORDER" in clauses else ()
         values, outputs = self._select_list((at, end))
         if "GROUP" in clauses or extracted.aggregates:
@@ -303,7 +303,7 @@ class _Reader:
         word = next(tokens.find((at, end), ("JOIN",)), None)
         if word is None:
             raise tokens.unexpected(at)
-        right_start = tokens.behind(word + 2) if tokens[word + 1] == "BY" else word + 1
+        right_start = tokens.after(word + 2) if tokens[word + 1] == "BY" else word + 1
         words = tokens.text((at, right_start)).replace("BY(", "BY (").replace("CROSS", "INNER")
         # Right and full ASOF joins are left to the fallback: DuckDB is no reliable oracle for them (docs/limits.md).
         if words not in {*JoinKind, "RIGHT JOIN"}:
@@ -314,7 +314,7 @@ class _Reader:
             found = operands("AND", self._expressions.read(tokens.inside(at + 1)))
             conditions, at = (
                 tuple(one for one in found if one != term("literal", "TRUE")),
-                tokens.behind(at + 1),
+                tokens.after(at + 1),
             )
         if isinstance(right, Source) and right.relation.columns:
             if words != JoinKind.INNER or not right.relation.columns <= left.columns:
@@ -330,8 +330,8 @@ class _Reader:
     def _relation(self, at: int) -> tuple[Node, int]:
         """Parse the relation at `at`, bring its alias into scope, and return it with the next index."""
         tokens = self._tokens
-        if tokens[at] == "(" and tokens[tokens.behind(at)] != "AS":
-            return self._from(tokens.inside(at)), tokens.behind(at)
+        if tokens[at] == "(" and tokens[tokens.after(at)] != "AS":
+            return self._from(tokens.inside(at)), tokens.after(at)
         alias = next(tokens.find((at, tokens.count), ("AS",))) + 1
         names = [tokens[start] for start, _ in tokens.split(tokens.inside(alias + 1))]
         if tokens[at] == "(":
@@ -345,7 +345,7 @@ class _Reader:
         if len(names) != len(outputs):
             raise tokens.unexpected(alias)
         self._expressions.scope[tokens[alias]] = dict(zip(names, outputs, strict=True))
-        return node, tokens.behind(alias + 1)
+        return node, tokens.after(alias + 1)
 
     def _table_function(self, at: int, end: int, count: int) -> Relation:
         """Parse a table function call into a source with typed columns. Unless pure, it runs at the coordinator."""
@@ -356,7 +356,7 @@ class _Reader:
             name,
             f"{SYSTEM}.main.{tokens[at]}(",
             *separated(", ", self._expressions.read_list(tokens.inside(at + 1))),
-            f") {tokens.text((tokens.behind(at + 1), end))}".rstrip(),
+            f") {tokens.text((tokens.after(at + 1), end))}".rstrip(),
             traits=Trait.NONE if is_pure else Trait.PINNED,
         )
         types = self._environment.types(type_probe_sql(call, "FROM {1}, {0}"), is_constant=is_pure)[-count:]

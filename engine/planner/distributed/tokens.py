@@ -41,7 +41,7 @@ class Tokens:
     def __getitem__(self, at: int) -> str:
         return self.texts[at]
 
-    def behind(self, at: int) -> int:
+    def after(self, at: int) -> int:
         """Return the index after a token or, if it opens a bracket, after the closing bracket."""
         return self._closing.get(at, at) + 1
 

@@ -169,7 +169,7 @@ def _sides_of(analysis: Analysis, select: exp.Select, join: Join, aggregates: li
         outside=outside,
         within=[condition for condition, refs in join.conditions if refs <= inside],
         across=[condition for condition in across if isinstance(condition, exp.EQ)],
-        beside=outside_conditions,
+        outer_filters=outside_conditions,
         is_optional=join.optional is not None,
     )
 

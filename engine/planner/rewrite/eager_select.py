@@ -20,15 +20,15 @@ from .names import fresh_name, owning_table
 class Sides:
     """`Sides` splits a join into the `inside` tables, which are aggregated first, and the `outside` tables.
 
-    `within` and `beside` are the conditions on the inside and outside, and `across` the equalities between them. With
-    `is_optional`, the inside is the right side of a LEFT JOIN on `across`; otherwise the join is inner.
+    `within` and `outer_filters` are the conditions on the inside and outside, and `across` the equalities between them.
+    With `is_optional`, the inside is the right side of a LEFT JOIN on `across`; otherwise the join is inner.
     """
 
     inside: list[TableRef]
     outside: list[TableRef]
     within: list[exp.Expr]
     across: list[exp.EQ]
-    beside: list[exp.Expr]
+    outer_filters: list[exp.Expr]
     is_optional: bool
 
 
@@ -81,7 +81,7 @@ def merged_select(
         rewritten.append("joins", exp.Join(this=derived, side="LEFT", on=across))
     else:
         rewritten.append("joins", exp.Join(this=derived))
-        rewritten.set("where", exp.Where(this=exp.and_(*sides.beside, across)))
+        rewritten.set("where", exp.Where(this=exp.and_(*sides.outer_filters, across)))
     return rewritten
 
 

@@ -97,13 +97,13 @@ document.addEventListener("pointermove", ({ target, clientX }) => {
   const { unit, slots, ends, step, lines } = JSON.parse(drawing.dataset.chart);
   const { left, width } = drawing.getBoundingClientRect();
   const back = Math.round((1 - (clientX - left) / width) * (slots - 1));
-  const told = Object.entries(lines).map(([name, values]) => `${values.at(-1 - back) ?? "–"} ${name}`);
+  const labels = Object.entries(lines).map(([name, values]) => `${values.at(-1 - back) ?? "–"} ${name}`);
   const output = drawing.querySelector("output") ?? drawing.appendChild(document.createElement("output"));
   const place = 1 - back / (slots - 1);
   output.className = place < 0.3 ? "left" : place > 0.7 ? "right" : "middle";
   output.style.left = `${place * 100}%`;
   const text = document.createElement("span");
-  text.textContent = `${clock(new Date(ends - back * step))}: ${told.join(", ")} ${unit && `(${unit})`}`;
+  text.textContent = `${clock(new Date(ends - back * step))}: ${labels.join(", ")} ${unit && `(${unit})`}`;
   output.replaceChildren(text);
 });
 

@@ -221,7 +221,7 @@ def test_an_unknown_database_is_told(database: Database) -> None:
     "host", ["127.0.0.1", "127.1.2.3", "::1", "[::1]", "localhost", "/run/duckraft.sock"]
 )
 def test_this_machine_alone_needs_no_users(host: str) -> None:
-    check_exposure([host], has_users=False, told=False)
+    check_exposure([host], has_users=False, is_intended=False)
 
 
 @pytest.mark.parametrize(
@@ -229,9 +229,9 @@ def test_this_machine_alone_needs_no_users(host: str) -> None:
 )
 def test_other_machines_come_in_only_where_there_are_users_or_it_is_told(host: str) -> None:
     with pytest.raises(ProgrammingError, match="no users are defined"):
-        check_exposure(["127.0.0.1", host], has_users=False, told=False)
-    check_exposure([host], has_users=True, told=False)
-    check_exposure([host], has_users=False, told=True)
+        check_exposure(["127.0.0.1", host], has_users=False, is_intended=False)
+    check_exposure([host], has_users=True, is_intended=False)
+    check_exposure([host], has_users=False, is_intended=True)
 
 
 def test_the_audit_log_has_who_did_what_and_how_it_went(tmp_path: Path) -> None:
