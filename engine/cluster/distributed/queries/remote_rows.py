@@ -192,7 +192,7 @@ def _error_position(context: Context, statement: Statement, parameters: Paramete
     try:
         yield
     except ProgrammingError as error:
-        parts = statement.insert
+        parts = statement.numbered.insert
         if parts is None or parts.is_values or parts.prefix:
             raise
         query = ComposedSql(((parts.query, parts.body_start + parts.body.rindex(parts.query)),))
