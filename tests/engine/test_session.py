@@ -84,7 +84,7 @@ def test_errors_have_a_state_and_a_position_in_the_users_text(
 ) -> None:
     error = error_of(session, sql)
     if sqlstate is not None:
-        assert (error.sqlstate, error.message) == (sqlstate, error.message)
+        assert error.sqlstate == sqlstate, error.message
     if at is not None:
         assert error.position == sql.index(at) + 1
     if error.position is not None:

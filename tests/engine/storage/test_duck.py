@@ -56,7 +56,7 @@ def test_exceptions_become_errors(
     with pytest.raises(kind) as caught:
         duck.rows(duck_cursor, sql)
     error = caught.value
-    assert (error.sqlstate, error.message) == (sqlstate, error.message)
+    assert error.sqlstate == sqlstate, error.message
     assert "{" not in error.message
     if at is not None:
         assert error.position == sql.index(at) + 1

@@ -161,7 +161,7 @@ def fill_with_view(session: Session) -> None:
 def test_an_error_changes_no_shard(database: Database, session: Session, sql: str, sqlstate: str) -> None:
     before, catalog = contents(database), database.catalog
     error = error_of(session, sql)
-    assert (error.sqlstate, error.message) == (sqlstate, error.message)
+    assert error.sqlstate == sqlstate, error.message
     after = database.catalog
     if catalog.grouped and sqlstate in (
         "23505",

@@ -70,7 +70,7 @@ def test_a_key_that_cannot_be_is_refused_at_its_place(
     session.execute("CREATE TABLE sharded (id INT PRIMARY KEY) SHARD BY HASH (id)")
     before = database.catalog
     error = error_of(session, f"CREATE TABLE t ({columns})")
-    assert (error.sqlstate, error.message) == (sqlstate, error.message)
+    assert error.sqlstate == sqlstate, error.message
     assert error.position is not None or sqlstate == "42710"
     assert database.catalog == before
 

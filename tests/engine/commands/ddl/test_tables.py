@@ -115,7 +115,7 @@ def test_an_error_changes_nothing(database: Database, session: Session, sql: str
     session.execute("CREATE TEMP TABLE mine (a INT)")
     before, tables = contents(database), database.catalog.tables.keys()
     error = error_of(session, sql)
-    assert (error.sqlstate, error.message) == (sqlstate, error.message)
+    assert error.sqlstate == sqlstate, error.message
     assert "__duckraft" not in error.message
     assert "\x1f" not in error.message
     assert (contents(database), database.catalog.tables.keys()) == (before, tables)

@@ -102,7 +102,7 @@ def test_what_cannot_be_changes_nothing(
 ) -> None:
     before = database.catalog.tables
     error = error_of(session, sql)
-    assert (error.sqlstate, error.message) == (sqlstate, error.message)
+    assert error.sqlstate == sqlstate, error.message
     assert database.catalog.tables == before
 
 

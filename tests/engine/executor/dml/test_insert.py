@@ -155,7 +155,7 @@ def test_an_error_leaves_every_shard_as_it_was(
     session.execute("INSERT INTO t (k) VALUES (1), (2), (3), (4), (5)")
     before = contents(database)
     error = error_of(session, sql)
-    assert (error.sqlstate, error.message) == (sqlstate, error.message)
+    assert error.sqlstate == sqlstate, error.message
     assert "__duckraft" not in error.message
     assert contents(database) == before
     assert session.execute("INSERT INTO t (k) VALUES (6), (7), (8)").rowcount == 3
