@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sys
 import textwrap
 from collections.abc import Sequence
@@ -161,7 +162,8 @@ class TerminalPage:
         """Print rows as a table that fits the terminal, followed by `...` if more were omitted."""
         from rich.text import Text
 
-        text = table_text(columns, rows, self._console.width)
+        # The table's footer would count only these rows. `outcome` prints the total.
+        text = re.sub(r"\n\(\d+ rows?\)$", "", table_text(columns, rows, self._console.width))
         self._console.print(Text(text.rstrip("\n") + ("\n ..." if more else "")), soft_wrap=True)
 
     def outcome(self, text: str) -> None:

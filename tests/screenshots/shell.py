@@ -103,7 +103,7 @@ def _progress(node: Node, folder: Path) -> None:
 
 
 def _tour(folder: Path) -> None:
-    with Terminal("tour", "--chapter", "6", "--chapter", "7", state=folder, lines=40) as terminal:
+    with Terminal("tour", "--chapter", "6", "--chapter", "7", state=folder, lines=64) as terminal:
         terminal.wait_for("Enter for the next chapter")
         _save_screenshot(terminal, "tour")
         terminal.send(CTRL_C)

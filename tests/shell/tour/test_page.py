@@ -56,6 +56,7 @@ def test_a_terminal_page_has_everything_too(monkeypatch: pytest.MonkeyPatch) -> 
         "2 rows",
     ):
         assert part in text
+    assert text.count("2 rows") == 1
 
 
 def test_no_colour_means_a_plain_page(monkeypatch: pytest.MonkeyPatch) -> None:
