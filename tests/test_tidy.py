@@ -6,6 +6,7 @@ Each rule is a function from a file to its offences, so that the tests at the en
 from __future__ import annotations
 
 import ast
+import pkgutil
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -468,3 +469,10 @@ def test_imports_never_go_in_a_circle() -> None:
 
 def test_tests_that_are_listed_exist() -> None:
     assert sorted(path for path in BEYOND_ONE_MODULE if not (ROOT / path).is_file()) == []
+
+
+def test_names_that_tests_patch_by_path_exist() -> None:
+    """A rename misses these strings, and a sampled slow test may not notice for many runs."""
+    for file in PYTHON:
+        for path in re.findall(r'(?:setattr|patch)\(\s*"(duckraft\.[\w.]+)"', file.text):
+            pkgutil.resolve_name(path)

@@ -213,7 +213,7 @@ def test_a_copy_of_the_database_that_was_not_whole_yet_is_no_older_one(
         raise KeyboardInterrupt
 
     with monkeypatch.context() as patched:
-        patched.setattr("duckraft.proxy.node.data_replica.Data.catch_up", interrupt)
+        patched.setattr("duckraft.proxy.node.data_replica.DataReplica.catch_up", interrupt)
         with pytest.raises(KeyboardInterrupt):
             nodes.start("n3")
     assert nodes.start("n3").data.journal.driver.status().membership.voters == {1, 2, 3}
