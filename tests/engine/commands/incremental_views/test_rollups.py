@@ -6,7 +6,7 @@ import pytest
 
 from duckraft.engine.commands import jobs, ttl
 from duckraft.engine.database import Database
-from duckraft.engine.errors import Error
+from duckraft.engine.errors import DeadlockError, Error
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.restore import restore
 from tests.engine.executor.support import until
@@ -46,15 +46,28 @@ def expire(session):
     until(lambda: len(rows(session, "FROM t")) == 5)
 
 
+def read_serializable(session, relation):
+    """Read a relation, retrying if the read locks deadlock with a background job's writes."""
+    for _ in range(5):
+        rows(session, "BEGIN ISOLATION LEVEL SERIALIZABLE")
+        try:
+            found = rows_as_text(session, relation)
+        except DeadlockError:
+            rows(session, "ROLLBACK")
+        else:
+            rows(session, "COMMIT")
+            return found
+    pytest.fail("every attempt deadlocked")
+
+
 def test_expired_rows_stay_counted_and_deleted_rows_do_not(database, session):
     create(fill(session), KEPT, TOTALS.format("t"))
     expire(session)
     rows(session, *(f"DELETE FROM {table} WHERE id = 16" for table in ("t", "whole")))
     assert_current(session, "m", TOTALS.format("whole"))
     assert rows(session, "SELECT count(*) FROM t") == [(4,)]
-    rows(session, "ALTER TABLE t ADD other INT", "BEGIN ISOLATION LEVEL SERIALIZABLE")
-    assert rows_as_text(session, "m") == rows_as_text(session, f"({TOTALS.format('whole')})")
-    rows(session, "COMMIT")
+    rows(session, "ALTER TABLE t ADD other INT")
+    assert read_serializable(session, "m") == rows_as_text(session, f"({TOTALS.format('whole')})")
     for sql in ("ALTER TABLE t RENAME TO u", "ALTER TABLE t ALTER v TYPE DOUBLE"):
         with pytest.raises(Error, match="m_expired"):
             rows(session, sql)
