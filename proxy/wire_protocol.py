@@ -46,7 +46,7 @@ class WireProtocol(Generic[M]):
         """Return the messages that these bytes complete. Runs in the event loop. Raises errors.Error."""
         raise NotImplementedError
 
-    def handle_urgent(self, message: M) -> bool:  # noqa: ARG002  (for those who take some)
+    def handle_urgent(self, message: M) -> bool:  # noqa: ARG002  (subclasses use it)
         """Handle a message at once if it must bypass the queue, and return whether it did. Runs in the event loop."""
         return False
 

@@ -52,7 +52,7 @@ class _ValuesRelation(Relation):
     def __len__(self) -> int:
         return len(self._stored_rows)
 
-    def _describe_columns(self, query: Query) -> Sequence[Column]:  # noqa: ARG002  (there is only its own)
+    def _describe_columns(self, query: Query) -> Sequence[Column]:  # noqa: ARG002  (the columns are already known)
         """Return the columns of the stored result, without asking the database."""
         return self._stored_columns
 
@@ -77,7 +77,7 @@ class _ArrowRelation(Relation):
     def __len__(self) -> int:
         return len(self._stored_rows)
 
-    def _describe_columns(self, query: Query) -> Sequence[Column]:  # noqa: ARG002  (there is only its own)
+    def _describe_columns(self, query: Query) -> Sequence[Column]:  # noqa: ARG002  (the columns are already known)
         """Return the columns of the stored result, without asking the database."""
         return self._stored_columns
 

@@ -187,6 +187,6 @@ def test_several_tables_and_schemas_are_dropped_at_once(
     assert definitions(groups) == [[], [], []]
 
 
-def test_upkeep_goes_to_each_group(session: Session) -> None:
+def test_maintenance_statements_are_accepted(session: Session) -> None:
     for sql in ("VACUUM t", "ANALYZE t", "VACUUM ANALYZE t", "CHECKPOINT"):
         session.execute(sql)
