@@ -35,6 +35,22 @@ class Column:
     enum: tuple[str, ...] = ()
 
 
+def fold(name: str) -> str:
+    """Return the form in which DuckDB compares names: only A to Z are lowercased, so `Ä` and `ä` differ.
+
+    Every name that DuckDB resolves is folded by this function. Roles, settings, databases, groups, subscriptions and
+    alerts are known to duckraft alone, and ignore the case of all letters.
+    """
+    if name.isascii():
+        return name.lower()
+    return name.encode(errors="surrogatepass").lower().decode(errors="surrogatepass")
+
+
+def fold_sql(expression: str) -> str:
+    """Return SQL that applies `fold` to the value of an SQL expression."""
+    return f"system.main.translate({expression}, 'ABCDEFGHIJKLMNOPQRSTUVWXYZ', 'abcdefghijklmnopqrstuvwxyz')"
+
+
 def quote_identifier(name: str) -> str:
     """Return `name` as a quoted SQL identifier."""
     return '"' + name.replace('"', '""') + '"'

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from ..lazy import dataclass
 from ..parser.constraints import substitute_columns
-from ..types import quote_identifier
+from ..types import fold, quote_identifier
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +40,7 @@ class RowSecurity:
 
     def find(self, name: str) -> Policy | None:
         """Return the policy of this name, ignoring case, or None."""
-        return next((one for one in self.policies if one.name.lower() == name.lower()), None)
+        return next((one for one in self.policies if fold(one.name) == fold(name)), None)
 
     def replacing(self, old: Policy | None, new: Policy | None) -> RowSecurity:
         """Return a copy without the policy `old` and with the policy `new`. Either may be None."""

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 
 from ..errors import ProgrammingError
 from ..lazy import dataclass
+from ..types import fold
 from .policies import RowSecurity
 from .privileges import Privilege, TablePrivilege
 
@@ -462,7 +463,7 @@ class Access:
 
 def column_of(table: Object, name: str) -> Object:
     """Return the (kind, schema, table) key under which a column's grants are stored."""
-    return COLUMN + name.lower(), *table[1:]
+    return COLUMN + fold(name), *table[1:]
 
 
 def _table_key(target: Object) -> Object:

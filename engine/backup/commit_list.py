@@ -21,6 +21,7 @@ from ..parser.timestamps import datetime_of
 from ..storage.archive.changes import Commit
 from ..storage.archive.timeline import Timeline
 from ..storage.operations import RUN_PREPARED, Operation, StoredParts
+from ..types import fold
 from .log_scan import changes_in
 
 _Key = tuple[str, str]
@@ -43,7 +44,7 @@ def last_commits(
 
     `table`, if given, selects those that changed it. Large transactions spill to `scratch`. Raises errors.Error.
     """
-    wanted = None if table is None else (table[0].lower(), table[1].lower())
+    wanted = None if table is None else (fold(table[0]), fold(table[1]))
     found: deque[CommitInfo] = deque(maxlen=limit)
     for timeline in timelines:
         segments = [one for one in timeline.segments() if one.until_us >= since_us]
@@ -100,7 +101,7 @@ def _key(name: tuple[str, ...] | None) -> _Key | None:
     """Normalize a logged table name to a lowercase (schema, name), or return None if there is no name."""
     if not name:
         return None
-    *qualifiers, last = (part.lower() for part in name)
+    *qualifiers, last = (fold(part) for part in name)
     schema = (
         qualifiers[-1]
         if qualifiers and qualifiers[-1] != "memory" and not qualifiers[-1].startswith("duckraft_")

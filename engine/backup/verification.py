@@ -23,6 +23,7 @@ from ..parser.mentions import identifiers
 from ..parser.timestamps import datetime_of
 from ..storage.archive.timeline import BaseBackup, Timeline
 from ..storage.checksum import Checksums, TablePart
+from ..types import fold
 from .archiver import Archiver
 from .point_in_time import Target
 from .scratch_database import scratch_database
@@ -104,7 +105,7 @@ def _tables_under_ddl(catalog: Catalog) -> set[str]:
 
 def _compare(base: BaseBackup, found: Checksums, expected: Checksums, under_ddl: set[str]) -> None:
     """Raise LogDamagedError if restored checksums differ from the live ones, except for `under_ddl` tables."""
-    parts = (part for part in sorted({*found, *expected}) if part.table.lower() not in under_ddl)
+    parts = (part for part in sorted({*found, *expected}) if fold(part.table) not in under_ddl)
     differing = [part for part in parts if found.get(part) != expected.get(part)]
     if differing:
         lines = [_difference(part, found, expected) for part in differing[:_MAX_DIFFERENCES]]

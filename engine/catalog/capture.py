@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from ..lazy import dataclass
 from ..parser.subscribe import format_table_name, parse_names
-from ..types import Column
+from ..types import Column, fold
 
 if TYPE_CHECKING:
     from .model import Catalog, Table
@@ -68,7 +68,7 @@ def is_streamed(catalog: Catalog, key: Key) -> bool:
 @lru_cache(16)
 def streamed_keys(setting: str) -> frozenset[Key]:
     """Parse a comma-separated list of table names into lowercase (schema, name) pairs. Raises ProgrammingError."""
-    names = [[part.lower() for part in ("main", *name)] for name in parse_names(setting)]
+    names = [[fold(part) for part in ("main", *name)] for name in parse_names(setting)]
     return frozenset((name[-2], name[-1]) for name in names)
 
 

@@ -24,7 +24,7 @@ from ..sharding import (
     Strategy,
     from_json,
 )
-from ..types import Column
+from ..types import Column, fold
 from .colocation import are_equivalent
 from .model import REFERENCE_SHARD, Catalog, Table
 
@@ -68,7 +68,7 @@ def strategy_for(
 
     `other` is the table that COLOCATE WITH names. Raises ProgrammingError or NotSupportedError.
     """
-    columns = {column.name.lower(): column for column in shape.columns}
+    columns = {fold(column.name): column for column in shape.columns}
     key = tuple(_key_column(name, columns, clause) for name in clause.columns)
     if other is not None:
         return _colocated_strategy(other, clause, key, shape)
@@ -123,13 +123,13 @@ def placements_for(
 
 def with_renamed_key(strategy: Strategy, old: str, new: str) -> Strategy:
     """Return a table's strategy after one of its columns is renamed."""
-    kind = next((column.type for column in strategy.key if column.name.lower() == old.lower()), None)
+    kind = next((column.type for column in strategy.key if fold(column.name) == fold(old)), None)
     return strategy if kind is None else with_key_column(strategy, old, KeyColumn(new, kind))
 
 
 def with_key_column(strategy: Strategy, name: str, new: KeyColumn) -> Strategy:
     """Return a strategy with one key column replaced."""
-    key = [new if column.name.lower() == name.lower() else column for column in strategy.key]
+    key = [new if fold(column.name) == fold(name) else column for column in strategy.key]
     return from_json({**strategy.to_json(), "key": [[column.name, column.type] for column in key]})
 
 
@@ -140,9 +140,9 @@ def check_keys(shape: Shape, strategy: Strategy, position: int | None) -> None:
     """
     if strategy.kind == "reference":
         return
-    shard_key = {column.name.lower() for column in strategy.key}
+    shard_key = {fold(column.name) for column in strategy.key}
     for key in shape.keys:
-        if not shard_key or not shard_key <= {name.lower() for name in key}:
+        if not shard_key or not shard_key <= {fold(name) for name in key}:
             by = f"the shard key ({', '.join(column.name for column in strategy.key)})"
             raise NotSupportedError(
                 f"unique key ({', '.join(key)}) does not contain {(by if shard_key else 'a shard key')}, so "
@@ -154,8 +154,8 @@ def check_keys(shape: Shape, strategy: Strategy, position: int | None) -> None:
 
 def _default(shape: Shape, shards: int) -> Strategy:
     """Return the default strategy: a hash of the primary key, or round robin without one."""
-    types = {column.name.lower(): column for column in shape.columns}
-    key = tuple(KeyColumn(types[name.lower()].name, types[name.lower()].type) for name in shape.primary_key)
+    types = {fold(column.name): column for column in shape.columns}
+    key = tuple(KeyColumn(types[fold(name)].name, types[fold(name)].type) for name in shape.primary_key)
     return HashStrategy(key, shards) if key else SpreadStrategy(shards)
 
 
@@ -185,7 +185,7 @@ def _colocated_strategy(
             position=clause.position,
         )
     if not key:
-        columns = {column.name.lower(): column for column in shape.columns}
+        columns = {fold(column.name): column for column in shape.columns}
         key = tuple(_key_column(name, columns, clause) for name in other.shard_key)
     other_types = [column.type for column in other.strategy.key]
     if [column.type for column in key] != other_types:
@@ -222,7 +222,7 @@ def _colocated_strategy(
 
 def _key_column(name: str, columns: dict[str, Column], clause: ShardClause) -> KeyColumn:
     """Return the name and type of a shard key column. Raises ProgrammingError (42703) if it is unknown."""
-    column = columns.get(name.lower())
+    column = columns.get(fold(name))
     if column is None:
         raise ProgrammingError(
             f'shard key column "{name}" is not a column of the table',

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from ..access.roles import COLUMN, NEW_SEQUENCES, NEW_TABLES, RELATION
+from ..types import fold
 from .model import Catalog
 
 
@@ -27,7 +28,7 @@ def with_dependents(catalog: Catalog, before: Catalog, creator: str = "") -> Cat
     columns = (one for one in access.grants if one[0].startswith(COLUMN))
     for key in {one[1:] for one in (*columns, *access.row_security)}:
         if (was := before.listed_table(*key)) and (now := catalog.listed_table(*key)):
-            names = ([column.name.lower() for column in table.columns] for table in (was, now))
+            names = ([fold(column.name) for column in table.columns] for table in (was, now))
             access = access.with_columns((RELATION, *key), *names)
     old, new = before.objects(), catalog.objects()
     gone, added = old - new, new - old

@@ -17,7 +17,7 @@ from ..access.roles import RELATION, Access, Object
 from ..errors import InternalError
 from ..lazy import dataclass
 from ..parser.sort_keys import SortKey
-from ..types import Column, quote_identifier, quote_string
+from ..types import Column, fold, quote_identifier, quote_string
 from .alert_rules import AlertRules
 from .archive_settings import ArchiveSettings
 from .capture import SCHEMA
@@ -66,7 +66,7 @@ class ForeignKey:
     @property
     def parent_key(self) -> tuple[str, str]:
         """Return the lowercase (schema, name) of the referenced table."""
-        return (self.parent[0].lower(), self.parent[1].lower())
+        return (fold(self.parent[0]), fold(self.parent[1]))
 
 
 class KeyKind(StrEnum):
@@ -151,7 +151,7 @@ class Table:
     @property
     def key(self) -> tuple[str, str]:
         """Return the catalog key, which is the lowercase (schema, name)."""
-        return (self.schema.lower(), self.name.lower())
+        return (fold(self.schema), fold(self.name))
 
     @property
     def is_reference(self) -> bool:
@@ -196,7 +196,7 @@ class Table:
 
     def index(self, name: str) -> TableIndex | None:
         """Return the index of this name, if the catalog has it."""
-        return next((one for one in self.indexes if one.name.lower() == name.lower()), None)
+        return next((one for one in self.indexes if fold(one.name) == fold(name)), None)
 
     def _is_local(self, key: UniqueKey) -> bool:
         """Return whether each shard can check a unique key alone: it is immediate and has the shard key.
@@ -210,8 +210,8 @@ class Table:
 
     def colocates(self, columns: Iterable[str]) -> bool:
         """Return whether rows that are equal in these columns are on the same shard."""
-        shard_key = {name.lower() for name in self.shard_key}
-        return self.is_reference or (bool(shard_key) and shard_key <= {name.lower() for name in columns})
+        shard_key = {fold(name) for name in self.shard_key}
+        return self.is_reference or (bool(shard_key) and shard_key <= {fold(name) for name in columns})
 
     @property
     def shard_numbers(self) -> tuple[int, ...]:
@@ -287,7 +287,7 @@ class Definition:
     @property
     def key(self) -> tuple[str, str, str]:
         """Return (kind, schema, name), with the names in lowercase."""
-        return (self.kind, self.schema.lower(), self.name.lower())
+        return (self.kind, fold(self.schema), fold(self.name))
 
 
 @dataclass(frozen=True, slots=True)
@@ -311,7 +311,7 @@ class Sequence:
     @property
     def key(self) -> tuple[str, str]:
         """Return the lowercase (schema, name)."""
-        return (self.schema.lower(), self.name.lower())
+        return (fold(self.schema), fold(self.name))
 
 
 @dataclass(frozen=True, slots=True)
@@ -331,7 +331,7 @@ class Comment:
     @property
     def key(self) -> tuple[str, str, str, str]:
         """Return (kind, schema, name, column), with the names in lowercase."""
-        return (self.kind, self.schema.lower(), self.name.lower(), self.column.lower())
+        return (self.kind, fold(self.schema), fold(self.name), fold(self.column))
 
     @property
     def sql(self) -> str:
@@ -352,7 +352,7 @@ class Comment:
     def is_about(self, kind: str, schema: str, name: str) -> bool:
         """Return whether the comment is on this object or one of its columns."""
         kinds = (kind, "COLUMN") if kind == "VIEW" else (kind,)
-        return self.kind in kinds and self.key[1:3] == (schema.lower(), name.lower())
+        return self.kind in kinds and self.key[1:3] == (fold(schema), fold(name))
 
 
 @dataclass(frozen=True, slots=True)
@@ -435,13 +435,13 @@ class Catalog:
 
     def table(self, schema: str, name: str) -> Table | None:
         """Return the non-distributed table of this name, or None if missing or being created or dropped."""
-        found = self.tables.get((schema.lower(), name.lower()))
+        found = self.tables.get((fold(schema), fold(name)))
         return found if found is not None and found.state is TableState.READY else None
 
     def table_with_index(self, schema: str, name: str) -> Table | None:
         """Return the visible table with an index of this name that only the catalog records, or None."""
         indexed = (one for one in self.tables.values() if one.indexes and one.state is TableState.READY)
-        return next((one for one in indexed if one.key[0] == schema.lower() and one.index(name)), None)
+        return next((one for one in indexed if one.key[0] == fold(schema) and one.index(name)), None)
 
     def ready_tables(self) -> Iterator[Table]:
         """Yield the non-distributed tables, sorted by name, except those being created or dropped."""
@@ -449,7 +449,7 @@ class Catalog:
 
     def listed_table(self, schema: str, name: str) -> Table | None:
         """Return the visible table of this name, or None. A distributed table comes without placements."""
-        grouped = self.grouped.get((schema.lower(), name.lower()))
+        grouped = self.grouped.get((fold(schema), fold(name)))
         return self.table(schema, name) if grouped is None else grouped.table
 
     def table_of(self, key: tuple[str, str]) -> Table:
@@ -495,7 +495,7 @@ class Catalog:
 
     def sequence(self, schema: str, name: str) -> Sequence | None:
         """Return the sequence of this name, or None."""
-        key = (schema.lower(), name.lower())
+        key = (fold(schema), fold(name))
         return next((known for known in self.sequences if known.key == key), None)
 
     def with_sequence(self, sequence: Sequence) -> Catalog:
@@ -505,7 +505,7 @@ class Catalog:
 
     def without_sequence(self, schema: str, name: str) -> Catalog:
         """Return the next catalog version without a sequence and its comments."""
-        key = (schema.lower(), name.lower())
+        key = (fold(schema), fold(name))
         kept = tuple(known for known in self.sequences if known.key != key)
         return replace(self.without_comments("SEQUENCE", schema, name), sequences=kept)
 
@@ -584,6 +584,6 @@ class Catalog:
 
     def without_definition(self, kind: str, schema: str, name: str) -> Catalog:
         """Return the next catalog version without a view, macro, type, schema or trigger, or its comments."""
-        key = (kind, schema.lower(), name.lower())
+        key = (kind, fold(schema), fold(name))
         kept = tuple(known for known in self.definitions if known.key != key)
         return replace(self.without_comments(kind, schema, name), definitions=kept)

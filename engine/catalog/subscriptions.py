@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from ..lazy import dataclass, regex
+from ..types import fold
 
 ORIGINS = ("pg_replication", "origins")
 """This table stores the positions. PostgreSQL reserves the prefix, so no published schema can have the name."""
@@ -215,7 +216,7 @@ class MirroredTable:
     @property
     def key(self) -> tuple[str, str]:
         """Return the mirror table's lowercase (schema, name)."""
-        return (self.schema.lower(), self.name.lower())
+        return (fold(self.schema), fold(self.name))
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ from ..access.roles import RELATION, Object
 from ..errors import InternalError
 from ..lazy import dataclass
 from ..parser.triggers import TriggerParts, parse_trigger
-from ..types import quote_identifier
+from ..types import fold, quote_identifier
 from .model import Catalog, Definition
 
 TRIGGER = "TRIGGER"
@@ -31,7 +31,7 @@ class Trigger:
     @property
     def table(self) -> Object:
         """Return the table whose writes fire the trigger."""
-        return (RELATION, self.definition.schema.lower(), self.parts.table[-1].lower())
+        return (RELATION, fold(self.definition.schema), fold(self.parts.table[-1]))
 
     def __str__(self) -> str:
         return f'trigger "{self.parts.name}" on table "{self.parts.table[-1]}"'

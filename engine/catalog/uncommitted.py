@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ..lazy import dataclass
+from ..types import fold
 
 if TYPE_CHECKING:
     from .model import Catalog, Definition, Sequence, Table
@@ -36,7 +37,7 @@ class Image:
     @property
     def key(self) -> Key:
         """Return the table's lowercase (schema, name)."""
-        return (self.schema.lower(), self.name.lower())
+        return (fold(self.schema), fold(self.name))
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,7 +161,7 @@ def closed_names(catalog: Catalog) -> set[str]:
     sequences = {key for state in states for key in known ^ {one.key for one in state.sequences}}
     definitions = _changed_definitions(catalog)
     keys = closed_tables(catalog) | sequences | catalog.uncommitted.sequences_at(0).keys()
-    return {name for _, name in keys} | {one.name.lower() for one in definitions}
+    return {name for _, name in keys} | {fold(one.name) for one in definitions}
 
 
 def affects_only_locked_names(catalog: Catalog) -> bool:

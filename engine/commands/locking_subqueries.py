@@ -29,7 +29,7 @@ from ..parser.reader import Reader
 from ..parser.statement import Statement
 from ..parser.writable_ctes import DML_VERBS, prepend_ctes
 from ..sharding.values import sql_literal
-from ..types import Column, Parameters, Row, quote_identifier
+from ..types import Column, Parameters, Row, fold, quote_identifier
 from .transactions import own_transaction
 
 _KINDS = ROW_WRITES | {StatementKind.ROW_LOCKS}
@@ -97,12 +97,12 @@ class _Rows:
 
     def among(self, name: str) -> str | None:
         """Return `IN (…)` with a column's values, or None if there is no such column. `*` means the only column."""
-        names = [column.name.lower() for column in self.columns]
+        names = [fold(column.name) for column in self.columns]
         if name == "*" and len(names) == 1:
             name = names[0]
-        if name.lower() not in names:
+        if fold(name) not in names:
             return None
-        at = names.index(name.lower())
+        at = names.index(fold(name))
         return f" IN ({', '.join(_literal(row[at], self.columns[at]) for row in self.rows) or 'NULL'})"
 
 
@@ -134,10 +134,10 @@ def _preceding_ctes(reader: Reader, opening: int) -> str:
     if reader.word(0) != "WITH":
         return ""
     end = reader.find(1, "SELECT", *DML_VERBS) or reader.end
-    named = {lexeme.identifier.lower() for lexeme in reader.lexemes[opening : reader.closing(opening)]}
+    named = {fold(lexeme.identifier) for lexeme in reader.lexemes[opening : reader.closing(opening)]}
     before = [(first, last) for first, last in reader.listed(1, end) if last <= opening]
     if not any(
-        reader.lexemes[first + (reader.word(first) == "RECURSIVE")].identifier.lower() in named
+        fold(reader.lexemes[first + (reader.word(first) == "RECURSIVE")].identifier) in named
         for first, _ in before
     ):
         return ""
@@ -158,7 +158,7 @@ def _edits(reader: Reader, opening: int, closing: int, rows: _Rows) -> Iterator[
     yield lexemes[opening].end, lexemes[closing].start, rows.query()
     name = _relation_name(reader, opening, closing)
     for at in range(reader.end):
-        if not name or opening <= at <= closing or lexemes[at].identifier.lower() != name:
+        if not name or opening <= at <= closing or fold(lexemes[at].identifier) != name:
             continue
         if reader.symbol(at + 1) == ".":
             yield from _join_condition(reader, at, rows)
@@ -253,13 +253,11 @@ def _relation_name(reader: Reader, opening: int, closing: int) -> str:
         at = closing + 1 + (reader.word(closing + 1) == "AS")
     if at >= reader.end or reader.lexemes[at].kind is Kind.SYMBOL or reader.symbol(at + 1) == "(":
         return ""
-    name = reader.lexemes[at].identifier.lower()
+    name = fold(reader.lexemes[at].identifier)
     others = (
         index
         for index in range(reader.end)
-        if index != at
-        and reader.lexemes[index].identifier.lower() == name
-        and reader.symbol(index + 1) != "."
+        if index != at and fold(reader.lexemes[index].identifier) == name and reader.symbol(index + 1) != "."
     )
     is_read = all(
         (reader.word(index - 1) or reader.symbol(index - 1)) in ("FROM", "JOIN", "USING", ",")

@@ -30,7 +30,7 @@ from ..parser.clauses import parse_sort_change
 from ..parser.materialized import ViewStatement
 from ..parser.sort_keys import SortKey, sort_key_text
 from ..parser.statement import Statement
-from ..types import Parameters, quote_identifier
+from ..types import Parameters, fold, quote_identifier
 from .ddl.table_options import check_is_query
 
 
@@ -112,15 +112,15 @@ def _create(context: Context, parsed: ViewStatement) -> None:
 def _create_incremental(context: Context, parsed: ViewStatement, target: str) -> None:
     """Create a view, mark it as incremental and build its state. If the build fails, drop the view."""
     gateway, sql = context.gateway, parsed.view_sql
-    if (schema := gateway.schema_and_name(parsed.names[0])[0]).lower() != "main":
+    if fold(schema := gateway.schema_and_name(parsed.names[0])[0]) != "main":
         # A view searches its own schema first. Qualified names cannot later resolve to other tables.
         own = {
             name
             for kind, place, name in gateway.catalog.objects()
-            if (kind, place) == (RELATION, schema.lower())
+            if (kind, place) == (RELATION, fold(schema))
         }
         sql = sql.removesuffix(parsed.query) + qualified(
-            parsed.query, lambda name: schema if name.lower() in own else ""
+            parsed.query, lambda name: schema if fold(name) in own else ""
         )
     with atomic_block(context):
         context.run(sql).close()
@@ -199,7 +199,7 @@ def _check_reads_all_rows(context: Context, key: Key) -> None:
 def _incremental_view_key(context: Context, name: tuple[str, ...]) -> Key | None:
     """Return the key of the incremental view `name`, or None if it is not one."""
     schema, last = context.gateway.schema_and_name(name)
-    key = schema.lower(), last.lower()
+    key = fold(schema), fold(last)
     return key if context.gateway.catalog.options.get(key, TableOptions()).is_incremental else None
 
 
@@ -230,7 +230,7 @@ def _refresh(context: Context, table: Table, *, has_data: bool) -> int:
 def _exists(context: Context, name: tuple[str, ...]) -> bool:
     """Return whether the catalog has any table or view of this name."""
     gateway = context.gateway
-    key = ("VIEW", *(part.lower() for part in gateway.schema_and_name(name)))
+    key = ("VIEW", *(fold(part) for part in gateway.schema_and_name(name)))
     return gateway.find_listed(name) is not None or any(one.key == key for one in gateway.catalog.definitions)
 
 

@@ -41,7 +41,7 @@ from ..tasks import BLOCKING, Task, complete
 from ..transactions.distributed.names import PREFIX
 from ..transactions.prepared import Owner
 from ..transactions.transaction import State, Transaction
-from ..types import Column, Parameters
+from ..types import Column, Parameters, fold
 from . import settings
 
 _VERBS = {Savepoint: "SAVEPOINT", Release: "RELEASE", RollbackTo: "ROLLBACK TO"}
@@ -255,7 +255,7 @@ def _set_session(context: Context, modes: Modes) -> Result:
 def _set_constraints(context: Context, names: tuple[str, ...], *, deferred: bool) -> Result:
     """Run SET CONSTRAINTS, which has no effect outside a transaction."""
     keys = (key for table in context.gateway.catalog.listed_tables() for key in table.enforced_keys)
-    known = {key.name.lower(): key for key in sorted(keys, key=lambda key: key.deferrable)}
+    known = {fold(key.name): key for key in sorted(keys, key=lambda key: key.deferrable)}
     for name in names:
         if name not in known:
             raise ProgrammingError(f'constraint "{name}" does not exist', sqlstate="42704")

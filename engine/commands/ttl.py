@@ -18,7 +18,7 @@ from ..parser.edits import Edit, edited
 from ..parser.mentions import references_in
 from ..parser.references import ReferenceKind
 from ..storage.settings import BASELINE, current_overrides, without_time
-from ..types import quote_identifier, quote_string
+from ..types import fold, quote_identifier, quote_string
 
 if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
@@ -70,7 +70,7 @@ def _batch_condition(
 ) -> str | None:
     """Return an SQL condition for the next batch of the oldest expired rows, or None if none has expired."""
     name, column = user_table(table), quote_identifier(options.ttl_column)
-    kind = next(one.type for one in table.columns if one.name.lower() == options.ttl_column.lower())
+    kind = next(one.type for one in table.columns if fold(one.name) == fold(options.ttl_column))
     cutoff = f"now() - CAST({quote_string(options.ttl)} AS INTERVAL)"
     if "TIME ZONE" not in kind:  # A local time has expired only if it has in every zone that it may be from.
         local = ", ".join(f"timezone({quote_string(zone)}, {cutoff})" for zone in options.ttl_zones)

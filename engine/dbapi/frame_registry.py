@@ -20,14 +20,13 @@ from ..gateway.connections.transport import decoding_list, encoding_list
 from ..gateway.results.result import columns_of
 from ..gateway.results.row_source import ARROW_BATCH_ROWS
 from ..parser.classify import StatementKind
-from ..parser.names import folded
 from ..parser.statement import Statement
 from ..parser.target import name_of_target
 from ..session import Session
 from ..storage import duck
 from ..storage.conversion import converter
 from ..storage.rows import INPUT_ROWS
-from ..types import Column, quote_identifier
+from ..types import Column, fold, fold_sql, quote_identifier
 from . import variables
 from .registered import Registered, Relations
 from .sessions import AnySession
@@ -37,8 +36,8 @@ Frames = Mapping[str, Any]
 
 NO_ROWS = " WITH NO DATA"
 _DESCRIBES = re.compile(r"(?i)\s*describe\b")
-_TABLE_EXISTS_SQL = """
-SELECT 1 FROM information_schema.tables WHERE lower(table_name) = lower(?)
+_TABLE_EXISTS_SQL = f"""
+SELECT 1 FROM information_schema.tables WHERE {fold_sql("table_name")} = {fold_sql("?")}
 AND (table_catalog = 'temp' OR (table_catalog = current_database() AND table_schema = current_schema()))
 """
 _TYPES_SENT_AS_TEXT = re.compile(
@@ -68,15 +67,15 @@ class FrameRegistry:
             return found
         names = variables.sources(sql)
         for name in names:
-            view_frames = self._view_frames.get(folded(name), {})
+            view_frames = self._view_frames.get(fold(name), {})
             found = {**view_frames, **variables.caller_variables(view_frames), **found}
         if found:
             self.drop_exposed()
             free = self._session.undefined(list(found))
-            found = {name: found[name] for name in free if folded(name) not in self.relations}
+            found = {name: found[name] for name in free if fold(name) not in self.relations}
             _check_distinct_names(found)
         return found | {
-            name: self.relations[folded(name)].relation for name in names if folded(name) in self.relations
+            name: self.relations[fold(name)].relation for name in names if fold(name) in self.relations
         }
 
     def lend(self, sql: str, frames: Frames) -> str:
@@ -87,11 +86,11 @@ class FrameRegistry:
         statement = Statement(sql)
         _reject_stored_sql(statement, frames)
         _check_distinct_names(frames)
-        made = folded((name_of_target(sql) or ("",))[-1]) if statement.is_temporary else None
+        made = fold((name_of_target(sql) or ("",))[-1]) if statement.is_temporary else None
         has_rows = _DESCRIBES.match(sql) is None and not sql.endswith(NO_ROWS)
         for name, frame in frames.items():
             exposed_name = name
-            if folded(name) == made:
+            if fold(name) == made:
                 exposed_name = f"{name} of the caller"
                 sql = _with_renamed_source(statement, name, exposed_name)
             self.lent[exposed_name] = self._is_copied(frame)
@@ -113,15 +112,15 @@ class FrameRegistry:
             raise not_a_frame_error(frame)
         self.unregister(name)
         if variables.is_relation(frame):
-            self.relations[folded(name)] = Registered(frame, is_view=False)
+            self.relations[fold(name)] = Registered(frame, is_view=False)
         else:
             self._expose_frame(name, frame)
-            self._registered[folded(name)] = self._is_copied(frame)
+            self._registered[fold(name)] = self._is_copied(frame)
 
     def create_view(self, name: str, relation: object, *, replace: bool) -> None:
         """Register a relation as a view, refusing to shadow a database object. Raises errors.Error."""
         self.drop_exposed()
-        is_registered = folded(name) in self.relations or folded(name) in self._registered
+        is_registered = fold(name) in self.relations or fold(name) in self._registered
         is_taken = (
             not replace
             if is_registered
@@ -135,15 +134,15 @@ class FrameRegistry:
                 "another such view.",
             )
         self.unregister(name)
-        self.relations[folded(name)] = Registered(relation, is_view=True)
+        self.relations[fold(name)] = Registered(relation, is_view=True)
 
     def unregister(self, name: str) -> None:
         """Remove the DataFrame or relation that is registered under a name, if any. Raises errors.Error."""
         self.drop_exposed()
-        self.relations.pop(folded(name), None)
-        if folded(name) in self._registered:
-            self._remove(name, is_copy=self._registered[folded(name)])
-            del self._registered[folded(name)]
+        self.relations.pop(fold(name), None)
+        if fold(name) in self._registered:
+            self._remove(name, is_copy=self._registered[fold(name)])
+            del self._registered[fold(name)]
 
     def _is_copied(self, frame: object) -> bool:
         """Return whether a DataFrame must be copied to a temporary table: it is a stream, or the session is remote."""
@@ -177,8 +176,8 @@ def not_a_frame_error(value: object) -> ProgrammingError:
 
 def _check_distinct_names(frames: Frames) -> None:
     """Raise ProgrammingError (42710) if the names of two DataFrames differ only in case."""
-    names = list(map(folded, frames))
-    if alike := [name for name in frames if names.count(folded(name)) > 1]:
+    names = list(map(fold, frames))
+    if alike := [name for name in frames if names.count(fold(name)) > 1]:
         raise ProgrammingError(
             f"variable names are ambiguous because SQL is case-insensitive: {', '.join(alike)}",
             sqlstate="42710",
@@ -193,8 +192,8 @@ def _reject_stored_sql(statement: Statement, frames: Frames) -> None:
     """
     is_definition = statement.kind is StatementKind.CREATE_DEFINITION
     if is_definition and statement.is_temporary and statement.object_kind == "VIEW":
-        made = folded((statement.target or ("",))[-1])
-        if made not in map(folded, frames):
+        made = fold((statement.target or ("",))[-1])
+        if made not in map(fold, frames):
             return
     if is_definition or (statement.kind is StatementKind.PREPARED and statement.verb == "PREPARE"):
         name = next(iter(frames))

@@ -21,13 +21,12 @@ from ..gateway.results.result import Result
 from ..parser.classify import StatementKind
 from ..parser.lexer import significant
 from ..parser.mentions import references_in
-from ..parser.names import folded
 from ..parser.references import ReferenceKind
 from ..parser.statement import Statement
 from ..parser.target import name_of_target
 from ..session import Session
 from ..storage import duck
-from ..types import quote_identifier
+from ..types import fold, quote_identifier
 from .exceptions import InvalidInputException
 from .sessions import AnySession
 
@@ -73,9 +72,9 @@ class Functions:
             owner.close()
             raise
         self._forget(name)  # An earlier function may remain whose macro was rolled back.
-        self.owners[folded(name)] = owner
+        self.owners[fold(name)] = owner
         if options.get("side_effects"):
-            self.with_effects.add(folded(name))
+            self.with_effects.add(fold(name))
 
     def reject_permanent_use(self, sql: str) -> None:
         """Reject DDL for a permanent object that calls a Python function."""
@@ -84,7 +83,7 @@ class Functions:
             return
         for called in references_in(sql).names:
             name = called.name[-1]
-            if called.sort is ReferenceKind.FUNCTION and folded(name) in self.owners:
+            if called.sort is ReferenceKind.FUNCTION and fold(name) in self.owners:
                 raise NotSupportedError(
                     f'cannot use Python function "{name}" in a permanent definition',
                     hint="Use CREATE TEMP VIEW or CREATE TEMP MACRO, or store its results with CREATE TABLE … AS.",
@@ -93,12 +92,12 @@ class Functions:
     def prevent_rerun(self, sql: str, result: Result) -> None:
         """Prevent a statement that may have called a function with side effects from being rerun to produce Arrow."""
         lexemes = significant(sql)
-        if self.with_effects.isdisjoint(folded(lexeme.identifier) for lexeme in lexemes):
+        if self.with_effects.isdisjoint(fold(lexeme.identifier) for lexeme in lexemes):
             return
         if lexemes[0].upper == "PREPARE":
-            self.with_effects.add(folded(lexemes[1].identifier))
+            self.with_effects.add(fold(lexemes[1].identifier))
         elif Statement(sql).kind is StatementKind.CREATE_DEFINITION:
-            self.with_effects.update(map(folded, (name_of_target(sql) or ())[-1:]))
+            self.with_effects.update(map(fold, (name_of_target(sql) or ())[-1:]))
         result.again, source = None, result.source
         if isinstance(source, duck.Connection) and duck.uses_client_arrow_format(source):
             from ..gateway.results.arrow import export_pending_rows  # Imported lazily: it needs Arrow.
@@ -107,7 +106,7 @@ class Functions:
 
     def remove(self, name: str) -> None:
         """Unregister a function and drop its macro."""
-        if folded(name) not in self.owners:
+        if fold(name) not in self.owners:
             raise InvalidInputException(f'function "{name}" was not created with create_function()')
         self._session.execute(f"DROP MACRO IF EXISTS temp.main.{quote_identifier(name)}")
         self._forget(name)
@@ -119,7 +118,7 @@ class Functions:
 
     def _forget(self, name: str) -> None:
         """Remove a Python function from DuckDB by closing the connection that owns it. Its macro stays."""
-        if (owner := self.owners.pop(folded(name), None)) is not None:
+        if (owner := self.owners.pop(fold(name), None)) is not None:
             owner.close()
 
 

@@ -12,9 +12,10 @@ from typing import NamedTuple
 from ..errors import ProgrammingError
 from ..parser.classify import StatementKind
 from ..parser.lexer import significant
-from ..parser.names import folded, name_at
+from ..parser.names import name_at
 from ..parser.statement import Statement
 from ..parser.target import name_of_target, start_of_target
+from ..types import fold
 
 _VERBS = frozenset({"INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE"})
 _TEMP_QUALIFIERS = ((), ("main",), ("temp",), ("temp", "main"))
@@ -75,7 +76,7 @@ def check_targets(statement: Statement, relations: Relations) -> None:
 
 def _registered_key(name: tuple[str, ...], relations: Relations) -> str | None:
     """Return the key of the registered relation that `name` refers to, or None."""
-    *qualifiers, last = map(folded, name)
+    *qualifiers, last = map(fold, name)
     return last if last in relations and tuple(qualifiers) in _TEMP_QUALIFIERS else None
 
 

@@ -25,6 +25,7 @@ from ..errors import DataError, InterfaceError, OperationalError, ProgrammingErr
 from ..lazy import dataclass
 from ..parser.partitions import Verb, partitions_sql
 from ..storage.row_files import RowFiles
+from ..types import fold
 from .partitions import close_named
 
 if TYPE_CHECKING:
@@ -50,7 +51,7 @@ class Sink:
             )
         opened = connection.cursor().execute(partitions_sql(Verb.FOR, table, on_conflict))
         [(self._name, directory, address, names, types)] = opened.fetchall()
-        self._types: dict[str, str] = {name.lower(): kind for name, kind in zip(names, types, strict=True)}
+        self._types: dict[str, str] = {fold(name): kind for name, kind in zip(names, types, strict=True)}
         database = connection.database
         self._place: RowFiles | _AtServer = (
             RowFiles(Path(directory))
@@ -80,7 +81,7 @@ class Sink:
 
     def _check(self, field: pa.Field) -> None:
         """Reject an Arrow field that is not a column of the table, or that gives bytes for a BIT column."""
-        kind = self._types.get(field.name.lower())
+        kind = self._types.get(fold(field.name))
         if kind is None:
             raise ProgrammingError(
                 f'table {self.table} has no column "{field.name}"',
@@ -181,7 +182,7 @@ def _reader(rows: Any, columns: Collection[str]) -> pa.RecordBatchReader | None:
     """Convert rows to an Arrow reader, or None for an empty iterable. `columns` are the table's, in lower case."""
     pandas = sys.modules.get("pandas")
     if pandas is not None and isinstance(rows, pandas.DataFrame):
-        levels = [name for name in rows.index.names if str(name).lower() in columns and name not in rows]
+        levels = [name for name in rows.index.names if fold(str(name)) in columns and name not in rows]
         rows = pa.Table.from_pandas(rows.reset_index(levels) if levels else rows, preserve_index=False)
     if hasattr(rows, "__arrow_c_stream__"):
         return rows if isinstance(rows, pa.RecordBatchReader) else pa.RecordBatchReader.from_stream(rows)

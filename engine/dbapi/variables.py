@@ -17,9 +17,9 @@ from typing import Any
 
 from ..parser.classify import DML, StatementKind, classify
 from ..parser.lexer import significant
-from ..parser.names import folded
 from ..parser.references import ReferenceKind, references
 from ..parser.target import name_of_target
+from ..types import fold
 
 _BEFORE_TABLES = ("from", "using", "table", "pivot", "desc", "summarize", "show", "copy")
 _PLAIN_ROWS = re.compile(
@@ -79,7 +79,7 @@ def _sources(sql: str) -> tuple[str, ...]:
     ]
     target = name_of_target(sql) or ("",)
     if kind in DML:
-        names = [one for one in names if (folded(one.name[0]),) != tuple(map(folded, target))]
+        names = [one for one in names if (fold(one.name[0]),) != tuple(map(fold, target))]
     elif kind is StatementKind.CREATE_TABLE and names and names[0].name == target:
         names = names[1:]
     return tuple(dict.fromkeys(one.name[0] for one in names))
@@ -123,7 +123,7 @@ def _is_a(value: object, module: str, name: str) -> bool:
 @lru_cache(maxsize=1024)
 def _words(sql: str) -> frozenset[str]:
     """Return a superset of the words in `sql` that may be table names."""
-    lowered = sql.lower()
+    lowered = fold(sql)
     starts = [lowered.find(word) for word in _BEFORE_TABLES if word in lowered]
     if not starts:
         return frozenset()

@@ -24,7 +24,7 @@ from ..monitoring.recorder import recording
 from ..parser.classify import CREATE_OBJECT, StatementKind
 from ..parser.fingerprint import without_terminator
 from ..parser.statement import Statement
-from ..types import Parameters
+from ..types import Parameters, fold
 from .handlers import HANDLERS
 from .routing import distribute, group_versions
 
@@ -203,7 +203,7 @@ def _copies_from_views(context: Context, statement: Statement) -> bool:
     if statement.kind is not StatementKind.COPY_TO or not context.connections.snapshots.may_overlay:
         return False
     return (
-        not any(word in statement.text.lower() for word in ("rowid", "returning"))
+        not any(word in fold(statement.text) for word in ("rowid", "returning"))
         and not statement.nested_writes
     )
 

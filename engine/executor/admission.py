@@ -24,6 +24,7 @@ from ..parser.isolation import Isolation
 from ..parser.row_sources import outer_equalities, row_sources
 from ..parser.statement import Statement
 from ..storage.rows import INPUT_ROWS
+from ..types import fold
 from .context import Context
 from .layout_changes import MovedError
 
@@ -131,7 +132,7 @@ def _slot_multiplier(context: Context, statement: Statement) -> int:
     if kind in _LOADS or len(names) < len(
         sources
     ):  # Files, frames and the CTEs of catalog queries do not count.
-        names = [name for name in names if name[-1].lower() in context.names.relations]
+        names = [name for name in names if fold(name[-1]) in context.names.relations]
     table = context.gateway.find_placed(names[0]) if len(names) == 1 else None
     if table is None:
         return int(bool(names))
@@ -154,7 +155,7 @@ def _keys(table: Table) -> list[tuple[str, ...]]:
 
 def _count_values(key: tuple[str, ...], equal: Equalities) -> int:
     """Return how many values of a key the equality conditions allow, or 0 if a key column is unconstrained."""
-    return math.prod(len(equal.get(column.lower(), ())) for column in key) if key else 0
+    return math.prod(len(equal.get(fold(column), ())) for column in key) if key else 0
 
 
 def _may_block_others(context: Context) -> bool:

@@ -8,6 +8,7 @@ from ..catalog.model import Catalog
 from ..lazy import dataclass
 from ..parser.sequences import may_advance_sequence
 from ..parser.text_cache import cached_by_text
+from ..types import fold
 
 _WORD = re.compile(r"\w+")
 
@@ -34,13 +35,13 @@ class CatalogNames:
         definitions = catalog.definitions
         relations = frozenset(
             [name for _, name in (*catalog.tables, *catalog.grouped)]
-            + [one.name.lower() for one in definitions if one.kind not in ("SCHEMA", "TYPE")]
+            + [fold(one.name) for one in definitions if one.kind not in ("SCHEMA", "TYPE")]
         )
         sequence_users: set[str] = set()
         while found := {
-            one.name.lower()
+            fold(one.name)
             for one in definitions
-            if one.name.lower() not in sequence_users
+            if fold(one.name) not in sequence_users
             and (may_advance_sequence(one.sql) or sequence_users & words_of(one.sql))
         }:
             sequence_users |= found
@@ -56,11 +57,11 @@ class CatalogNames:
         return bool(self.relations) and (
             not self.are_plain
             or bool(words_of(sql) & self.relations)
-            or _MAKES_NAMES.search(sql.lower()) is not None
+            or _MAKES_NAMES.search(fold(sql)) is not None
         )
 
 
 @cached_by_text
 def words_of(text: str) -> frozenset[str]:
     """Return the set of lowercase words in a text, including those in strings and comments."""
-    return frozenset(_WORD.findall(text.lower()))
+    return frozenset(_WORD.findall(fold(text)))

@@ -18,8 +18,8 @@ from ..parser.alter import OPTION_ACTIONS, SORT_ACTIONS, Action
 from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.literals import selects_literals
 from ..parser.mentions import referenced_tables, references_in
-from ..parser.names import folded
 from ..parser.statement import Statement
+from ..types import fold
 from .uncommitted_ddl import owns_uncommitted_ddl, used_names
 
 if TYPE_CHECKING:
@@ -145,10 +145,7 @@ def rollups_using(catalog: Catalog, key: tuple[str, str]) -> dict[tuple[str, str
         and key
         in {
             name,
-            *(
-                tuple(map(folded, ("main", *read.name)[-2:]))
-                for read in references_in(one.rollup_query).names
-            ),
+            *(tuple(map(fold, ("main", *read.name)[-2:])) for read in references_in(one.rollup_query).names),
         }
     }
 
@@ -215,7 +212,7 @@ def _check_populated(context: Context, statement: Statement, empty: set[tuple[st
         return
     names = {name for _, name in empty}
     if REFRESH_ALIAS in statement.written or statement.kind is StatementKind.CREATE_TABLE:
-        names.discard(folded((statement.target or ("",))[-1]))
+        names.discard(fold((statement.target or ("",))[-1]))
     for name in used_names(context, statement, names):
         if all(
             table.key in empty for table in context.gateway.catalog.listed_tables() if table.key[1] == name
@@ -262,7 +259,7 @@ def _ddl_target_keys(context: Context, statement: Statement) -> list[tuple[str, 
         return [
             table.key
             for table in context.gateway.catalog.listed_tables()
-            if name and table.key[0] == folded(name[-1])
+            if name and table.key[0] == fold(name[-1])
         ]
     if kind is StatementKind.DROP and what == "TABLE":
         names = statement.listed_names or [name or ("",)]
@@ -270,5 +267,5 @@ def _ddl_target_keys(context: Context, statement: Statement) -> list[tuple[str, 
         names = [name or ("",)]
     else:
         names = [name] if name and kind is StatementKind.CREATE_TABLE and statement.or_replace else []
-    visible = (one for one in names if one[1:] or folded(one[0]) not in context.temporaries)
+    visible = (one for one in names if one[1:] or fold(one[0]) not in context.temporaries)
     return [table.key for one in visible if (table := context.gateway.find_listed(one)) is not None]

@@ -28,7 +28,7 @@ from ..parser.statement import Statement
 from ..parser.target import name_of_target
 from ..parser.writable_ctes import as_queries
 from ..storage import duck
-from ..types import Parameters, quote_string
+from ..types import Parameters, fold, quote_string
 from .context import Context
 from .dml.keys.bindable_sql import bindable
 from .queries.row_numbers import with_rowids
@@ -110,7 +110,7 @@ def prepare(context: Context, command: PreparedCommand) -> Result:
 
 def record_source(context: Context, source: str, catalog: Catalog) -> None:
     """Record the client's text of the PREPARE that has just run, and the catalog from before its translation."""
-    name = significant(source)[1].identifier.lower()
+    name = fold(significant(source)[1].identifier)
     if name in context.prepared:
         context.prepared[name] = replace(
             context.prepared[name], source=source, dialect=context.dialect, catalog=catalog
@@ -132,7 +132,7 @@ def translate_again(context: Context, sql: str) -> None:
         return
     with in_dialect(context, known.dialect):
         body = number_parameters(Statement(context.in_duckdb(known.source)).prepared.body)
-    context.prepared[known.name.lower()] = replace(known, sql=body, written="", catalog=catalog)
+    context.prepared[fold(known.name)] = replace(known, sql=body, written="", catalog=catalog)
 
 
 def run_prepared(context: Context, command: PreparedCommand, parameters: Parameters) -> Result:

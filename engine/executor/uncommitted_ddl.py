@@ -39,7 +39,7 @@ from ..parser.statement import Statement
 from ..storage.rows import INPUT_ROWS
 from ..transactions.transaction import State, Transaction
 from ..transactions.transactions import is_table_lock
-from ..types import Parameters
+from ..types import Parameters, fold
 from .context import Context, Handler
 from .layout_changes import MovedError
 from .used_tables import uses_of, with_external_definitions
@@ -306,8 +306,8 @@ def _check_exists(context: Context, statement: Statement, catalog: Catalog) -> N
     if statement.kind in ROW_WRITES and (target := statement.target):
         names.append(target)
     for name in names:
-        is_ours = not gateway.is_elsewhere(name) and name[-1].lower() not in context.temporaries
-        if is_ours and tuple(part.lower() for part in gateway.schema_and_name(name)) in new:
+        is_ours = not gateway.is_elsewhere(name) and fold(name[-1]) not in context.temporaries
+        if is_ours and tuple(fold(part) for part in gateway.schema_and_name(name)) in new:
             raise ProgrammingError(
                 f"Table with name {name[-1]} does not exist!",
                 sqlstate="42P01",

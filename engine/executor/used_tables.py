@@ -26,6 +26,7 @@ from ..parser.mentions import references_in
 from ..parser.references import ReferenceKind
 from ..parser.statement import Statement
 from ..storage import duck
+from ..types import fold
 
 if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
@@ -68,8 +69,8 @@ class _Objects:
         self.sequences = {one.key for one in catalog.sequences}
         self.definitions: dict[str, list[Definition]] = {}
         for one in catalog.definitions:
-            self.definitions.setdefault(one.name.lower(), []).append(one)
-        self.macros = {one.name.lower() for one in catalog.definitions if one.kind.startswith("MACRO")}
+            self.definitions.setdefault(fold(one.name), []).append(one)
+        self.macros = {fold(one.name) for one in catalog.definitions if one.kind.startswith("MACRO")}
         self.reaches: dict[Key, Reach] = {}
 
     def is_valid_for(self, catalog: Catalog) -> bool:
@@ -137,7 +138,7 @@ def read_by(context: Context, sql: str) -> Uses:
         keys = {(_unquoted(schema), _unquoted(name)) for schema, name in names}
         return Uses(keys & objects.tables.keys())
     if len(sql) > _LONG_TEXT and not _MAY_READ.search(sql):  # Most such texts are lists of values.
-        text = sql.lower()
+        text = fold(sql)
         if not any(name in text for name in (*own, *objects.macros)):
             return Uses()
     return _uses_in_sql(objects, sql, own, context.temporaries)
@@ -161,7 +162,7 @@ def nested_writes(statement: Statement) -> list[Statement]:
 def key_of(gateway: Gateway, name: Name) -> Key:
     """Return the lowercase (schema, name) for a table name that is not in an attached database."""
     schema, last = gateway.schema_and_name(name)
-    return schema.lower(), last.lower()
+    return fold(schema), fold(last)
 
 
 def reach_of(gateway: Gateway, key: Key) -> Reach:
@@ -210,7 +211,7 @@ def _uses_in_sql(
         read.update(objects.tables if found.computes_names else ())
         more = [(lexeme.string or "", home) for lexeme in found.queries]
         for one in found.names:
-            *qualifiers, name = (part.lower() for part in one.name)
+            *qualifiers, name = (fold(part) for part in one.name)
             more += [(own[name], "main")] if name in own else []
             if text is sql and one.sort is ReferenceKind.RELATION and not qualifiers and name in temporaries:
                 continue
@@ -277,9 +278,9 @@ def _union(several: Iterable[Uses]) -> Uses:
 
 def _is_temporary(context: Context, name: Name) -> bool:
     """Return whether a name is unqualified and refers to a temporary table or view of the session."""
-    return len(name) == 1 and name[0].lower() in context.temporaries
+    return len(name) == 1 and fold(name[0]) in context.temporaries
 
 
 def _unquoted(identifier: str) -> str:
     """Return a double-quoted identifier without its quotes and escapes, in lower case."""
-    return identifier[1:-1].replace('""', '"').lower()
+    return fold(identifier[1:-1].replace('""', '"'))

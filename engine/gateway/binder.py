@@ -15,7 +15,7 @@ from ..parser.parameters import parameters_in
 from ..planner.binder import Function
 from ..planner.estimates import CardinalitySource, Estimate, Estimates
 from ..storage import duck
-from ..types import Column, Parameters
+from ..types import Column, Parameters, fold, fold_sql
 
 if TYPE_CHECKING:
     from ..planner.planner import Planned
@@ -51,13 +51,13 @@ That includes functions of zoned times, because shards have the session's TimeZo
 
 # Function names are fully qualified, since a user's macro may shadow the bare names.
 _FUNCTIONS = f"""
-    SELECT system.main.lower(function_name),
+    SELECT {fold_sql("function_name")},
            CASE WHEN system.main.bool_or(function_type = 'macro') THEN 'macro' ELSE system.main.max(function_type) END,
            system.main.bool_and({CONSISTENT})
     FROM ({{asked}}) WHERE function_type IN ('scalar', 'aggregate', 'macro') GROUP BY 1
 """
-_ALIASES = """
-    SELECT system.main.lower(function_name), system.main.lower(system.main.min(alias_of)) FROM ({asked}) GROUP BY ALL
+_ALIASES = f"""
+    SELECT {fold_sql("function_name")}, {fold_sql("system.main.min(alias_of)")} FROM ({{asked}}) GROUP BY ALL
     HAVING system.main.bool_and(alias_of IS NOT NULL) AND system.main.min(alias_of) = system.main.max(alias_of)
 """
 _ALL_FUNCTIONS = "FROM system.main.duckdb_functions()"
@@ -242,7 +242,7 @@ def _canonicalized(value: Any, canonical_names: Mapping[str, str]) -> Any:
         if name in _DATE_PART_FUNCTIONS and value["arguments"]:
             part = renamed["arguments"][0]["expression"]
             if isinstance(part.get("literal"), str):
-                part["literal"] = part["literal"].lower()
+                part["literal"] = fold(part["literal"])
         return _respelled(renamed)
     if isinstance(value, list):
         return [_canonicalized(inner, canonical_names) for inner in value]

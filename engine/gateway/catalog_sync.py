@@ -12,7 +12,7 @@ from contextlib import suppress
 from ..catalog.model import Catalog, Definition, Table
 from ..errors import Error
 from ..storage import duck
-from ..types import quote_identifier
+from ..types import fold, quote_identifier
 from .gateway import Gateway
 from .home import HOME
 from .names import REPLACEMENT
@@ -99,8 +99,8 @@ def _versions(tables: Iterable[Table]) -> Iterable[tuple[tuple[str, str], int]]:
 def _schemas(catalog: Catalog) -> set[str]:
     """Return the names of a catalog's schemas, in their original spelling."""
     named = {definition.name for definition in catalog.definitions if definition.kind == "SCHEMA"} | {"main"}
-    folded = {name.lower() for name in named}
-    return named | {table.schema.lower() for table in catalog.ready_tables()} - folded
+    folded = {fold(name) for name in named}
+    return named | {fold(table.schema) for table in catalog.ready_tables()} - folded
 
 
 def create_schemas(gateway: Gateway, catalog: Catalog) -> None:

@@ -8,8 +8,8 @@ from dataclasses import replace
 
 from ..cache import BoundedCache
 from ..catalog.model import Catalog, Sequence, Table
-from ..parser.names import folded
 from ..parser.sequences import sequence_names, unmask_nextval
+from ..types import fold
 from .gateway import Gateway
 from .shards.definitions import defaults_and_generated
 from .shards.stub_tables import defining_table
@@ -38,7 +38,7 @@ class _SequenceNameCache:
         """Ask DuckDB which columns have `nextval(…)` as their whole default, and map them to the sequence names."""
         with self._gateway.internal_connection(about_rows=False) as connection:
             defaults, _ = defaults_and_generated(connection, defining_table(table))
-        texts = {folded(column): unmask_nextval(default or "") for column, default in defaults.items()}
+        texts = {fold(column): unmask_nextval(default or "") for column, default in defaults.items()}
         return {
             column: name
             for column, text in texts.items()

@@ -16,7 +16,7 @@ from ..lazy import dataclass
 from ..parser.sequences import may_advance_sequence, unmask_nextval
 from ..storage import duck
 from ..storage.table_info import generated_columns
-from ..types import Column, quote_identifier
+from ..types import Column, fold, quote_identifier
 from .gateway import Gateway
 from .shards.aggregate_states import has_states
 from .shards.stub_tables import defining_table
@@ -108,13 +108,13 @@ def _read_columns(gateway: Gateway, table: Table) -> TableColumns:
 
 def sequence_defaults(gateway: Gateway, table: Table, given: Sequence[str]) -> list[Insertable]:
     """Return the columns not in `given` whose defaults use a sequence, which a shard cannot evaluate."""
-    folded = {name.lower() for name in given}
+    folded = {fold(name) for name in given}
     return [
         one
         for one in insertable_columns(gateway, table)
         if one.default is not None
         and may_advance_sequence(one.default)
-        and one.column.name.lower() not in folded
+        and fold(one.column.name) not in folded
     ]
 
 
@@ -126,7 +126,7 @@ def _at_gateway(default: str | None) -> str | None:
 def column_of(table: Table, name: str) -> Column:
     """Return the column with this name. Raises ProgrammingError."""
     for column in table.columns:
-        if column.name.lower() == name.lower():
+        if fold(column.name) == fold(name):
             return column
     raise ProgrammingError(
         f'column "{name}" of table "{table.name}" does not exist',

@@ -17,9 +17,8 @@ from urllib.parse import quote
 from ..catalog.model import Catalog, Definition
 from ..lazy import dataclass
 from ..parser.bodies import Body, bodies, qualified, view_query
-from ..parser.names import folded
 from ..storage import duck
-from ..types import quote_identifier, quote_string
+from ..types import fold, quote_identifier, quote_string
 from .home import HOME
 from .mentions import Mention, mentions
 
@@ -63,7 +62,7 @@ class KnownNames:
         `schema` is searched first, and then `main`.
         """
         known = {"relation": self.relations, "function": self.functions, "type": self.types}[mention.kind]
-        name = mention.name[-1].lower()
+        name = fold(mention.name[-1])
         if not _may_be_temporary(mention):
             return ""
         if len(mention.name) > 1:
@@ -89,12 +88,12 @@ class ParsedDefinition:
     @property
     def schema(self) -> str:
         """Return the schema in which DuckDB first resolves the names: a view's own schema, and otherwise `main`."""
-        return self.definition.schema.lower() if self.definition.kind == "VIEW" else "main"
+        return fold(self.definition.schema) if self.definition.kind == "VIEW" else "main"
 
     def relations(self) -> frozenset[str]:
         """Return the folded names of the referenced relations that a temporary object could shadow."""
         return frozenset(
-            folded(mention.name[-1])
+            fold(mention.name[-1])
             for body in self.mentions
             for mention in body
             if mention.kind == "relation" and _may_be_temporary(mention)
@@ -136,7 +135,7 @@ def qualified_ddl(connection: duck.Connection, names: KnownNames, known: ParsedD
         columns = ", ".join(quote_identifier(_ADDED.sub("", str(name))) for name, *_ in described)
         query = f"SELECT * FROM ({query}\n) AS duckraft({columns})"
     # Escaping makes the combined name unique, and keeps it from confusing the search for the query after it.
-    name = "/".join(quote(part.lower(), safe="") for part in (definition.schema, definition.name))
+    name = "/".join(quote(fold(part), safe="") for part in (definition.schema, definition.name))
     macro = f"{HOME}.{SCHEMA}.{quote_identifier(name)}"
     return [
         f"CREATE OR REPLACE MACRO {macro}({_ORIGINAL_QUERY}) AS TABLE {query}",
@@ -149,8 +148,8 @@ def query_of_view(catalog: Catalog, view: Definition) -> str:
 
     def schema_of(name: str) -> str:
         views = {one.key for one in catalog.definitions if one.kind == "VIEW"}
-        for schema in (view.schema.lower(), "main"):
-            if catalog.listed_table(schema, name) or ("VIEW", schema, name.lower()) in views:
+        for schema in (fold(view.schema), "main"):
+            if catalog.listed_table(schema, name) or ("VIEW", schema, fold(name)) in views:
                 return schema
         return ""
 
@@ -191,4 +190,4 @@ def _may_be_temporary(mention: Mention) -> bool:
 
 def _is_main(schema: str) -> bool:
     """Return whether a schema name is `main`, ignoring case."""
-    return folded(schema) == "main"
+    return fold(schema) == "main"

@@ -33,7 +33,7 @@ from ..storage.scratch import Scratch
 from ..transactions.compaction.service import Compactor
 from ..transactions.expression_indexes import ExpressionIndexes
 from ..transactions.transactions import Transactions
-from ..types import quote_string
+from ..types import fold, fold_sql, quote_string
 from . import user_catalog
 from .admission.scheduler import Scheduler
 from .archive_settings import texts_of
@@ -270,21 +270,21 @@ class Gateway:
         if not self.catalog.grouped or self.is_elsewhere(name):
             return None
         schema, last = self.schema_and_name(name)
-        return self.catalog.grouped.get((schema.lower(), last.lower()))
+        return self.catalog.grouped.get((fold(schema), fold(last)))
 
     def schema_and_name(self, name: tuple[str, ...]) -> tuple[str, str]:
         """Split the name of an object in this database into its schema and its unqualified name."""
         *qualifiers, last = name
-        if qualifiers and qualifiers[0].lower() == HOME:
+        if qualifiers and fold(qualifiers[0]) == HOME:
             del qualifiers[0]
         return (qualifiers[-1] if qualifiers else "main", last)
 
     def is_elsewhere(self, name: tuple[str, ...]) -> bool:
         """Return whether a name is qualified by another database: an attached one, or `temp`."""
         *qualifiers, _ = name
-        if not qualifiers or qualifiers[0].lower() == HOME:
+        if not qualifiers or fold(qualifiers[0]) == HOME:
             return False
-        first = qualifiers[0].lower()
+        first = fold(qualifiers[0])
         if len(qualifiers) > 1 or first == "main":  # No database can be named "main".
             return len(qualifiers) > 1
         return (first == "temp" or first in self._attached()) and not self.has_schema(first)
@@ -297,7 +297,7 @@ class Gateway:
             found = duck.rows(
                 connection,
                 "SELECT 1 FROM system.main.duckdb_schemas()"
-                " WHERE database_name = ? AND system.main.lower(schema_name) = system.main.lower(?)",
+                f" WHERE database_name = ? AND {fold_sql('schema_name')} = {fold_sql('?')}",
                 [HOME, schema],
             )
         return bool(found)
@@ -310,13 +310,12 @@ class Gateway:
     def has_macro(self, name: str) -> bool:
         """Return whether the catalog has a user-defined macro with this lowercase name."""
         return any(
-            known.kind.startswith("MACRO") and known.name.lower() == name
-            for known in self.catalog.definitions
+            known.kind.startswith("MACRO") and fold(known.name) == name for known in self.catalog.definitions
         )
 
     def calls_macro(self, sql: str) -> bool:
         """Return whether SQL may call a user's scalar macro, which can read tables that no one shard has in full."""
-        macros = {known.name.lower() for known in self.catalog.definitions if known.kind == "MACRO"}
+        macros = {fold(known.name) for known in self.catalog.definitions if known.kind == "MACRO"}
         return bool(macros) and not macros.isdisjoint(identifiers(sql))
 
     @property
@@ -480,7 +479,7 @@ class Gateway:
         """Return the lowercase names of DuckDB's databases."""
         with self.internal_connection(about_rows=False) as connection:
             return {
-                name.lower()
+                fold(name)
                 for (name,) in duck.rows(
                     connection, "SELECT database_name FROM system.main.duckdb_databases()"
                 )

@@ -15,7 +15,7 @@ from ..catalog.model import ForeignKey, KeyKind, Table, UniqueKey
 from ..parser.constraints import column_list_offset, items_of
 from ..parser.lexer import matching_parenthesis, significant
 from ..storage import duck
-from ..types import quote_identifier
+from ..types import fold, quote_identifier
 from .shards.declarations import declared_ddl, key_text, listed_name, local_constraints, quote_if_needed
 from .shards.definitions import default_name
 
@@ -69,11 +69,11 @@ def keys_json(connection: duck.Connection, table: Table, text: str | None) -> st
     appended = [key_text(connection, key) for key in keys]
     appended += [_foreign_key_text(table, key, quote) for key in table.foreign_keys]
     conditions = {
-        key.name.lower(): key.condition and f" WHERE {key.condition}"
+        fold(key.name): key.condition and f" WHERE {key.condition}"
         for key in table.unique_keys
         if key.kind is KeyKind.INDEX
     }
-    indexes = [_index(table, one, conditions.get(one.name.lower()), quote) for one in table.indexes]
+    indexes = [_index(table, one, conditions.get(fold(one.name)), quote) for one in table.indexes]
     return json.dumps(
         {
             "text": text and declared_ddl(connection, table, text),
@@ -93,10 +93,10 @@ def _constraints(connection: duck.Connection, table: Table) -> Iterator[dict[str
 
     The place of each is the number of the shards' constraints that precede it.
     """
-    numbers = {column.name.lower(): number for number, column in enumerate(table.columns)}
+    numbers = {fold(column.name): number for number, column in enumerate(table.columns)}
 
     def described(key: UniqueKey | ForeignKey, kind: str, text: str) -> dict[str, object]:
-        indexes = [numbers[name.lower()] for name in key.columns]
+        indexes = [numbers[fold(name)] for name in key.columns]
         named = {"name": key.name, "kind": kind, "columns": key.columns, "indexes": indexes}
         return {**named, "text": text, "place": 2 * AFTER_ALL, "parent_columns": []}
 

@@ -11,8 +11,8 @@ from typing import Any
 
 from ..lazy import dataclass
 from ..parser.duckdb_tree import name_in, scoped_children
-from ..parser.names import folded
 from ..storage import duck
+from ..types import fold
 
 _SERIALIZE = "SELECT system.main.json_serialize_sql(query) FROM (SELECT unnest(?::VARCHAR[]) AS query)"
 _NO_POSITION = 2**64 - 1
@@ -57,7 +57,7 @@ def _mentions_in(
     if kind is not None and not node.get("is_operator"):
         name = name_in(node)
         known = min(at, place)
-        if known != _NO_POSITION and not (kind == "relation" and len(name) == 1 and folded(name[0]) in ctes):
+        if known != _NO_POSITION and not (kind == "relation" and len(name) == 1 and fold(name[0]) in ctes):
             yield Mention(kind, name, known, is_shown)
     in_from = at if node.get("type") == "TABLE_FUNCTION" else _NO_POSITION
     for key, part, seen in scoped_children(node, ctes):

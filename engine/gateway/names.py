@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from ..errors import ProgrammingError
 from ..parser.lexer import significant
-from ..parser.names import check_case_collision
-from ..types import quote_identifier
+from ..types import fold, quote_identifier
 from .gateway import Gateway
 from .home import HOME
 
@@ -16,14 +15,13 @@ REPLACEMENT = "\x1freplacement"
 def check_name(gateway: Gateway, schema: str, name: str, *, or_replace: bool) -> None:
     """Reject a table name that is invalid or taken. With `or_replace`, an existing table may have it, but no view.
 
-    Raises ProgrammingError or NotSupportedError.
+    Raises ProgrammingError.
     """
     known = gateway.catalog.listed_table(schema, name)
-    check_case_collision(name, [] if known is None else [known.name])
     taken = None
     if not or_replace and known is not None:
         taken = ("Table", "DROP it first, or use CREATE OR REPLACE TABLE or CREATE TABLE IF NOT EXISTS.")
-    elif any(view.key == ("VIEW", schema.lower(), name.lower()) for view in gateway.catalog.definitions):
+    elif any(view.key == ("VIEW", fold(schema), fold(name)) for view in gateway.catalog.definitions):
         taken = ("View", "Use DROP VIEW first.")
     if taken is not None:
         raise ProgrammingError(
@@ -49,7 +47,7 @@ def full_type_names(gateway: Gateway, text: str) -> str:
     end = 0
     for index, (schema, dot, name) in enumerate(zip(lexemes, lexemes[1:], lexemes[2:], strict=False)):
         is_whole = index == 0 or lexemes[index - 1].text != "."
-        if is_whole and dot.text == "." and (schema.identifier.lower(), name.identifier.lower()) in types:
+        if is_whole and dot.text == "." and (fold(schema.identifier), fold(name.identifier)) in types:
             pieces += [text[end : schema.start], f"{HOME}."]
             end = schema.start
     return "".join([*pieces, text[end:]])

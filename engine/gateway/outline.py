@@ -25,7 +25,7 @@ from ..parser.split import split_script
 from ..storage import duck
 from ..storage.state_types import STATE
 from ..storage.text_files.small_files import read_script
-from ..types import Column, quote_identifier, quote_string
+from ..types import Column, fold, quote_identifier, quote_string
 from .gateway import Gateway
 from .home import HOME
 from .key_descriptions import extra_key_statements, foreign_key_clause
@@ -260,11 +260,11 @@ def foreign_keys(gateway: Gateway) -> list[Definition]:
         linked = linked_tables(connection)
     for table in tables:
         texts = [foreign_key_clause(table, key) for key in table.foreign_keys]
-        taken = {key.name.lower() for key in table.foreign_keys}
+        taken = {fold(key.name) for key in table.foreign_keys}
         with gateway.internal_connection() as connection:
             for one in constraints_of(connection, table) if table.key in linked and table.placements else ():
                 if one.kind == "FOREIGN KEY":
-                    named = f"CONSTRAINT {quote_identifier(one.name)} " * (one.name.lower() not in taken)
+                    named = f"CONSTRAINT {quote_identifier(one.name)} " * (fold(one.name) not in taken)
                     texts.append(f"{named}{one.text}")
         name = f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
         found += [
@@ -330,7 +330,7 @@ def _exportable(gateway: Gateway, definition: Definition) -> Definition:
     if table is None:
         return definition
     _, clauses = extract_foreign_keys(definition.sql[column_list_offset(definition.sql) :])
-    refers = any(clause.parent[-1].lower() == table.name.lower() for clause in clauses)
+    refers = any(fold(clause.parent[-1]) == fold(table.name) for clause in clauses)
     return bare_table(definition) if refers else definition
 
 
@@ -345,7 +345,7 @@ def _unqualified(sql: str) -> str:
     """Remove this database's qualifier from the object name in a CREATE statement."""
     lexemes = significant(sql)
     for index, lexeme in enumerate(lexemes):
-        if lexeme.identifier.lower() == HOME and index + 1 < len(lexemes) and lexemes[index + 1].text == ".":
+        if fold(lexeme.identifier) == HOME and index + 1 < len(lexemes) and lexemes[index + 1].text == ".":
             found = name_at(lexemes, index)
             if found is not None and len(found[0]) > 1:
                 return sql[: lexeme.start] + sql[lexemes[index + 2].start :]

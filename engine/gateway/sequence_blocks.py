@@ -24,7 +24,7 @@ from ..catalog.standby import standby_write_error
 from ..errors import Error
 from ..parser.sequences import may_advance_sequence, sequence_names
 from ..storage import duck
-from ..types import quote_identifier, quote_string
+from ..types import fold, fold_sql, quote_identifier, quote_string
 from .home import HOME
 
 if TYPE_CHECKING:
@@ -67,7 +67,7 @@ class SequenceBlocks:
 
     def advances_any(self, sql: str) -> bool:
         """Return whether the SQL passes the name of a catalog sequence to `nextval` or `setval`."""
-        named = {name[-1].lower() for name in (*sequence_names(sql), *sequence_names(sql, "setval"))}
+        named = {fold(name[-1]) for name in (*sequence_names(sql), *sequence_names(sql, "setval"))}
         return any(sequence.key[1] in named for sequence in self._gateway.catalog.sequences)
 
     def restore(self) -> None:
@@ -126,7 +126,7 @@ class SequenceBlocks:
 
     def has_reserved(self, name: str, values: Iterable[int]) -> bool:
         """Return whether these values are all in the durably reserved block of the sequence with this bare name."""
-        keys = [one.key for one in self._gateway.catalog.sequences if one.key[1] == name.lower()]
+        keys = [one.key for one in self._gateway.catalog.sequences if one.key[1] == fold(name)]
         block = self._blocks.get(keys[0]) if len(keys) == 1 else None
         return block is not None and all(min(block) <= value <= max(block) for value in values)
 
@@ -173,7 +173,7 @@ class SequenceBlocks:
             query = partial(
                 duck.rows,
                 connection,
-                "SELECT system.main.lower(schema_name), system.main.lower(sequence_name), last_value,"
+                f"SELECT {fold_sql('schema_name')}, {fold_sql('sequence_name')}, last_value,"
                 " min_value, max_value, increment_by, cycle"
                 f" FROM system.main.duckdb_sequences() WHERE database_name = '{HOME}' AND last_value IS NOT NULL",
             )

@@ -9,7 +9,7 @@ from ..parser.edits import Edit, edited
 from ..parser.lexer import Kind, Lexeme, significant
 from ..parser.setting_values import SettingType
 from ..settings import SESSION_SETTINGS, Setting
-from ..types import quote_string
+from ..types import fold, quote_string
 from .archive_settings import ARCHIVE_SETTINGS
 
 VARIABLE = "duckraft_settings"
@@ -74,4 +74,4 @@ def as_written(name: str) -> str:
 
 def _names_own_setting(name: Lexeme) -> bool:
     """Return whether a lexeme is a string literal that names one of duckraft's own settings."""
-    return name.kind is Kind.STRING and name.text.strip("'").lower() in READABLE
+    return name.kind is Kind.STRING and fold(name.text.strip("'")) in READABLE

@@ -6,7 +6,7 @@ import json
 from collections.abc import Sequence
 
 from ..catalog.triggers import Trigger
-from ..types import quote_string
+from ..types import fold, quote_string
 from .fixed_names import SCHEMA
 from .home import HOME
 
@@ -43,7 +43,7 @@ def view_sql(triggers: Sequence[Trigger]) -> str:
             "for_each": "ROW" if one.parts.for_each_row else "STATEMENT",
             "sql": one.definition.shown,
         }
-        for number, one in enumerate(sorted(triggers, key=lambda one: (one.table, one.parts.name.lower())))
+        for number, one in enumerate(sorted(triggers, key=lambda one: (one.table, fold(one.parts.name))))
     ]
     listed = f"system.main.from_json({quote_string(json.dumps(rows))}, {quote_string(json.dumps(_SHAPE))})"
     return f"CREATE OR REPLACE VIEW {VIEW} AS SELECT unnest(one) FROM (SELECT unnest({listed}) AS one)"

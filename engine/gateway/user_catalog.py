@@ -18,7 +18,7 @@ from functools import partial
 from ..parser.full_names import qualify_builtin_calls
 from ..parser.sequences import unmask_nextval_sql
 from ..storage import duck
-from ..types import quote_string
+from ..types import fold_sql, quote_string
 from . import trigger_list
 from .fixed_names import SCHEMA as VIEWS
 from .home import HOME
@@ -127,7 +127,7 @@ _WITH_KEYS = f""",
     coalesce({_key_field("has_primary_key")}, l.has_primary_key) AS has_primary_key,
     l.index_count + coalesce({_key_field("index_count")}, 0) AS index_count
 """
-_CONDITION = f"{_key_field('conditions')}[lower(l.index_name)]"
+_CONDITION = f"{_key_field('conditions')}[{fold_sql('l.index_name')}]"
 _UNIQUE_INDEX = f""",
     l.is_unique OR {_CONDITION} IS NOT NULL AS is_unique,
     coalesce('CREATE UNIQUE' || l.sql[7:-2] || {_CONDITION} || ';', l.sql) AS sql
@@ -190,13 +190,15 @@ FUNCTIONS = {
         v.schema_name, v.database_oid, v.schema_oid, v.view_oid, t.table_name, v.comment AS kept_keys,
         CASE t.database_name WHEN '{stub_tables.DATABASE}'
             THEN coalesce((SELECT c.size FROM {_ROW_COUNTS} AS c
-                WHERE c.folded_schema = lower(t.schema_name) AND c.folded_name = lower(t.table_name)), 0)
+                WHERE c.folded_schema = {fold_sql("t.schema_name")} AND c.folded_name = {fold_sql("t.table_name")}), 0)
             ELSE CAST(sum(t.estimated_size) OVER same_table AS BIGINT) END AS estimated_size
         FROM system.main.duckdb_tables() AS t
         JOIN system.main.duckdb_views() AS v
-        ON lower(v.view_name) = lower(t.table_name) AND lower(v.schema_name) = lower(t.schema_name)
+        ON {fold_sql("v.view_name")} = {fold_sql("t.table_name")}
+            AND {fold_sql("v.schema_name")} = {fold_sql("t.schema_name")}
         LEFT JOIN ({PLACEMENTS_SQL}) AS p
-        ON p.home = t.database_name AND lower(p.view_name) = lower({row_view_name_sql("t.schema_name", "t.table_name")})
+        ON p.home = t.database_name
+            AND {fold_sql("p.view_name")} = {fold_sql(row_view_name_sql("t.schema_name", "t.table_name"))}
         WHERE (p.home IS NOT NULL OR t.database_name = '{stub_tables.DATABASE}')
         AND v.database_name = 'memory' AND NOT v.internal
         WINDOW same_table AS (PARTITION BY v.view_oid)
@@ -215,7 +217,7 @@ FUNCTIONS = {
         SELECT t.*, s.database_name, s.database_oid, s.oid AS schema_oid, s.tags, false AS temporary
         FROM {trigger_list.VIEW} AS t
         JOIN system.main.duckdb_schemas() AS s
-          ON s.database_name = '{HOME}' AND lower(s.schema_name) = lower(t.schema_name)
+          ON s.database_name = '{HOME}' AND {fold_sql("s.schema_name")} = {fold_sql("t.schema_name")}
     """,
     "duckdb_functions": f"""
         SELECT * FROM system.main.duckdb_functions()

@@ -11,7 +11,7 @@ from enum import Enum
 
 from ..errors import NotSupportedError, ProgrammingError
 from ..lazy import dataclass, regex
-from ..types import Column
+from ..types import Column, fold
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .reader import Piece, Reader
 
@@ -87,14 +87,14 @@ def _function_at(lexemes: list[Lexeme], index: int) -> re.Match[str] | None:
     lexeme = lexemes[index]
     if lexeme.kind not in (Kind.WORD, Kind.QUOTED) or lexemes[index + 1].text != "(":
         return None
-    return _FUNCTION.fullmatch(lexeme.identifier.lower())
+    return _FUNCTION.fullmatch(fold(lexeme.identifier))
 
 
 def _standalone_call(text: str, lexemes: list[Lexeme], at: int) -> AdvisoryCall | None:
     """Return the call at `at` if the statement is only SELECT, that call and an optional alias; otherwise None."""
     found = _function_at(lexemes, at)
     closing = matching_parenthesis(lexemes, at + 1)
-    before = [lexeme.identifier.lower() for lexeme in lexemes[:at]]
+    before = [fold(lexeme.identifier) for lexeme in lexemes[:at]]
     if found is None or closing is None or before not in (["select"], ["select", "pg_catalog", "."]):
         return None
     rest = [lexeme for lexeme in lexemes[closing + 1 :] if lexeme.text != ";"]

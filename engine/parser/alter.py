@@ -13,7 +13,7 @@ from enum import Enum, auto
 
 from ..errors import ProgrammingError
 from ..lazy import dataclass
-from ..types import quote_identifier
+from ..types import fold, quote_identifier
 from .brackets import comma_spans, find_word
 from .constraints import is_table_constraint
 from .lexer import Kind, Lexeme, significant
@@ -114,7 +114,7 @@ class Alteration:
 
     def column_of(self, action: Action) -> str | None:
         """Return the lowercase column name if the statement applies `action` to a whole column, otherwise None."""
-        return self.path[0].lower() if self.action is action and not self.is_field else None
+        return fold(self.path[0]) if self.action is action and not self.is_field else None
 
     def position(self, index: int) -> int:
         """Return the 1-based character position in the ALTER of the lexeme at `index`, for an error message."""

@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from itertools import pairwise
 
 from ..lazy import dataclass
-from ..types import quote_identifier, quote_string
+from ..types import fold, quote_identifier, quote_string
 from .brackets import find_word
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .reader import Reader
@@ -94,14 +94,14 @@ def expanded_call(definition: str, caller: str, call: Reference) -> str | None:
     are_plain = all(len(one) == 1 for one in parameters) and all(map(_is_constant, values))
     if len(found) != 1 or len(parameters) != len(values) or not are_plain:
         return None
-    given = {name.identifier.lower(): value for (name,), value in zip(parameters, values, strict=True)}
+    given = {fold(name.identifier): value for (name,), value in zip(parameters, values, strict=True)}
     query = ("" if found[0].is_query else "SELECT ") + definition[found[0].start : found[0].end]
     names = {one.start for one in references(significant(query)).names}
     for before, word in reversed(list(pairwise(significant(query)))):
         is_parameter = (
             word.kind in (Kind.WORD, Kind.QUOTED) and before.text != "." and word.start not in names
         )
-        if is_parameter and (value := given.get(word.identifier.lower())):
+        if is_parameter and (value := given.get(fold(word.identifier))):
             text = f"({value[0].text} {value[1].text})" if value[1:] else value[0].text
             query = query[: word.start] + text + query[word.end :]
     return query

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from enum import StrEnum
 
 from ..lazy import dataclass
+from ..types import fold
 from .advisory import may_be_advisory
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .locks import may_lock_rows
@@ -407,7 +408,7 @@ def _classify_show(lexemes: list[Lexeme]) -> Classified:
         return Classified(StatementKind.SHOW_CATALOG, object_kind="slow_queries", body_start=lexemes[2].end)
     if len(lexemes) > 1 and lexemes[1].upper in CATALOG_LISTS and not in_schema:
         return Classified(
-            StatementKind.SHOW_CATALOG, object_kind=lexemes[1].text.lower(), body_start=lexemes[1].end
+            StatementKind.SHOW_CATALOG, object_kind=fold(lexemes[1].text), body_start=lexemes[1].end
         )
     return Classified(StatementKind.QUERY)
 

@@ -17,6 +17,7 @@ from __future__ import annotations
 
 from ..errors import NotSupportedError, ProgrammingError
 from ..lazy import dataclass
+from ..types import fold
 from .alter import SORT_ACTIONS, Action, parse_alter
 from .brackets import comma_spans
 from .edits import blanked
@@ -279,7 +280,7 @@ class ClauseParser(Words):
         self.expect("(")
         while True:
             at = self.current
-            name = ".".join(self.qualified_name()).lower()
+            name = fold(".".join(self.qualified_name()))
             if not name.removeprefix("toast.").startswith(_STORAGE_PARAMETERS):
                 raise ProgrammingError(
                     f'unrecognized parameter "{name}"', sqlstate="22023", position=at.start + 1

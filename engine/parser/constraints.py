@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 
 from ..errors import InternalError, NotSupportedError, ProgrammingError
 from ..lazy import dataclass
+from ..types import fold
 from .brackets import NESTING, outermost
 from .edits import blanked
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
@@ -237,14 +238,14 @@ def without_unique_keys(
     items = items_of(significant(text)[:-1])
     by_item = [[clause for clause in unique_keys_in(item) if should_remove(clause)] for item in items]
     found = [clause for clauses in by_item for clause in clauses]
-    required = {name.lower() for clause in found if clause.is_primary for name in clause.columns}
+    required = {fold(name) for clause in found if clause.is_primary for name in clause.columns}
     written: list[str] = []
     for item, clauses in zip(items, by_item, strict=True):
         if item and not (clauses and is_table_constraint(item)):
             own = blanked(text, [(clause.start, clause.end) for clause in clauses])[
                 item[0].start : item[-1].end
             ]
-            is_required = not is_table_constraint(item) and item[0].identifier.lower() in required
+            is_required = not is_table_constraint(item) and fold(item[0].identifier) in required
             written.append(own + " NOT NULL" * (is_required and not keyword_spans(item, "NOT", "NULL")))
     return f"({', '.join(written)})" if found else text, found
 
@@ -295,8 +296,8 @@ def substitute_columns(expression: str, written: Mapping[str, str]) -> str:
         # A field of a struct, a type or a function may have a column's name.
         is_other = before in (".", "::", "AS") or [next_.text for next_ in lexemes[at + 1 : at + 2]] == ["("]
         is_name = one.kind is Kind.QUOTED or (one.kind is Kind.WORD and one.upper not in _EXPRESSION_WORDS)
-        if is_name and not is_other and one.identifier.lower() in written:
-            expression = expression[: one.start] + written[one.identifier.lower()] + expression[one.end :]
+        if is_name and not is_other and fold(one.identifier) in written:
+            expression = expression[: one.start] + written[fold(one.identifier)] + expression[one.end :]
     return expression
 
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 
 from ..lazy import dataclass
+from ..types import fold
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
 
@@ -56,4 +57,4 @@ def _is_parquet(lexemes: Sequence[Lexeme]) -> bool:
     for word, value in pairwise(lexemes):
         if word.upper == "FORMAT":
             return value.text.strip("'").upper() == "PARQUET"
-    return lexemes[0].kind is Kind.STRING and lexemes[0].text[:-1].lower().endswith(".parquet")
+    return lexemes[0].kind is Kind.STRING and fold(lexemes[0].text[:-1]).endswith(".parquet")

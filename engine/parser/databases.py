@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from ..errors import NotSupportedError, ProgrammingError
 from ..lazy import dataclass
+from ..types import fold
 from .lexer import Kind
-from .names import folded
 from .words import Words
 
 CREATE_USAGE = "CREATE DATABASE [IF NOT EXISTS] name [OWNER role] [TEMPLATE database] [ENCODING 'UTF8']"
@@ -85,7 +85,7 @@ def _name(words: Words) -> str:
             sqlstate="42602",
             position=position,
         )
-    return name if lexeme is not None and lexeme.kind is Kind.QUOTED else folded(name)
+    return name if lexeme is not None and lexeme.kind is Kind.QUOTED else fold(name)
 
 
 def _option(words: Words) -> dict[str, str]:

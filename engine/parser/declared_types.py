@@ -19,11 +19,11 @@ from decimal import Decimal, InvalidOperation
 
 from ..errors import DataError, NotSupportedError
 from ..lazy import dataclass
-from ..types import Column
+from ..types import Column, fold
 from .brackets import arguments
 from .edits import Edit, edited
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
-from .names import folded, name_at, skip_if_exists
+from .names import name_at, skip_if_exists
 from .reader import Reader
 
 POSTGRESQL = "postgresql"
@@ -190,7 +190,7 @@ def as_duckdb(sql: str) -> tuple[str, dict[str, str]]:
     pieces: list[str] = []
     position = 0
     for column, parsed in written_types(sql):
-        declared[folded(column)] = "" if parsed is None else parsed.declared
+        declared[fold(column)] = "" if parsed is None else parsed.declared
         if parsed is not None and parsed.is_postgresql:
             pieces += [sql[position : parsed.start], parsed.duckdb.ljust(parsed.end - parsed.start)]
             position = parsed.end
@@ -225,7 +225,7 @@ def digits_of(number: Decimal) -> tuple[int, int]:
 
 def declared_types(columns: Sequence[Column]) -> dict[str, str]:
     """Map lowercase column names to their declared types, such as `varchar(50)`, where DuckDB's type loses detail."""
-    return {folded(column.name): column.declared for column in columns if column.declared}
+    return {fold(column.name): column.declared for column in columns if column.declared}
 
 
 def with_declared_types(sql: str, declared: Mapping[str, str], written: Callable[[str, str], str]) -> str:
@@ -233,7 +233,7 @@ def with_declared_types(sql: str, declared: Mapping[str, str], written: Callable
 
     `declared` is keyed by folded name. `written` builds the replacement from the declared type and DuckDB's type.
     """
-    kinds = ((declared.get(folded(column)), start, end) for column, start, end in _type_spans(sql))
+    kinds = ((declared.get(fold(column)), start, end) for column, start, end in _type_spans(sql))
     return edited(
         sql, (Edit(start, end, written(kind, sql[start:end])) for kind, start, end in kinds if kind)
     )
@@ -310,7 +310,7 @@ def type_at(lexemes: Sequence[Lexeme], index: int) -> WrittenType | None:
     if index >= len(lexemes):
         return None
     start = lexemes[index].start
-    is_postgresql = [lexeme.text.lower() for lexeme in lexemes[index : index + 2]] == [POSTGRESQL, "."]
+    is_postgresql = [fold(lexeme.text) for lexeme in lexemes[index : index + 2]] == [POSTGRESQL, "."]
     index += 2 if is_postgresql else 0
     words = tuple(lexeme.upper for lexeme in lexemes[index : index + _MAX_TYPE_WORDS])
     length = next((n for n in range(len(words), 0, -1) if words[:n] in _SPELLINGS), 0)

@@ -15,7 +15,7 @@ from datetime import datetime, time
 from typing import Any
 
 from ..lazy import dataclass
-from ..types import Parameters
+from ..types import Parameters, fold
 from .edits import Edit, edited
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
@@ -188,7 +188,7 @@ def clock_calls(text: str) -> list[ClockCall]:
     lexemes = significant(text)
     found: list[ClockCall] = []
     for index, lexeme in enumerate(lexemes):
-        name = lexeme.identifier.lower()
+        name = fold(lexeme.identifier)
         if lexeme.upper == "RETURNING":
             break  # Substituting a value here would change a result column's name.
         if (
@@ -216,7 +216,7 @@ def _is_deterministic(lexemes: Sequence[Lexeme], user_names: frozenset[str]) -> 
     opened: list[str] = []
     for index, lexeme in enumerate(lexemes):
         kind, text = lexeme.kind, lexeme.text
-        if user_names and lexeme.identifier.lower() in user_names:
+        if user_names and fold(lexeme.identifier) in user_names:
             return False
         if kind is Kind.SYMBOL and _INEXACT.search(text):
             return False
@@ -245,7 +245,7 @@ def _is_deterministic_word(lexemes: Sequence[Lexeme], index: int, opened: str) -
     upper = lexeme.upper
     before = lexemes[index - 1] if index else None
     after = lexemes[index + 1] if index + 1 < len(lexemes) else None
-    if lexeme.identifier.lower() == "rowid" or upper in _UNREPLAYABLE_KEYWORDS:
+    if fold(lexeme.identifier) == "rowid" or upper in _UNREPLAYABLE_KEYWORDS:
         return False
     if opened in _CASTS and before is not None and before.upper == "AS" and not _is_type(lexemes, index):
         return False
@@ -259,7 +259,7 @@ def _is_deterministic_word(lexemes: Sequence[Lexeme], index: int, opened: str) -
     if upper == "WITH" and (after is None or after.upper != "TIME"):
         return False
     if after is not None and after.text == "(" and after.kind is Kind.SYMBOL:
-        return upper in _BEFORE_PARENTHESIS or upper in _SIZED or (bool(upper) and upper.lower() in FUNCTIONS)
+        return upper in _BEFORE_PARENTHESIS or upper in _SIZED or (bool(upper) and fold(upper) in FUNCTIONS)
     if after is not None and after.kind is Kind.STRING:
         return upper in _BEFORE_STRING or upper in TYPES
     return True

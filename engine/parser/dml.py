@@ -11,6 +11,7 @@ from dataclasses import replace
 from enum import StrEnum
 
 from ..lazy import dataclass
+from ..types import fold
 from .lexer import Kind, significant
 from .names import name_at
 from .reader import Piece, Reader, assignments
@@ -276,9 +277,9 @@ def unqualified(piece: Piece, schema: str, name: str) -> list[Piece]:
     kept: list[Piece] = []
     position = 0
     for index, lexeme in enumerate(lexemes):
-        parts = [one.identifier.lower() for one in lexemes[index : index + 4]]
+        parts = [fold(one.identifier) for one in lexemes[index : index + 4]]
         starts = index == 0 or lexemes[index - 1].text != "."
-        if not starts or index in hidden or parts != [schema.lower(), ".", name.lower(), "."]:
+        if not starts or index in hidden or parts != [fold(schema), ".", fold(name), "."]:
             continue
         kept.append(_part(piece, position, lexeme.start))
         position = lexemes[index + 2].start
@@ -294,10 +295,10 @@ def _shadowed_indexes(reader: Reader, schema: str, name: str) -> set[int]:
     """Return the indexes of the lexemes in subqueries that read `other_schema.name` without an alias."""
     hidden: set[int] = set()
     for at in range(3, reader.end):
-        other, dot, last = (one.identifier.lower() for one in reader.lexemes[at - 2 : at + 1])
+        other, dot, last = (fold(one.identifier) for one in reader.lexemes[at - 2 : at + 1])
         is_read = (reader.word(at - 3) or reader.symbol(at - 3)) in ("FROM", "JOIN", ",")
         has_no_alias = (reader.word(at + 1) or reader.symbol(at + 1)) in _AFTER_RELATION
-        if (dot, last) == (".", name.lower()) and other != schema.lower() and is_read and has_no_alias:
+        if (dot, last) == (".", fold(name)) and other != fold(schema) and is_read and has_no_alias:
             opening = max((one for one in range(at) if reader.depths[one] < reader.depths[at]), default=None)
             if opening is not None and reader.word(opening + 1) == "SELECT":
                 hidden.update(range(opening, reader.closing(opening) or reader.end))
@@ -315,12 +316,12 @@ def may_use_all_columns(text: str, name: str, columns: Sequence[str]) -> bool:
     This covers `name.*`, `COLUMNS(…)`, and a bare `name`, which means the row unless a column has that name.
     """
     reader = Reader(text)
-    is_column = name.lower() in (column.lower() for column in columns)
+    is_column = fold(name) in (fold(column) for column in columns)
     for index, lexeme in enumerate(reader.lexemes):
         after = reader.symbol(index + 1)
         if lexeme.upper == "COLUMNS" and after == "(":
             return True
-        if lexeme.kind not in (Kind.WORD, Kind.QUOTED) or lexeme.identifier.lower() != name.lower():
+        if lexeme.kind not in (Kind.WORD, Kind.QUOTED) or fold(lexeme.identifier) != fold(name):
             continue
         if after == "." and reader.symbol(index + 2).startswith("*"):
             return True

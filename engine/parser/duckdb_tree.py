@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from .names import folded
+from ..types import fold
 
 
 def name_in(node: dict[str, Any]) -> tuple[str, ...]:
@@ -27,9 +27,9 @@ def scoped_children(
     for entry in (node.get("cte_map") or {}).get("map", []):
         # Each CTE sees the preceding ones.
         yield "cte_map", entry["value"], visible_ctes
-        visible_ctes |= {folded(str(entry["key"]))}
+        visible_ctes |= {fold(str(entry["key"]))}
     is_recursive = node.get("type") == "RECURSIVE_CTE_NODE"
-    recursive_scope = visible_ctes | {folded(str(node["cte_name"]))} if is_recursive else visible_ctes
+    recursive_scope = visible_ctes | {fold(str(node["cte_name"]))} if is_recursive else visible_ctes
     for key, part in node.items():
         if key != "cte_map":
             # The anchor of a recursive CTE cannot refer to that CTE.

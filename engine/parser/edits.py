@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from ..lazy import dataclass
+from ..types import fold
 from .brackets import outermost
 from .lexer import Kind, Lexeme, scan
 
@@ -60,7 +61,7 @@ def folded_at(lexemes: list[Lexeme], index: int) -> str:
     lexeme = lexemes[index]
     if lexeme.kind is Kind.QUOTED:
         return lexeme.identifier
-    return lexeme.text.lower() if lexeme.kind is Kind.WORD else ""
+    return fold(lexeme.text) if lexeme.kind is Kind.WORD else ""
 
 
 def commas(lexemes: list[Lexeme], opening: int, closing: int) -> list[Lexeme]:

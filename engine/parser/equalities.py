@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from ..lazy import regex
+from ..types import fold
 from .lexer import Kind
 from .reader import Reader
 
@@ -53,7 +54,7 @@ def equalities(
         is_qualified = len(found) == 3 and found[1].text == "."
         if not (is_qualified or len(found) == 1) or found[-1].kind not in (Kind.WORD, Kind.QUOTED):
             return None
-        return found[0].identifier.lower() * is_qualified, found[-1].identifier.lower()
+        return fold(found[0].identifier) * is_qualified, fold(found[-1].identifier)
 
     def is_value(first: int, last: int) -> bool:
         if (other := column(first, last)) is not None:

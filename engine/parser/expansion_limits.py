@@ -14,6 +14,7 @@ from itertools import islice
 
 from ..errors import ProgrammingError
 from ..lazy import dataclass
+from ..types import fold
 from .lexer import Kind, Lexeme, significant
 
 MAX_LEXEMES = 100_000
@@ -70,7 +71,7 @@ def check(text: str) -> None:
                 level.known[name] = level.size - level.last
             level.total, level.size = level.total + level.size, 0
         elif lexeme.kind in _NAMES and (at == 0 or lexemes[at - 1].text != "."):
-            name = lexeme.identifier.lower()
+            name = fold(lexeme.identifier)
             level.last = next((each.known[name] for each in reversed(levels) if name in each.known), 1)
             level.size += level.last
         else:
@@ -93,7 +94,7 @@ def _alias(lexemes: list[Lexeme], end: int) -> str:
     is_operand = before.upper not in _BEFORE_OPERANDS and (
         before.kind is not Kind.SYMBOL or before.text in _CLOSING
     )
-    return lexemes[end - 1].identifier.lower() if is_operand else ""
+    return fold(lexemes[end - 1].identifier) if is_operand else ""
 
 
 def _inlined_cte_name(lexemes: list[Lexeme], opening: int) -> str:
@@ -101,4 +102,4 @@ def _inlined_cte_name(lexemes: list[Lexeme], opening: int) -> str:
     words = [lexeme.upper for lexeme in lexemes[max(0, opening - 3) : opening]]
     if words != ["AS", "NOT", "MATERIALIZED"] or opening < 4:
         return ""
-    return lexemes[opening - 4].identifier.lower()
+    return fold(lexemes[opening - 4].identifier)

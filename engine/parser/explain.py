@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from ..errors import ProgrammingError
 from ..lazy import dataclass
+from ..types import fold
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 
 _TRUE = frozenset({"TRUE", "ON", "1"})
@@ -85,11 +86,11 @@ def _format(option: list[Lexeme]) -> str:
     value = _value(option)
     if value is None:
         raise _option_error("FORMAT requires a parameter", option[0])
-    if value.lower() in _AS_TEXT:
+    if fold(value) in _AS_TEXT:
         return "text"
-    if value.lower() not in FORMATS:
+    if fold(value) not in FORMATS:
         raise _option_error(f'unrecognized value for EXPLAIN option "format": "{value}"', option[1], "22023")
-    return value.lower()
+    return fold(value)
 
 
 def _value(option: list[Lexeme]) -> str | None:

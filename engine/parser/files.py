@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from ..lazy import dataclass
+from ..types import fold
 from .brackets import comma_spans
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 
@@ -50,7 +51,7 @@ class FileSource:
 
 def kind_of_file(name: str) -> str | None:
     """Return `csv` or `json` according to a file's extension, or None for other files."""
-    ending = name.lower().removesuffix(".gz").removesuffix(".zst").rpartition(".")[2]
+    ending = fold(name).removesuffix(".gz").removesuffix(".zst").rpartition(".")[2]
     return {"csv": "csv", "tsv": "csv", "json": "json", "jsonl": "json", "ndjson": "json"}.get(ending)
 
 
@@ -99,7 +100,7 @@ def _files(lexemes: Sequence[Lexeme]) -> Sequence[Lexeme]:
 def _options(lexemes: list[Lexeme]) -> dict[str, Option]:
     """Return a call's `name = value` options by folded name."""
     return {
-        lexemes[at].identifier.lower(): Option(
+        fold(lexemes[at].identifier): Option(
             lexemes[at + 2].text, lexemes[at - 1].start, lexemes[end - 1].end
         )
         for at, end in comma_spans(lexemes, 0, len(lexemes))[1:]

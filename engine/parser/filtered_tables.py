@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ..lazy import dataclass
+from ..types import fold
 from .equalities import Equalities, equalities
 from .lexer import Kind
 from .names import name_at
@@ -63,12 +64,12 @@ def filtered_tables(sql: str) -> tuple[FilteredTable, ...]:
     The query's parameters must be numbered.
     """
     reader = Reader(sql)
-    words = [lexeme.identifier.lower() for lexeme in reader.lexemes]
+    words = [fold(lexeme.identifier) for lexeme in reader.lexemes]
     if not _SEES_OTHER_ROWS.isdisjoint(words):
         return ()
     found = (_filtered_table_at(reader, at) for at in _from_clauses(reader))
     return tuple(
-        one for one in found if one is not None and not _is_ambiguous(reader, words, one.name[-1].lower())
+        one for one in found if one is not None and not _is_ambiguous(reader, words, fold(one.name[-1]))
     )
 
 
@@ -110,7 +111,7 @@ def _filtered_table_at(reader: Reader, at: int) -> FilteredTable | None:
     where = _next_keyword(reader, after, depth, {"WHERE", *_ENDS_WHERE}) if is_joined else after
     if reader.word(where) != "WHERE" or (is_projected and not alias):
         return None
-    qualifiers = [(alias or name[-1]).lower()] + [""] * (not is_joined)
+    qualifiers = [fold(alias or name[-1])] + [""] * (not is_joined)
     equal = equalities(reader, where + 1, _next_keyword(reader, where, depth, _ENDS_WHERE), qualifiers)
     if is_projected:  # Any other name is an alias, or a column of an outer query.
         equal = {column: values for column, values in equal.items() if column in projected}
@@ -127,7 +128,7 @@ def _projected(reader: Reader, at: int) -> set[str]:
         select -= 2
     is_first = select > 1 and (reader.word(select - 2), reader.symbol(select - 1)) == ("FROM", "(")
     names = reader.names(select + 1, at) if is_first and reader.word(select) == "SELECT" else None
-    return set(map(str.lower, names or ()))
+    return set(map(fold, names or ()))
 
 
 def _alias(reader: Reader, at: int) -> tuple[str, int]:

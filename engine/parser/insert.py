@@ -6,6 +6,7 @@ Unrecognized forms give None, and are left for DuckDB to validate.
 from __future__ import annotations
 
 from ..lazy import dataclass
+from ..types import fold
 from .brackets import comma_spans, find_word
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
@@ -234,7 +235,7 @@ def _options(text: str, lexemes: list[Lexeme], index: int) -> tuple[tuple[str, s
         if not (part := lexemes[first:end]):
             return None
         value = text[part[1].start : part[-1].end] if len(part) > 1 else "true"
-        options.append((part[0].identifier.lower(), value.removeprefix("=").strip()))
+        options.append((fold(part[0].identifier), value.removeprefix("=").strip()))
     return tuple(options) or None
 
 
@@ -252,7 +253,7 @@ def _bare_options(lexemes: list[Lexeme], index: int) -> tuple[tuple[str, str], .
             index += _upper(lexemes, index) == "AS"
             if index == len(lexemes) or lexemes[index].kind is not Kind.STRING:
                 return None
-            options.append((word.lower(), lexemes[index].text))
+            options.append((fold(word), lexemes[index].text))
             index += 1
         else:
             return None

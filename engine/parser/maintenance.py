@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from ..lazy import dataclass
+from ..types import fold
 from .lexer import first_word
 from .names import name_at
 from .words import Words
@@ -40,7 +41,7 @@ def parse_maintenance(text: str) -> Maintenance | None:
         return None
     words = Words(text, "OPTIMIZE TABLE name")
     if verb in ("CHECKPOINT", "FORCE", "CALL"):
-        return _checkpoint([lexeme.value.lower() for lexeme in words.lexemes])
+        return _checkpoint([fold(lexeme.value) for lexeme in words.lexemes])
     words.expect(verb)
     if verb == "OPTIMIZE":
         words.expect("TABLE")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from itertools import pairwise
 
+from ..types import fold
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
 from .references import References, references
@@ -19,7 +20,7 @@ def identifiers(sql: str) -> set[str]:
 
     Operators count, since a macro may be named like one.
     """
-    return {lexeme.identifier.lower() for lexeme in significant(sql)}
+    return {fold(lexeme.identifier) for lexeme in significant(sql)}
 
 
 def keywords(sql: str) -> set[str]:
@@ -63,7 +64,7 @@ def calls_in_definition(sql: str) -> list[tuple[str, str | None]] | None:
     if any(_begins_query(lexemes, at) or one.kind is Kind.UNFINISHED for at, one in enumerate(lexemes)):
         return None
     return [
-        (one.identifier.lower(), _string_at(lexemes, at + 2))
+        (fold(one.identifier), _string_at(lexemes, at + 2))
         for at, (one, after) in enumerate(pairwise(lexemes))
         if after.text == "(" and one.kind in (Kind.WORD, Kind.QUOTED)
     ]

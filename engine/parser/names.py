@@ -2,31 +2,9 @@
 
 from __future__ import annotations
 
-import string
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
-from ..errors import NotSupportedError
 from .lexer import Kind, Lexeme, significant
-
-_ASCII = str.maketrans(string.ascii_uppercase, string.ascii_lowercase)
-
-
-def folded(name: str) -> str:
-    """Lowercase only a name's ASCII letters, as DuckDB does. `str.lower` would also turn the Kelvin sign into a k."""
-    return name.translate(_ASCII)
-
-
-def check_case_collision(name: str, others: Iterable[str]) -> None:
-    """Raise NotSupportedError if a name differs from another only in the case of a letter such as `Ö`.
-
-    DuckDB folds only A to Z and would see two names, whereas duckraft would see one.
-    """
-    for other in others:
-        if other.lower() == name.lower() and folded(other) != folded(name):
-            raise NotSupportedError(
-                f'name "{name}" differs from "{other}" only in case',
-                hint="Use a different name. Names are case-insensitive, including non-ASCII letters.",
-            )
 
 
 def name_at(lexemes: Sequence[Lexeme], index: int) -> tuple[tuple[str, ...], int] | None:

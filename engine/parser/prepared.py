@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from ..errors import NotSupportedError, ProgrammingError
 from ..lazy import dataclass
+from ..types import fold
 from .lexer import Lexeme
 from .words import Words
 
@@ -25,7 +26,7 @@ class PreparedCommand:
     @property
     def key(self) -> str:
         """Return the prepared statement's name in lowercase, under which the session stores it."""
-        return self.name.lower()
+        return fold(self.name)
 
 
 def parse_prepared(text: str) -> PreparedCommand:

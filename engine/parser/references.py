@@ -13,8 +13,9 @@ from dataclasses import field, replace
 from enum import Enum
 
 from ..lazy import dataclass
+from ..types import fold
 from .lexer import Kind, Lexeme, significant
-from .names import folded, name_at
+from .names import name_at
 
 
 class ReferenceKind(Enum):
@@ -277,7 +278,7 @@ class _Reader:
             level.wants = _PARENT
         elif word == "TABLE" and before in ("OLD", "NEW") and following:
             alias = self._lexemes[min(index + 1 + (following == "AS"), len(self._lexemes) - 1)]
-            level.expressions |= {folded(alias.identifier)}  # This names a trigger's transition table.
+            level.expressions |= {fold(alias.identifier)}  # This names a trigger's transition table.
         elif word in ("TABLE", "INTO") or (word, before) == ("WITH", "COLOCATE"):
             level.clause, level.wants = _Clause.OTHER, _TARGET
         elif (
@@ -339,7 +340,7 @@ class _Reader:
         elif (
             len(reference.name) > 1
             or expected_role != _SOURCE
-            or folded(reference.name[0]) not in level.expressions
+            or fold(reference.name[0]) not in level.expressions
         ):
             self._found.names.append(replace(reference, is_parent=expected_role == _PARENT))
         return following
@@ -354,7 +355,7 @@ class _Reader:
         is_literal = following < len(lexemes) and lexemes[following].kind is Kind.STRING
         if level.clause is _Clause.WITH:
             if index == level.element:
-                level.defined = folded(reference.name[-1])
+                level.defined = fold(reference.name[-1])
         elif is_literal or self._is_type(level, index):
             self._found.names.append(
                 replace(reference, sort=ReferenceKind.TYPE, is_source=self._word(index - 1) == "IN")

@@ -5,6 +5,7 @@ The answer is an estimate for admission control. Privileges and locks must not r
 
 from __future__ import annotations
 
+from ..types import fold
 from .equalities import Equalities, equalities
 from .lexer import Kind
 from .names import name_at
@@ -48,9 +49,9 @@ def row_sources(reader: Reader) -> list[tuple[str, ...]]:
         elif is_expected and word not in ("LATERAL", "ONLY"):
             is_expected = False
             if reader.lexemes[at].kind is Kind.STRING:
-                found.append((reader.lexemes[at].text.lower(),))
+                found.append((fold(reader.lexemes[at].text),))
             elif (name := name_at(reader.lexemes, at)) is not None:
-                found.append(tuple(map(str.lower, name[0])))
+                found.append(tuple(map(fold, name[0])))
     return found
 
 
@@ -68,6 +69,6 @@ def outer_equalities(reader: Reader) -> Equalities:
         return {}
     end = reader.find(where, *_ENDS_WHERE) or reader.end
     qualifiers = {
-        reader.lexemes[at - 1].identifier.lower() for at in range(where, end) if reader.symbol(at) == "."
+        fold(reader.lexemes[at - 1].identifier) for at in range(where, end) if reader.symbol(at) == "."
     }
     return equalities(reader, where + 1, end, {"", *qualifiers})

@@ -12,7 +12,7 @@ import re
 from collections.abc import Callable, Mapping
 from itertools import pairwise
 
-from ..types import quote_identifier, quote_string
+from ..types import fold, quote_identifier, quote_string
 from .lexer import significant
 from .names import name_at
 
@@ -34,7 +34,7 @@ def texts_advancing_sequences(text: str, macros: Mapping[str, str]) -> list[str]
     """Return the texts that call `nextval` or `setval`, among `text` and the macros it calls transitively."""
     texts, found = [text], []
     for one in texts:  # The list grows during the loop.
-        called = {name.identifier.lower() for name, then in pairwise(significant(one)) if then.text == "("}
+        called = {fold(name.identifier) for name, then in pairwise(significant(one)) if then.text == "("}
         texts += [macros[name] for name in called & macros.keys() if macros[name] not in texts]
         found += [one] if called & {"nextval", "setval"} else []
     return found
@@ -102,7 +102,7 @@ def _calls(text: str, function: str = "nextval") -> list[tuple[int, int, str]]:
     for index, lexeme in enumerate(lexemes[:-3]):
         opening, literal, closing = lexemes[index + 1 : index + 4]
         if (
-            lexeme.identifier.lower() == function
+            fold(lexeme.identifier) == function
             and opening.text == "("
             and literal.text.startswith("'")
             and closing.text == ("," if function == "setval" else ")")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ..lazy import dataclass
-from ..types import quote_string
+from ..types import fold, fold_sql, quote_string
 from .classify import LIST_ALIASES
 from .lexer import significant
 from .names import name_at
@@ -38,8 +38,8 @@ def parse_system_table_show(statement: Statement) -> SystemTableShow:
         return SystemTableShow(name, relation, start)
     table, end = found
     schema = table[-2] if len(table) > 1 else "main"
-    key = f"{quote_string(schema.lower())}, {quote_string(table[-1].lower())}"
-    condition = f"(system.main.lower(table_schema), system.main.lower(table_name)) = ({key})"
+    key = f"{quote_string(fold(schema))}, {quote_string(fold(table[-1]))}"
+    condition = f"({fold_sql('table_schema')}, {fold_sql('table_name')}) = ({key})"
     return SystemTableShow(
         name,
         f"(FROM {relation} WHERE {condition}) AS shards",

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import TypeAlias
 
 from ..lazy import dataclass, regex
-from ..types import Column, quote_identifier
+from ..types import Column, fold, quote_identifier
 
 _UNSORTABLE = regex(r"(?s)(?:STRUCT|TUPLE|MAP|UNION|VARIANT|GEOMETRY|AGGREGATE_STATE|JSON)\b.*|.*\]")
 
@@ -48,8 +48,8 @@ def sort_clause(key: SortKey) -> str:
 
 def usable_prefix(key: SortKey, columns: Sequence[Column]) -> SortKey:
     """Return a key up to its first column that is missing or not sortable."""
-    names = {column.name.lower() for column in columns if is_sortable(column)}
-    return key[: next((at for at, one in enumerate(key) if one.name.lower() not in names), len(key))]
+    names = {fold(column.name) for column in columns if is_sortable(column)}
+    return key[: next((at for at, one in enumerate(key) if fold(one.name) not in names), len(key))]
 
 
 def sort_terms(key: SortKey, columns: Sequence[Column]) -> list[tuple[str, str]]:
@@ -58,9 +58,9 @@ def sort_terms(key: SortKey, columns: Sequence[Column]) -> list[tuple[str, str]]
     The FROM clause must have exactly these columns. Texts are sorted by their bytes whatever their collation, since
     zone maps compare bytes.
     """
-    names, terms = [column.name.lower() for column in columns], []
+    names, terms = [fold(column.name) for column in columns], []
     for one in usable_prefix(key, columns):
-        at = names.index(one.name.lower())
+        at = names.index(fold(one.name))
         value = f"TRY_CAST(#{at + 1} AS {columns[at].type})"  # Arrow carries an enum as its text.
         terms.append(
             (f"system.main.encode({value})" if columns[at].type == "VARCHAR" else value, one.direction)

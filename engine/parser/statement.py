@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ..lazy import cached_property
+from ..types import fold
 from .advisory import AdvisoryCall, parse_advisory
 from .alter import Alteration, parse_alter
 from .bodies import definition_kind
@@ -277,7 +278,7 @@ class Statement:
     def executed_name(self) -> str:
         """Return the lowercase name in an EXECUTE, or an empty string, without lexing the arguments."""
         return (
-            "".join(one.identifier.lower() for one in leading(self.written, 2)[1:])
+            "".join(fold(one.identifier) for one in leading(self.written, 2)[1:])
             if self.verb == "EXECUTE"
             else ""
         )

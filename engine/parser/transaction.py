@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from ..errors import ProgrammingError
 from ..lazy import dataclass
+from ..types import fold
 from .isolation import LEVELS, Isolation
 from .text_cache import cached_by_text
 from .words import Words
@@ -181,7 +182,7 @@ def _statement(verb: str, words: Words) -> TransactionStatement:
             return Savepoint(words.name().lower())
         case "RELEASE":
             words.take("SAVEPOINT")
-            return Release(words.name().lower())
+            return Release(fold(words.name()))
         case "PREPARE":
             words.expect("TRANSACTION")
             return Prepare(words.string())
@@ -196,7 +197,7 @@ def _statement(verb: str, words: Words) -> TransactionStatement:
             words.take_one("TRANSACTION", "WORK")
             if verb == "ROLLBACK" and words.take("TO"):
                 words.take("SAVEPOINT")
-                return RollbackTo(words.name().lower())
+                return RollbackTo(fold(words.name()))
             return Rollback(_chain(words))
         case _:
             words.index = 0
@@ -222,9 +223,9 @@ def _set(words: Words) -> SetTransaction | SetSession | SetConstraints:
         words.usage = "SET CONSTRAINTS ALL | name, … DEFERRED | IMMEDIATE"
         names: list[str] = []
         if not words.take("ALL"):
-            names.append(words.qualified_name()[-1].lower())
+            names.append(fold(words.qualified_name()[-1]))
             while words.take(","):
-                names.append(words.qualified_name()[-1].lower())
+                names.append(fold(words.qualified_name()[-1]))
         return SetConstraints(tuple(names), _one_of(words, "DEFERRED", "IMMEDIATE") == "DEFERRED")
     session = words.take("SESSION", "CHARACTERISTICS")
     if session:

@@ -6,7 +6,7 @@ The body stays the user's exact text. Unrecognized forms give None, and are left
 from __future__ import annotations
 
 from ..lazy import dataclass
-from ..types import quote_identifier
+from ..types import fold, quote_identifier
 from .names import name_at, skip_if_exists
 from .reader import Reader
 from .writable_ctes import cte_names, prepend_ctes
@@ -42,7 +42,7 @@ class TriggerParts:
         tables = [
             f"{quote_identifier(name)} AS ({query})"
             for name, query in ((self.old_table, old), (self.new_table, new))
-            if name and name.lower() not in own
+            if name and fold(name) not in own
         ]
         return prepend_ctes(", ".join(tables), self.body)
 
@@ -96,7 +96,7 @@ def with_column_renamed(text: str, old: str, new: str) -> str:
     if found is None or start is None:
         return text
     for lexeme in reversed(reader.lexemes[start + 1 : found[3]]):
-        if lexeme.identifier.lower() == old.lower():
+        if fold(lexeme.identifier) == fold(old):
             text = text[: lexeme.start] + new + text[lexeme.end :]
     return text
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from ..lazy import dataclass
+from ..types import fold
 from .brackets import arguments
 from .lexer import Kind, Lexeme, significant
 from .names import name_at
@@ -32,9 +33,9 @@ def parse_call(sql: str) -> Call:
     for first, end in arguments(lexemes, 2):
         if first < end:
             is_named = end - first > 2 and lexemes[first + 1].text in (":=", "=", "=>")
-            name = lexemes[first].identifier.lower() if is_named else ""
+            name = fold(lexemes[first].identifier) if is_named else ""
             given[name] = sql[lexemes[first + 2 * is_named].start : lexemes[end - 1].end]
-    function = lexemes[1].identifier.lower() if len(lexemes) > 3 else ""
+    function = fold(lexemes[1].identifier) if len(lexemes) > 3 else ""
     return Call(function, given, f"SELECT * FROM\n{sql[lexemes[0].end :]}\n")
 
 

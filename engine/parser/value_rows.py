@@ -13,6 +13,7 @@ from functools import lru_cache
 from itertools import islice
 
 from ..lazy import dataclass, regex
+from ..types import fold
 from .insert import InsertParts, parse_insert
 
 _NULL = "[nN][uU][lL][lL]"
@@ -201,14 +202,14 @@ def parse_value_rows(sql: str) -> Rows | None:
         return None
     columns = [cells[at::width] for at in range(width)]
     clocks = frozenset(
-        at for at, column in enumerate(columns) if any(one[0].lower() in _CLOCKS for one in column)
+        at for at, column in enumerate(columns) if any(fold(one[0]) in _CLOCKS for one in column)
     )
-    if not all(value.lower() in _CLOCKS for at in clocks for value, _, _ in columns[at]):
+    if not all(fold(value) in _CLOCKS for at in clocks for value, _, _ in columns[at]):
         return None
     return Rows(
         *head,
         [["NULL" if at in clocks else value for value, _, _ in column] for at, column in enumerate(columns)],
-        [frozenset(cast.strip().lower() for _, cast, _ in column if cast) for column in columns],
+        [frozenset(fold(cast.strip()) for _, cast, _ in column if cast) for column in columns],
         clocks,
     )
 

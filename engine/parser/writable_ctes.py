@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from ..lazy import dataclass
-from ..types import quote_identifier
+from ..types import fold, quote_identifier
 from .dml import parse_dml, without_schema
 from .lexer import Kind
 from .reader import Reader
@@ -81,7 +81,7 @@ def materialized_ctes_before(text: str, change: CteSpan) -> list[CteSpan]:
 def _count_references(reader: Reader, name: str, start: int) -> int:
     """Count the uses of a name as a relation from `start` on. The count may be too high."""
     return sum(
-        reader.lexemes[at].identifier.lower() == name.lower()
+        fold(reader.lexemes[at].identifier) == fold(name)
         and reader.symbol(at + 1) != "."
         and (reader.word(at - 1) or reader.symbol(at - 1)) in _BEFORE_RELATIONS
         for at in range(start, reader.end)
@@ -122,7 +122,7 @@ def cte_names(statement: str) -> set[str]:
         return set()
     first = 2 if reader.word(1) == "RECURSIVE" else 1
     spans = reader.listed(first, reader.find(first, *DML_VERBS) or first)
-    return {reader.lexemes[start].identifier.lower() for start, _ in spans}
+    return {fold(reader.lexemes[start].identifier) for start, _ in spans}
 
 
 def _is_dml(reader: Reader, opening: int, closing: int) -> bool:

@@ -8,6 +8,7 @@ from __future__ import annotations
 from sqlglot import exp
 
 from ..lazy import dataclass
+from ..types import fold
 from .analysis import TableRef
 from .binder import Binder
 from .block import Block, function_name
@@ -73,7 +74,7 @@ def _has_outer_aggregate(part: exp.Expr, block: Block, binder: Binder) -> bool:
         for aggregate in found:
             columns = list(aggregate.find_all(exp.Column))
             if columns and not any(
-                column.table.lower() in ("", ref.name.lower()) and has_column(ref, column.name)
+                fold(column.table) in ("", fold(ref.name)) and has_column(ref, column.name)
                 for column in columns
                 for ref in own
             ):
@@ -117,7 +118,7 @@ def _group_expression(item: exp.Expr, block: Block) -> exp.Expr:
     is_name = isinstance(item, exp.Column) and not item.table
     if is_name and not any(has_column(ref, item.name) for ref in block.own_refs):
         for projection in projections:
-            if isinstance(projection, exp.Alias) and projection.alias.lower() == item.name.lower():
+            if isinstance(projection, exp.Alias) and fold(projection.alias) == fold(item.name):
                 return _unaliased(projection)
     return item
 
@@ -149,17 +150,17 @@ def anchor_grouped_by_shard_key(block: Block, grouping: Grouping) -> TableRef | 
     Only a sharded table that contributes a row to every joined row qualifies.
     """
     grouped = {
-        (column.table.lower(), column.name.lower())
+        (fold(column.table), fold(column.name))
         for column in grouping.groups
         if isinstance(column, exp.Column)
     }
     own = block.own_refs
 
     def is_grouped(ref: TableRef, name: str) -> bool:
-        if (ref.name.lower(), name.lower()) in grouped:
+        if (fold(ref.name), fold(name)) in grouped:
             return True
         alone = sum(has_column(other, name) for other in own) == 1
-        return alone and ("", name.lower()) in grouped
+        return alone and ("", fold(name)) in grouped
 
     for ref in block.anchors:
         if ref.table.shard_key and all(is_grouped(ref, name) for name in ref.table.shard_key):

@@ -15,6 +15,7 @@ from sqlglot import exp
 from ..catalog.model import Catalog, Table
 from ..lazy import dataclass
 from ..parser.lexer import significant
+from ..types import fold
 from .sqlglot_parser import DIALECT, parse
 
 _DATABASE_NAME = re.compile(r"\bcurrent_(database|catalog|schemas)\b", re.IGNORECASE)
@@ -43,7 +44,7 @@ class TableRef:
     """These are the table's column names in lowercase."""
 
     def __post_init__(self) -> None:
-        self.column_names = frozenset(column.name.lower() for column in self.table.columns)
+        self.column_names = frozenset(fold(column.name) for column in self.table.columns)
 
 
 @dataclass(slots=True, eq=False)
@@ -59,7 +60,7 @@ class Analysis:
     def uses_rowid(self) -> bool:
         """Return whether the statement uses the pseudo-column `rowid`, which is local to each shard."""
         return any(
-            column.name.lower() == "rowid" and not any("rowid" in ref.column_names for ref in self.refs)
+            fold(column.name) == "rowid" and not any("rowid" in ref.column_names for ref in self.refs)
             for column in self.root.find_all(exp.Column)
         )
 
@@ -183,8 +184,8 @@ def _scope_of(node: exp.Table) -> exp.Expr:
 
 def _spells_name(span: str, schema: str, name: str) -> bool:
     """Return whether `span` spells the given, possibly quoted, table name."""
-    folded = span.replace('"', "").replace(" ", "").lower()
-    wanted = (f"{schema}.{name}" if schema else name).replace('"', "").replace(" ", "").lower()
+    folded = fold(span.replace('"', "").replace(" ", ""))
+    wanted = fold((f"{schema}.{name}" if schema else name).replace('"', "").replace(" ", ""))
     return folded == wanted
 
 
@@ -201,15 +202,15 @@ def _is_cte(node: exp.Expr, name: str) -> bool:
             # A CTE sees the earlier CTEs, and also itself if the WITH is recursive.
             for cte in ancestor.expressions:
                 if cte is inside:
-                    if ancestor.args.get("recursive") and cte.alias.lower() == name.lower():
+                    if ancestor.args.get("recursive") and fold(cte.alias) == fold(name):
                         return True
                     break
-                if cte.alias.lower() == name.lower():
+                if fold(cte.alias) == fold(name):
                     return True
         elif (
             with_clause is not None
             and with_clause is not inside
-            and any(cte.alias.lower() == name.lower() for cte in with_clause.expressions)
+            and any(fold(cte.alias) == fold(name) for cte in with_clause.expressions)
         ):
             return True
     return False
@@ -229,7 +230,7 @@ def receivers(root: exp.Expr) -> Iterator[str]:
     """Yield the lowercase names before calls like `x.f()`, which may be columns, rows or schemas."""
     for dot in root.find_all(exp.Dot):
         if isinstance(dot.expression, exp.Func):
-            yield from (name.name.lower() for name in dot.this.find_all(exp.Identifier))
+            yield from (fold(name.name) for name in dot.this.find_all(exp.Identifier))
 
 
 def has_outer_order_by(select: exp.Expr) -> bool:
@@ -255,11 +256,11 @@ def resolve(analysis: Analysis, scope: exp.Expr, column: exp.Column) -> TableRef
         return None
     refs = analysis.refs_of(scope)
     if column.table:
-        owners = [ref for ref in refs if ref.name.lower() == column.table.lower()]
+        owners = [ref for ref in refs if fold(ref.name) == fold(column.table)]
         return owners[0] if len(owners) == 1 else None
     if source_count(scope) != len(refs):
         return None
-    name = column.name.lower()
+    name = fold(column.name)
     owners = [ref for ref in refs if name in ref.column_names]
     return owners[0] if len(owners) == 1 else None
 
@@ -271,4 +272,4 @@ INTEGERS = frozenset(
 
 def type_of(ref: TableRef, column: str) -> str:
     """Return the DuckDB type of a reference's column, or an empty string if there is no such column."""
-    return next((known.type for known in ref.table.columns if known.name.lower() == column.lower()), "")
+    return next((known.type for known in ref.table.columns if fold(known.name) == fold(column)), "")

@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from sqlglot import exp
 
 from ..lazy import dataclass
+from ..types import fold
 from .analysis import REF, Analysis, TableRef
 from .binder import Binder
 from .colocation import aligned
@@ -132,11 +133,11 @@ _CALL = re.compile(r"^([A-Za-z_]\w*)\(")
 def function_name(node: exp.Expr) -> str | None:
     """Return a call's lowercase DuckDB function name, or None for operators such as CASE and CAST."""
     if isinstance(node, exp.Anonymous):
-        return str(node.this).lower()
+        return fold(str(node.this))
     if isinstance(node, (exp.Cast, exp.Case, exp.And, exp.Or, exp.If)):
         return None
     found = _CALL.match(node.sql(dialect=DIALECT))
-    return found.group(1).lower() if found else None
+    return fold(found.group(1)) if found else None
 
 
 def _shards(

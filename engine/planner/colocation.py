@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ..catalog.colocation import colocated
+from ..types import fold
 from .analysis import TableRef
 from .conditions import Conditions, JoinEquality
 
@@ -46,6 +47,6 @@ def _is_link(
     return (
         link.source is source
         and link.target is target
-        and link.source_column.lower() == source_column.lower()
-        and link.target_column.lower() == target_column.lower()
+        and fold(link.source_column) == fold(source_column)
+        and fold(link.target_column) == fold(target_column)
     )

@@ -17,7 +17,7 @@ from sqlglot import exp
 from ..lazy import dataclass
 from ..parser.fingerprint import literal_value
 from ..sharding import UNDECIDED, Interval, OneOf, Predicate, coerce
-from ..types import Parameters
+from ..types import Parameters, fold
 
 
 @dataclass(frozen=True, slots=True)
@@ -227,6 +227,6 @@ def _or_to_in_list(condition: exp.Or) -> tuple[exp.Column, Comparison] | None:
             return None
         columns.append(part[0])
         constants += part[1].constants
-    if len({column.sql(dialect="duckdb").lower() for column in columns}) != 1:
+    if len({fold(column.sql(dialect="duckdb")) for column in columns}) != 1:
         return None
     return _comparison(columns[0], Operator.IN, tuple(constants), condition)

@@ -15,7 +15,7 @@ from sqlglot import exp
 
 from ..catalog.model import Table
 from ..lazy import dataclass
-from ..types import INTEGER_TYPES
+from ..types import INTEGER_TYPES, fold
 from .analysis import Analysis, TableRef, conjuncts, resolve
 from .comparison import Comparison, Operator, comparison_of
 from .sqlglot_parser import DIALECT
@@ -149,7 +149,7 @@ def _resolve_outwards(analysis: Analysis, scope: exp.Expr, column: exp.Column) -
     found = resolve(analysis, scope, column)
     if found is not None or not column.table:
         return found
-    if any(source.lower() == column.table.lower() for source in _source_names(scope)):
+    if any(fold(source) == fold(column.table) for source in _source_names(scope)):
         return None
     outer = scope.parent
     while outer is not None and not isinstance(outer, exp.Select):
@@ -197,7 +197,7 @@ def _collect_join(analysis: Analysis, scope: exp.Expr, join: exp.Join, condition
 
 def has_column(ref: TableRef, name: str) -> bool:
     """Return whether the table of `ref` has a column of this name."""
-    return name.lower() in ref.column_names
+    return fold(name) in ref.column_names
 
 
 def refs_before(analysis: Analysis, scope: exp.Expr, join: exp.Join) -> list[TableRef]:
@@ -257,7 +257,7 @@ def _propagate(conditions: Conditions, is_collated: Callable[[Table], bool]) -> 
             source_filters = [
                 comparison
                 for comparison in conditions.comparisons[link.source]
-                if comparison.column.lower() == link.source_column.lower()
+                if fold(comparison.column) == fold(link.source_column)
                 and comparison.operator not in (Operator.IS_NULL, Operator.IS_NOT_DISTINCT)
             ]
             if not source_filters or not _compare_alike(link, is_collated):
@@ -294,4 +294,4 @@ def _compare_alike(link: JoinEquality, is_collated: Callable[[Table], bool]) -> 
 
 def _type_of(ref: TableRef, name: str) -> str | None:
     """Return the DuckDB type of a referenced table's column, or None if there is no such column."""
-    return next((column.type for column in ref.table.columns if column.name.lower() == name.lower()), None)
+    return next((column.type for column in ref.table.columns if fold(column.name) == fold(name)), None)

@@ -16,7 +16,7 @@ from sqlglot import exp
 from ..catalog.model import Catalog, Table
 from ..lazy import dataclass
 from ..parser.lexer import significant
-from ..types import Parameters
+from ..types import Parameters, fold
 from .analysis import Analysis, TableRef, analyse, receivers
 from .binder import Binder
 from .conditions import collect
@@ -98,8 +98,8 @@ def scan_filter(analysis: Analysis, ref: TableRef, binder: Binder) -> str:
     lexemes = significant(text)
     for at in reversed(range(1, len(lexemes) - 3)):
         before, alias, dot, _, following = lexemes[at - 1 : at + 4]
-        if dot.text == "." and alias.identifier.lower() == ref.name.lower():
-            if before.text == "." or following.text == "(" or ref.name.lower() in ref.column_names:
+        if dot.text == "." and fold(alias.identifier) == fold(ref.name):
+            if before.text == "." or following.text == "(" or fold(ref.name) in ref.column_names:
                 return ""  # The qualifier may be a struct.
             text = text[: alias.start] + text[dot.end :]
     return text
@@ -131,9 +131,9 @@ def _reads_by_name(root: exp.Expr) -> bool:
     ):
         return False
     relations = {"unnamed_subquery"} | {
-        (one.name or one.this.name).lower() for one in root.find_all(exp.Table, exp.TableAlias) if one.this
+        fold(one.name or one.this.name) for one in root.find_all(exp.Table, exp.TableAlias) if one.this
     }
-    return relations.isdisjoint([*(one.name.lower() for one in root.find_all(exp.Column)), *receivers(root)])
+    return relations.isdisjoint([*(fold(one.name) for one in root.find_all(exp.Column)), *receivers(root)])
 
 
 def _is_pass_through_star(star: exp.Star, *, is_view: bool) -> bool:

@@ -13,6 +13,7 @@ from collections.abc import Callable
 
 from sqlglot import exp
 
+from ..types import fold
 from .analysis import Analysis, TableRef, conjuncts, resolve
 from .conditions import is_position_sensitive, null_supplying, refs_before
 
@@ -101,7 +102,7 @@ def _consists_of(analysis: Analysis, ref: TableRef, node: exp.Expr, kinds: tuple
 
 def _is_unambiguous(analysis: Analysis, ref: TableRef, column: exp.Column) -> bool:
     """Return whether an unqualified name in WHERE must belong to `ref`, since DuckDB rejects ambiguous names."""
-    name, joins = column.name.lower(), list(ref.scope.find_all(exp.Join))
+    name, joins = fold(column.name), list(ref.scope.find_all(exp.Join))
     if (
         column.table
         or [one for one in analysis.refs_of(ref.scope) if name in one.column_names] != [ref]
@@ -112,6 +113,6 @@ def _is_unambiguous(analysis: Analysis, ref: TableRef, column: exp.Column) -> bo
         join.method
         or join.kind.upper() in ("SEMI", "ANTI")
         or join.args.get("pivots")
-        or any(shared.name.lower() == name for shared in join.args.get("using") or ())
+        or any(fold(shared.name) == name for shared in join.args.get("using") or ())
         for join in joins
     )

@@ -14,7 +14,7 @@ from sqlglot import exp
 from ..catalog.model import Table
 from ..lazy import dataclass
 from ..parser.lexer import Kind, significant
-from ..types import quote_identifier
+from ..types import fold, quote_identifier
 from .analysis import REF, Analysis, TableRef, receivers
 from .filters import Portable, pushable_filters
 from .plan import Fragment, FragmentSlot, Plan, TableRoute, TableSlot
@@ -41,7 +41,7 @@ def needed_columns(table: Table, mentioned: frozenset[str] | None) -> str:
     """Return a select list of a table's mentioned columns, or of all columns if `mentioned` is None."""
     if mentioned is None:
         return "*"
-    needed = [column.name for column in table.columns if column.name.lower() in mentioned]
+    needed = [column.name for column in table.columns if fold(column.name) in mentioned]
     if len(needed) == len(table.columns):
         return "*"
     # count(*) needs rows but mentions no column.
@@ -71,15 +71,15 @@ def mentioned_names(
     if any(one.alias and isinstance(one.this, exp.Table) for one in root.find_all(exp.Subquery)):
         return None  # The alias of a parenthesized join may refer to its whole row.
     names = {
-        lexeme.identifier.lower()
+        fold(lexeme.identifier)
         for lexeme in significant(analysis.text)
         if lexeme.kind in (Kind.WORD, Kind.QUOTED)
     }
     # A bare table name may refer to its whole row.
-    alone = {column.name.lower() for column in root.find_all(exp.Column) if not column.table}
+    alone = {fold(column.name) for column in root.find_all(exp.Column) if not column.table}
     alone.update(receivers(root))
-    whole = [ref.table for ref in analysis.refs if ref.name.lower() in alone]
-    return frozenset(names).union(column.name.lower() for table in whole for column in table.columns)
+    whole = [ref.table for ref in analysis.refs if fold(ref.name) in alone]
+    return frozenset(names).union(fold(column.name) for table in whole for column in table.columns)
 
 
 def _names_its_columns(pivot: exp.Pivot) -> bool:

@@ -8,6 +8,7 @@ from itertools import pairwise
 from sqlglot import exp
 
 from ..parser.lexer import significant
+from ..types import fold
 from .analysis import Analysis
 from .binder import Binder
 from .filters import Portable
@@ -37,7 +38,7 @@ def _portable(text: str, binder: Binder, is_faithful: bool, condition: exp.Expr)
     own = f"({text[start + lexemes[0].start : start + lexemes[-1].end]})"
     # sqlglot renames functions, and may give an operator another precedence than DuckDB does.
     called = (
-        binder.functions().get(name.identifier.lower())
+        binder.functions().get(fold(name.identifier))
         for name, after in pairwise(lexemes)
         if after.text == "("
     )

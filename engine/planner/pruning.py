@@ -16,7 +16,7 @@ from ..sharding.keys import find_key_type
 from ..sharding.restriction import Restriction, restrict
 from ..sharding.strategy import Predicate
 from ..sharding.temporal_types import DateType, TimestampType
-from ..types import Parameters
+from ..types import Parameters, fold
 from .comparison import Comparison
 from .plan import TableRoute
 from .statistics import Bounds, ShardBounds, Statistics
@@ -36,8 +36,8 @@ def prune(
     """Return a table's shard selection without the shards whose min/max statistics rule out the comparisons."""
     if route.table.is_reference or len(route.shards) < 2 or route.left_out:
         return route
-    kinds = {column.name.lower(): column.type for column in route.table.columns}
-    used = [one for one in comparisons if _bounded_type(kinds.get(one.column.lower(), "")) is not None]
+    kinds = {fold(column.name): column.type for column in route.table.columns}
+    used = [one for one in comparisons if _bounded_type(kinds.get(fold(one.column), "")) is not None]
     by_value = any(constant.parameter is not None for one in used for constant in one.constants)
     wanted = _restrictions(used, kinds, parameters)
     if not wanted or (by_value and len(route.shards) < MIN_SHARDS_TO_REPLAN):
@@ -54,7 +54,7 @@ def prune(
     provisional = by_value or any(known[shard] is None for shard in route.shards)
     if not pruned:
         return replace(route, provisional=provisional)
-    texts = dict.fromkeys(one.text for one in used if one.column.lower() in wanted)
+    texts = dict.fromkeys(one.text for one in used if fold(one.column) in wanted)
     return replace(
         route,
         shards=tuple(shard for shard in route.shards if shard not in pruned),
@@ -102,7 +102,7 @@ def _restrictions(
     """Return the values that the comparisons allow, by lowercase column name."""
     predicates: dict[str, list[Predicate]] = {}
     for comparison in comparisons:
-        name = comparison.column.lower()
+        name = fold(comparison.column)
         predicate = comparison.predicate(kinds[name], parameters, None)
         if predicate is not None:
             predicates.setdefault(name, []).append(predicate)

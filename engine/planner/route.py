@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from ..catalog.model import REFERENCE_SHARD, Table
 from ..lazy import dataclass
 from ..sharding import Predicate
-from ..types import Parameters
+from ..types import Parameters, fold
 from .analysis import Analysis, TableRef
 from .comparison import Comparison
 from .conditions import Conditions
@@ -66,11 +66,11 @@ def routers(analysis: Analysis, conditions: Conditions) -> dict[TableRef, RefRou
     """Map each table reference to a `RefRouter`, which selects its shards from the conditions on its shard key."""
     found: dict[TableRef, RefRouter] = {}
     for ref in analysis.refs:
-        key = {column.name.lower(): column for column in ref.table.strategy.key}
+        key = {fold(column.name): column for column in ref.table.strategy.key}
         usable = tuple(
-            (comparison, key[comparison.column.lower()].name, key[comparison.column.lower()].type)
+            (comparison, key[fold(comparison.column)].name, key[fold(comparison.column)].type)
             for comparison in conditions.comparisons[ref]
-            if comparison.column.lower() in key
+            if fold(comparison.column) in key
         )
         found[ref] = RefRouter(
             ref.table, ref.name, usable, table_filter(ref.table, conditions.comparisons[ref])

@@ -15,9 +15,8 @@ from sqlglot import exp
 
 from ..catalog.model import Catalog, Table
 from ..errors import NotSupportedError
-from ..parser.names import folded
 from ..parser.reader import Reader
-from ..types import quote_identifier
+from ..types import fold, quote_identifier
 from .analysis import Analysis, TableRef, analyse
 
 SHARD_STEP = 10**12
@@ -57,7 +56,7 @@ def with_table_rowids(
     """
     analysis = analyse(text, catalog, must=True)
     found = [] if analysis is None else _rowid_refs(analysis)
-    refs = [ref for ref in found if ref.table.key[0] != "main" or folded(ref.node.name) not in temporaries]
+    refs = [ref for ref in found if ref.table.key[0] != "main" or fold(ref.node.name) not in temporaries]
     if not refs:
         return text
     edits = [(ref.start, ref.end, _subquery(ref, rowid_source)) for ref in refs]
@@ -74,21 +73,21 @@ def _rowid_refs(analysis: Analysis) -> list[TableRef]:
     target = root.this.this if isinstance(root.this, exp.Schema) else root.this
     found: dict[TableRef, None] = {}
     for name in root.find_all(exp.Identifier):
-        if name.name.lower() != "rowid" or not isinstance(name.parent, exp.Column | exp.Join):
+        if fold(name.name) != "rowid" or not isinstance(name.parent, exp.Column | exp.Join):
             continue
-        qualifier = name.parent.table.lower() if isinstance(name.parent, exp.Column) else ""
+        qualifier = fold(name.parent.table) if isinstance(name.parent, exp.Column) else ""
         around: exp.Expr | None = name.parent
         refs: list[TableRef] = []
         while around is not None and not refs:
             refs = [
-                ref for ref in analysis.refs if _scope(ref) is around and qualifier in ("", ref.name.lower())
+                ref for ref in analysis.refs if _scope(ref) is around and qualifier in ("", fold(ref.name))
             ]
             around = around.parent
         found |= dict.fromkeys(refs)
     return [
         ref
         for ref in found
-        if ref.node is not target and all(column.name.lower() != "rowid" for column in ref.table.columns)
+        if ref.node is not target and all(fold(column.name) != "rowid" for column in ref.table.columns)
     ]
 
 
@@ -116,8 +115,8 @@ def _subquery(ref: TableRef, rowid_source: RowidSource) -> str:
 
 def _hide_rowids(reader: Reader, scope: exp.Expr, refs: Sequence[TableRef]) -> Iterator[_Edit]:
     """Yield the edits that exclude the rowids of `refs` from the stars in `scope`."""
-    names = {ref.name.lower() for ref in refs}
-    columns = {column.name.lower() for ref in refs for column in ref.table.columns}
+    names = {fold(ref.name) for ref in refs}
+    columns = {fold(column.name) for ref in refs for column in ref.table.columns}
     for node in scope.walk(prune=lambda node: node is not scope and isinstance(node, exp.Select)):
         if _uses_all_columns(node, names - columns):
             raise NotSupportedError(
@@ -127,8 +126,8 @@ def _hide_rowids(reader: Reader, scope: exp.Expr, refs: Sequence[TableRef]) -> I
             )
         if not isinstance(node, exp.Star) or isinstance(node.parent, exp.Count):
             continue
-        qualifier = node.parent.table.lower() if isinstance(node.parent, exp.Column) else ""
-        meant = [ref for ref in refs if qualifier in ("", ref.name.lower())]
+        qualifier = fold(node.parent.table) if isinstance(node.parent, exp.Column) else ""
+        meant = [ref for ref in refs if qualifier in ("", fold(ref.name))]
         if meant and isinstance(scope, exp.Select):
             yield _exclude_edit(reader, node, meant)
 
@@ -138,7 +137,7 @@ def _uses_all_columns(node: exp.Expr, tables: set[str]) -> bool:
     if isinstance(node, exp.Columns):
         return not node.this.is_star
     if isinstance(node, exp.Column):
-        return not node.table and node.name.lower() in tables
+        return not node.table and fold(node.name) in tables
     return isinstance(node, exp.Pivot) or (isinstance(node, exp.Join) and node.method.upper() == "NATURAL")
 
 

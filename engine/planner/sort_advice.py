@@ -13,6 +13,7 @@ from ..errors import Error
 from ..lazy import dataclass
 from ..parser.fingerprint import number_parameters
 from ..parser.sort_keys import SortColumn, SortKey, is_sortable
+from ..types import fold
 from .analysis import analyse, conjuncts
 from .rewrite.names import owning_table
 
@@ -43,16 +44,12 @@ def filters_in(sql: str, catalog: Catalog) -> Iterator[Filter]:
     for ref in analysis.refs:
         if not isinstance(ref.scope, exp.Select) or (where := ref.scope.args.get("where")) is None:
             continue
-        sortable = {one.name.lower(): one.name for one in ref.table.columns if is_sortable(one)}
+        sortable = {fold(one.name): one.name for one in ref.table.columns if is_sortable(one)}
         equal, ranged = set[str](), set[str]()
         for condition in conjuncts(where.this):
             column = _compared_column(condition)
-            if (
-                column
-                and owning_table(analysis, ref.scope, column) is ref
-                and column.name.lower() in sortable
-            ):
-                (equal if isinstance(condition, _EQUALITIES) else ranged).add(sortable[column.name.lower()])
+            if column and owning_table(analysis, ref.scope, column) is ref and fold(column.name) in sortable:
+                (equal if isinstance(condition, _EQUALITIES) else ranged).add(sortable[fold(column.name)])
         if (equal or ranged) and not _is_unique(ref.table, equal):
             yield Filter(ref.table.key, frozenset(equal), frozenset(ranged - equal))
 

@@ -20,7 +20,7 @@ from typing import Any
 from sqlglot import exp
 
 from ..lazy import dataclass
-from ..types import Column, quote_identifier
+from ..types import Column, fold, quote_identifier
 from .aggregate import (
     Grouping,
     anchor_grouped_by_shard_key,
@@ -274,7 +274,7 @@ def _final_aggregate_sql(
     """
     if len(columns) != len(select.expressions):
         return "a star in an aggregated query is merged at the gateway"
-    aliases = {column.name.lower() for column in columns}
+    aliases = {fold(column.name) for column in columns}
     parts: list[str] = []
     for projection, column in zip(select.expressions, columns, strict=True):
         merged = _renamed(projection.unalias(), names)
@@ -359,7 +359,7 @@ def _unused_prefix(letter: str, select: exp.Select) -> str:
     DuckDB lets WHERE, HAVING and later output columns refer to output aliases, so a generated alias could otherwise
     capture such a reference.
     """
-    used = {identifier.name.lower() for identifier in select.find_all(exp.Identifier)}
+    used = {fold(identifier.name) for identifier in select.find_all(exp.Identifier)}
     while any(name.removeprefix(letter).isdigit() and name.startswith(letter) for name in used):
         letter += "_"
     return letter
@@ -390,7 +390,7 @@ def _order_keys(
                 return None
             keys.append((int(str(key.this)), item))
             continue
-        if isinstance(key, exp.Column) and key.name.lower() == "all" and not key.table:
+        if isinstance(key, exp.Column) and fold(key.name) == "all" and not key.table:
             return None
         number = _result_column(select, key)
         if number is None and _uses_output_alias(key, select):
@@ -401,18 +401,18 @@ def _order_keys(
 
 def _result_column(select: exp.Select, key: exp.Expr) -> int | None:
     """Return the number of the output column that a sort key means, or None. Aliases take precedence."""
-    name = key.name.lower() if isinstance(key, exp.Column) and not key.table else None
+    name = fold(key.name) if isinstance(key, exp.Column) and not key.table else None
     projections = list(enumerate(select.expressions, start=1))
     for number, projection in projections:
-        if isinstance(projection, exp.Alias) and projection.alias.lower() == name:
+        if isinstance(projection, exp.Alias) and fold(projection.alias) == name:
             return number
     return next((number for number, projection in projections if projection.unalias() == key), None)
 
 
 def _uses_output_alias(node: exp.Expr, select: exp.Select) -> bool:
     """Return whether an expression uses a name that is also an output alias, and so is ambiguous."""
-    aliases = {item.alias.lower() for item in select.expressions if isinstance(item, exp.Alias)}
-    return any(not column.table and column.name.lower() in aliases for column in node.find_all(exp.Column))
+    aliases = {fold(item.alias) for item in select.expressions if isinstance(item, exp.Alias)}
+    return any(not column.table and fold(column.name) in aliases for column in node.find_all(exp.Column))
 
 
 def _fragment_limit(limit: exp.Expr | None, offset: exp.Expr | None) -> str | None:
@@ -478,7 +478,7 @@ def _renamed_order(order: exp.Expr, select: exp.Select, names: dict[exp.Expr, ex
 def _has_unmapped_column(node: exp.Expr, aliases: set[str]) -> bool:
     """Return whether an expression still uses a table column that the fragment does not provide."""
     return any(
-        column.table != _ALIAS and (column.table or column.name.lower() not in aliases)
+        column.table != _ALIAS and (column.table or fold(column.name) not in aliases)
         for column in node.find_all(exp.Column)
     )
 

@@ -9,10 +9,9 @@ from collections.abc import Sequence
 
 from ..catalog.model import Table
 from ..lazy import dataclass
-from ..parser.names import folded
 from ..sharding import OneOf
 from ..storage.row_writes import Field, RowFilter
-from ..types import INTEGER_TYPES, Parameters, quote_identifier
+from ..types import INTEGER_TYPES, Parameters, fold, quote_identifier
 from .comparison import Comparison, Operator
 
 _EXACT_TYPES = frozenset({*INTEGER_TYPES, "VARCHAR", "UUID"})
@@ -44,6 +43,6 @@ def table_filter(table: Table, comparisons: Sequence[Comparison]) -> TableFilter
         for column in table.columns
         if comparison.operator is Operator.IN
         and column.type in _EXACT_TYPES
-        and folded(column.name) == folded(comparison.column)
+        and fold(column.name) == fold(comparison.column)
     )
     return TableFilter(table.key, tuple(equalities))

@@ -13,7 +13,7 @@ from sqlglot import exp
 from ..catalog.model import Catalog
 from ..parser.dml import parse_dml
 from ..parser.lexer import significant
-from ..types import quote_identifier
+from ..types import fold, quote_identifier
 from .analysis import Analysis, TableRef, analyse, conjuncts, source_count
 from .binder import Binder
 from .conditions import has_column, is_position_sensitive
@@ -36,7 +36,7 @@ def semi_join_filters(
 
     `hidden` names are shadowed by temporary tables.
     """
-    refs = [ref for ref in analysis.refs if ref.node.db or ref.table.name.lower() not in hidden]
+    refs = [ref for ref in analysis.refs if ref.node.db or fold(ref.table.name) not in hidden]
     needed = {ref: _own_filter(analysis, ref, catalog, binder) for ref in refs}
     sources = [ref for ref in refs if ref is target_ref(analysis)]
     # No other local table may propagate keys: the write rereads it at a later snapshot, and has not locked it.
@@ -111,7 +111,7 @@ def _equalities(analysis: Analysis, source: TableRef, ref: TableRef) -> Iterator
         scope is None
         or is_position_sensitive(ref, scope)
         or ref.node.args.get("pivots")
-        or ref.name.lower() == source.name.lower()
+        or fold(ref.name) == fold(source.name)
     ):
         return
     if isinstance(root, exp.Merge) or ref.node.find_ancestor(exp.Returning):
@@ -122,7 +122,7 @@ def _equalities(analysis: Analysis, source: TableRef, ref: TableRef) -> Iterator
         conditions = _where(scope)
     else:
         return
-    hidden = {ref.name.lower(), *ref.column_names, *(one.alias.lower() for one in scope.expressions)}
+    hidden = {fold(ref.name), *ref.column_names, *(fold(one.alias) for one in scope.expressions)}
     for condition in conditions:
         sides = [side.unnest() for side in condition.iter_expressions()]
         for own, other in (sides, sides[::-1]) if isinstance(condition, exp.EQ) else ():
@@ -132,7 +132,7 @@ def _equalities(analysis: Analysis, source: TableRef, ref: TableRef) -> Iterator
                 and columns
                 and all(isinstance(node, _ARITHMETIC) for node in other.walk())
                 and all(
-                    _is_column_of(one, source) and (one.table or one.name).lower() not in hidden
+                    _is_column_of(one, source) and fold(one.table or one.name) not in hidden
                     for one in columns
                 )
             ):
@@ -166,6 +166,6 @@ def _is_column_of(node: exp.Expr, ref: TableRef) -> bool:
     return (
         isinstance(node, exp.Column)
         and not node.db
-        and node.table.lower() in ("", ref.name.lower())
+        and fold(node.table) in ("", fold(ref.name))
         and has_column(ref, node.name)
     )

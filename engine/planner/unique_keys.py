@@ -12,7 +12,7 @@ from typing import Any
 
 from ..catalog.model import Table, UniqueKey
 from ..sharding.strategy import OneOf
-from ..types import Parameters
+from ..types import Parameters, fold
 from .comparison import Comparison, Operator
 
 MAX_LOOKUP_VALUES = 64
@@ -30,11 +30,11 @@ def matched_unique_key(
     """
     if not (keys := table.global_keys):
         return None
-    equal = {one.column.lower(): one for one in reversed(comparisons) if one.operator is Operator.IN}
+    equal = {fold(one.column): one for one in reversed(comparisons) if one.operator is Operator.IN}
     kinds = {column.name: column.type for column in table.columns}
     for key in keys:
-        if key.is_plain and all(name.lower() in equal for name in key.columns):
-            return key, tuple((equal[name.lower()], name, kinds[name]) for name in key.columns)
+        if key.is_plain and all(fold(name) in equal for name in key.columns):
+            return key, tuple((equal[fold(name)], name, kinds[name]) for name in key.columns)
     return None
 
 

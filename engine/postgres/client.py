@@ -10,7 +10,7 @@ from ..commands.describe import Described
 from ..errors import Notice
 from ..executor.context import Context
 from ..gateway.results.result import Result
-from ..types import Parameters
+from ..types import Parameters, fold
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -102,13 +102,13 @@ class PostgresClient(Protocol):
 
 def engine_name_of(state: PostgresClient, name: tuple[str, ...]) -> tuple[str, ...]:
     """Return a qualified name as the engine knows it: without the database, and with `main` for `public`."""
-    if len(name) == 2 and name[0].lower() == "pg_temp":
+    if len(name) == 2 and fold(name[0]) == "pg_temp":
         return ("temp", name[1])
     if len(name) > 2 and name[0].lower() == state.session.context.gateway.name.lower():
         name = name[1:]
     if (
         len(name) > 1
-        and name[-2].lower() == "public"
+        and fold(name[-2]) == "public"
         and not state.session.context.gateway.has_schema("public")
     ):
         return ("main", name[-1])

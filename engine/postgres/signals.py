@@ -10,7 +10,7 @@ from ..errors import Notice
 from ..gateway.results.result import Result
 from ..parser.lexer import Kind
 from ..parser.words import Words
-from ..types import Column, Parameters
+from ..types import Column, Parameters, fold
 from .client import PostgresClient
 from .statement import Statement
 
@@ -55,7 +55,7 @@ def find_signal(state: PostgresClient, sql: str) -> Statement | None:
     words = Words(sql, "")
     words.take("SELECT")
     words.take("PG_CATALOG", ".")
-    function = words.next.identifier.lower() if words.next is not None else ""
+    function = fold(words.next.identifier) if words.next is not None else ""
     words.index += 1
     if function not in _COMMANDS or not words.take("(") or words.next is None:
         return None

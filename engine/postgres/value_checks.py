@@ -28,11 +28,11 @@ from ..parser.edits import Edit, edited
 from ..parser.explain import parse_explain
 from ..parser.insert import InsertParts, parse_insert
 from ..parser.lexer import Kind, Lexeme, significant
-from ..parser.names import folded, name_at
+from ..parser.names import name_at
 from ..parser.reader import Piece, Reader, assignments
 from ..parser.writable_ctes import find_writable_ctes
 from ..storage import duck
-from ..types import Column, quote_identifier, quote_string
+from ..types import Column, fold, quote_identifier, quote_string
 from .client import ClientSession, PostgresClient
 from .column_bounds import Bound, bound_of, translate_guard_error
 
@@ -168,12 +168,12 @@ def _checks_for_write(
     if target is None:
         return None
     bounds = {
-        folded(one.name): bound
+        fold(one.name): bound
         for one in target.columns
         if one.declared and (bound := bound_of(one, rounds=rounds))
     }
     if bounds and kind is StatementKind.UPDATE:  # An UPDATE must name the columns that it changes.
-        text = folded(sql)
+        text = fold(sql)
         bounds = {name: bound for name, bound in bounds.items() if name in text or '"' in name}
     has_exponents = _EXPONENT.search(sql) is not None and any(_is_decimal(one) for one in target.columns)
     if not has_exponents and (not bounds or _is_plain(sql, bounds)):
@@ -202,7 +202,7 @@ def _target(session: ClientSession, sql: str) -> _Target | None:
     if name is None:
         return None
     context = session.context
-    if len(name) == 1 and name[0].lower() in context.temporaries:
+    if len(name) == 1 and fold(name[0]) in context.temporaries:
         return None if _is_plain(sql, {}) else _temporary(context.connections.gateway, name[0])
     table = context.gateway.find_listed(name)
     if table is None:  # Another node may have just created the table.
@@ -256,7 +256,7 @@ class _CheckBuilder:
         self._sql = sql
         self._target = target
         self._bounds = bounds
-        self._decimals = frozenset(folded(one.name) for one in target.columns if _is_decimal(one))
+        self._decimals = frozenset(fold(one.name) for one in target.columns if _is_decimal(one))
         self._edits: list[Edit] = []
         self._parameters: list[tuple[int, Bound]] = []
         self._known: frozenset[str] = frozenset()
@@ -314,7 +314,7 @@ class _CheckBuilder:
         is_guarded = False
         for number, (name, column) in enumerate(zip(names, found, strict=True)):
             value = f"source.c{number}"
-            bound = self._bounds.get(folded(name))
+            bound = self._bounds.get(fold(name))
             if bound is not None and not _fits(bound, column.type):
                 value, is_guarded = bound.guarded(value), True
             values.append(f"{value} AS {quote_identifier(column.name)}")
@@ -330,10 +330,10 @@ class _CheckBuilder:
         for name, value in zip(names, values, strict=False):
             if value is None or value.offset is None:
                 continue
-            bound = self._bounds.get(folded(name))
+            bound = self._bounds.get(fold(name))
             if bound is not None:
                 self._check_value(bound, value.text, value.offset + offset)
-            if folded(name) in self._decimals and _EXPONENT.search(value.text) is not None:
+            if fold(name) in self._decimals and _EXPONENT.search(value.text) is not None:
                 self._expand_exponents(value.text, value.offset + offset)
 
     def _expand_exponents(self, text: str, start: int) -> None:
@@ -395,7 +395,7 @@ class _CheckBuilder:
         if bound.length or not all(
             lexeme.kind in (Kind.NUMBER, Kind.PARAMETER)
             or (lexeme.kind is Kind.SYMBOL and lexeme.text in _HARMLESS)
-            or folded(lexeme.identifier) in self._known
+            or fold(lexeme.identifier) in self._known
             for lexeme in lexemes
         ):
             return False
@@ -409,8 +409,8 @@ class _CheckBuilder:
     def _use_target_scope(self) -> None:
         """Record the target table's integer and low-scale columns, whose sums need no run-time check for lost
         decimals."""
-        numbers = (folded(one.name) for one in self._target.columns if _fits(Bound(one.name), one.type))
-        self._known = frozenset((*numbers, folded(self._target.name), "excluded", "coalesce"))
+        numbers = (fold(one.name) for one in self._target.columns if _fits(Bound(one.name), one.type))
+        self._known = frozenset((*numbers, fold(self._target.name), "excluded", "coalesce"))
 
     def _all_columns(self, count: int) -> tuple[str, ...]:
         """Return the columns that an INSERT without a column list fills."""

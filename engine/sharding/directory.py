@@ -12,6 +12,7 @@ from typing import Any
 
 from ..errors import NoShardError, NotSupportedError, ProgrammingError
 from ..lazy import dataclass
+from ..types import fold
 from .hash import MAX_SHARDS, check_shard_count, key_to_json
 from .key_types import KeyType
 from .keys import types_of
@@ -113,7 +114,7 @@ class DirectoryStrategy:
         if not pairs:
             return f"(CASE WHEN {column} IS NULL THEN {null} ELSE {default} END)::INTEGER"
         name = "entry"
-        while name in column.lower():
+        while name in fold(column):
             name += "_"
         found = (
             f"(SELECT {name}.{name}_shard FROM (VALUES {', '.join(pairs)}) AS {name}({name}_key, {name}_shard) "

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 
 from ..errors import NotSupportedError, ProgrammingError
+from ..types import fold
 from .key_types import UNDECIDED, BlobType, DecimalType, FloatType, IntegerType, KeyType, TextType, UuidType
 from .strategy import KeyColumn, Value
 from .temporal_types import TEMPORAL_TYPES
@@ -50,9 +51,9 @@ def types_of(key: Sequence[KeyColumn]) -> tuple[KeyType, ...]:
     """
     if not key:
         raise ProgrammingError("a shard key requires at least one column", sqlstate="42P17")
-    names = [column.name.lower() for column in key]
+    names = [fold(column.name) for column in key]
     for column in key:
-        if names.count(column.name.lower()) > 1:
+        if names.count(fold(column.name)) > 1:
             raise ProgrammingError(f'column "{column.name}" appears twice in the shard key', sqlstate="42701")
     return tuple(_type_of(column) for column in key)
 

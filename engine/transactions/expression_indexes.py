@@ -19,6 +19,7 @@ from ..lazy import dataclass
 from ..parser.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ..parser.names import object_name
 from ..storage import duck, settings, shard
+from ..types import fold
 from .locks import Resource, rows_on
 from .transaction import Transaction
 from .writer import ShardWriter
@@ -44,7 +45,7 @@ class ExpressionIndex:
     @property
     def rows(self) -> Resource:
         """Return the lock resource for the indexed table's rows on this shard."""
-        return rows_on((self.schema.lower(), self.table.lower()), self.number)
+        return rows_on((fold(self.schema), fold(self.table)), self.number)
 
     @property
     def qualified(self) -> str:
@@ -84,7 +85,7 @@ class ExpressionIndex:
         return (
             verb in ("CREATE", "DROP", "COMMENT")
             and "INDEX" in words
-            and object_name(sql, "INDEX")[-1].lower() == self.name.lower()
+            and fold(object_name(sql, "INDEX")[-1]) == fold(self.name)
         )
 
 
@@ -229,7 +230,7 @@ def _may_fail(keys: Sequence[Lexeme]) -> bool:
         lexeme.text
         if lexeme.kind is Kind.SYMBOL
         else "f"
-        if lexeme.identifier.lower() in _INFALLIBLE_FUNCTIONS and after == "("
+        if fold(lexeme.identifier) in _INFALLIBLE_FUNCTIONS and after == "("
         else "n"
         if lexeme.kind in (Kind.WORD, Kind.QUOTED)
         else "?"

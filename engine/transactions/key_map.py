@@ -31,7 +31,7 @@ from ..errors import DataError, Error, ProgrammingError, invariant
 from ..lazy import dataclass
 from ..storage import duck, shard
 from ..storage.table_info import generated_columns
-from ..types import quote_string
+from ..types import fold, quote_string
 from .mapped_keys import MappedKey, hashed_rows, mapped_keys
 from .write_set import TableKey
 
@@ -136,7 +136,7 @@ class TableMaps:
     def _matches_catalog(self) -> bool:
         """Return whether the shard has the keys' columns. During recovery, the catalog may be ahead of it."""
         with self._owner.connect() as connection:
-            types = {row[0].lower(): row[1] for row in duck.rows(connection, f"DESCRIBE {self.name}")}
+            types = {fold(row[0]): row[1] for row in duck.rows(connection, f"DESCRIBE {self.name}")}
         wanted = (one for key in self.keys for one in zip(key.columns, key.types, strict=True))
         return "rowid" not in types and all(types.get(name, "") == kind for name, kind in wanted)
 
@@ -169,7 +169,7 @@ class TableMaps:
             generated = generated_columns(
                 connection, self.name, duck.rows(connection, f"DESCRIBE {self.name}")
             )
-            return self.uses([name.lower() for name in generated])
+            return self.uses([fold(name) for name in generated])
         return True
 
     def current(self, key: MappedKey) -> KeyMap:

@@ -23,7 +23,7 @@ from ..parser.text_cache import cached_by_text
 from ..storage import duck, operations
 from ..storage.operations import Operation
 from ..storage.settings import Settings
-from ..types import Parameters, quote_identifier
+from ..types import Parameters, fold, quote_identifier
 from .key_lookups import key_for, lookup_hashes
 from .key_map import MAX_LISTED_ROWIDS, KeyMaps, TableMaps, may_compute_keys
 from .mapped_keys import MappedKey, hashed_rows
@@ -72,13 +72,11 @@ def _effect(sql: str) -> Effect:
         if not insert.handles_conflicts or insert.ignores:
             return Effect(inserts=True)
         conflict = parse_conflict(insert.tail)
-        return Effect(
-            insert.name, True, None if conflict is None else frozenset(map(str.lower, conflict.columns))
-        )
+        return Effect(insert.name, True, None if conflict is None else frozenset(map(fold, conflict.columns)))
     if verb == "INSERT" or (parts := parse_dml(sql)) is None:
         return Effect(name_of_target(sql) or (), True, None)
     updates = [clause for clause in parts.clauses if clause.action is Action.UPDATE]
-    sets = frozenset(name.lower() for clause in updates for name in clause.columns or ())
+    sets = frozenset(fold(name) for clause in updates for name in clause.columns or ())
     is_listed = all(clause.columns is not None and clause.star is None for clause in updates)
     inserts = any(clause.action is Action.INSERT for clause in parts.clauses)
     return Effect(parts.target, inserts, sets if is_listed else None, parts)
@@ -112,7 +110,7 @@ class KeyedWrites:
             rows is not None and len(rows.data) >= _LOAD_BYTES
         )
         if not _DML.match(sql) and Reader(sql).word(0) in ("CREATE", "ALTER", "DROP"):
-            self._redefined.update(name.lower() for name in (name_of_target(sql) or ())[-1:])
+            self._redefined.update(fold(name) for name in (name_of_target(sql) or ())[-1:])
 
     def committing(self) -> AbstractContextManager[None]:
         """Return the context manager around COMMIT that reports this transaction to the shard's hash indexes."""
@@ -171,7 +169,7 @@ class KeyedWrites:
         known = None if catalog is None else catalog.tables.get(table)
         if known is None or not known.has_bare_shards:
             return False
-        return any(effect.sets is None or one.name.lower() in effect.sets for one in known.sort_key)
+        return any(effect.sets is None or fold(one.name) in effect.sets for one in known.sort_key)
 
     def new_hashes(self, table: str, key: MappedKey) -> Iterator[tuple[Words, HashRuns]]:
         """Yield the key hashes of the rows that this transaction has added since the last call.
@@ -197,7 +195,7 @@ class KeyedWrites:
         """Resolve a statement's target to a lowercase (schema, table); None without a name or catalog."""
         if not name or (catalog := self._maps.catalog()) is None:
             return None
-        schema, table = (part.lower() for part in ("main", *name)[-2:])
+        schema, table = (fold(part) for part in ("main", *name)[-2:])
         # The first of two parts may also be a database.
         return (schema, table) if len(name) != 2 or (schema, table) in catalog.tables else ("main", table)
 
@@ -213,7 +211,7 @@ class KeyedWrites:
             "" if numbered.source is None else numbered.source.text,
         )
         reader, joins = Reader(numbered.condition.text), _INTERNAL_SOURCE.search(source) is not None
-        equal = equalities(reader, 0, reader.end, [alias.lower()] + [""] * (not source), joins=joins)
+        equal = equalities(reader, 0, reader.end, [fold(alias)] + [""] * (not source), joins=joins)
         if (key := key_for(maps, equal)) is None:
             return sql
         try:

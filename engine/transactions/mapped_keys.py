@@ -12,7 +12,7 @@ from ..catalog.model import Table, UniqueKey
 from ..lazy import dataclass
 from ..parser.mentions import identifiers
 from ..storage import duck
-from ..types import quote_identifier
+from ..types import fold, quote_identifier
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -61,8 +61,8 @@ class MappedKey:
 
 def mapped_key(table: Table, key: UniqueKey | Sequence[str]) -> MappedKey:
     """Build a hash index's definition (columns, types, SQL, predicate) from a unique key or column names."""
-    columns = tuple(map(str.lower, key.columns if isinstance(key, UniqueKey) else key))
-    known = {column.name.lower(): column for column in table.columns}
+    columns = tuple(map(fold, key.columns if isinstance(key, UniqueKey) else key))
+    known = {fold(column.name): column for column in table.columns}
     expressions, condition = (key.parts, key.condition) if isinstance(key, UniqueKey) else (key, "")
     parts = (
         quote_identifier(known[name].name) if name else part
@@ -73,7 +73,7 @@ def mapped_key(table: Table, key: UniqueKey | Sequence[str]) -> MappedKey:
 
 def hides_rowid(table: Table) -> bool:
     """Return whether a table has a column named rowid, so that DuckDB's own cannot be read."""
-    return any(column.name.lower() == "rowid" for column in table.columns)
+    return any(fold(column.name) == "rowid" for column in table.columns)
 
 
 def mapped_keys(table: Table) -> tuple[MappedKey, ...]:

@@ -26,7 +26,7 @@ from typing import Any
 from ..errors import invariant
 from ..lazy import dataclass
 from ..storage.row_writes import Key
-from ..types import Parameters, Row
+from ..types import Parameters, Row, fold
 from .key_map import Candidates, KeyMaps
 from .write_set import ENTRY_BYTES, INEXACT, UNKNOWN, RowLayout, TableKey, WriteSet, size_of
 
@@ -391,7 +391,7 @@ class RowCache:
         if wanted is not None:  # DuckDB binds a statement with parameters twice.
             conditions[-1] = f"{layout.key[-1][0]} {wanted}"
             values.pop()
-        if self.is_checkpointing and not rows and all(name.lower() != '"rowid"' for name, _ in layout.fields):
+        if self.is_checkpointing and not rows and all(fold(name) != '"rowid"' for name, _ in layout.fields):
             conditions.append("rowid >= 0")  # DuckDB uses an index only for a single condition.
         sql = f"SELECT {columns} FROM {rows or layout.on(self._number)} WHERE {' AND '.join(conditions)}"
         return self._query(sql, values or None)

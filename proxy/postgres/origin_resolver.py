@@ -14,8 +14,8 @@ from typing import Any, TypeAlias
 from sqlglot import exp
 
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.parser.names import folded
 from duckraft.engine.planner.sqlglot_parser import parse
+from duckraft.engine.types import fold
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,7 +94,7 @@ class Resolver:
         if clause.args.get("recursive"):
             raise UnresolvedError
         for one in clause.expressions:
-            found[folded(one.alias)] = _renamed(self._query(one.this, found), one.args.get("alias"))
+            found[fold(one.alias)] = _renamed(self._query(one.this, found), one.args.get("alias"))
         return found
 
     def _query(self, node: Any, outer: dict[str, Columns]) -> Columns:
@@ -128,12 +128,12 @@ class Resolver:
             if kind in ("SEMI", "ANTI"):
                 continue
             elements = self._elements(join.this, ctes)
-            merged = frozenset(folded(one.name) for one in join.args.get("using") or [])
+            merged = frozenset(fold(one.name) for one in join.args.get("using") or [])
             if str(join.args.get("method") or "").upper() == "NATURAL":
                 merged = _names(sources) & _names(elements)
             side = str(join.args.get("side") or "").upper()
             if merged and side in ("RIGHT", "FULL"):
-                theirs = {folded(name): origin for one in elements for name, origin in one.columns or ()}
+                theirs = {fold(name): origin for one in elements for name, origin in one.columns or ()}
                 given = {
                     name: theirs.get(name, NO_ORIGIN) if side == "RIGHT" else NO_ORIGIN for name in merged
                 }
@@ -146,16 +146,16 @@ class Resolver:
         alias = node.args.get("alias")
         if isinstance(node, exp.Table) and isinstance(node.this, exp.Identifier):
             parts = tuple(part.name for part in node.parts)
-            found = ctes.get(folded(parts[0])) if len(parts) == 1 else None
+            found = ctes.get(fold(parts[0])) if len(parts) == 1 else None
             columns = self._relation(parts) if found is None else found
             name = node.alias or parts[-1]
-            return _Source(folded(name), None if columns is None else _renamed(columns, alias))
+            return _Source(fold(name), None if columns is None else _renamed(columns, alias))
         inner = node.this if isinstance(node, exp.Lateral) else node
         if isinstance(inner, exp.Subquery) and not isinstance(inner.this, exp.Table):
-            return _Source(folded(node.alias), _renamed(self._query(inner, ctes), alias))
+            return _Source(fold(node.alias), _renamed(self._query(inner, ctes), alias))
         if isinstance(inner, exp.Subquery):
             raise UnresolvedError  # Joins in parentheses.
-        return _Source(folded(node.alias), None)
+        return _Source(fold(node.alias), None)
 
     def _items(
         self, items: Sequence[Any], sources: Sequence[_Source], ctes: dict[str, Columns]
@@ -167,7 +167,7 @@ class Resolver:
             if isinstance(star, exp.Star):
                 if any(star.args.values()):
                     raise UnresolvedError  # EXCLUDE, REPLACE and RENAME.
-                found += _expand_star(sources, folded(item.table) if isinstance(item, exp.Column) else "")
+                found += _expand_star(sources, fold(item.table) if isinstance(item, exp.Column) else "")
             else:
                 found.append((item.alias_or_name, self._expression(item, sources, ctes)))
         return found
@@ -198,16 +198,16 @@ def _names(sources: Sequence[_Source]) -> frozenset[str]:
     """Return the case-folded column names of these FROM items. Raises UnresolvedError if some are unknown."""
     if any(source.columns is None for source in sources):
         raise UnresolvedError
-    return frozenset(folded(name) for source in sources for name, _ in source.columns or ())
+    return frozenset(fold(name) for source in sources for name, _ in source.columns or ())
 
 
 def _column(node: exp.Column, sources: Sequence[_Source]) -> Origin:
     """Return the table column behind a column reference, from the first FROM item that has it, or `NO_ORIGIN`."""
-    table, name = folded(node.table), folded(node.name)
+    table, name = fold(node.table), fold(node.name)
     for source in sources:
         if not table or source.name == table:
             for known, origin in source.columns or ():
-                if folded(known) == name:
+                if fold(known) == name:
                     return origin
     return NO_ORIGIN
 
@@ -219,7 +219,7 @@ def _expand_star(sources: Sequence[_Source], table: str) -> Columns:
         if not table or source.name == table:
             if source.columns is None:
                 raise UnresolvedError
-            found += [one for one in source.columns if table or folded(one[0]) not in source.merged]
+            found += [one for one in source.columns if table or fold(one[0]) not in source.merged]
     return found
 
 
@@ -233,7 +233,7 @@ def _renamed(columns: Columns, alias: Any) -> Columns:
 
 def _with_origins(source: _Source, given: dict[str, Origin]) -> _Source:
     """Return a copy of a FROM item in which the named columns trace back to the `given` table columns."""
-    columns = [(name, given.get(folded(name), origin)) for name, origin in source.columns or ()]
+    columns = [(name, given.get(fold(name), origin)) for name, origin in source.columns or ()]
     return replace(source, columns=None if source.columns is None else columns)
 
 

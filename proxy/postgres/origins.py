@@ -18,11 +18,10 @@ from duckraft.engine.errors import Error
 from duckraft.engine.executor.context import Context
 from duckraft.engine.gateway.gateway import Gateway
 from duckraft.engine.parser.fingerprint import fingerprint
-from duckraft.engine.parser.names import folded
 from duckraft.engine.postgres.dialect.column_names import column_names
 from duckraft.engine.postgres.pg_catalog.layout import INFORMATION, SCHEMA, relations
 from duckraft.engine.storage import duck
-from duckraft.engine.types import Column
+from duckraft.engine.types import Column, fold, fold_sql
 
 if TYPE_CHECKING:
     from .origin_resolver import Columns, Origin
@@ -85,15 +84,15 @@ def _relation(context: Context, parts: tuple[str, ...]) -> Columns | None:
             for number, (column, kind) in enumerate(relation.columns, start=1)
         ]
     gateway = context.gateway
-    if (len(parts) == 1 and name.lower() in context.temporaries) or gateway.is_elsewhere(parts):
+    if (len(parts) == 1 and fold(name) in context.temporaries) or gateway.is_elsewhere(parts):
         return None
     schema, name = gateway.schema_and_name(parts)
     with gateway.internal_connection(about_rows=False) as connection:
         rows = duck.rows(
             connection,
             "SELECT view_oid FROM system.main.duckdb_views() WHERE database_name = 'memory'"
-            " AND lower(schema_name) = ? AND lower(view_name) = ?",
-            [folded(schema), folded(name)],
+            f" AND {fold_sql('schema_name')} = ? AND {fold_sql('view_name')} = ?",
+            [fold(schema), fold(name)],
         )
         if not rows:
             return None

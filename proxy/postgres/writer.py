@@ -13,6 +13,7 @@ from typing import Literal
 
 from duckraft.engine.errors import Error, Notice, OperationalError, ProgrammingError, Violated
 from duckraft.engine.lazy import dataclass
+from duckraft.engine.types import fold
 
 ACCEPTED = b"S"
 """This reply accepts an `SslRequest`. A `GssRequest` is always refused."""
@@ -216,7 +217,7 @@ def _copy_response(kind: bytes, format: int, columns: int) -> bytes:  # noqa: A0
 
 def _constraint_fields(violated: Violated) -> Iterable[tuple[bytes, str | None]]:
     """Return the error fields that identify a violated constraint."""
-    schema = "public" if violated.schema.lower() == "main" else violated.schema
+    schema = "public" if fold(violated.schema) == "main" else violated.schema
     return (
         (b"s", schema),
         (b"t", violated.table),

@@ -18,7 +18,7 @@ from dataclasses import replace
 from duckraft.engine.errors import NotSupportedError, OperationalError
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.session import Session
-from duckraft.engine.types import quote_string
+from duckraft.engine.types import fold, quote_string
 
 from .tables import IN_SCHEMAS, SCHEMAS, AdvertisedTable, Key, read_tables
 
@@ -52,7 +52,7 @@ class ClientCatalog:
 
     def find(self, name: Sequence[str]) -> AdvertisedTable | None:
         """Return the table that the client has cached under `name`, or None. Version 1 omits the schema."""
-        folded = tuple(part.lower() for part in name)
+        folded = tuple(fold(part) for part in name)
         found = [table for key, table in self._advertised.items() if key[-len(folded) :] == folded]
         if len(name) == 1 and self._version > 1:
             return None  # The user wrote this name, so the session's search path resolves it.
@@ -167,4 +167,4 @@ def _relation(selected: str, names: str, rows: Sequence[Sequence[str]]) -> str:
 
 def _oid(schema: str) -> int:
     """Return a schema's stable OID, a 48-bit hash of its lowercase name."""
-    return int.from_bytes(hashlib.blake2b(schema.lower().encode(), digest_size=_OID_BYTES).digest())
+    return int.from_bytes(hashlib.blake2b(fold(schema).encode(), digest_size=_OID_BYTES).digest())

@@ -21,7 +21,7 @@ from duckraft.engine.parser.lexer import significant
 from duckraft.engine.parser.names import object_name
 from duckraft.engine.parser.split import several_statements
 from duckraft.engine.storage.rows import INPUT_ROWS
-from duckraft.engine.types import quote_identifier
+from duckraft.engine.types import fold, quote_identifier
 
 from ..server import RUN_WHILE_PAUSED
 from . import wire
@@ -209,7 +209,7 @@ class Runner:
                 "path",
                 hint="Run RESET search_path, or specify the schema: FROM x.query('… main.name').",
             )
-        key = ("main", *name)[-2].lower(), name[-1].lower()
+        key = fold(("main", *name)[-2]), fold(name[-1])
         if found["kind"] != "TABLE" or not (sql.startswith("DROP") or sql.endswith(");")):
             return self._execute(to_duckraft_syntax(sql))
         existed = bool(found["if_new"]) and self._catalog.exists(key)

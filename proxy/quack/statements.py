@@ -18,7 +18,7 @@ from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.lexer import Kind, matching_parenthesis, significant
 from duckraft.engine.parser.names import name_at
 from duckraft.engine.parser.words import Words
-from duckraft.engine.types import quote_identifier
+from duckraft.engine.types import fold, quote_identifier
 
 _OPTIONS = ("shards", "colocate_with", "reference")
 _USAGE = "The options are shards = 4, colocate_with = 'table' and reference = true."
@@ -169,8 +169,8 @@ def _partitioning(sql: str, words: Words) -> list[str]:
 def _has_options(words: Words, word: str) -> bool:
     """Return whether `word` comes next, followed by a list that starts with a duckraft table option."""
     ahead = words.lexemes[words.index : words.index + 3]
-    tokens = [(lexeme.string or lexeme.identifier).lower() for lexeme in ahead]
-    return len(tokens) == 3 and tokens[:2] == [word.lower(), "("] and tokens[2] in _OPTIONS
+    tokens = [fold(lexeme.string or lexeme.identifier) for lexeme in ahead]
+    return len(tokens) == 3 and tokens[:2] == [fold(word), "("] and tokens[2] in _OPTIONS
 
 
 def _options(words: Words) -> list[str]:
@@ -187,15 +187,15 @@ def _option(words: Words) -> str:
     """Consume one `name = value` table option and return its clause, which is "" for `reference = false`."""
     position = words.position
     is_string = words.next is not None and words.next.kind is Kind.STRING
-    name = (words.string() if is_string else words.name()).lower()
+    name = fold(words.string() if is_string else words.name())
     words.expect("=")
     value = words.value()
     if name == "shards" and value.isascii() and value.isdigit():
         return f"SHARDS {value}"
     if name == "colocate_with" and (other := parse_qualified_name(value)) is not None:
         return f"COLOCATE WITH {'.'.join(map(quote_identifier, other))}"
-    if name == "reference" and value.lower() in ("true", "false"):
-        return "REFERENCE" if value.lower() == "true" else ""
+    if name == "reference" and fold(value) in ("true", "false"):
+        return "REFERENCE" if fold(value) == "true" else ""
     raise ProgrammingError(
         f"invalid table option {name} = {value}", sqlstate="22023", position=position, hint=_USAGE
     )

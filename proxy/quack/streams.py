@@ -21,6 +21,7 @@ from duckraft.engine.errors import OperationalError, ProgrammingError
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.lexer import matching_parenthesis, significant
 from duckraft.engine.storage.directory import file_error
+from duckraft.engine.types import fold
 
 from . import wire
 from .failures import result_closed
@@ -60,7 +61,7 @@ def find_calls(sql: str) -> list[Call]:
         typed_to = matching_parenthesis(lexemes, at + 7) if is_typed else None
         if closing is None or typed_to is None or (stream_id := lexemes[at + 2].string) is None:
             raise ProgrammingError(
-                f"{_FUNCTION.lower()} expects a stream id and NULL::STRUCT(its columns)",
+                f"{fold(_FUNCTION)} expects a stream id and NULL::STRUCT(its columns)",
                 sqlstate="42601",
                 position=lexeme.start + 1,
             )

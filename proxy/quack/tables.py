@@ -18,7 +18,7 @@ from duckraft.engine.errors import NotSupportedError, ProgrammingError
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.collations import collations_in
 from duckraft.engine.session import Session
-from duckraft.engine.types import quote_identifier
+from duckraft.engine.types import fold, fold_sql, quote_identifier
 
 from . import wire
 from .wire import LogicalType
@@ -73,7 +73,7 @@ class AdvertisedTable:
     @property
     def key(self) -> Key:
         """Return the table's schema and name in lower case, which identify it in the catalog."""
-        return self.schema.lower(), self.name.lower()
+        return fold(self.schema), fold(self.name)
 
     @property
     def full_name(self) -> str:
@@ -142,7 +142,9 @@ class AdvertisedTable:
 def read_tables(session: Session, version: int, only: Key | None = None) -> dict[Key, AdvertisedTable]:
     """Return the current definitions of all tables, or just of table `only`. Raises errors.Error."""
     where = (
-        IN_SCHEMAS if only is None else f"{IN_SCHEMAS} AND lower(schema_name) = $1 AND lower(table_name) = $2"
+        IN_SCHEMAS
+        if only is None
+        else f"{IN_SCHEMAS} AND {fold_sql('schema_name')} = $1 AND {fold_sql('table_name')} = $2"
     )
     sql = f"SELECT schema_name, table_name, sql FROM duckdb_tables() {where} AND contains(sql, 'COLLATE')"
     collations = {
@@ -162,7 +164,7 @@ def read_tables(session: Session, version: int, only: Key | None = None) -> dict
     return {
         key: AdvertisedTable(schema, name, tuple(found), keys[key])
         for (schema, name), found in columns.items()
-        if (key := (schema.lower(), name.lower())) in keys
+        if (key := (fold(schema), fold(name))) in keys
     }
 
 

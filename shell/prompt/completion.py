@@ -15,6 +15,8 @@ from typing import TYPE_CHECKING
 from prompt_toolkit.completion import CompleteEvent, Completer, Completion
 from prompt_toolkit.document import Document
 
+from duckraft.engine.types import fold
+
 from ..commands import Names, completions, spellings
 from ..commands.help import statements
 from .catalog_reader import CatalogReader
@@ -128,15 +130,15 @@ class ShellCompleter(Completer):
 
     def _members(self, cursor: Cursor) -> Iterator[Candidate]:
         """Yield the columns of the table, or the tables of the schema, named before the dot."""
-        names, qualifier = self._reader.names, [part.lower() for part in cursor.qualifier]
+        names, qualifier = self._reader.names, [fold(part) for part in cursor.qualifier]
         if not qualifier:
             return
         sources, _ = sources_at(cursor.statement, cursor.offset, names.columns)
-        matched = [one for one in sources if one.columns and [one.name.lower()] == qualifier]
+        matched = [one for one in sources if one.columns and [fold(one.name)] == qualifier]
         for source in matched:
             yield from (Candidate(names.quoted(column.name), column.type) for column in source.columns)
         for one in names.relations if not matched else ():
-            if one.schema.lower() == qualifier[-1]:
+            if fold(one.schema) == qualifier[-1]:
                 yield Candidate(names.quoted(one.name), one.kind)
 
     def _expression(self, cursor: Cursor) -> Iterator[Candidate]:
@@ -174,7 +176,7 @@ def _phrases(phrases: Sequence[str], cursor: Cursor) -> Iterator[Candidate]:
 def _match_case(word: str, cursor: Cursor) -> str:
     """Return a keyword in the user's case, judged by the current word or else the statement's first."""
     example = cursor.typed or (cursor.before[0].text if cursor.before else "")
-    return word.lower() if example.islower() else word
+    return fold(word) if example.islower() else word
 
 
 def _join_conditions(sources: Sequence[Source]) -> Iterator[str]:
@@ -184,7 +186,7 @@ def _join_conditions(sources: Sequence[Source]) -> Iterator[str]:
     *earlier, last = sources
     for column in last.columns:
         for source in earlier:
-            if any(other.name.lower() == column.name.lower() for other in source.columns):
+            if any(fold(other.name) == fold(column.name) for other in source.columns):
                 yield f"{source.name}.{column.name} = {last.name}.{column.name}"
 
 

@@ -13,6 +13,7 @@ from prompt_toolkit.formatted_text import StyleAndTextTuples
 from prompt_toolkit.lexers import Lexer
 
 from duckraft.engine.parser.lexer import Kind, Lexeme, scan
+from duckraft.engine.types import fold
 
 from .known_names import Names
 from .vocabulary import HIGHLIGHTED_KEYWORDS
@@ -78,6 +79,6 @@ class SqlLexer(Lexer):
         """Return a lexeme's highlighting class, such as keyword, function or string, or "" for none."""
         if lexeme.kind is not Kind.WORD:
             return _CLASSES.get(lexeme.kind, "")
-        if following == "(" and lexeme.text.lower() in self._names().function_names:
+        if following == "(" and fold(lexeme.text) in self._names().function_names:
             return "class:sql.function"
         return "class:sql.keyword" if lexeme.upper in HIGHLIGHTED_KEYWORDS else ""

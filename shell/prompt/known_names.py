@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.catalog.capture import SCHEMA
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.types import Column, Row, quote_identifier
+from duckraft.engine.types import Column, Row, fold, quote_identifier
 
 from .matcher import CALL, COLUMN, Candidate
 
@@ -65,7 +65,7 @@ class Names:
         """Return the relations keyed by (schema, name) and by bare name, for which `main` takes precedence."""
         found: dict[tuple[str, ...], Relation] = {}
         for one in (*self.relations, *self.temporary):
-            schema, name = one.schema.lower(), one.name.lower()
+            schema, name = fold(one.schema), fold(one.name)
             found[schema, name] = one
             if schema == "main" or (name,) not in found:  # Temporary tables come last and shadow the rest.
                 found[name,] = one
@@ -102,7 +102,7 @@ class Names:
 
     def columns(self, parts: tuple[str, ...]) -> Sequence[Column]:
         """Return the columns of the table with these name parts, or none if it is unknown."""
-        relation = self._by_name.get(tuple(part.lower() for part in parts[-2:]))
+        relation = self._by_name.get(tuple(fold(part) for part in parts[-2:]))
         return () if relation is None else relation.columns
 
     @cached_property

@@ -11,7 +11,7 @@ from dataclasses import field
 
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.lexer import Kind, Lexeme
-from duckraft.engine.types import Column
+from duckraft.engine.types import Column, fold
 
 Lookup = Callable[[tuple[str, ...]], Sequence[Column]]
 """A `Lookup` returns the columns of the table with the given name parts, or none if it is unknown."""
@@ -156,7 +156,7 @@ def _common_table_expressions(
         if not isinstance(body, _Group):
             break
         columns = _renamed(_columns_of(body, found, lookup), names if isinstance(names, _Group) else None)
-        found[name.lower()] = Source(name, columns)
+        found[fold(name)] = Source(name, columns)
         index += 1
         if _symbol(items, index) != ",":
             break
@@ -199,7 +199,7 @@ def _source(
             parts.append(_name(items, index + 1))
             index += 2
         name = parts[-1]
-        expression = expressions.get(name.lower()) if len(parts) == 1 else None
+        expression = expressions.get(fold(name)) if len(parts) == 1 else None
         columns = expression.columns if expression is not None else lookup(tuple(parts))
         if index < len(items) and isinstance(items[index], _Group) and not columns:
             index += 1  # Skip the arguments of a table function.
@@ -258,9 +258,9 @@ def _columns_selected(one: Sequence[Lexeme | _Group], sources: Sequence[Source])
     """Yield the columns of a select list item: one, several for a star, or none if it has no name."""
     last = len(one) - 1
     if _symbol(one, last) == "*" and (last == 0 or _symbol(one, last - 1) == "."):
-        of = _name(one, 0).lower() if last else ""
+        of = fold(_name(one, 0)) if last else ""
         for source in sources:
-            if not of or source.name.lower() == of:
+            if not of or fold(source.name) == of:
                 yield from source.columns
         return
     name = _name(one, last)
@@ -268,6 +268,6 @@ def _columns_selected(one: Sequence[Lexeme | _Group], sources: Sequence[Source])
         return
     is_plain = last == 0 or _symbol(one, last - 1) == "."
     types = (
-        column.type for source in sources for column in source.columns if column.name.lower() == name.lower()
+        column.type for source in sources for column in source.columns if fold(column.name) == fold(name)
     )
     yield Column(name, next(types, "") if is_plain else "")

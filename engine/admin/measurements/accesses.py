@@ -28,6 +28,7 @@ from ...planner.analysis import TableRef, analyse
 from ...planner.comparison import Comparison, Constant, Operator, constant_of
 from ...planner.conditions import collect
 from ...sharding import Interval, OneOf, Predicate, Value
+from ...types import fold
 
 _MAX_SHAPES = 1024
 _MAX_KEYS = 8
@@ -156,7 +157,7 @@ def _table_accesses(
             column.name: [
                 predicate
                 for one in row
-                if one.column.lower() == column.name.lower()
+                if fold(one.column) == fold(column.name)
                 and (predicate := one.predicate(column.type, sample.parameters, literals)) is not None
             ]
             for column in strategy.key

@@ -22,7 +22,7 @@ from ...gateway.shards.definitions import linked_tables, row_counts
 from ...lazy import dataclass
 from ...parser.setting_values import size_bytes
 from ...sharding.rebalancing.state import HOME, Group, Limits, Node, Shard, State, Table
-from ...types import quote_identifier
+from ...types import fold, fold_sql, quote_identifier
 from .accesses import TableAccess
 from .loads import shard_loads
 from .meter import Meter, Reading, decode
@@ -35,8 +35,9 @@ Name = tuple[str, str]
 _REQUEST_TIMEOUT_S = 2.0
 _PLAIN = re.compile(r"(?!(?:check|nowait|if)$)[a-z_]\w*", re.ASCII | re.IGNORECASE)
 """Resharding statements accept these names without quotes."""
-_SIZES = """
-    SELECT lower(table_schema), lower(table_name), system.main.sum(bytes)::BIGINT FROM duckraft.shards GROUP BY ALL
+_SIZES = f"""
+    SELECT {fold_sql("table_schema")}, {fold_sql("table_name")}, system.main.sum(bytes)::BIGINT
+        FROM duckraft.shards GROUP BY ALL
 """
 
 
@@ -202,7 +203,7 @@ def _table_loads(one: _PlacedTable, uses: Sequence[TableAccess]) -> list[Shard]:
 
 def _sql_name(table: model.Table) -> str:
     """Return a table's name for use in a statement, quoted only where necessary."""
-    parts = (table.name,) if table.schema.lower() == "main" else (table.schema, table.name)
+    parts = (table.name,) if fold(table.schema) == "main" else (table.schema, table.name)
     return ".".join(part if _PLAIN.fullmatch(part) else quote_identifier(part) for part in parts)
 
 

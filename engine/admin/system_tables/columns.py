@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from ...types import Row
+from ...types import Row, fold
 from .table import SystemColumn, SystemTable
 
 if TYPE_CHECKING:
@@ -31,8 +31,8 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
 
 def _key_position(name: str, key: Sequence[str]) -> int | None:
     """Return a column's 1-based position in a key, or None if it is not part of the key."""
-    folded = [one.lower() for one in key]
-    return folded.index(name.lower()) + 1 if name.lower() in folded else None
+    folded = [fold(one) for one in key]
+    return folded.index(fold(name)) + 1 if fold(name) in folded else None
 
 
 TABLES = (

@@ -16,15 +16,16 @@ from ...gateway.services.group_queries import query_available_groups
 from ...gateway.user_catalog import row_counts_sql
 from ...sharding.values import name_list
 from ...storage import duck
-from ...types import Row, quote_string
+from ...types import Row, fold_sql, quote_string
 
 if TYPE_CHECKING:
     from ...catalog.model import Catalog, DistributedTable
     from ...gateway.gateway import Gateway
     from .table import SystemTable
 
-_SIZES_SQL = """
-    SELECT lower(table_schema), lower(table_name), system.main.sum(rows)::BIGINT, system.main.sum(bytes)::BIGINT
+_SIZES_SQL = f"""
+    SELECT {fold_sql("table_schema")}, {fold_sql("table_name")},
+        system.main.sum(rows)::BIGINT, system.main.sum(bytes)::BIGINT
     FROM duckraft.shards GROUP BY ALL
 """
 _COUNT = re.compile(r" SHARDS \d+$")

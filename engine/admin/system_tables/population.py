@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from ...catalog import capture
 from ...parser.text_cache import cached_by_text
 from ...storage import duck
+from ...types import fold
 from . import shards
 
 if TYPE_CHECKING:
@@ -40,7 +41,7 @@ def system_tables_in(text: str) -> set[str]:
 @cached_by_text
 def _mentioned(text: str) -> frozenset[str]:
     """Return the lowercase names that follow `duckraft.` in a text, with "" where a comment follows."""
-    return frozenset(name.lower() for name in _MENTIONED.findall(text))
+    return frozenset(fold(name) for name in _MENTIONED.findall(text))
 
 
 def fill_system_tables(gateway: Gateway, text: str) -> None:
@@ -56,7 +57,7 @@ def fill_system_tables(gateway: Gateway, text: str) -> None:
     if not names:
         return
     scans_shards = any(name not in _registry() for name in names)
-    _fill_named(gateway, names, asks_shards=scans_shards, with_states=capture.SCHEMA in text.lower())
+    _fill_named(gateway, names, asks_shards=scans_shards, with_states=capture.SCHEMA in fold(text))
 
 
 def fill_system_table(gateway: Gateway, name: str) -> None:

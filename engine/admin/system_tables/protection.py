@@ -17,6 +17,7 @@ from ...parser.names import name_at
 from ...parser.statement import Statement
 from ...parser.target import start_of_target
 from ...settings import SESSION_SETTINGS
+from ...types import fold
 from .population import SCHEMA
 
 _READING = frozenset(
@@ -50,9 +51,9 @@ def check_target(statement: Statement) -> None:
     lexemes = statement.lexemes
     for lexeme in lexemes:
         name = lexeme.identifier if lexeme.kind in (Kind.WORD, Kind.QUOTED) else ""
-        is_role = statement.kind is StatementKind.ACCESS and name.lower() == BACKUP_ROLE.name
-        if (_SHARD.match(name) and name.lower() not in SESSION_SETTINGS and not is_role) or (
-            statement.kind is StatementKind.ATTACHMENT and name.lower() == SCHEMA
+        is_role = statement.kind is StatementKind.ACCESS and fold(name) == BACKUP_ROLE.name
+        if (_SHARD.match(name) and fold(name) not in SESSION_SETTINGS and not is_role) or (
+            statement.kind is StatementKind.ATTACHMENT and fold(name) == SCHEMA
         ):
             raise _system_object_error(lexeme)
         if (
@@ -65,7 +66,7 @@ def check_target(statement: Statement) -> None:
             raise _system_object_error(lexeme)
     first = start_of_target(lexemes)
     if statement.kind is StatementKind.ALTER and first < len(lexemes):
-        is_home = lexemes[1].upper == "DATABASE" and lexemes[first].identifier.lower() == HOME
+        is_home = lexemes[1].upper == "DATABASE" and fold(lexemes[first].identifier) == HOME
         if is_home:  # All objects of the gateway are resolved through this name.
             raise _system_object_error(lexemes[first])
     if statement.object_kind == "TRIGGER":
@@ -73,10 +74,10 @@ def check_target(statement: Statement) -> None:
     found = name_at(lexemes, first)
     if found is None:
         return
-    if statement.kind in _BY_NAME and len(found[0]) == 1 and found[0][0].lower() in FUNCTIONS:
+    if statement.kind in _BY_NAME and len(found[0]) == 1 and fold(found[0][0]) in FUNCTIONS:
         raise _system_object_error(lexemes[first])
     parts = found[0] if statement.object_kind == "SCHEMA" else found[0][:-1]
-    if SCHEMA in (part.lower() for part in parts):
+    if SCHEMA in (fold(part) for part in parts):
         raise _system_object_error(lexemes[first])
 
 
@@ -85,7 +86,7 @@ def check_may_create_in(schema: str) -> None:
 
     A table there could receive any other table's changed rows.
     """
-    if schema.lower() == capture.SCHEMA and CREATOR_ROLE.get() not in ("", NO_USER):
+    if fold(schema) == capture.SCHEMA and CREATOR_ROLE.get() not in ("", NO_USER):
         raise ProgrammingError(f"permission denied for schema {capture.SCHEMA}", sqlstate="42501")
 
 

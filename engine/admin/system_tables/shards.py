@@ -17,7 +17,7 @@ from ...errors import Error
 from ...gateway.shards.definitions import row_counts
 from ...gateway.shards.names import shard_table
 from ...storage import duck
-from ...types import Row, quote_identifier, quote_string
+from ...types import Row, fold, quote_identifier, quote_string
 from .table import Content, SystemColumn, SystemTable
 
 if TYPE_CHECKING:
@@ -202,7 +202,7 @@ def shard_rows(gateway: Gateway, connection: duck.Connection, tables: Iterable[T
 
 def _name(row: Row) -> tuple[str, str]:
     """Return the lowercase schema and name of the table that a row describes."""
-    return (row[0].lower(), row[1].lower())
+    return (fold(row[0]), fold(row[1]))
 
 
 def table_rows(gateway: Gateway, tables: Iterable[Table], shards: Sequence[Row]) -> list[Row]:

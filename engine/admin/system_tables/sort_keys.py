@@ -13,7 +13,7 @@ from ... import interruption
 from ...errors import ProgrammingError
 from ...gateway.services.group_queries import query_available_groups
 from ...parser.sort_keys import SortKey, sort_key_text, sort_terms
-from ...types import Row
+from ...types import Row, fold
 from .table import SystemColumn, SystemTable
 
 if TYPE_CHECKING:
@@ -36,7 +36,7 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
         *_local_shards(gateway),
         *(row for rows in answers.values() for row in rows),
     ):
-        parts[schema.lower(), name.lower()].append(amounts)
+        parts[fold(schema), fold(name)].append(amounts)
     found: list[Row] = []
     for table in sorted(catalog.listed_tables(), key=lambda table: table.key):
         own = parts[table.key][: 1 if table.is_reference else None]

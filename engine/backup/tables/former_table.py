@@ -23,7 +23,7 @@ from ...parser.constraints import without_foreign_keys
 from ...parser.declared_types import POSTGRESQL, declared_types, with_declared_types
 from ...parser.sequences import rename_sequences
 from ...storage import duck
-from ...types import Column, quote_identifier, quote_string
+from ...types import Column, fold, fold_sql, quote_identifier, quote_string
 
 Name = tuple[str, str]
 """A name is a (schema, name) pair."""
@@ -34,14 +34,14 @@ def sql_name(name: Name) -> str:
     return ".".join(map(quote_identifier, (HOME, *name)))
 
 
-def folded(name: Name) -> Name:
+def table_key(name: Name) -> Name:
     """Return a (schema, name) pair in lowercase, as the catalog keys it."""
-    return name[0].lower(), name[1].lower()
+    return fold(name[0]), fold(name[1])
 
 
 def display_name(name: Name) -> str:
     """Format a (schema, name) pair as `schema.name`, omitting the schema `main`."""
-    return name[1] if name[0].lower() == "main" else ".".join(name)
+    return name[1] if fold(name[0]) == "main" else ".".join(name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,14 +96,14 @@ class FormerTable:
             if key.parent_key == table.key
         }
         for one in (one for one in foreign_keys(past) if one.kind == "foreign key"):
-            table_key = folded((one.schema, one.name))
+            owner_key = table_key((one.schema, one.name))
             clause = one.sql.removeprefix(
                 f"ALTER TABLE {quote_identifier(one.schema)}.{quote_identifier(one.name)} ADD "
             )
-            if table_key == table.key:
+            if owner_key == table.key:
                 own.append(clause)
             elif any(
-                child == table_key and clause.startswith(f"CONSTRAINT {quote_identifier(name)} ")
+                child == owner_key and clause.startswith(f"CONSTRAINT {quote_identifier(name)} ")
                 for child, name in children
             ):
                 referring.append(one)
@@ -137,12 +137,10 @@ class FormerTable:
         `index_name` returns the new name of an index.
         """
         table = self.table
-        global_keys = {
-            key.name.lower(): key for key in table.declared_global_keys if key.kind is KeyKind.INDEX
-        }
+        global_keys = {fold(key.name): key for key in table.declared_global_keys if key.kind is KeyKind.INDEX}
         indexes = []
         for index, is_unique, keys, comment in self.blueprint.indexes:
-            key = global_keys.get(index.lower())  # The key's condition is stored in parentheses.
+            key = global_keys.get(fold(index))  # The key's condition is stored in parentheses.
             condition = f" WHERE {key.condition[1:-1]}" if key is not None and key.condition else ""
             indexes.append((index_name(index), is_unique or key is not None, keys + condition, comment))
         columns_sql = f"{self._columns_sql(sequences)} {sharding_sql}"
@@ -154,7 +152,7 @@ class FormerTable:
         """Return the column list for CREATE TABLE, with new sequence names and without foreign keys."""
 
         def drawn(name: tuple[str, ...]) -> Name | None:
-            return sequences.get(folded((name[-2] if name[1:] and name[-2] != HOME else "main", name[-1])))
+            return sequences.get(table_key((name[-2] if name[1:] and name[-2] != HOME else "main", name[-1])))
 
         head = "CREATE TABLE t "
         text = without_foreign_keys(head + rename_sequences(self.blueprint.columns_sql, drawn))
@@ -197,8 +195,8 @@ def _sequence(connection: duck.Connection, sequence: Sequence) -> FormerSequence
     ((start, lowest, highest, step, cycles),) = duck.rows(
         connection,
         "SELECT start_value, min_value, max_value, increment_by, cycle FROM system.main.duckdb_sequences()"
-        " WHERE database_name = $1 AND system.main.lower(schema_name) = $2"
-        " AND system.main.lower(sequence_name) = $3",
+        f" WHERE database_name = $1 AND {fold_sql('schema_name')} = $2"
+        f" AND {fold_sql('sequence_name')} = $3",
         [HOME, *sequence.key],
     )
     options = f"INCREMENT BY {step} MINVALUE {lowest} MAXVALUE {highest} START WITH {start}"

@@ -20,8 +20,8 @@ from ...gateway.shards.definitions import owners_of_index
 from ...gateway.shards.stub_tables import index_names
 from ...lazy import dataclass
 from ...parser.sort_keys import sort_clause
-from ...types import quote_identifier
-from .former_table import FormerSequence, FormerTable, Name, display_name, folded, sql_name
+from ...types import fold, quote_identifier
+from .former_table import FormerSequence, FormerTable, Name, display_name, sql_name, table_key
 from .history import ObjectPrivileges, TableHistory
 
 
@@ -46,9 +46,9 @@ class Plan:
 
     def __init__(self, gateway: Gateway, former: FormerTable, history: TableHistory, name: Name) -> None:
         self._gateway, self._former, self._history, self._name = gateway, former, history, name
-        self._is_copy = folded(name) != former.table.key
+        self._is_copy = table_key(name) != former.table.key
         self._taken = {target[1:] for target in gateway.catalog.objects() if target[0] == RELATION}
-        self._taken.add(folded(name))
+        self._taken.add(table_key(name))
         self.statements: list[str] = []
         self.additions: list[PostLoadStatement] = []
         self.privileges: dict[Object, ObjectPrivileges] = {}
@@ -60,11 +60,11 @@ class Plan:
         own = [
             (one, self._plan_sequence(one)) for one in former.sequences if not self._can_reuse_sequence(one)
         ]
-        renamed = {one.kept.key: new for one, new in own if folded(new) != one.kept.key}
+        renamed = {one.kept.key: new for one, new in own if table_key(new) != one.kept.key}
         clauses = sort_clause(former.table.sort_key) + self._sharding()
         self.statements += former.statements(name, renamed, clauses, self._index_name)
         for one, new in own:
-            if one.kept.owner == former.table.key or folded(new) != one.kept.key:
+            if one.kept.owner == former.table.key or table_key(new) != one.kept.key:
                 identity = f" GENERATED {one.kept.identity}" if one.kept.identity else ""
                 self.statements.append(f"ALTER SEQUENCE {sql_name(new)} OWNED BY {sql_name(name)}{identity}")
         self._plan_privileges()
@@ -99,7 +99,7 @@ class Plan:
 
     def _ensure_schema(self, schema: str) -> None:
         """Plan CREATE SCHEMA if a schema has been dropped since. Raises 3F000 if it did not exist then either."""
-        target: Object = ("SCHEMA", "main", schema.lower())
+        target: Object = ("SCHEMA", "main", fold(schema))
         if target not in self.privileges and not self._gateway.has_schema(schema):
             if target not in self._former.catalog.objects():
                 raise ProgrammingError(f'Schema with name "{schema}" does not exist!', sqlstate="3F000")
@@ -123,12 +123,12 @@ class Plan:
                 self.notices.append(
                     _warning(f'sequence "{entry.name}" was restarted, so the table uses "{name[1]}" instead')
                 )
-        self._taken.add(folded(name))
+        self._taken.add(table_key(name))
         self._ensure_schema(name[0])
         self.statements += self._former.sequence_statements(
             sequence, name, self._history.last_issued(sequence)
         )
-        self.privileges[(RELATION, *folded(name))] = self._history.privileges(entry.key)
+        self.privileges[(RELATION, *table_key(name))] = self._history.privileges(entry.key)
         return name
 
     def _index_name(self, index: str) -> str:
@@ -138,12 +138,12 @@ class Plan:
             def is_used(name: str) -> bool:
                 catalog, schema = self._gateway.catalog, self._name[0]
                 return bool(owners_of_index(connection, catalog, (schema, name))) or any(
-                    key[0] == schema.lower() and name.lower() in index_names(one.made_by)
+                    key[0] == fold(schema) and fold(name) in index_names(one.made_by)
                     for key, one in catalog.grouped.items()
                 )
 
             name = self._unused_name(index, is_used) if self._is_copy or is_used(index) else index
-        self._taken.add(folded((self._name[0], name)))
+        self._taken.add(table_key((self._name[0], name)))
         return name
 
     def _unused_name(self, former: str, is_used: Callable[[str], bool]) -> str:
@@ -151,12 +151,14 @@ class Plan:
         schema, table = self._name
         wanted = f"{table}_{former.removeprefix(f'{self._former.table.name}_')}"
         names = chain([wanted], (f"{wanted}{number}" for number in count(1)))
-        return next(name for name in names if folded((schema, name)) not in self._taken and not is_used(name))
+        return next(
+            name for name in names if table_key((schema, name)) not in self._taken and not is_used(name)
+        )
 
     def _plan_privileges(self) -> None:
         """Plan the restored table's owner and grants, and warn of those that were lost since then."""
         former_access, key = self._former.catalog.access, self._former.table.key
-        target: Object = (RELATION, *folded(self._name))
+        target: Object = (RELATION, *table_key(self._name))
         original = ObjectPrivileges.on((RELATION, *key), former_access)
         self.privileges[target] = self._history.privileges(key)
         restored = ObjectPrivileges.on(

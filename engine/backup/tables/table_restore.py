@@ -38,14 +38,14 @@ from ...parser.statement import Statement
 from ...parser.timestamps import datetime_of
 from ...storage import duck
 from ...storage.archive.timeline import Timeline
-from ...types import Parameters, quote_identifier
+from ...types import Parameters, fold, quote_identifier
 from ..clusters import ClusterArchive
 from ..companions import Companions
 from ..lineage import base_for
 from ..outlines import outlines_from
 from ..point_in_time import Restored, Target, just_before
 from ..scratch_database import ScratchDatabase, recheck_cancel, scratch_database
-from .former_table import FormerTable, Name, display_name, folded, sql_name
+from .former_table import FormerTable, Name, display_name, sql_name, table_key
 from .history import TableHistory, catalogs_after
 from .plan import Plan
 from .rows import load_rows
@@ -88,7 +88,7 @@ def restore_table(
 
     The result has its name, row count and warnings. `timelines` lists the database's timelines. Raises errors.Error.
     """
-    _check_name_available(gateway, name or table, is_own=folded(name or table) == folded(table))
+    _check_name_available(gateway, name or table, is_own=table_key(name or table) == table_key(table))
     timeline, base = base_for(timelines, target)
     with scratch_database(gateway) as scratch:
         restored = scratch.restore(timeline, base, target)
@@ -101,7 +101,7 @@ def restore_table(
         history.follow(catalogs_after(restored, timelines[timelines.index(timeline) :], scratch.folder))
         history.follow([gateway.catalog])
         _check_name_available(
-            gateway, name, is_own=folded(name) == folded(table) and not history.has_successor
+            gateway, name, is_own=table_key(name) == table_key(table) and not history.has_successor
         )
         plan = Plan(gateway, former, history, name)
         # Acting as a forwarded session makes the restore fail if this node stops being the primary.
@@ -161,7 +161,7 @@ def _check_name_available(gateway: Gateway, name: Name, *, is_own: bool) -> None
 
     Mentions are allowed with `is_own`: it is the table's original name, and no other table has had it since.
     """
-    if (RELATION, *folded(name)) in gateway.catalog.objects():
+    if (RELATION, *table_key(name)) in gateway.catalog.objects():
         raise ProgrammingError(
             f'cannot restore "{display_name(name)}": it already exists',
             sqlstate="42P07",
@@ -169,8 +169,8 @@ def _check_name_available(gateway: Gateway, name: Name, *, is_own: bool) -> None
         )
     # A view whose table was dropped would expose the restored table, with the privileges of the view's owner.
     for one in () if is_own else gateway.catalog.definitions:
-        named = {(lexeme.string or lexeme.identifier).lower() for lexeme in significant(one.sql)}
-        if one.kind not in ("SCHEMA", "TYPE") and name[1].lower() in named:
+        named = {fold(lexeme.string or lexeme.identifier) for lexeme in significant(one.sql)}
+        if one.kind not in ("SCHEMA", "TYPE") and fold(name[1]) in named:
             raise ProgrammingError(
                 f'the name "{name[1]}" is used in the {one.kind.lower()} "{one.name}"',
                 sqlstate="42P07",
@@ -203,7 +203,7 @@ def _try_restore(
             sessions_of(session.context).adopted = session.context.connections.transactions.current
         for sql in plan.statements:
             _run_ddl(session, sql)
-        if folded(name) in session.context.gateway.catalog.grouped:
+        if table_key(name) in session.context.gateway.catalog.grouped:
             _restore_group_layout(session, former, plan, name)
         rows = load()
         for addition in plan.additions:
@@ -239,7 +239,7 @@ def _restore_group_layout(session: OwnSession, former: FormerTable, plan: Plan, 
     """Restore the constraint names of an empty distributed table, and its former assignment of keys to groups."""
     gateway, alter = session.context.gateway, f"ALTER TABLE {sql_name(name)}"
     with gateway.internal_connection(about_rows=False) as connection:
-        created = constraints_of(connection, gateway.catalog.table_of(folded(name)))
+        created = constraints_of(connection, gateway.catalog.table_of(table_key(name)))
     for one, given in zip(created, former.constraint_names(created), strict=True):
         if given and given != one.name:
             _run_ddl(
@@ -248,7 +248,7 @@ def _restore_group_layout(session: OwnSession, former: FormerTable, plan: Plan, 
             )
     if plan.layout is not None:
         with locked_for_ddl(session.context, Statement("GRANT")):
-            now = gateway.catalog.grouped[folded(name)]
+            now = gateway.catalog.grouped[table_key(name)]
             catalog = gateway.catalog.with_distributed(replace(now, groups=plan.layout.groups))
             gateway.views.publish(catalog.with_table(replace(now.table, strategy=former.table.strategy)))
 
@@ -287,7 +287,7 @@ def _restore_metadata(context: Context, former: FormerTable, plan: Plan, name: N
         gateway.internal_connection(about_rows=False) as connection,
     ):
         catalog = gateway.catalog
-        access, created, table = catalog.access, catalog.objects(), catalog.table_of(folded(name))
+        access, created, table = catalog.access, catalog.objects(), catalog.table_of(table_key(name))
         for target, privileges in plan.privileges.items():
             access = privileges.given(target, access) if target in created else access
         table = replace(

@@ -15,9 +15,8 @@ from ...catalog.subscriptions import MirroredTable, SourceColumn
 from ...errors import DataError, ProgrammingError
 from ...gateway.results.result import Result
 from ...gateway.shards.names import user_table
-from ...parser.names import folded
 from ...storage.rows import INPUT_ROWS
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from . import records
 from .changes import NetChanges
 from .pgoutput import Values
@@ -59,18 +58,18 @@ class Applier:
         )
         self._notices = set(mirrored.notices)
         self.overwrites = overwrites
-        types = {folded(column.name): column.type for column in table.columns}
-        if missing := [name for name in names if folded(name) not in types]:
+        types = {fold(column.name): column.type for column in table.columns}
+        if missing := [name for name in names if fold(name) not in types]:
             raise ProgrammingError(f'published column "{missing[0]}" does not exist here', sqlstate="42703")
         known = {column.name: column for column in mirrored.source.columns}
-        self._columns = [(known[name], types[folded(name)]) for name in names]
+        self._columns = [(known[name], types[fold(name)]) for name in names]
         self.key = [names.index(name) for name in mirrored.source.key]
         """These are the positions of the key's columns."""
-        key = set(map(folded, mirrored.source.key))
-        is_primary = bool(key) and key == set(map(folded, table.primary_key))
+        key = set(map(fold, mirrored.source.key))
+        is_primary = bool(key) and key == set(map(fold, table.primary_key))
         self._is_complete = mirrored.generation > 0 and not overwrites
         """If the table was copied in full, a missing row means that it has diverged."""
-        self._can_upsert = is_primary and not table.global_keys and key >= set(map(folded, table.shard_key))
+        self._can_upsert = is_primary and not table.global_keys and key >= set(map(fold, table.shard_key))
 
     def truncate(self) -> None:
         """Delete all rows of the mirror table, in the session's open transaction."""

@@ -13,8 +13,7 @@ from ...catalog.triggers import triggers_of
 from ...errors import DataError, NotSupportedError, ProgrammingError
 from ...gateway.home import HOME
 from ...parser.mentions import identifiers
-from ...parser.names import folded
-from ...types import quote_identifier, quote_string
+from ...types import fold, fold_sql, quote_identifier, quote_string
 from . import publications
 from .connection import Connection
 from .sessions import LocalSession
@@ -36,7 +35,7 @@ def local_name(published: SourceTable) -> tuple[str, str]:
 def local_key(published: SourceTable) -> tuple[str, str]:
     """Return the catalog key of a published table's mirror."""
     schema, name = local_name(published)
-    return schema.lower(), name.lower()
+    return fold(schema), fold(name)
 
 
 def check_names(tables: Collection[SourceTable]) -> None:
@@ -44,12 +43,12 @@ def check_names(tables: Collection[SourceTable]) -> None:
     _check_distinct("tables", [".".join(local_name(table)) for table in tables])
     for table in tables:
         _check_distinct(f'columns of "{table.name}"', [column.name for column in table.columns])
-        if not table.columns or any(folded(column.name) == "rowid" for column in table.columns):
+        if not table.columns or any(fold(column.name) == "rowid" for column in table.columns):
             raise NotSupportedError(
                 f'published table "{table.name}" must have columns, and none named "rowid"',
                 hint="Rename the column, or publish the table with a column list.",
             )
-        if folded(table.schema) in _DATABASES:
+        if fold(table.schema) in _DATABASES:
             raise NotSupportedError(
                 f'schema "{table.schema}" of published table "{table.name}" has a reserved name',
                 hint="Rename the schema, or leave it out of the publication.",
@@ -60,7 +59,7 @@ def _check_distinct(what: str, names: Sequence[str]) -> None:
     """Raise NotSupportedError if two published names differ only in case."""
     seen: dict[str, str] = {}
     for name in names:
-        if (other := seen.setdefault(folded(name), name)) != name:
+        if (other := seen.setdefault(fold(name), name)) != name:
             raise NotSupportedError(
                 f'the published {what} "{other}" and "{name}" differ only in case',
                 hint="Names are case-insensitive here. Rename one, or leave it out of the publication.",
@@ -105,7 +104,7 @@ def create_table(
     layout = "EVENLY"
     if key and not any(types[name].endswith(_NOT_INDEXABLE) for name in published.key):
         parts, layout = [*parts, f"PRIMARY KEY ({key})"], f"HASH ({key})"
-    if folded(mirrored.schema) != "main":
+    if fold(mirrored.schema) != "main":
         session.execute(f"CREATE SCHEMA IF NOT EXISTS {quote_identifier(mirrored.schema)}").close()
     verb = "CREATE OR REPLACE" if replaces else "CREATE"
     session.execute(f"{verb} TABLE {sql_name(mirrored)} ({', '.join(parts)}) SHARD BY {layout}").close()
@@ -148,7 +147,7 @@ def add_columns(
                 return False
             continue
         values = publications.values_of_old_rows(connection, current, column)
-        if column.number <= before.last_number or folded(column.name) in present or len(values) != 1:
+        if column.number <= before.last_number or fold(column.name) in present or len(values) != 1:
             return False
         try:
             _add_column(session, mirrored, column, values.pop())
@@ -161,10 +160,10 @@ def wanted_types(session: LocalSession, mirrored: MirroredTable, current: Source
     """Return the DuckDB type that each published column should have in the mirror, keeping users' choices."""
     present = _types(session, mirrored)
     old_names = {new: old for old, new in _renames(mirrored, current, present).items()}
-    default_types = {(folded(one.name), local_type(one)) for one in mirrored.known_columns}
+    default_types = {(fold(one.name), local_type(one)) for one in mirrored.known_columns}
     published, types = {name for name, _ in default_types}, {}
     for column in current.columns:
-        name = old_names.get(column.name, folded(column.name))
+        name = old_names.get(column.name, fold(column.name))
         is_chosen = (
             name in present
             and (name, present[name]) not in default_types
@@ -183,21 +182,21 @@ def alter_to_match(
     """
     table, present = target_of(session.context.gateway.catalog, mirrored), _types(session, mirrored)
     renames, wanted = _renames(mirrored, current, present), wanted_types(session, mirrored, current)
-    key = {folded(renames.get(folded(name), name)): present[folded(name)] for name in table.primary_key}
-    new_key = {folded(name): wanted[name] for name in current.key}
+    key = {fold(renames.get(fold(name), name)): present[fold(name)] for name in table.primary_key}
+    new_key = {fold(name): wanted[name] for name in current.key}
     new_key = {} if any(kind.endswith(_NOT_INDEXABLE) for kind in new_key.values()) else new_key
     has_same_key = key.keys() == new_key.keys() and all(_is_widened(key[name], new_key[name]) for name in key)
     numbers = {
-        folded(one.name): one.number for one in mirrored.source.columns if current.oid == mirrored.source.oid
+        fold(one.name): one.number for one in mirrored.source.columns if current.oid == mirrored.source.oid
     }
-    reuses_name = any(numbers.get(folded(one.name), one.number) != one.number for one in current.columns)
+    reuses_name = any(numbers.get(fold(one.name), one.number) != one.number for one in current.columns)
     if keeps_rows and (reuses_name or not (key and has_same_key)):
         obstacle = "a column has the former name of another" if reuses_name else "it has no key, or a new one"
         raise NotSupportedError(
             f"a copy cannot keep the rows that only the mirror may have, because {obstacle}",
             hint="Save those rows, and add WITH (resync = true) to the following statement.",
         )
-    obsolete = {folded(one.name) for one in mirrored.known_columns} - set(map(folded, wanted))
+    obsolete = {fold(one.name) for one in mirrored.known_columns} - set(map(fold, wanted))
     if mirrored.is_created and not has_same_key:
         kept = [sql for sql in indexes(session, mirrored) if obsolete.isdisjoint(identifiers(sql))]
         create_table(session, replace(mirrored, source=current), wanted, replaces=True)
@@ -207,9 +206,9 @@ def alter_to_match(
     actions = [
         f"RENAME COLUMN {quote_identifier(old)} TO {quote_identifier(new)}" for old, new in renames.items()
     ]
-    present = {folded(renames.get(name, name)): kind for name, kind in present.items()}
+    present = {fold(renames.get(name, name)): kind for name, kind in present.items()}
     for name, kind in wanted.items():
-        if (old := present.get(folded(name))) is None:
+        if (old := present.get(fold(name))) is None:
             actions.append(f"ADD COLUMN {quote_identifier(name)} {kind}")
         elif old != kind:
             using = "" if keeps_rows or _is_widened(old, kind) else " USING NULL"
@@ -226,7 +225,7 @@ def alter_to_match(
 
 def indexes(session: LocalSession, mirrored: MirroredTable) -> list[str]:
     """Return the statements that create a table's indexes."""
-    query = "SELECT sql FROM duckdb_indexes() WHERE lower(schema_name) = ? AND lower(table_name) = ?"
+    query = f"SELECT sql FROM duckdb_indexes() WHERE {fold_sql('schema_name')} = ? AND {fold_sql('table_name')} = ?"
     return [sql for (sql,) in session.execute(query, mirrored.key).fetchall()]
 
 
@@ -235,8 +234,8 @@ def _renames(mirrored: MirroredTable, current: SourceTable, present: Collection[
 
     A column whose new name is still in use here is left out, and gets its values from the copy.
     """
-    names = {one.number: one.name for one in current.columns if folded(one.name) not in present}
-    old = {one.number: folded(one.name) for one in mirrored.known_columns if folded(one.name) in present}
+    names = {one.number: one.name for one in current.columns if fold(one.name) not in present}
+    old = {one.number: fold(one.name) for one in mirrored.known_columns if fold(one.name) in present}
     return {
         old[number]: names[number]
         for number in old.keys() & names.keys()
@@ -274,4 +273,4 @@ def _add_column(
 def _types(session: LocalSession, mirrored: MirroredTable) -> dict[str, str]:
     """Return the DuckDB types of a mirror's local columns by case-folded name."""
     table = target_of(session.context.gateway.catalog, mirrored)
-    return {folded(column.name): column.type for column in table.columns}
+    return {fold(column.name): column.type for column in table.columns}

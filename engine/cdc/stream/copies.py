@@ -24,6 +24,7 @@ from ...parser.subscribe import format_table_name
 from ...storage import duck
 from ...storage.archive.changes import Changes
 from ...storage.archive.timeline import BaseBackup, Timeline
+from ...types import fold
 from . import positions
 from .decoder import Decoder
 from .feed import POLL_S, Decoded, StartPoint
@@ -199,4 +200,4 @@ def became_distributed(key: Key) -> OperationalError:
 
 def shown_name(schema: str, name: str) -> str:
     """Format a table's name for result rows and messages."""
-    return format_table_name([name] if schema.lower() == "main" else [schema, name])
+    return format_table_name([name] if fold(schema) == "main" else [schema, name])

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Protocol
 from ...catalog.uncommitted import Key, closed_tables
 from ...lazy import dataclass
 from ...parser.lexer import significant
+from ...types import fold
 
 if TYPE_CHECKING:
     from ...catalog.model import Catalog, Table
@@ -110,4 +111,4 @@ def _may_change(sql: str, name: str) -> bool:
     is_about_default = words[0] == "ALTER" and "ALTER" in words[3:] and "TYPE" not in words
     if is_about_index or is_about_default or words[0] == "COMMENT":
         return False
-    return any(lexeme.identifier.lower() == name for lexeme in lexemes)
+    return any(fold(lexeme.identifier) == name for lexeme in lexemes)

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Sequence
 
 from ...catalog.model import Table
 from ...parser.subscribe import RowKind
-from ...types import quote_string
+from ...types import fold, quote_string
 
 
 def value_columns(table: Table) -> list[str]:
@@ -82,8 +82,8 @@ def _identity(table: Table) -> str:
     values = value_columns(table)
     if not table.primary_key:
         return _sort_key([values[0], _digest(values)])
-    places = {column.name.lower(): at for at, column in enumerate(table.columns)}
-    key = [values[places[name.lower()]] for name in table.primary_key]
+    places = {fold(column.name): at for at, column in enumerate(table.columns)}
+    key = [values[places[fold(name)]] for name in table.primary_key]
     return _sort_key([*key, _digest(key)])
 
 

@@ -26,7 +26,7 @@ from ...storage.operations import (
     merge_operations,
 )
 from ...storage.rows import CHUNK_BYTES
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from .row_buffer import ChangeBuffer
 
 _Numbered = tuple[int, Operation]
@@ -70,7 +70,7 @@ class Replay:
         self, shard_buffers: dict[tuple[str, str], ChangeBuffer]
     ) -> Callable[[Operation], tuple[str, str] | None]:
         """Return a function that finds which of these tables an operation writes, if any."""
-        schemas = {one.name.lower() for one in self._gateway.catalog.definitions if one.kind == "SCHEMA"}
+        schemas = {fold(one.name) for one in self._gateway.catalog.definitions if one.kind == "SCHEMA"}
 
         def target_of(operation: Operation) -> tuple[str, str] | None:
             sql = operation.sql[: operation.head or None]
@@ -78,15 +78,15 @@ class Replay:
             if name is None:
                 return None
             # In a two-part name, the first part is a database unless it is a schema. Every shard has `duckraft`.
-            has_schema = len(name) > 2 or (len(name) == 2 and name[0].lower() in {*schemas, "duckraft"})
-            key = (name[-2].lower() if has_schema else "main", name[-1].lower())
+            has_schema = len(name) > 2 or (len(name) == 2 and fold(name[0]) in {*schemas, "duckraft"})
+            key = (fold(name[-2]) if has_schema else "main", fold(name[-1]))
             return key if key in shard_buffers else None
 
         return target_of
 
     def _capture(self, buffer: ChangeBuffer, shard: int, operations: Iterable[_Numbered]) -> None:
         """Replay operations on one shard of a subscribed table, and buffer the rows that they change."""
-        has_rowids = all(column.name.lower() != "rowid" for column in self._defined(buffer).columns)
+        has_rowids = all(fold(column.name) != "rowid" for column in self._defined(buffer).columns)
         for is_listed, some in groupby(operations, key=lambda one: has_rowids and _lists_rows(one[1])):
             waiting = list(some)
             step = MAX_MERGED_INSERTS if is_listed else 1

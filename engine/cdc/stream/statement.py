@@ -16,7 +16,6 @@ from ...gateway.gateway import Gateway
 from ...gateway.results.result import LIVE, Result
 from ...gateway.services.access_control import EMBEDDED
 from ...gateway.services.sessions import Client
-from ...parser.names import folded
 from ...parser.statement import Statement
 from ...parser.subscribe import (
     METADATA_COLUMNS,
@@ -28,7 +27,7 @@ from ...parser.subscribe import (
 )
 from ...parser.target import name_of_target
 from ...storage.archive.timeline import Timeline
-from ...types import Column, Parameters, quote_identifier
+from ...types import Column, Parameters, fold, quote_identifier
 from .copies import wait_for_archive
 from .feed import StartPoint
 from .positions import is_time, parse_position, position_text
@@ -165,8 +164,8 @@ def _key(context: Context, name: tuple[str, ...], *, is_past: bool) -> Key:
     insert = f"INSERT INTO {'.'.join(map(quote_identifier, name))} DEFAULT VALUES"
     resolved = name_of_target(context.translate_nested(insert)) or name
     schema, last = gateway.schema_and_name(resolved)
-    key = (schema.lower(), last.lower())
-    if gateway.is_elsewhere(resolved) or (len(resolved) == 1 and folded(last) in context.temporaries):
+    key = (fold(schema), fold(last))
+    if gateway.is_elsewhere(resolved) or (len(resolved) == 1 and fold(last) in context.temporaries):
         raise _no_table(name)
     if key not in {*gateway.catalog.tables, *gateway.catalog.grouped} and not (
         is_past and gateway.access.is_unrestricted(context.client)

@@ -14,8 +14,8 @@ from ...executor.dml.shapes import WriteShapes
 from ...executor.used_tables import nested_writes, reach_of, targets_of
 from ...lazy import dataclass
 from ...parser.classify import DML, StatementKind
-from ...parser.names import folded
 from ...parser.statement import Statement
+from ...types import fold
 from .names.named_tables import EXPLAINS, distributed_tables_of
 from .transactions.local_tables import local_tables_in
 
@@ -74,5 +74,5 @@ def footprint_of(context: Context, statement: Statement) -> Footprint | None:
 
 def _tables(context: Context, names: Sequence[tuple[str, ...]]) -> list[Table]:
     """Resolve names to catalog tables, skipping unknown names and those that temporary objects shadow."""
-    visible = (name for name in names if name[1:] or folded(name[0]) not in context.temporaries)
+    visible = (name for name in names if name[1:] or fold(name[0]) not in context.temporaries)
     return [table for name in visible if (table := context.gateway.find_listed(name)) is not None]

@@ -19,10 +19,9 @@ from ...errors import Error, NotSupportedError
 from ...gateway.results.result import Result
 from ...lazy import dataclass
 from ...parser.lexer import significant
-from ...parser.names import folded
 from ...storage import duck
 from ...storage.rows import INPUT_ROWS, compact, round_trips_in_arrow
-from ...types import Parameters, quote_identifier
+from ...types import Parameters, fold, fold_sql, quote_identifier
 from .collations import collations_of
 
 if TYPE_CHECKING:
@@ -59,7 +58,7 @@ def sources_of(context: Context, sql: str) -> list[Source]:
     if not context.temporaries and INPUT_ROWS not in sql:
         return []
     own = context.temporaries | {INPUT_ROWS}
-    found = own.intersection(folded(lexeme.identifier) for lexeme in significant(sql))
+    found = own.intersection(fold(lexeme.identifier) for lexeme in significant(sql))
     # `INPUT_ROWS` goes last, because the rows of temporary tables pass through that name.
     names = sorted(found, key=lambda name: (name == INPUT_ROWS, name))
     return [_source(context, name) for name in names]
@@ -92,7 +91,7 @@ def _source(context: Context, name: str) -> Source:
     found = duck.rows(
         context.connections.gateway,
         "SELECT 1 FROM system.main.duckdb_views()"
-        " WHERE temporary AND NOT internal AND system.main.lower(view_name) = $1",
+        f" WHERE temporary AND NOT internal AND {fold_sql('view_name')} = $1",
         [name],
     )
     if found:

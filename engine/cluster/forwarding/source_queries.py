@@ -21,7 +21,7 @@ from ...parser.classify import StatementKind
 from ...parser.parameters import parameters_in
 from ...parser.statement import Statement
 from ...storage.rows import INPUT_ROWS
-from ...types import Parameters, quote_identifier
+from ...types import Parameters, fold, quote_identifier
 from .collations import collations_of, with_collations
 
 if TYPE_CHECKING:
@@ -87,12 +87,12 @@ def reads_only_here(context: Context, query: str) -> bool:
         uses = uses_of_query(context.connections.gateway, query)
     except ProgrammingError:
         return False  # Running the query reports the error.
-    if any(call.name[-1].lower() in context.names.relations for call in uses.calls):
+    if any(fold(call.name[-1]) in context.names.relations for call in uses.calls):
         return False
     if any(_is_shared(context, name) for name in uses.reads):
         return False
     reads_files = any(
-        call.is_table and _NODE_LOCAL_FUNCTIONS.match(call.name[-1].lower()) for call in uses.calls
+        call.is_table and _NODE_LOCAL_FUNCTIONS.match(fold(call.name[-1])) for call in uses.calls
     )
     return reads_files or bool(uses.reads)
 
@@ -105,10 +105,10 @@ def reads_only_shared(context: Context, query: str) -> bool:
         uses = uses_of_query(context.connections.gateway, query)
     except ProgrammingError:
         return False
-    if any(call.is_table and _NODE_LOCAL_FUNCTIONS.match(call.name[-1].lower()) for call in uses.calls):
+    if any(call.is_table and _NODE_LOCAL_FUNCTIONS.match(fold(call.name[-1])) for call in uses.calls):
         return False
     return all(
-        _is_shared(context, name) or (len(name) == 1 and name[0].lower() in context.temporaries)
+        _is_shared(context, name) or (len(name) == 1 and fold(name[0]) in context.temporaries)
         for name in uses.reads
     )
 
@@ -116,10 +116,10 @@ def reads_only_shared(context: Context, query: str) -> bool:
 def _is_shared(context: Context, name: Name) -> bool:
     """Return whether a name is a table or view of the replicated catalog, not temporary or attached."""
     gateway = context.gateway
-    if (len(name) == 1 and name[0].lower() in context.temporaries) or gateway.is_elsewhere(name):
+    if (len(name) == 1 and fold(name[0]) in context.temporaries) or gateway.is_elsewhere(name):
         return False
     schema, last = gateway.schema_and_name(name)
-    return (RELATION, schema.lower(), last.lower()) in gateway.catalog.objects()
+    return (RELATION, fold(schema), fold(last)) in gateway.catalog.objects()
 
 
 def _split_insert(statement: Statement) -> tuple[str, str] | None:

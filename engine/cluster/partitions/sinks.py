@@ -25,13 +25,13 @@ from ...gateway.results.result import Result
 from ...gateway.services.access_control import EMBEDDED
 from ...lazy import dataclass
 from ...parser.lexer import significant
-from ...parser.names import folded, name_at
+from ...parser.names import name_at
 from ...parser.partitions import malformed
 from ...parser.statement import Statement
 from ...parser.target import name_of_target
 from ...storage.row_files import RowFiles, spool_closed_error
 from ...storage.rows import INPUT_ROWS
-from ...types import Column, quote_identifier
+from ...types import Column, fold, quote_identifier
 from ..distributed.names.named_tables import find
 from . import registry
 from .addresses import addresses
@@ -96,7 +96,7 @@ def _table(context: Context, named: str) -> Table:
     name = name_of_target(context.translate_nested(f"INSERT INTO {written} DEFAULT VALUES")) or found[0]
     gateway, grouped = context.gateway, find(context, name)
     table = grouped.table if grouped else gateway.catalog.table(*gateway.schema_and_name(name))
-    is_temporary = len(name) == 1 and folded(name[0]) in context.temporaries
+    is_temporary = len(name) == 1 and fold(name[0]) in context.temporaries
     if table is None or is_temporary or gateway.is_elsewhere(name):
         raise ProgrammingError(
             f"table {named} does not exist",

@@ -19,6 +19,7 @@ from ...parser.clauses import CreateTable, ShardClause
 from ...parser.constraints import indexed_columns
 from ...sharding import Strategy
 from ...sharding.consistent import MAX_SHARDS
+from ...types import fold
 from ..distributed.ddl.placement import assign_partitions, groups_for
 from ..distributed.ddl.tables import PARTS
 from . import layouts, parts, planner
@@ -97,7 +98,7 @@ def movable(sites: Sites, wanted: Layout) -> Layout:
     layouts.check_keys_preserved(sites.context.gateway, wanted)
     blueprints = planner.plan_from_schema(sites, current, wanted).blueprints
     for table, blueprint in zip(current.tables, blueprints, strict=True):
-        if table.name.lower() in blueprint.parents:
+        if fold(table.name) in blueprint.parents:
             raise layouts.foreign_key_error(
                 table, "references the table itself, and DuckDB can only insert such rows one at a time"
             )

@@ -20,6 +20,7 @@ from ...commands.ddl.blueprints import Blueprint
 from ...lazy import dataclass
 from ...sharding import HashStrategy, ReferenceStrategy, SpreadStrategy, Strategy
 from ...transactions.distributed.steps import HOME
+from ...types import fold
 from . import layouts
 from .protocol.steps import Move
 from .site.routes import MovedTable, Route, no_shard_error
@@ -177,11 +178,11 @@ def plan_from_schema(sites: Sites, source: Layout, target: Layout) -> Plan:
     }
     shards = {site: len(blueprints[0].table.placements) for site, blueprints in schemas.items()}
     blueprints = tuple(next(iter(schemas.values())))
-    called = " ".join(keys for one in blueprints for _, _, keys, _ in one.indexes).lower()
+    called = fold(" ".join(keys for one in blueprints for _, _, keys, _ in one.indexes))
     if target.groups:  # Groups get copies of the macros.
-        called += " ".join(one.columns_sql for one in blueprints).lower()
+        called += fold(" ".join(one.columns_sql for one in blueprints))
     macros = [one for one in sites.context.gateway.catalog.definitions if one.kind == "MACRO"]
-    is_called = any(one.name.lower() in called for one in macros)  # One macro may call another.
+    is_called = any(fold(one.name) in called for one in macros)  # One macro may call another.
     return Plan(source, target, blueprints, shards, tuple(one.sql for one in macros if is_called))
 
 

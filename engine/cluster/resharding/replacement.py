@@ -21,7 +21,7 @@ from ...errors import Error, LockTimeoutError, Notice, QueryCanceledError
 from ...parser.clauses import CreateTable
 from ...parser.lexer import significant
 from ...parser.names import name_at
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from .tasks import BLOCKED_MESSAGE
 
 if TYPE_CHECKING:
@@ -81,7 +81,7 @@ def _copies_itself(context: Context, create: CreateTable) -> bool:
 def _concerns_triggers(context: Context, create: CreateTable) -> bool:
     """Return whether a trigger is defined on the table or depends on it."""
     schema, name = context.gateway.schema_and_name(create.name)
-    table = (RELATION, schema.lower(), name.lower())
+    table = (RELATION, fold(schema), fold(name))
     return any(table in (one.table, *one.definition.needs) for one in triggers_of(context.gateway.catalog))
 
 

@@ -30,6 +30,7 @@ from ...errors import (
 )
 from ...executor.remote.read_consistency import catch_up
 from ...parser.resharding import ALTER_VERBS, TASK_VERBS, Request, Verb
+from ...types import fold
 from . import clauses, layouts, legacy_tables, planner, preparation, requested_layouts, tasks
 from .runner import Runners
 from .site.requests import serve
@@ -167,7 +168,7 @@ def _pin(gateway: Gateway, wanted: Layout) -> None:
 def _find(context: Context, request: Request) -> TableKey | None:
     """Return a statement's table, or None if it is missing and IF EXISTS was given. Raises ProgrammingError."""
     gateway, name = context.gateway, request.table
-    if (len(name) == 1 and name[0].lower() in context.temporaries) or gateway.is_elsewhere(name):
+    if (len(name) == 1 and fold(name[0]) in context.temporaries) or gateway.is_elsewhere(name):
         raise ProgrammingError(
             "cannot shard temporary tables or tables in attached databases",
             sqlstate="42P16",

@@ -31,13 +31,12 @@ from ...gateway.views import make_definition
 from ...parser.alter import OPTION_ACTIONS, Action, Alteration, parse_alter
 from ...parser.clauses import parse_replication, parse_sort_change
 from ...parser.declared_types import as_duckdb
-from ...parser.names import folded
 from ...parser.sequences import mask_nextval, may_advance_sequence
 from ...parser.statement import Statement
 from ...parser.target import find_target
 from ...sharding import KeyColumn
 from ...storage import duck
-from ...types import INTEGER_TYPES, Column, quote_identifier
+from ...types import INTEGER_TYPES, Column, fold, fold_sql, quote_identifier
 from .added_primary_key import add_primary_key
 from .added_unique import added_unique
 from .altered_keys import AlteredKeys, alter_constraint, altered_keys
@@ -140,10 +139,10 @@ def _validate_alter(context: Context, table: Table, sql: str) -> tuple[str, Alte
     for changed in (keys.dropped, keys.retyped, *(alteration.renamed_column or ())[:1]):
         check_keeps_ttl_column(context.gateway.catalog, table, changed)
     for key in table.shard_key:
-        is_retyped = key.lower() == keys.retyped and not keeps_type(table, alteration)
-        if key.lower() == keys.dropped or (is_retyped and not _only_widens(table, key.lower(), alteration)):
+        is_retyped = fold(key) == keys.retyped and not keeps_type(table, alteration)
+        if fold(key) == keys.dropped or (is_retyped and not _only_widens(table, fold(key), alteration)):
             raise _cannot_change_key(table, key)
-    if (name := alteration.renamed_table) is not None and name.lower() != table.name.lower():
+    if (name := alteration.renamed_table) is not None and fold(name) != fold(table.name):
         check_name(context.gateway, table.schema, name, or_replace=False)
     _check_sequence_use(context.connections, parse_alter(sql))
     return sql, keys
@@ -152,7 +151,7 @@ def _validate_alter(context: Context, table: Table, sql: str) -> tuple[str, Alte
 def _keeps_labels(gateway: Gateway, table: Table, alteration: Alteration) -> bool:
     """Return whether an ALTER TABLE sets a column to an enum with the same labels, so that no shard changes."""
     types = {(name, kind) for name, (_, kind) in declared_enums(gateway, alteration.text).items()}
-    is_same = any((folded(column.name), column.type) in types for column in table.columns)
+    is_same = any((fold(column.name), column.type) in types for column in table.columns)
     return is_same and alteration.action is Action.SET_TYPE and alteration.using is None
 
 
@@ -240,9 +239,7 @@ def _alter_shards(
 def _retyped_column(before: Table, after: Table) -> str | None:
     """Return the folded name of a column whose type has changed, as a struct's does when it loses a field."""
     types = {one.name: one.type for one in before.columns}
-    return next(
-        (one.name.lower() for one in after.columns if types.get(one.name, one.type) != one.type), None
-    )
+    return next((fold(one.name) for one in after.columns if types.get(one.name, one.type) != one.type), None)
 
 
 def _on_shard(gateway: Gateway, sql: str, table: Table, number: int) -> ComposedSql:
@@ -284,7 +281,7 @@ def keeps_type(table: Table, alteration: Alteration) -> bool:
     """Return whether this is `ALTER name TYPE VARCHAR(n)` on a text column, whose storage has no length."""
     name = alteration.column_of(Action.SET_TYPE)
     kind = " ".join(lexeme.text.upper() for lexeme in alteration.type)
-    is_text = any(known.name.lower() == name and known.type == "VARCHAR" for known in table.columns)
+    is_text = any(fold(known.name) == name and known.type == "VARCHAR" for known in table.columns)
     return is_text and alteration.using is None and _TEXT.fullmatch(kind) is not None
 
 
@@ -301,9 +298,9 @@ def with_columns(
 ) -> Table:
     """Return the table with the columns and primary key of its altered shards. Raises NotSupportedError."""
     strategy = table.strategy if renamed is None else with_renamed_key(table.strategy, *renamed)
-    types = {column.name.lower(): column.type for column in columns}
+    types = {fold(column.name): column.type for column in columns}
     for key in strategy.key:
-        kind = types.get(key.name.lower(), "")
+        kind = types.get(fold(key.name), "")
         are_enums = all(one.startswith("ENUM(") and one.endswith(")") for one in (kind, key.type))
         if kind != key.type and not (are_enums or {kind, key.type} <= INTEGER_TYPES):
             raise _cannot_change_key(table, key.name)
@@ -332,8 +329,8 @@ def _check_sequence_use(connections: SessionConnections, alteration: Alteration)
 
 def _only_widens(table: Table, name: str, alteration: Alteration) -> bool:
     """Return whether ALTER … TYPE keeps the values of an integer or enum shard key: any USING is only a cast."""
-    kind = [lexeme.identifier.lower() for lexeme in alteration.type[-1:]]
-    is_cast = [lexeme.identifier.lower() for lexeme in alteration.expression] in (
+    kind = [fold(lexeme.identifier) for lexeme in alteration.type[-1:]]
+    is_cast = [fold(lexeme.identifier) for lexeme in alteration.expression] in (
         [],
         [name],
         [name, "::", *kind],
@@ -343,7 +340,7 @@ def _only_widens(table: Table, name: str, alteration: Alteration) -> bool:
         is_cast
         and may_be_integer
         and any(
-            key.name.lower() == name and (key.type in INTEGER_TYPES or key.type.startswith("ENUM("))
+            fold(key.name) == name and (key.type in INTEGER_TYPES or key.type.startswith("ENUM("))
             for key in table.strategy.key
         )
     )
@@ -372,8 +369,8 @@ def _alter_other(
         texts = duck.rows(
             connection,
             f"SELECT sql FROM {LISTS}.duckdb_views()"
-            " WHERE database_name = ? AND system.main.lower(schema_name) = system.main.lower(?)"
-            " AND system.main.lower(view_name) = system.main.lower(?)",
+            f" WHERE database_name = ? AND {fold_sql('schema_name')} = {fold_sql('?')}"
+            f" AND {fold_sql('view_name')} = {fold_sql('?')}",
             [HOME, view.schema, new_name],
         )
         renamed = replace(view, name=new_name, sql=texts[0][0])
@@ -391,7 +388,7 @@ def _alter_other(
 
 def _view(gateway: Gateway, name: tuple[str, ...]) -> Definition | None:
     """Return the catalog's view `name`, or None."""
-    key = ("VIEW", *(part.lower() for part in gateway.schema_and_name(name)))
+    key = ("VIEW", *(fold(part) for part in gateway.schema_and_name(name)))
     return next((known for known in gateway.catalog.definitions if known.key == key), None)
 
 

@@ -31,7 +31,7 @@ from ...parser.alter import Action, Alteration
 from ...parser.constraints import ForeignKeyClause, UniqueClause, foreign_keys_in, unique_keys_in, uses_column
 from ...parser.edits import blanked
 from ...parser.lexer import Lexeme
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from .catalog_foreign_keys import check_types, with_keys
 from .catalog_indexes import check_local_index, with_index_for, without_catalog_index
 from .distributed_tables import alter_in_groups
@@ -69,7 +69,7 @@ class AlteredKeys:
         name = self.dropped
         if name is None:
             return catalog
-        foreign = tuple(key for key in table.foreign_keys if name not in map(str.lower, key.columns))
+        foreign = tuple(key for key in table.foreign_keys if name not in map(fold, key.columns))
         table = replace(table, foreign_keys=foreign)
         for key in table.unique_keys:
             if uses_column(", ".join([*key.parts, key.condition]), name):
@@ -151,7 +151,7 @@ class AlteredKeys:
 
     def _retypes(self, columns: Sequence[str]) -> bool:
         """Return whether the ALTER TABLE changes the type of one of these columns."""
-        return any(name.lower() == self.retyped for name in columns)
+        return any(fold(name) == self.retyped for name in columns)
 
 
 def altered_keys(table: Table, alteration: Alteration) -> tuple[str, AlteredKeys]:
@@ -194,8 +194,8 @@ def _split_added_keys(table: Table, alteration: Alteration) -> tuple[str, Altere
         (clause.start, clause.end) for clause in unique
     ]
     sql = blanked(sql, spans + [clause.timing for clause in all_unique])
-    if alteration.is_conditional and item[0].identifier.lower() in (
-        column.name.lower() for column in table.columns
+    if alteration.is_conditional and fold(item[0].identifier) in (
+        fold(column.name) for column in table.columns
     ):
         return sql, AlteredKeys()
     if any(clause.is_primary for clause in unique):
@@ -250,11 +250,11 @@ def _publish(context: Context, table: Table, catalog: Catalog, columns: Sequence
 def _key_by_name(table: Table, name: str) -> UniqueKey | None:
     """Return a table's primary key or unique constraint by its stored or displayed name, or None."""
     keys = [key for key in reversed(table.unique_keys) if key.kind is not KeyKind.INDEX]
-    by_name = {listed_name(table, key).lower(): key for key in keys}
+    by_name = {fold(listed_name(table, key)): key for key in keys}
     by_name = {
-        listed: key for listed, key in by_name.items() if listed not in map(str.lower, table.constraint_names)
+        listed: key for listed, key in by_name.items() if listed not in map(fold, table.constraint_names)
     }
-    return (by_name | {key.name.lower(): key for key in keys}).get(name.lower())
+    return (by_name | {fold(key.name): key for key in keys}).get(fold(name))
 
 
 def _drop(context: Context, table: Table, alteration: Alteration) -> bool:
@@ -262,12 +262,12 @@ def _drop(context: Context, table: Table, alteration: Alteration) -> bool:
     gateway, name = context.gateway, alteration.path[0]
 
     def unneeded(columns: Sequence[str]) -> Catalog:
-        unique = {column.lower() for column in columns}
+        unique = {fold(column) for column in columns}
         return without_keys_on(
             gateway.catalog, table, unique.__eq__, f'"{name}"', cascade=alteration.cascades
         )
 
-    foreign = tuple(key for key in table.foreign_keys if key.name.lower() != name.lower())
+    foreign = tuple(key for key in table.foreign_keys if fold(key.name) != fold(name))
     if foreign != table.foreign_keys:
         gateway.views.publish(gateway.catalog.with_table(replace(table, foreign_keys=foreign)))
         return True
@@ -295,7 +295,7 @@ def _rename(gateway: Gateway, table: Table, before: str, new_name: str) -> bool:
     after = free_name(table, new_name, "", names)
 
     def named(name: str) -> str:
-        return after if name.lower() == before.lower() else name
+        return after if fold(name) == fold(before) else name
 
     changed = replace(
         table,
@@ -327,7 +327,7 @@ def _check_has_no_primary(table: Table) -> None:
 
 def _check_stored(clauses: Sequence[UniqueClause], generated: dict[str, str]) -> None:
     """Refuse a key of generated columns, as DuckDB does."""
-    if {name.lower() for name in generated} & {name.lower() for clause in clauses for name in clause.columns}:
+    if {fold(name) for name in generated} & {fold(name) for clause in clauses for name in clause.columns}:
         raise NotSupportedError("Constraints on generated columns are not supported yet")
 
 

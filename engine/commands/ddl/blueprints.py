@@ -22,7 +22,7 @@ from ...parser.collations import collations_in
 from ...parser.constraints import is_table_constraint, items_of, text_after_name, unique_keys_in
 from ...parser.lexer import significant
 from ...parser.sequences import unmask_group_nextval, unmask_nextval
-from ...types import quote_identifier, quote_string
+from ...types import fold, quote_identifier, quote_string
 from .catalog_indexes import with_catalog_index
 from .constraint_names import stored_names
 from .local_keys import with_bare_shards, without_local_keys
@@ -70,10 +70,10 @@ class Blueprint:
 
     def rewrite_statements(self, gateway: Gateway, home: int) -> list[str]:
         """Return the SQL that recreates a table on one shard with this definition, keeping its rows through a copy."""
-        table, generated = self.table, {name.lower() for name in self.generated}
+        table, generated = self.table, {fold(name) for name in self.generated}
         live, staging = (table_on(home, table.schema, name) for name in (table.name, _STAGING_NAME))
         names = ", ".join(
-            quote_identifier(one.name) for one in table.columns if one.name.lower() not in generated
+            quote_identifier(one.name) for one in table.columns if fold(one.name) not in generated
         )
         create, *rest = (
             full_type_names(gateway, sql) for sql in self.statements(schema_on(home, table.schema))
@@ -126,7 +126,7 @@ def blueprint_of(connection: duck.Connection, table: Table) -> Blueprint:
         tuple(sorted(comments_of(connection, table).items())),
         shape.keys,
         shape.generated,
-        tuple(sorted({key.parent.lower() for key in shape.foreign_keys})),
+        tuple(sorted({fold(key.parent) for key in shape.foreign_keys})),
     )
 
 

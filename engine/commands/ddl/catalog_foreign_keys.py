@@ -23,7 +23,7 @@ from ...parser.constraints import (
     without_deferrability,
     without_unique_keys,
 )
-from ...types import INTEGER_TYPES, Column
+from ...types import INTEGER_TYPES, Column, fold
 from .local_keys import with_default_names
 from .unique_keys import free_name, is_global, with_constraints, with_renamed
 
@@ -112,7 +112,7 @@ def with_column_renamed(catalog: Catalog, table: Table, before: str, after: str)
     """Return the catalog with all keys updated for a renamed column."""
 
     def of(names: tuple[str, ...]) -> tuple[str, ...]:
-        return tuple(after if name.lower() == before.lower() else name for name in names)
+        return tuple(after if fold(name) == fold(before) else name for name in names)
 
     def parent_renamed(key: ForeignKey) -> ForeignKey:
         return replace(key, parent_columns=of(key.parent_columns)) if key.parent_key == table.key else key
@@ -154,12 +154,12 @@ def _resolved(
 
     Raises errors.Error.
     """
-    in_own_schema = (table.schema.lower(), clause.parent[-1].lower())
+    in_own_schema = (fold(table.schema), fold(clause.parent[-1]))
     is_in_own_schema = len(clause.parent) == 1 and (
         in_own_schema == table.key or in_own_schema in gateway.placed.tables
     )
     schema, name = gateway.schema_and_name(in_own_schema if is_in_own_schema else clause.parent)
-    is_itself = (schema.lower(), name.lower()) == table.key
+    is_itself = (fold(schema), fold(name)) == table.key
     parent = table if is_itself else gateway.catalog.listed_table(schema, name)
     if parent is None:
         raise ProgrammingError(
@@ -184,9 +184,7 @@ def _resolved(
     if parent.state is TableState.READY:
         unique += unique_keys(gateway.instance, parent)
     unique += [key.columns for key in parent.unique_keys if key.is_plain]
-    if {column.name.lower() for column in referenced} not in [
-        {name.lower() for name in key} for key in unique
-    ]:
+    if {fold(column.name) for column in referenced} not in [{fold(name) for name in key} for key in unique]:
         raise ProgrammingError(
             f'there is no unique constraint matching given keys for referenced table "{parent.name}"',
             sqlstate="42830",
@@ -210,7 +208,7 @@ def _resolved(
 
 def _column(table: Table, name: str, position: int | None) -> Column:
     """Return the column that a foreign key names, ignoring case. Raises ProgrammingError if it is missing."""
-    found = next((column for column in table.columns if column.name.lower() == name.lower()), None)
+    found = next((column for column in table.columns if fold(column.name) == fold(name)), None)
     if found is None:
         raise ProgrammingError(
             f'column "{name}" referenced in foreign key constraint does not exist',

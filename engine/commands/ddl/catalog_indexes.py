@@ -19,7 +19,7 @@ from ...gateway.shards.names import shard_table
 from ...parser.constraints import UniqueClause, index_clause, text_after_name
 from ...parser.lexer import significant
 from ...storage import duck, settings
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from .index_detachment import retarget_index_sql
 from .local_keys import spelled
 from .unique_keys import empty_copy
@@ -74,10 +74,8 @@ def with_index_for(gateway: Gateway, table: Table, clause: UniqueClause) -> Tabl
 
 def without_catalog_index(table: Table, name: str) -> Table:
     """Return a table without an index and without its unique key."""
-    keys = (
-        key for key in table.unique_keys if key.kind is not KeyKind.INDEX or key.name.lower() != name.lower()
-    )
-    indexes = (one for one in table.indexes if one.name.lower() != name.lower())
+    keys = (key for key in table.unique_keys if key.kind is not KeyKind.INDEX or fold(key.name) != fold(name))
+    indexes = (one for one in table.indexes if fold(one.name) != fold(name))
     return replace(table, unique_keys=tuple(keys), indexes=tuple(indexes))
 
 

@@ -30,7 +30,7 @@ from ...parser.edits import blanked
 from ...parser.lexer import Lexeme, significant
 from ...parser.sequences import may_advance_sequence
 from ...parser.statement import Statement
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 
 _NEW_VALUE = '"duckraft new value"'
 _CONSTRAINTS = frozenset({"NULL", "NOT", "UNIQUE", "PRIMARY", "CHECK", "REFERENCES", "CONSTRAINT", "COLLATE"})
@@ -76,7 +76,7 @@ def _added_column(context: Context, table: Table, alteration: Alteration) -> Cal
     def add() -> Result:
         with one_transaction(context, lambda: Uses(written={table.key})):
             now = context.gateway.find_listed(alteration.table) or table
-            exists = any(one.name.lower() == column.identifier.lower() for one in now.columns)
+            exists = any(fold(one.name) == fold(column.identifier) for one in now.columns)
             context.run(sql)
             with at_position(lexemes[first].start + 1):
                 if not exists:

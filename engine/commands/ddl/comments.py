@@ -19,7 +19,7 @@ from ...gateway.shards.names import shard_table
 from ...parser.statement import Statement
 from ...parser.utility import CommentOn
 from ...storage import duck
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from .distributed_tables import alter_in_groups, distributed_table_of_index
 from .objects import run_and_publish
 from .shard_changes import change_shards
@@ -108,7 +108,7 @@ def _catalog_with_comment(
     else:
         stored = "VIEW" if kind in ("COLUMN", "TABLE") else _KINDS.get(kind, kind)
         kind = stored if column is None else kind
-        key = (stored, schema.lower(), last.lower())
+        key = (stored, fold(schema), fold(last))
         is_in_catalog = any(definition.key == key for definition in catalog.definitions)
     if not is_in_catalog:
         return None

@@ -16,7 +16,7 @@ from ...gateway.results.result import Result
 from ...parser.classify import StatementKind
 from ...parser.statement import Statement
 from ...storage import duck
-from ...types import Parameters, quote_identifier
+from ...types import Parameters, fold, fold_sql, quote_identifier
 from .alter import alter, check_alter
 from .comments import comment_on
 from .distributed_tables import check_leaves_no_copy
@@ -103,9 +103,9 @@ def _drop_others(
         name
         for (name,) in duck.rows(
             connections.gateway,
-            "SELECT system.main.lower(table_name) FROM system.main.duckdb_tables() WHERE temporary",
+            f"SELECT {fold_sql('table_name')} FROM system.main.duckdb_tables() WHERE temporary",
         )
     }
     modifier = " IF EXISTS" if if_exists else ""
-    for name in sorted(names, key=lambda name: name[-1].lower() in temporary):
+    for name in sorted(names, key=lambda name: fold(name[-1]) in temporary):
         duck.execute(connections.gateway, f"DROP TABLE{modifier} {'.'.join(map(quote_identifier, name))}")

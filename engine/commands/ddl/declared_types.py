@@ -11,9 +11,9 @@ from ...gateway.gateway import Gateway
 from ...parser.declared_types import typed_columns
 from ...parser.enums import enum_sql, labels_in
 from ...parser.lexer import significant
-from ...parser.names import folded, name_at
+from ...parser.names import name_at
 from ...parser.reader import Reader
-from ...types import Column
+from ...types import Column, fold
 
 _ORIGIN = re.compile(r"/\* duckraft rows of ((?:[0-9a-f]{2})+) \*/")
 
@@ -29,12 +29,12 @@ def with_declared(
     A column keeps its declared type from `before` if its DuckDB type is unchanged. `declared` holds the types that the
     statement declares, by case-folded name. `renamed` is a column's (old, new) name.
     """
-    known = {folded(column.name): column for column in before}
-    if renamed is not None and folded(renamed[0]) in known:
-        known[folded(renamed[1])] = known.pop(folded(renamed[0]))
+    known = {fold(column.name): column for column in before}
+    if renamed is not None and fold(renamed[0]) in known:
+        known[fold(renamed[1])] = known.pop(fold(renamed[0]))
     result: list[Column] = []
     for column in columns:
-        name = folded(column.name)
+        name = fold(column.name)
         old = known.get(name)
         kept = old if old is not None and old.type == column.type else Column(column.name, column.type)
         result.append(replace(column, declared=(declared or {}).get(name, kept.declared), enum=kept.enum))
@@ -45,9 +45,7 @@ def with_enum_names(gateway: Gateway, columns: Sequence[Column], sql: str) -> tu
     """Return the columns with the names of the enums that a CREATE TABLE or ALTER TABLE has given them."""
     enums = declared_enums(gateway, sql)
     return tuple(
-        replace(one, enum=found[0])
-        if (found := enums.get(folded(one.name))) and found[1] == one.type
-        else one
+        replace(one, enum=found[0]) if (found := enums.get(fold(one.name))) and found[1] == one.type else one
         for one in columns
     )
 
@@ -60,10 +58,10 @@ def declared_enums(gateway: Gateway, sql: str) -> dict[str, tuple[tuple[str, str
     for column, start in typed_columns(lexemes):
         name, end = name_at(lexemes, start) or (("",), start)
         schema, last = gateway.schema_and_name(name)
-        key = schema.lower(), last.lower()
+        key = fold(schema), fold(last)
         if key in types and (labels := labels_in(types[key])) is not None:
             brackets = "".join(takewhile(("[", "]").__contains__, (one.text for one in lexemes[end:])))
-            found[folded(column)] = key, enum_sql(labels) + brackets
+            found[fold(column)] = key, enum_sql(labels) + brackets
     return found
 
 
@@ -85,12 +83,12 @@ def copied_columns(gateway: Gateway, query: str | None) -> tuple[Column, ...]:
     table = None if found is None else gateway.find_listed(found[0])
     if start is None or table is None:
         return ()
-    known = {folded(column.name): column for column in table.columns}
+    known = {fold(column.name): column for column in table.columns}
     copied: dict[str, Column] = {} if start else dict(known)
     for first, last in reader.listed(1, start):
         names = [lexeme.identifier for lexeme in reader.lexemes[first:last] if lexeme.upper != "AS"]
         if names == ["*"]:
             copied |= known
-        elif len(names) in (1, 2) and (column := known.get(folded(names[0]))) is not None:
-            copied[folded(names[-1])] = replace(column, name=names[-1])
+        elif len(names) in (1, 2) and (column := known.get(fold(names[0]))) is not None:
+            copied[fold(names[-1])] = replace(column, name=names[-1])
     return tuple(copied.values())

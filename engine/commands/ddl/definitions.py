@@ -26,7 +26,7 @@ from ...parser.classify import CREATE_OBJECT, StatementKind
 from ...parser.statement import Statement
 from ...transactions.locks import Mode
 from ...transactions.transactions import CATALOG
-from ...types import Parameters
+from ...types import Parameters, fold
 
 _NOT_TRANSACTIONAL = Notice(
     "this statement cannot be rolled back because attached databases are not part of the transaction",
@@ -77,7 +77,7 @@ def define(context: Context, statement: Statement, parameters: Parameters) -> Re
 
 def _record_temporary_sql(context: Context, name: str, sql: str) -> None:
     """Remember the SQL that defined or renamed a temporary object, to find later which tables it uses."""
-    context.connections.transactions.definitions.temporary_texts[name.lower()] = sql
+    context.connections.transactions.definitions.temporary_texts[fold(name)] = sql
 
 
 def _is_outside_catalog(context: Context, statement: Statement) -> bool:

@@ -11,6 +11,7 @@ from ...gateway.gateway import Gateway
 from ...gateway.shards.stub_tables import index_names
 from ...parser.classify import StatementKind
 from ...parser.statement import Statement
+from ...types import fold
 
 
 def alter_in_groups(context: Context, table: Table, sql: str) -> None:
@@ -27,7 +28,7 @@ def drops_shadowing_macro(gateway: Gateway, statement: Statement) -> bool:
     """Return whether a statement drops a macro that shadows a built-in function."""
     if statement.kind is not StatementKind.DROP or statement.object_kind not in ("MACRO", "FUNCTION"):
         return False
-    name = (statement.target or ("",))[-1].lower()
+    name = fold((statement.target or ("",))[-1])
     return gateway.has_macro(name) and name in native_names().scalars
 
 
@@ -45,7 +46,7 @@ def check_leaves_no_copy(gateway: Gateway, statement: Statement) -> None:
 
 def distributed_table_of_index(gateway: Gateway, name: tuple[str, ...]) -> DistributedTable | None:
     """Return the distributed table that has an index of this name, or None."""
-    schema, index = map(str.lower, gateway.schema_and_name(name))
+    schema, index = map(fold, gateway.schema_and_name(name))
     tables = () if gateway.is_elsewhere(name) else gateway.catalog.grouped.values()
     return next(
         (one for one in tables if one.table.key[0] == schema and index in index_names(one.made_by)), None

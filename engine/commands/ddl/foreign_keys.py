@@ -13,6 +13,7 @@ from ...catalog.model import Catalog, ForeignKey, Table
 from ...errors import ProgrammingError
 from ...gateway.gateway import Gateway
 from ...gateway.shards.definitions import referencing_tables
+from ...types import fold
 
 
 def check_is_not_parent(gateway: Gateway, tables: Sequence[Table], *, cascade: bool = False) -> None:
@@ -26,7 +27,7 @@ def check_is_not_parent(gateway: Gateway, tables: Sequence[Table], *, cascade: b
         children = [(child.schema, child.name) for child, _ in referencing]
         children += [(table.schema, child) for child in referencing_tables(gateway.instance, table)]
         for schema, child in children:
-            if (schema.lower(), child.lower()) not in dropped:
+            if (fold(schema), fold(child)) not in dropped:
                 raise ProgrammingError(
                     f'Could not drop the table because this table is main key table of the table "{child}"',
                     sqlstate="2BP01",
@@ -61,7 +62,7 @@ def without_keys_on(
         affected = [
             key
             for key in child.foreign_keys
-            if key.parent_key == table.key and is_affected({name.lower() for name in key.parent_columns})
+            if key.parent_key == table.key and is_affected({fold(name) for name in key.parent_columns})
         ]
         if affected and not cascade:
             raise ProgrammingError(

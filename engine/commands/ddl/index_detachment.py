@@ -18,9 +18,9 @@ from ...gateway.shards.names import schema_on
 from ...parser.constraints import substitute_columns
 from ...parser.index_options import CONDITION
 from ...parser.lexer import significant
-from ...parser.names import folded, name_at
+from ...parser.names import name_at
 from ...transactions.expression_indexes import check_new_indexes
-from ...types import quote_identifier, quote_string
+from ...types import fold, quote_identifier, quote_string
 from .added_unique import AddedUnique
 from .shard_changes import Writers, change_shards
 from .table_rebuild import RebuildPlan, is_unsupported
@@ -167,11 +167,11 @@ def retarget_index_sql(sql: str, table: str, renamed: tuple[str, str] | None) ->
     ):
         # A field of a struct, a type or a function may have the column's name.
         is_other = before.text == "." or before.upper == "AS" or after.text == "("
-        if renamed is not None and not is_other and folded(lexeme.identifier) == folded(renamed[0]):
+        if renamed is not None and not is_other and fold(lexeme.identifier) == fold(renamed[0]):
             pieces += [sql[position : lexeme.start], quote_identifier(renamed[1])]
             position = lexeme.end
         elif renamed is not None and before.text == CONDITION and after.string is not None:
-            condition = substitute_columns(after.string, {renamed[0].lower(): quote_identifier(renamed[1])})
+            condition = substitute_columns(after.string, {fold(renamed[0]): quote_identifier(renamed[1])})
             pieces += [sql[position : after.start], quote_string(condition)]
             position = after.end
     return "".join(pieces) + sql[position : lexemes[-1].end]

@@ -20,6 +20,7 @@ from ...gateway.gateway import Gateway
 from ...gateway.shards.definitions import ddl_by_table, indexed_table_ddl
 from ...parser.mentions import identifiers
 from ...storage import duck
+from ...types import fold
 from .catalog_indexes import check_local_index, without_catalog_index
 from .index_detachment import drop_and_recreate_sql
 from .shard_changes import change_shards
@@ -121,8 +122,8 @@ def tables_with_indexes_using(gateway: Gateway, definition: Definition) -> list[
     """Return the tables whose indexes may use a macro or type, also through generated columns."""
     if definition.kind not in ("MACRO", "TYPE") or definition in gateway.catalog.definitions:
         return []
-    names = {definition.name.lower()}
-    others = [(known.name.lower(), identifiers(known.sql)) for known in gateway.catalog.definitions]
+    names = {fold(definition.name)}
+    others = [(fold(known.name), identifiers(known.sql)) for known in gateway.catalog.definitions]
     while more := {name for name, used in others if used & names} - names:
         names |= more  # One macro may call another.
     with gateway.internal_connection() as connection:
@@ -131,5 +132,5 @@ def tables_with_indexes_using(gateway: Gateway, definition: Definition) -> list[
         for key, text in ddl_by_table(connection, keyed).items():
             indexes = _local_indexes(gateway.catalog.tables[key])
             texts.append((*key, " ".join([text or "", *(part for one in indexes for part in one.parts)])))
-    found = {(schema.lower(), table.lower()) for schema, table, text in texts if identifiers(text) & names}
+    found = {(fold(schema), fold(table)) for schema, table, text in texts if identifiers(text) & names}
     return [table for table in gateway.catalog.ready_tables() if table.key in found]

@@ -24,7 +24,7 @@ from ...parser.constraints import indexed_columns
 from ...parser.edits import without_keyword
 from ...parser.statement import Statement
 from ...storage import duck
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from .catalog_indexes import check_local_index, definition_of, with_catalog_index, without_catalog_index
 from .distributed_tables import alter_in_groups, distributed_table_of_index
 from .foreign_keys import without_keys_on
@@ -150,7 +150,7 @@ def _without_index(gateway: Gateway, name: tuple[str, str], *, cascade: bool) ->
     catalog = gateway.catalog
     parents = {key.parent_key for table in catalog.listed_tables() for key in table.foreign_keys}
     for table in catalog.listed_tables():
-        if table.key[0] == name[0].lower() and (table.unique_keys or table.key in parents):
+        if table.key[0] == fold(name[0]) and (table.unique_keys or table.key in parents):
             columns = _unique_columns(gateway, table, name[1])
             if columns is not None:
                 break
@@ -159,8 +159,8 @@ def _without_index(gateway: Gateway, name: tuple[str, str], *, cascade: bool) ->
     table = without_catalog_index(table, name[1])
     catalog = catalog.with_table(table)
     others = [key.columns for key in table.unique_keys if key.is_plain] + keys_of(gateway.instance, table)
-    unique = {column.lower() for column in columns}
-    if any(unique == {column.lower() for column in other} for other in others):
+    unique = {fold(column) for column in columns}
+    if any(unique == {fold(column) for column in other} for other in others):
         return catalog
     return without_keys_on(catalog, table, unique.__eq__, f'"{name[1]}"', cascade=cascade)
 
@@ -168,10 +168,10 @@ def _without_index(gateway: Gateway, name: tuple[str, str], *, cascade: bool) ->
 def _unique_columns(gateway: Gateway, table: Table, name: str) -> tuple[str, ...] | None:
     """Return the columns that an index makes unique across all rows, or None if it is not a unique index."""
     for key in table.unique_keys:
-        if key.kind is KeyKind.INDEX and key.name.lower() == name.lower():
+        if key.kind is KeyKind.INDEX and fold(key.name) == fold(name):
             return key.columns if key.is_plain else ()
     indexes = indexes_of(gateway.instance, table)
-    found = [index for index in indexes if index.is_unique and index.name.lower() == name.lower()]
+    found = [index for index in indexes if index.is_unique and fold(index.name) == fold(name)]
     return indexed_columns(found[0].sql) if found else None
 
 

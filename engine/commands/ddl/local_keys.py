@@ -19,6 +19,7 @@ from ...parser.constraints import (
     without_unique_keys,
 )
 from ...parser.lexer import significant
+from ...types import fold
 from .constraint_names import stored_names
 
 
@@ -35,7 +36,7 @@ def with_bare_shards(table: Table, columns_sql: str) -> tuple[Table, str]:
     items = items_of(significant(columns_sql)[:-1])
     checks = [start for item in items for start, _ in keyword_spans(item, "CHECK")]
     required = {
-        item[0].identifier.lower(): at for item in items for at, _ in keyword_spans(item, "NOT", "NULL")
+        fold(item[0].identifier): at for item in items for at, _ in keyword_spans(item, "NOT", "NULL")
     }
     of_table = {item[0].start for item in items if is_table_constraint(item)}
     names = dict(
@@ -66,9 +67,7 @@ def local_key(
     `required` holds the case-folded names of the columns that are NOT NULL without it.
     """
     kind, columns = KeyKind.PRIMARY if clause.is_primary else KeyKind.UNIQUE, spelled(table, clause.columns)
-    implied = tuple(
-        at for at, name in enumerate(columns) if clause.is_primary and name.lower() not in required
-    )
+    implied = tuple(at for at, name in enumerate(columns) if clause.is_primary and fold(name) not in required)
     declaration = replace(place, is_named=bool(clause.name), implied_not_null=implied)
     return UniqueKey(
         clause.name or default_name(table.name, kind, columns), kind, columns, declaration=declaration
@@ -77,8 +76,8 @@ def local_key(
 
 def spelled(table: Table, columns: Sequence[str]) -> tuple[str, ...]:
     """Return column names in the table's spelling, and an empty name for anything else."""
-    known = {column.name.lower(): column.name for column in table.columns}
-    return tuple(known.get(name.lower(), "") for name in columns)
+    known = {fold(column.name): column.name for column in table.columns}
+    return tuple(known.get(fold(name), "") for name in columns)
 
 
 def with_name(key: UniqueKey, name: str) -> UniqueKey:

@@ -25,6 +25,7 @@ from ...gateway.participants.markers import GLOBAL_FENCE, TABLE_FENCE
 from ...gateway.shards.definitions import linked_tables, owners_of_index
 from ...parser.classify import StatementKind
 from ...parser.statement import Statement
+from ...types import fold
 from .distributed_tables import distributed_table_of_index
 from .index_rebuild import tables_with_indexes_using
 from .objects import may_appear_in_wal
@@ -61,9 +62,7 @@ def _own_scope(context: Context, statement: Statement) -> DdlScope:
     if statement.kind in (StatementKind.ACCESS, StatementKind.FILES):
         return DdlScope()
     if target_kind == "SCHEMA":
-        return (
-            _schema_scope(gateway, name[-1].lower()) if statement.kind is StatementKind.DROP else DdlScope()
-        )
+        return _schema_scope(gateway, fold(name[-1])) if statement.kind is StatementKind.DROP else DdlScope()
     if target_kind in ("TABLE", "COLUMN", "VIEW", "TRIGGER") or statement.kind is StatementKind.CREATE_INDEX:
         return _relation_scope(context, statement, name)
     if gateway.is_elsewhere(name):
@@ -88,10 +87,10 @@ def _relation_scope(context: Context, statement: Statement, name: Name) -> DdlSc
         if any(gateway.catalog.listed_table(*key) for key in changed):
             return DdlScope()  # The statement fails or does nothing.
     elif (new_name := statement.alteration.renamed_table) is not None:
-        changed |= {(schema, new_name.lower()) for schema, _ in changed}
+        changed |= {(schema, fold(new_name)) for schema, _ in changed}
     parents = [one.name for one in statement.references.names if one.is_parent]
     frozen = _keys(gateway, parents)
-    frozen |= {(schema, one[0].lower()) for schema, _ in changed for one in parents if not one[1:]}
+    frozen |= {(schema, fold(one[0])) for schema, _ in changed for one in parents if not one[1:]}
     transaction = context.connections.transactions.explicit
     if (
         statement.kind is StatementKind.CREATE_TABLE
@@ -148,7 +147,7 @@ def _tables_with_index(gateway: Gateway, index: Name) -> set[Key]:
         owners.add(distributed.table.key)
     in_schema = (table for table in gateway.catalog.listed_tables() if table.key[0] == schema)
     return owners | {
-        table.key for table in in_schema for key in table.declared_global_keys if key.name.lower() == name
+        table.key for table in in_schema for key in table.declared_global_keys if fold(key.name) == name
     }
 
 

@@ -17,10 +17,9 @@ from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
 from ...gateway.participants.markers import TABLE_FENCE
 from ...gateway.results.result import Result
-from ...parser.names import check_case_collision
 from ...parser.statement import Statement
 from ...storage import duck
-from ...types import Parameters, quote_identifier
+from ...types import Parameters, fold, quote_identifier
 from .index_rebuild import rebuilding_indexes
 
 _TAGS = {"MACRO TABLE": "MACRO"}
@@ -55,7 +54,6 @@ def create_definition(
     check_may_create_in(last if kind == "SCHEMA" else schema)
     definition = Definition(kind, schema, last, sql)
     same = [known.name for known in gateway.catalog.definitions if known.key == definition.key]
-    check_case_collision(last, same)
     if same and statement.if_exists:
         return Result((), tag)
 
@@ -89,7 +87,7 @@ def drop_definition(gateway: Gateway, connections: SessionConnections, statement
             f'"{last}" is not a view', sqlstate="42809", hint=f"Use DROP TABLE {quote_identifier(last)}."
         )
     changed = gateway.catalog.without_definition(stored, schema, last)
-    if gateway.views.discard_deferred((stored, schema.lower(), last.lower())):
+    if gateway.views.discard_deferred((stored, fold(schema), fold(last))):
         gateway.catalogs.publish(changed)
         return Result((), tag)
     gone = [each for each in gateway.catalog.definitions if each not in changed.definitions]
@@ -173,7 +171,7 @@ def _catalog_name(gateway: Gateway, kind: str, name: tuple[str, ...]) -> tuple[s
 
 def _is_nested(gateway: Gateway, name: tuple[str, ...]) -> bool:
     """Return whether a schema's name is qualified with another schema of this database."""
-    parts = name[1:] if name[0].lower() == HOME and len(name) > 1 else name
+    parts = name[1:] if fold(name[0]) == HOME and len(name) > 1 else name
     return len(parts) > 1 and gateway.has_schema(parts[0])
 
 

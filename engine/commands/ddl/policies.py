@@ -34,7 +34,7 @@ from ...parser.references import ReferenceKind
 from ...parser.session_functions import SessionValue, with_session_values
 from ...parser.statement import Statement
 from ...storage import duck
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from .roles import change_privileges
 
 _UNSUPPORTED = {
@@ -132,12 +132,12 @@ def change_row_security(context: Context, statement: Statement) -> Result:
 def _find(context: Context, name: tuple[str, ...]) -> Object:
     """Resolve the table or view of a row-level security statement. It must exist and be permanent."""
     gateway = context.gateway
-    if name[1:] and name[-2].lower() == "public" and not gateway.has_schema("public"):
+    if name[1:] and fold(name[-2]) == "public" and not gateway.has_schema("public"):
         name = ("main", name[-1])
-    if gateway.is_elsewhere(name) or (len(name) == 1 and name[0].lower() in context.temporaries):
+    if gateway.is_elsewhere(name) or (len(name) == 1 and fold(name[0]) in context.temporaries):
         raise NotSupportedError("row-level security is not supported for temporary or attached tables")
     schema, last = gateway.schema_and_name(name)
-    if (table := (RELATION, schema.lower(), last.lower())) not in gateway.catalog.objects():
+    if (table := (RELATION, fold(schema), fold(last))) not in gateway.catalog.objects():
         raise ProgrammingError(f'relation "{".".join(name)}" does not exist', sqlstate="42P01")
     return table
 
@@ -200,10 +200,10 @@ def _validated_condition(context: Context, table: Object, condition: str) -> str
         # A macro in a new schema `a` would take the place of the function in `a.f()`.
         is_method = (
             call[1:]
-            and call[-2].lower() not in ("main", "pg_catalog")
+            and fold(call[-2]) not in ("main", "pg_catalog")
             and not context.gateway.has_schema(call[-2])
         )
-        if is_method or call[-1].lower() == "columns":
+        if is_method or fold(call[-1]) == "columns":
             raise NotSupportedError(
                 "a policy cannot use COLUMNS() or method calls", hint="Write f(a) for a.f()."
             )
@@ -219,6 +219,6 @@ def _validated_condition(context: Context, table: Object, condition: str) -> str
 def _without_qualifier(condition: str, table: str) -> str:
     """Remove the table's name before its columns, so that the condition survives an alias or a rename."""
     lexemes = Statement(condition).lexemes
-    names = ["", *(one.identifier.lower() for one in lexemes)]
+    names = ["", *(fold(one.identifier) for one in lexemes)]
     starts = (at for at in range(len(lexemes)) if names[at] != "." and names[at + 1 : at + 3] == [table, "."])
     return edited(condition, (Edit(lexemes[at].start, lexemes[at + 1].end, "") for at in starts))

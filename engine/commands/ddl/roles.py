@@ -38,7 +38,7 @@ from ...gateway.table_format import check_upgraded
 from ...parser.statement import Statement
 from ...settings import SESSION_SETTINGS
 from ...storage import duck
-from ...types import Parameters
+from ...types import Parameters, fold
 from .definitions import locked_for_ddl
 
 _SELF_SERVICE_ATTRIBUTES = frozenset({"password"})
@@ -367,7 +367,7 @@ class _Change:
                 "column privileges are only supported for tables",
                 hint="Create a view with these columns instead.",
             )
-        if name.lower() not in (column.name.lower() for column in table.columns):
+        if fold(name) not in (fold(column.name) for column in table.columns):
             raise ProgrammingError(
                 f'column "{name}" of relation "{table.name}" does not exist', sqlstate="42703"
             )
@@ -392,9 +392,9 @@ class _Change:
 
     def _schema(self, name: str) -> str:
         """Return an existing schema's case-folded name; `public` falls back to `main`. Raises ProgrammingError."""
-        if ("SCHEMA", "main", name.lower()) in self.catalog.objects():
-            return name.lower()
-        if name.lower() not in ("main", "public"):
+        if ("SCHEMA", "main", fold(name)) in self.catalog.objects():
+            return fold(name)
+        if fold(name) not in ("main", "public"):
             raise ProgrammingError(f'schema "{name}" does not exist', sqlstate="3F000")
         return "main"
 
@@ -402,7 +402,7 @@ class _Change:
         """Return the relations that a GRANT or REVOKE names, or all relations or sequences of its schema."""
         known = self.catalog.objects()
         if statement.tables is None:
-            schema = statement.schema.lower()
+            schema = fold(statement.schema)
             if statement.only_sequences:
                 return sorted((RELATION, *one.key) for one in self.catalog.sequences if one.key[0] == schema)
             return sorted(target for target in known if target[0] == RELATION and target[1] == schema)
@@ -465,7 +465,7 @@ def _resolve_object(context: Context, known: frozenset[Object], kind: str, name:
         schema, last = "", name[-1]
     else:
         schema, last = context.gateway.schema_and_name(name)
-    target = (kind, schema.lower(), last.lower())
+    target = (kind, fold(schema), fold(last))
     if target not in known:
         raise ProgrammingError(
             f'"{".".join(name)}" does not exist', sqlstate="42P01", hint="Use SHOW TABLES to list the tables."

@@ -13,6 +13,7 @@ from ...gateway.results.result import Result
 from ...gateway.shards.names import schema_on
 from ...parser.statement import Statement
 from ...storage import duck
+from ...types import fold
 from .foreign_keys import check_is_not_parent
 from .objects import checkpoint_before_drop, is_elsewhere, run_and_publish
 from .sequences import dependents_of
@@ -23,7 +24,7 @@ def drop_schema(gateway: Gateway, connections: SessionConnections, statement: St
     """Run a DROP SCHEMA. The caller holds the write lock. Raises errors.Error."""
     sql = statement.text
     name = statement.name
-    schema = name[-1].lower()
+    schema = fold(name[-1])
     if schema == "main" or is_elsewhere(gateway, "SCHEMA", name):
         duck.execute(connections.gateway, sql)
         return Result((), "DROP SCHEMA")
@@ -38,7 +39,7 @@ def drop_schema(gateway: Gateway, connections: SessionConnections, statement: St
     check_is_not_parent(gateway, tables, cascade=True)
     before = gateway.catalog
     checkpoint_before_drop(
-        gateway, (known for known in gateway.catalog.definitions if known.schema.lower() == schema)
+        gateway, (known for known in gateway.catalog.definitions if fold(known.schema) == schema)
     )
     changed, owned = without_tables(_without_definitions(gateway, schema), tables)
     run_and_publish(gateway, connections, sql, None, lambda: changed)
@@ -52,9 +53,9 @@ def drop_schema(gateway: Gateway, connections: SessionConnections, statement: St
 
 def _tables_of(gateway: Gateway, schema: str) -> list[Table]:
     """Return the schema's tables, and tables in other schemas whose defaults use one of its sequences."""
-    tables = {table.key: table for table in gateway.catalog.listed_tables() if table.schema.lower() == schema}
+    tables = {table.key: table for table in gateway.catalog.listed_tables() if fold(table.schema) == schema}
     for sequence in gateway.catalog.sequences:
-        if sequence.schema.lower() == schema:
+        if fold(sequence.schema) == schema:
             tables |= {table.key: table for table in dependents_of(gateway, sequence)}
     return list(tables.values())
 
@@ -63,11 +64,11 @@ def _without_definitions(gateway: Gateway, schema: str) -> Catalog:
     """Return the catalog without a schema and its definitions and sequences, which the gateway forgets too."""
     changed = gateway.catalog.without_definition("SCHEMA", "main", schema)
     for definition in gateway.catalog.definitions:
-        if definition.schema.lower() == schema:
+        if fold(definition.schema) == schema:
             gateway.views.discard_deferred(definition.key)
             changed = changed.without_definition(definition.kind, definition.schema, definition.name)
     for sequence in gateway.catalog.sequences:
-        if sequence.schema.lower() == schema:
+        if fold(sequence.schema) == schema:
             gateway.sequences.forget(sequence)
             changed = changed.without_sequence(sequence.schema, sequence.name)
     return changed

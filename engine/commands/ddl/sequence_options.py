@@ -20,7 +20,7 @@ from ...gateway.home import HOME
 from ...lazy import dataclass
 from ...parser.alter_sequence import Option
 from ...storage import duck
-from ...types import quote_identifier, quote_string
+from ...types import fold_sql, quote_identifier, quote_string
 
 _MAX_BIGINT = (1 << 63) - 1
 
@@ -80,7 +80,7 @@ def _read_state(gateway: Gateway, sequence: Sequence) -> _SequenceState:
             connection,
             "SELECT start_value, min_value, max_value, increment_by, cycle, last_value"
             " FROM system.main.duckdb_sequences() WHERE database_name = $1"
-            " AND system.main.lower(schema_name) = $2 AND system.main.lower(sequence_name) = $3",
+            f" AND {fold_sql('schema_name')} = $2 AND {fold_sql('sequence_name')} = $3",
             [HOME, *sequence.key],
         )
     first = start if sequence.first is None else sequence.first

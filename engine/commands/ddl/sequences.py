@@ -18,6 +18,7 @@ from ...gateway.shards.definitions import defaults_of
 from ...parser.sequences import sequence_names, unmask_nextval
 from ...parser.statement import Statement
 from ...storage import duck
+from ...types import fold
 from .objects import run_and_publish
 from .sequence_options import change_options
 from .tables import drop_tables
@@ -142,7 +143,7 @@ def _sequences_in_defaults(gateway: Gateway, table: Table) -> set[_Key]:
 def _resolve_names(gateway: Gateway, names: Iterable[tuple[str, ...]]) -> set[_Key]:
     """Resolve possibly unqualified names to case-folded (schema, name) keys."""
     placed = [gateway.schema_and_name(name) for name in names]
-    return {(schema.lower(), name.lower()) for schema, name in placed}
+    return {(fold(schema), fold(name)) for schema, name in placed}
 
 
 def _check_dependents(sequence: Sequence, tables: list[Table]) -> None:

@@ -24,7 +24,7 @@ from ...sharding import Strategy
 from ...sharding.keys import find_key_type
 from ...storage import duck
 from ...storage.settings import for_tables
-from ...types import Column, Parameters, quote_identifier
+from ...types import Column, Parameters, fold, quote_identifier
 
 _SCRATCH = "__duckraft_scratch"
 
@@ -73,10 +73,10 @@ def _with_keys(shape: Shape, columns_sql: str) -> Shape:
 
     `duckdb_constraints()` would visit every table of every shard.
     """
-    names = {column.name.lower(): column.name for column in shape.columns}
+    names = {fold(column.name): column.name for column in shape.columns}
     for item in items_of(significant(columns_sql)):
         for clause in unique_keys_in(item):
-            key = tuple(names[name.lower()] for name in clause.columns)
+            key = tuple(names[fold(name)] for name in clause.columns)
             primary_key = key if clause.is_primary else shape.primary_key
             shape = replace(shape, primary_key=primary_key, keys=(*shape.keys, key))
     return shape
@@ -138,13 +138,11 @@ def strategy_of(gateway: Gateway, connection: duck.Connection, create: CreateTab
 
 def can_shard_by_primary_key(create: CreateTable, shape: Shape) -> bool:
     """Return whether the primary key can be the shard key. If not, the default is a reference table."""
-    key = {name.lower() for name in shape.primary_key}
+    key = {fold(name) for name in shape.primary_key}
     items = (
-        item
-        for item in items_of(significant(create.columns_sql))
-        if item and item[0].identifier.lower() in key
+        item for item in items_of(significant(create.columns_sql)) if item and fold(item[0].identifier) in key
     )
-    has_types = all(find_key_type(one.type) for one in shape.columns if one.name.lower() in key)
+    has_types = all(find_key_type(one.type) for one in shape.columns if fold(one.name) in key)
     return has_types and not any(lexeme.upper == "COLLATE" for item in items for lexeme in item)
 
 
@@ -155,7 +153,7 @@ def _check_sequence_use(create: CreateTable) -> None:
     for lexeme, following in pairwise(lexemes):
         if lexeme.upper in ("DEFAULT", "CHECK") or (lexeme.upper == "AS" and following.text == "("):
             within = lexeme.upper
-        elif lexeme.identifier.lower() == "nextval" and within != "DEFAULT":
+        elif fold(lexeme.identifier) == "nextval" and within != "DEFAULT":
             raise NotSupportedError(
                 "sequences can only be used in the DEFAULT expression of a column",
                 hint="Use an ordinary column with DEFAULT nextval(…).",
@@ -181,9 +179,9 @@ def _check_deterministic(create: CreateTable) -> None:
 
 def _check_stored(shape: Shape, strategy: Strategy, position: int) -> None:
     """Refuse a generated column as a shard key."""
-    generated = {name.lower() for name in shape.generated}
+    generated = {fold(name) for name in shape.generated}
     for column in strategy.key:
-        if column.name.lower() in generated:
+        if fold(column.name) in generated:
             raise NotSupportedError(
                 f'cannot use generated column "{column.name}" as a shard key because its value is not stored',
                 hint="Shard by the columns that it is computed from, or use an ordinary column with a DEFAULT.",
@@ -193,16 +191,16 @@ def _check_stored(shape: Shape, strategy: Strategy, position: int) -> None:
 
 def _check_collations(create: CreateTable, shape: Shape, key: list[str]) -> None:
     """Refuse a shard key whose values can be equal without having the same bytes."""
-    folded = {name.lower() for name in key}
+    folded = {fold(name) for name in key}
     for name, _ in shape.collations:
-        if name.lower() in folded:
+        if fold(name) in folded:
             raise NotSupportedError(
                 f'shard key column "{name}" cannot have a collation because shard keys are compared bytewise',
                 hint=f"Shard by another column, or select {quote_identifier(name)} COLLATE C in the query.",
                 position=create.clause.position,
             )
     for item in items_of(significant(create.columns_sql)):
-        if item and item[0].identifier.lower() in folded:
+        if item and fold(item[0].identifier) in folded:
             for lexeme in item:
                 if lexeme.upper == "COLLATE":
                     raise NotSupportedError(

@@ -12,7 +12,7 @@ from ...gateway.gateway import Gateway
 from ...gateway.table_format import check_upgraded
 from ...parser.sort_keys import SortKey, is_sortable, usable_prefix
 from ...transactions.mapped_keys import hides_rowid
-from ...types import Column
+from ...types import Column, fold
 
 if TYPE_CHECKING:
     from ..incremental_views.definition import ViewDefinition
@@ -37,7 +37,7 @@ def check_view_sort_key(gateway: Gateway, view: ViewDefinition, key: SortKey) ->
         return
     _check_columns(view.columns, key)
     for one in key:
-        if one.name.lower() not in view.key_names:
+        if fold(one.name) not in view.key_names:
             raise NotSupportedError(
                 f'cannot sort an incremental materialized view by "{one.name}", which is not a grouping column',
                 hint="Sort it by columns that are in its GROUP BY.",
@@ -47,9 +47,9 @@ def check_view_sort_key(gateway: Gateway, view: ViewDefinition, key: SortKey) ->
 
 def _check_columns(available: Sequence[Column], key: SortKey) -> None:
     """Reject a SORTED BY key with a column that is missing, repeated or of a type that cannot be sorted."""
-    columns, seen = {column.name.lower(): column for column in available}, set[Column]()
+    columns, seen = {fold(column.name): column for column in available}, set[Column]()
     for one in key:
-        if (column := columns.get(one.name.lower())) is None:
+        if (column := columns.get(fold(one.name))) is None:
             raise ProgrammingError(f'column "{one.name}" named in SORTED BY does not exist', sqlstate="42703")
         if column in seen:
             raise ProgrammingError(f'column "{one.name}" appears twice in SORTED BY', sqlstate="42701")
@@ -63,9 +63,9 @@ def _check_columns(available: Sequence[Column], key: SortKey) -> None:
 
 def altered_sort_key(key: SortKey, columns: Sequence[Column], renamed: tuple[str, str] | None) -> SortKey:
     """Return the part of a sort key that remains valid for `columns`. `renamed` is a column's (old, new) name."""
-    if any(column.name.lower() == "rowid" for column in columns):
+    if any(fold(column.name) == "rowid" for column in columns):
         return ()
     old, new = renamed or ("", "")
     return usable_prefix(
-        tuple(replace(one, name=new) if one.name.lower() == old.lower() else one for one in key), columns
+        tuple(replace(one, name=new) if fold(one.name) == fold(old) else one for one in key), columns
     )

@@ -30,6 +30,7 @@ from ...parser.mentions import identifiers
 from ...parser.statement import Statement
 from ...parser.words import Words
 from ...storage import duck
+from ...types import fold
 from .sort_keys import check_view_sort_key
 
 _NAMES = (*TEXT_OPTIONS, "populated")
@@ -53,7 +54,7 @@ def set_options(context: Context, table: Table, alteration: Alteration) -> None:
         _check_ttl_column(table, options.ttl_column)
         if gateway.catalog.subscription_of(table.key) is not None:
             check_upgraded(gateway, "give a TTL to", "mirrored tables")
-        is_same = options.ttl_column.lower() == before.ttl_column.lower()
+        is_same = fold(options.ttl_column) == fold(before.ttl_column)
         options = with_server_zone(gateway, replace(options, ttl_zones=before.ttl_zones if is_same else ()))
     for name in settings.keys() & ("ttl", "refresh_interval"):
         if settings[name]:
@@ -133,9 +134,9 @@ def with_server_zone(gateway: Gateway, options: TableOptions) -> TableOptions:
 
 def _boolean(name: str, text: str) -> bool:
     """Parse an option's value as `true` or `false`, ignoring case. Raises ProgrammingError otherwise."""
-    if text.lower() not in ("true", "false"):
+    if fold(text) not in ("true", "false"):
         raise ProgrammingError(f"{name} requires a Boolean value", sqlstate="22023")
-    return text.lower() == "true"
+    return fold(text) == "true"
 
 
 def _publish(gateway: Gateway, key: tuple[str, str], options: TableOptions) -> None:
@@ -169,10 +170,10 @@ def _seconds_of(gateway: Gateway, interval: str, name: str) -> float:
 def check_keeps_ttl_column(catalog: Catalog, table: Table, changed: str | None) -> None:
     """Refuse to drop, rename or retype the column by which rows expire, or one that their rollups use."""
     for key, rollup in rollups_using(catalog, table.key).items():
-        if changed and changed.lower() in identifiers(rollup.rollup_query):
+        if changed and fold(changed) in identifiers(rollup.rollup_query):
             raise rollup_dependency(f'change column "{changed}"', key)
     options = catalog.options.get(table.key)
-    if options is not None and changed and options.ttl_column.lower() == changed.lower():
+    if options is not None and changed and fold(options.ttl_column) == fold(changed):
         raise ProgrammingError(
             f'cannot change column "{changed}" because the TTL of table "{table.name}" depends on it',
             sqlstate="2BP01",
@@ -187,7 +188,7 @@ def _parse(alteration: Alteration, names: Sequence[str]) -> dict[str, str]:
     words.index = alteration.arguments_at
     changes: dict[str, str] = {}
     while not changes or words.take(","):
-        position, name = words.position, words.name().lower()
+        position, name = words.position, fold(words.name())
         if name not in names:
             raise ProgrammingError(
                 f'unrecognized parameter "{name}"', sqlstate="22023", hint=usage, position=position
@@ -220,7 +221,7 @@ def _check_combination(catalog: Catalog, table: Table, options: TableOptions) ->
 
 def _check_ttl_column(table: Table, name: str) -> None:
     """Raise ProgrammingError unless the TTL column exists and is a date or a timestamp."""
-    column = next((one for one in table.columns if one.name.lower() == name.lower()), None)
+    column = next((one for one in table.columns if fold(one.name) == fold(name)), None)
     if column is None:
         raise ProgrammingError(f'column "{name}" of table "{table.name}" does not exist', sqlstate="42703")
     if not column.type.startswith(("DATE", "TIMESTAMP")) or column.type.endswith("]"):

@@ -26,9 +26,8 @@ from ...parser.alter import Action, Alteration
 from ...parser.brackets import closing
 from ...parser.constraints import column_list_offset, is_table_constraint, items_of, uses_column
 from ...parser.lexer import significant
-from ...parser.names import folded
 from ...parser.sequences import mask_nextval
-from ...types import quote_identifier, quote_string
+from ...types import fold, quote_identifier, quote_string
 
 _REFUSED = re.compile(
     r"^Cannot (?:drop|change|alter)|^No support for|not (?:yet )?supported(?: yet)?|^ALTER TABLE option|^TRY can",
@@ -72,7 +71,7 @@ class RebuildPlan:
                 if column
                 else f"COMMENT ON TABLE {table} IS {quote_string(text)}"
                 for column, text in self.comments.items()
-                if folded(column) != self.gone
+                if fold(column) != self.gone
             ),
         ]
 
@@ -110,7 +109,7 @@ def plan_rebuild(gateway: Gateway, table: Table, alteration: Alteration) -> Rebu
                 found = find_constraint(connection, table, alteration.path[0])
             return None if found is None else _without_constraint(current, found)
         case Action.DROP_COLUMN:
-            return _without_column(current, folded(alteration.path[0]))
+            return _without_column(current, fold(alteration.path[0]))
         case Action.SET_TYPE if alteration.type:
             return _with_type(gateway, current, alteration)
     return None
@@ -122,11 +121,11 @@ def _without_column(current: RebuildPlan, name: str) -> RebuildPlan:
     for item in current.items:
         lexemes = significant(item)
         is_dropped = (
-            _covers(item, name) if is_table_constraint(lexemes) else folded(lexemes[0].identifier) == name
+            _covers(item, name) if is_table_constraint(lexemes) else fold(lexemes[0].identifier) == name
         )
         if not is_dropped:
             kept.append(item)
-    values = {column: value for column, value in current.values.items() if folded(column) != name}
+    values = {column: value for column, value in current.values.items() if fold(column) != name}
     return replace(current, items=tuple(kept), values=values, gone=name)
 
 
@@ -134,15 +133,15 @@ def _covers(sql: str, column: str) -> bool:
     """Return whether a table constraint or CREATE INDEX uses a column in its key or its CHECK expression."""
     lexemes = significant(sql)
     opening = next(at for at, one in enumerate(lexemes) if one.text == "(")
-    return uses_column(sql[lexemes[opening].start : lexemes[closing(lexemes, opening)].end], column.lower())
+    return uses_column(sql[lexemes[opening].start : lexemes[closing(lexemes, opening)].end], fold(column))
 
 
 def _with_type(gateway: Gateway, current: RebuildPlan, alteration: Alteration) -> RebuildPlan:
     """Return a table's definition with a column's new type, filled by the USING expression or a cast."""
-    name, kind = folded(alteration.path[0]), full_type_names(gateway, alteration.sql(alteration.type))
+    name, kind = fold(alteration.path[0]), full_type_names(gateway, alteration.sql(alteration.type))
     cast = f"CAST({quote_identifier(name)} AS {full_type_names(gateway, alteration.uncollated_type)})"
     value = alteration.sql(alteration.expression) or cast
-    is_generated = all(folded(column) != name for column in current.values)
+    is_generated = all(fold(column) != name for column in current.values)
     if is_generated and alteration.using is not None:
         raise ProgrammingError(
             "cannot specify USING when altering the type of a generated column",
@@ -153,12 +152,12 @@ def _with_type(gateway: Gateway, current: RebuildPlan, alteration: Alteration) -
 
     def retyped(item: str) -> str:
         lexemes = significant(item)
-        if is_table_constraint(lexemes) or folded(lexemes[0].identifier) != name:
+        if is_table_constraint(lexemes) or fold(lexemes[0].identifier) != name:
             return item
         type_end = next((one.start for one in lexemes[2:] if one.upper in _AFTER_TYPE), len(item))
         return f"{lexemes[0].text} {kind} {item[type_end:]}"
 
-    values = {column: value if folded(column) == name else old for column, old in current.values.items()}
+    values = {column: value if fold(column) == name else old for column, old in current.values.items()}
     return replace(current, items=tuple(map(retyped, current.items)), values=values)
 
 

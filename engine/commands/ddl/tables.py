@@ -46,7 +46,7 @@ from ...parser.sequences import mask_nextval
 from ...sharding import Strategy
 from ...storage import duck
 from ...storage.operations import Operation
-from ...types import Parameters, quote_identifier
+from ...types import Parameters, fold, quote_identifier
 from .catalog_foreign_keys import strip_foreign_keys, with_declared_keys, without_keys_to
 from .constraint_names import stored_names
 from .declared_types import copied_columns, with_declared, with_enum_names
@@ -195,7 +195,7 @@ def _new_table(
     colocated_tables = [table for partner in partners if partner and (table := gateway.find_table(partner))]
     # A table of this name that was dropped may have left its shadow.
     shadows = (table for shadow in gateway.catalog.resharding.shadows for table in shadow.tables)
-    left = (table.placements for table in shadows if table.key == (schema.lower(), name.lower()))
+    left = (table.placements for table in shadows if table.key == (fold(schema), fold(name)))
     avoided = gateway.catalog.reference_shadow_files.union(*left)
     return Table(
         schema,

@@ -26,11 +26,11 @@ from ...gateway.results.result import Result
 from ...parser.alter import Action, Alteration
 from ...parser.classify import CREATE_OBJECT, StatementKind
 from ...parser.lexer import significant
-from ...parser.names import check_case_collision, name_at
+from ...parser.names import name_at
 from ...parser.statement import Statement
 from ...parser.triggers import parse_trigger, with_column_renamed
 from ...storage import duck
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 
 _TRIGGER_INFO_SQL = f"""
     WITH made AS (
@@ -62,9 +62,8 @@ def define_trigger(gateway: Gateway, connections: SessionConnections, statement:
     if table is None:
         duck.execute(connections.gateway, sql)
         return done
-    key = (TRIGGER, table.schema.lower(), trigger_catalog_name(name, table.name).lower())
+    key = (TRIGGER, fold(table.schema), fold(trigger_catalog_name(name, table.name)))
     same = [one for one in triggers_of(gateway.catalog) if one.definition.key == key]
-    check_case_collision(name, (one.parts.name for one in same))
     if statement.kind is StatementKind.DROP:
         if same:
             gateway.catalogs.publish(gateway.catalog.without_definition(*key))
@@ -112,7 +111,7 @@ def _validated(gateway: Gateway, definition: Definition) -> Definition:
                 hint="Write names unquoted or in double quotes.",
             )
         ((shown, found),) = duck.rows(connection, _TRIGGER_INFO_SQL, [table.schema, table.name, parts.name])
-    named = {(kind, schema.lower(), name.lower()) for kind, schema, name in found or ()}
+    named = {(kind, fold(schema), fold(name)) for kind, schema, name in found or ()}
     needs = tuple(sorted(named & gateway.catalog.objects()))
     return replace(definition, needs=needs, shown=shown)
 
@@ -124,7 +123,7 @@ def _without_database_name(gateway: Gateway, sql: str) -> str:
     """
     lexemes = significant(sql)
     for at, lexeme in enumerate(lexemes[1:], 1):
-        is_first = lexeme.identifier.lower() == HOME and lexemes[at - 1].text != "."
+        is_first = fold(lexeme.identifier) == HOME and lexemes[at - 1].text != "."
         name = (name_at(lexemes, at) or ((), at))[0] if is_first else ()
         is_table = len(name) == 2 and lexemes[at - 1].upper in _BEFORE_TABLES
         if is_table or (len(name) > 2 and gateway.has_schema(name[1])):
@@ -178,7 +177,7 @@ def _targets(gateway: Gateway, statement: Statement) -> set[Object]:
     several = statement.listed_names if statement.kind is StatementKind.DROP and kind == "TABLE" else None
     names = [name for name in several or [statement.target or ()] if name and not gateway.is_elsewhere(name)]
     places = [gateway.schema_and_name(name) for name in names]
-    return {(_KINDS.get(kind, kind), schema.lower(), name.lower()) for schema, name in places}
+    return {(_KINDS.get(kind, kind), fold(schema), fold(name)) for schema, name in places}
 
 
 def _check_no_dependent_triggers(triggers: list[Trigger], targets: set[Object]) -> None:

@@ -22,7 +22,7 @@ from ...gateway.shards.definitions import default_name, nullable_columns
 from ...parser.constraints import IndexClause, UniqueClause, substitute_columns
 from ...parser.lexer import significant
 from ...storage import duck
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from .local_keys import local_key, spelled
 
 _SCRATCH = "__duckraft_keyed"
@@ -56,7 +56,7 @@ def with_constraints(
             name = free_name(table, clause.name, default_name(table.name, kind, columns), taken)
             key = UniqueKey(name, kind, columns, deferrable=clause.deferrable, deferred=clause.deferred)
         else:
-            required = {one.name.lower() for one in table.columns} - nullable_columns(gateway.instance, table)
+            required = {fold(one.name) for one in table.columns} - nullable_columns(gateway.instance, table)
             last = LocalDeclaration(checks_before=len(taken), not_nulls_before=len(required))
             key = local_key(table, clause, last, required)
         table = replace(table, unique_keys=(*table.unique_keys, key))
@@ -97,10 +97,10 @@ def free_name(table: Table, given: str | None, default: str, taken: Collection[s
 
     `taken` holds the names of DuckDB's constraints. Raises ProgrammingError.
     """
-    known = {name.lower() for name in (*taken, *(key.name for key in table.enforced_keys))}
+    known = {fold(name) for name in (*taken, *(key.name for key in table.enforced_keys))}
     if given is None:
-        return next(name for number in count() if (name := f"{default}{number or ''}").lower() not in known)
-    if given.lower() in known:
+        return next(name for number in count() if fold(name := f"{default}{number or ''}") not in known)
+    if fold(given) in known:
         raise ProgrammingError(
             f'constraint "{given}" for relation "{table.name}" already exists', sqlstate="42710"
         )
@@ -117,10 +117,10 @@ def without_key(table: Table, key: UniqueKey) -> Table:
 
 def with_renamed(key: UniqueKey, before: str, after: str) -> UniqueKey:
     """Return a key updated for a renamed column."""
-    written = {before.lower(): quote_identifier(after)}
+    written = {fold(before): quote_identifier(after)}
     return replace(
         key,
-        columns=tuple(after if name.lower() == before.lower() else name for name in key.columns),
+        columns=tuple(after if fold(name) == fold(before) else name for name in key.columns),
         expressions=tuple(substitute_columns(part, written) for part in key.expressions),
         condition=substitute_columns(key.condition, written),
     )
@@ -138,7 +138,7 @@ def empty_copy(gateway: Gateway, table: Table, constraint: str = "") -> Iterator
 def _check_deterministic(gateway: Gateway, table: Table, text: str) -> None:
     """Refuse an expression that may have another value for another session, or later."""
     lexemes = significant(text)
-    zoned = {column.name.lower() for column in table.columns if column.type.endswith("WITH TIME ZONE")}
+    zoned = {fold(column.name) for column in table.columns if column.type.endswith("WITH TIME ZONE")}
     why = None
     if (call := volatile_call(lexemes)) is not None:
         why = f"call {call.text}"
@@ -150,7 +150,7 @@ def _check_deterministic(gateway: Gateway, table: Table, text: str) -> None:
                 "IS",
                 "NULL",
             ]
-            if lexeme.identifier.lower() in zoned and not asks_null:
+            if fold(lexeme.identifier) in zoned and not asks_null:
                 why = f"use {lexeme.text}, whose values depend on the session's time zone"
     if why is not None:
         raise NotSupportedError(

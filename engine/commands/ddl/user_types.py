@@ -15,6 +15,7 @@ from ...parser.alter import Action, parse_alter
 from ...parser.enums import type_body
 from ...parser.names import name_at
 from ...parser.reader import Reader
+from ...types import fold
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -48,7 +49,7 @@ def with_types_replaced(
     gateway: Gateway, text: str, types: _Types, *, is_columns: bool = False, default_schema: str = "main"
 ) -> str:
     """Replace type names in a statement with the SQL in `types`, which is keyed by case-folded schema and name."""
-    lowered = text.lower()
+    lowered = fold(text)
     if not any(name in lowered for _, name in types):
         return text
     reader = Reader(text)
@@ -59,7 +60,7 @@ def with_types_replaced(
     pieces, position = [], 0
     for first, end, name in sorted(found for start in starts for found in _names_in(reader, start)):
         schema, last = gateway.schema_and_name(name if name[1:] else (default_schema, *name))
-        if (body := types.get((schema.lower(), last.lower()))) is not None:
+        if (body := types.get((fold(schema), fold(last)))) is not None:
             pieces += [text[position : reader.lexemes[first].start], body]
             position = reader.lexemes[end - 1].end
     return "".join([*pieces, text[position:]])

@@ -22,7 +22,7 @@ from ...storage import duck
 from ...storage.operations import Operation
 from ...storage.rows import ROWS_NAME
 from ...storage.settings import Settings
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 
 _VALUE = '"duckraft value"'
 
@@ -66,7 +66,7 @@ def filled_column(gateway: Gateway, table: Table, alteration: Alteration) -> Fil
             hint="Add the field without a DEFAULT, then UPDATE the column.",
             position=call.start + 1,
         )
-    others = replace(table, columns=tuple(one for one in table.columns if one.name.lower() != name.lower()))
+    others = replace(table, columns=tuple(one for one in table.columns if fold(one.name) != fold(name)))
     known = [one.column for one in insertable_columns(gateway, others)]
     return FilledColumn(table, name, identity_of(gateway, others, known))
 

@@ -16,7 +16,7 @@ from ...parser.enums import Action, RenameType, RenameValue, enum_sql, labels_in
 from ...parser.lexer import Kind, Lexeme, significant
 from ...parser.mentions import identifiers
 from ...parser.names import name_at
-from ...types import Column, quote_identifier, quote_string
+from ...types import Column, fold, quote_identifier, quote_string
 from ..ddl.user_types import with_types_replaced
 
 _COMPARING = frozenset({"=", "<>", "!=", "<", "<=", ">", ">=", "IN", "NOT", "IS", "DISTINCT", "FROM"})
@@ -83,16 +83,16 @@ class EnumChange:
             return with_types_replaced(self.gateway, sql, {self.definition.key[1:]: self.name})
         named = identifiers(sql)
         columns = [(column, self._affects(table, column)) for table in tables for column in table.columns]
-        ours = {column.name.lower() for column, is_affected in columns if is_affected}
+        ours = {fold(column.name) for column, is_affected in columns if is_affected}
         others = [column for column, is_affected in columns if not is_affected]
-        has_twin = any(self.before in one.type and one.name.lower() in named for one in others)
+        has_twin = any(self.before in one.type and fold(one.name) in named for one in others)
         if not (is_value or self.is_named_in(sql) or (ours and (ours & named or not has_twin))):
             return sql
         if has_twin and self.before in sql:
             raise self.dependency_error(what)
         sql = sql.replace(self.before, self.name)
         if isinstance(self.action, RenameValue):
-            owners = {name: name in ours for name in ours ^ {one.name.lower() for one in others}}
+            owners = {name: name in ours for name in ours ^ {fold(one.name) for one in others}}
             spans = list(self._uses_of_label(sql, self.action.old, owners, what, is_value=is_value))
             for start, end in reversed(spans):
                 sql = sql[:start] + quote_string(self.action.new) + sql[end:]
@@ -128,7 +128,7 @@ class EnumChange:
         if not is_cast or (lexemes[at + 1].upper == "AS" and lexemes[at - 2].upper != "CAST"):
             return None
         schema, name = self.gateway.schema_and_name((name_at(lexemes, at + 2) or (("",), 0))[0])
-        key = schema.lower(), name.lower()
+        key = fold(schema), fold(name)
         return key if any(one.key == ("TYPE", *key) for one in self.gateway.catalog.definitions) else None
 
     def dependency_error(self, what: str) -> Error:
@@ -147,5 +147,5 @@ def _compared_column(lexemes: list[Lexeme], at: int) -> str:
         word = lexeme.upper or lexeme.text
         is_compared = is_compared or word in _COMPARING
         if word not in _COMPARING | _LISTING and lexeme.kind is not Kind.STRING:
-            return lexeme.identifier.lower() if is_compared else ""
+            return fold(lexeme.identifier) if is_compared else ""
     return ""

@@ -33,7 +33,7 @@ from ...parser.enums import (
     type_body,
 )
 from ...parser.lexer import significant
-from ...types import Column, quote_identifier, quote_string
+from ...types import Column, fold, quote_identifier, quote_string
 from ..ddl.user_types import with_types_replaced
 from .change import EnumChange
 
@@ -75,7 +75,7 @@ def alter_type(context: Context, name: tuple[str, ...], action: Action) -> Resul
 
 def _find(gateway: Gateway, name: tuple[str, ...]) -> Definition:
     """Return the catalog's definition of a user-defined type. Raises ProgrammingError if there is none."""
-    key = ("TYPE", *(part.lower() for part in gateway.schema_and_name(name)))
+    key = ("TYPE", *(fold(part) for part in gateway.schema_and_name(name)))
     found = next((one for one in gateway.catalog.definitions if one.key == key), None)
     if found is None or gateway.is_elsewhere(name):
         raise ProgrammingError(f'type "{name[-1]}" does not exist', sqlstate="42704")
@@ -115,9 +115,9 @@ def _add_table(change: EnumChange, table: Table, steps: _Steps) -> None:
             column = f"{alter} ALTER {quote_identifier(one.column.name)}"
             steps.before.append(f"{column} DROP DEFAULT")
             steps.after.append(f"{column} SET DEFAULT {default}")
-    converted = {one.name.lower() for one in affected if change.before != change.after}
+    converted = {fold(one.name) for one in affected if change.before != change.after}
     for key in table.foreign_keys:
-        if converted.intersection(map(str.lower, key.columns)):  # Its two sides are converted one at a time.
+        if converted.intersection(map(fold, key.columns)):  # Its two sides are converted one at a time.
             steps.before.append(f"{alter} DROP CONSTRAINT {quote_identifier(key.name)}")
             steps.after.append(f"{alter} ADD {foreign_key_clause(None, key)}")
     with gateway.internal_connection(about_rows=False) as connection:

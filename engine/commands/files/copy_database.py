@@ -12,7 +12,7 @@ from ...gateway.outline import NAME, OutlineTable, comments, export_outline, out
 from ...gateway.results.result import Result
 from ...parser.statement import Statement
 from ...storage import duck
-from ...types import quote_identifier, quote_string
+from ...types import fold, quote_identifier, quote_string
 from .distributed_rows import database_snapshot, rows_of
 from .import_database import all_or_nothing, run_all, run_schema
 
@@ -35,9 +35,9 @@ def copy_database(context: Context, statement: Statement) -> Result:
         duck.execute(context.connections.gateway, sql)
         return Result((), "COPY")
     source, target, parts = parsed.source, parsed.target, set(parsed.parts)
-    if source.lower() == target.lower() or HOME not in (source.lower(), target.lower()):
+    if fold(source) == fold(target) or HOME not in (fold(source), fold(target)):
         duck.execute(context.connections.gateway, sql)
-    elif source.lower() == HOME:
+    elif fold(source) == HOME:
         _copy_out(context, target, parts)
     else:
         _copy_in(context, source, parts)

@@ -48,7 +48,7 @@ from ...storage.directory import file_error
 from ...storage.file_types import export_expression, is_lossy
 from ...storage.text_files.small_files import read_script
 from ...transactions.transaction import Transaction
-from ...types import Parameters, quote_identifier, quote_string
+from ...types import Parameters, fold, quote_identifier, quote_string
 from ..ddl.definitions import locked_for_ddl
 from .copy_database import copy_database
 from .distributed_rows import database_snapshot, rows_of
@@ -131,7 +131,7 @@ def _export_in_transaction(context: Context, transaction: Transaction, statement
 def _export(context: Context, statement: Statement) -> Result:
     """Run EXPORT DATABASE [name TO] 'directory' [(options)]."""
     parts = statement.transfer
-    if parts is None or parts.source.lower() not in ("", HOME):
+    if parts is None or fold(parts.source) not in ("", HOME):
         duck.execute(context.connections.gateway, statement.text)
         return Result((), "EXPORT")
     directory = Path(parts.target)

@@ -23,7 +23,7 @@ from ...parser.statement import Statement
 from ...storage import duck
 from ...storage.text_files.ambiguities import FileRead, notices
 from ...storage.text_files.sample import matching_files, take_sample
-from ...types import Column, Parameters, Row
+from ...types import Column, Parameters, Row, fold
 
 _DELIMITERS = ("delim", "delimiter", "sep", "separator")
 _SELECT_STAR = re.compile(r"\s*(?:SELECT\s+\*\s+)?FROM\s*", re.IGNORECASE)
@@ -117,8 +117,8 @@ def _target_columns(gateway: Gateway, text: str) -> Sequence[Column]:
         return ()
     if parts.columns is None:
         return table.columns
-    by_name = {column.name.lower(): column for column in table.columns}
-    return [by_name[name.lower()] for name in parts.columns if name.lower() in by_name]
+    by_name = {fold(column.name): column for column in table.columns}
+    return [by_name[fold(name)] for name in parts.columns if fold(name) in by_name]
 
 
 def file_name_of(literal: str, parameters: Parameters) -> str:

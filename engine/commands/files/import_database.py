@@ -28,7 +28,6 @@ from ...parser.constraints import without_foreign_keys
 from ...parser.declared_types import POSTGRESQL
 from ...parser.insert import CopyParts
 from ...parser.lexer import significant
-from ...parser.names import folded
 from ...parser.search_path import MAIN, SearchPath
 from ...parser.split import StatementText, split_script
 from ...parser.statement import Statement
@@ -36,7 +35,7 @@ from ...parser.target import name_of_target
 from ...sharding.values import name_list
 from ...storage import duck
 from ...storage.text_files import blank_lines
-from ...types import quote_identifier, quote_string
+from ...types import fold, quote_identifier, quote_string
 
 SCHEMA, LOAD, EXACT = "schema.sql", "load.sql", "exact.duckdb"
 EXACT_MARK = "/* duckraft: as in exact.duckdb */"
@@ -67,7 +66,7 @@ def import_database(context: Context, command: Statement) -> Result:
     directory = command.transfer.source
     schema, load = (_read_file(context, directory, name) for name in (SCHEMA, LOAD))
     current = (context.search_path or SearchPath()).current
-    if current.database.lower() not in ("", HOME) and EXACT_MARK not in load:
+    if fold(current.database) not in ("", HOME) and EXACT_MARK not in load:
         # A session's own connection must never change its search path.
         with context.connections.reader(None) as connection:
             duck.execute(
@@ -75,7 +74,7 @@ def import_database(context: Context, command: Statement) -> Result:
             )
             duck.execute(connection, sql)
         return Result((), "IMPORT")
-    if current.database.lower() not in ("", HOME) or current.schema.lower() != MAIN:
+    if fold(current.database) not in ("", HOME) or fold(current.schema) != MAIN:
         raise NotSupportedError(
             f'cannot import this export while "{current}" is the current schema',
             hint=f"USE {HOME} first.",
@@ -217,8 +216,8 @@ def _clause(context: Context, text: str, *, stays: bool) -> str:
     known = () if context.gateway.groups is None else context.gateway.groups.names()
     if groups is None:
         return f"{text} ON ALL NODES" if stays and known else text
-    named = [one.identifier.lower() for one in significant(groups[1]) if one.text != ","]
-    if set(named) <= {name.lower() for name in known}:
+    named = [fold(one.identifier) for one in significant(groups[1]) if one.text != ","]
+    if set(named) <= {fold(name) for name in known}:
         return text
     if text.startswith(_LISTING_SHARDS):
         known = known[: len(named)]
@@ -278,7 +277,7 @@ def _load_exactly(context: Context, directory: str, name: tuple[str, ...]) -> No
 def _table_key(name: tuple[str, ...]) -> tuple[str, str]:
     """Return a table's case-folded (schema, name)."""
     *above, last = name
-    return (folded(above[-1]) if above else "main", folded(last))
+    return (fold(above[-1]) if above else "main", fold(last))
 
 
 def _read_file(context: Context, directory: str, name: str) -> str:

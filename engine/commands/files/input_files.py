@@ -34,7 +34,7 @@ from ...storage.text_files.clean_copy import check_is_text, mixes_line_ends, nee
 from ...storage.text_files.encoding import FALLBACK_ENCODING, UTF_8, codec_of, detect_encoding, not_utf8_error
 from ...storage.text_files.grid import parse_csv_grid
 from ...storage.text_files.sample import Sample, local_name, matching_files, take_sample
-from ...types import Parameters, quote_identifier, quote_string
+from ...types import Parameters, fold, quote_identifier, quote_string
 from .file_notices import add_notices, delimiter_of, file_name_of
 
 _WRONG_ENCODING = re.compile(r"not utf-8|invalid unicode|invalid utf-8", re.IGNORECASE)
@@ -131,7 +131,7 @@ class _Files:
         by_name = options.get("by", "").upper() == "NAME"
         if by_name:
             del options["by"]
-        matches = options.get("header", "").strip("'").lower() == "match"
+        matches = fold(options.get("header", "").strip("'")) == "match"
         if matches:
             options["header"] = "true"
         file = quote_string(file_name_of(parts.file, parameters))
@@ -164,9 +164,9 @@ class _Files:
     def _with_names(self, source: FileSource) -> list[tuple[int, int, str]]:
         """Return the edits that make a source's `filename` column show the original names instead of the copies'."""
         option = source.options.get("filename")
-        if option is None or option.value.lower() == "false":
+        if option is None or fold(option.value) == "false":
             return []
-        is_name = option.value.startswith("'") and option.value.lower() != "'true'"
+        is_name = option.value.startswith("'") and fold(option.value) != "'true'"
         column = quote_identifier(file_name_of(option.value, None) if is_name else "filename")
         known = column
         for copy, name in self._renamed:

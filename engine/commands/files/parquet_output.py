@@ -19,7 +19,7 @@ from ...parser.copy_to import parse_copy_to
 from ...parser.parameters import parameters_in
 from ...storage import duck
 from ...storage.file_types import replace_with_varchar
-from ...types import Column, Parameters, quote_identifier, quote_string
+from ...types import Column, Parameters, fold, quote_identifier, quote_string
 
 _LOSSY_TYPES = "U?HUGEINT|INTERVAL|TIME WITH TIME ZONE"
 _INTEGERS = re.compile(r"\bU?HUGEINT(?=[\[,)]|$)")
@@ -45,7 +45,7 @@ def copy_losslessly(
     except Error:
         return run(sql, parameters)  # The original statement reports the error's position.
     checks = {column: check for column in columns if (check := _lossless_condition(column))}
-    if not checks or len({column.name.lower() for column in columns}) < len(columns):
+    if not checks or len({fold(column.name) for column in columns}) < len(columns):
         return run(sql, parameters)
     rows = f"({source})"
     if not is_table:  # Materialize the query, so that it does not run twice.

@@ -14,7 +14,7 @@ from ...errors import NotSupportedError
 from ...gateway.home import HOME
 from ...parser.bodies import view_body, view_query
 from ...storage.settings import Settings, current_overrides, switch_overrides, without_time
-from ...types import Column, Parameters, quote_identifier
+from ...types import Column, Parameters, fold, quote_identifier
 from .core_builder import CoreBuilder
 from .definition import Core, ViewDefinition, fill_slots, null_row
 from .flattening import FlatSelect, is_grouped
@@ -78,7 +78,7 @@ def analyze(
         names = ", ".join(quote_identifier(one.name) for one in columns)
         sql = f"SELECT * FROM ({parser.query_sql(rewritten)}) AS stored({names})"
         keys = finder.shown_keys.get(id(tree), ())
-        key_names = {one.name.lower(): key for one, key in zip(columns, keys, strict=False) if key}
+        key_names = {fold(one.name): key for one, key in zip(columns, keys, strict=False) if key}
         return ViewDefinition(
             sql, finder.verified(sql, columns), columns, frozenset(inliner.names), key_names
         )

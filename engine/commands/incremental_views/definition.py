@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from ...catalog.capture import digest
 from ...lazy import dataclass
 from ...parser.sort_keys import SortColumn, SortKey, usable_prefix
-from ...types import Column
+from ...types import Column, fold
 
 if TYPE_CHECKING:
     from ...catalog.model import Table
@@ -141,7 +141,7 @@ class ViewDefinition:
         """Translate an incremental view's sort key to the columns of its stored rows, keeping the usable prefix."""
         stored: dict[str, SortColumn] = {}
         for one in key:
-            name = self.key_names.get(one.name.lower(), "")
+            name = self.key_names.get(fold(one.name), "")
             stored.setdefault(name, replace(one, name=name))  # Two columns may show the same key.
         return usable_prefix(tuple(stored.values()), self.cores[0].identity)
 

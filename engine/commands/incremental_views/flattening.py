@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from ...gateway.shards.names import user_table
 from ...lazy import dataclass
 from ...parser.duckdb_tree import name_in
-from ...types import Column, quote_identifier
+from ...types import Column, fold, quote_identifier
 from .syntax import (
     CLOCK_VALUES,
     Node,
@@ -138,21 +138,21 @@ class FlatSelect:
     def _column(self, node: Node, scope: Scope) -> Node:
         """Resolve a reference to a column, alias or struct field. Refuse unknown or ambiguous names."""
         names = node["column_names"]
-        bare = _find(scope.columns, names[0]) or scope.aliases.get(names[0].lower())
+        bare = _find(scope.columns, names[0]) or scope.aliases.get(fold(names[0]))
         for at in range(min(len(names) - 1, 3)):  # A database and a schema may precede the relation.
-            if found := _find(scope.relations.get(names[at].lower(), []), names[at + 1]):
-                if at and (bare or names[0].lower() in scope.relations):
+            if found := _find(scope.relations.get(fold(names[at]), []), names[at + 1]):
+                if at and (bare or fold(names[0]) in scope.relations):
                     raise unsupported_error(f'the ambiguous name "{".".join(names)}"')
                 return self._field(found, names[at + 2 :])
         if (
-            names[0].lower() in scope.relations
+            fold(names[0]) in scope.relations
             and not _find(scope.columns, names[0])
             and not (bare or names[1:])
         ):
             raise unsupported_error(f'the whole row "{names[0]}"')
         if bare is not None:
             return self._field(bare, names[1:])
-        if names[0].lower() not in CLOCK_VALUES:
+        if fold(names[0]) not in CLOCK_VALUES:
             raise unsupported_error(f'"{".".join(names)}", which is not a column of its tables')
         return node
 
@@ -175,23 +175,23 @@ class FlatSelect:
                 items += self._expand_star(item, scope)
                 continue
             items.append((item["alias"] or item.get("column_names", [""])[-1], self.resolve(item, scope)))
-            if item["alias"].lower() not in ("", "rowid"):
-                aliases[item["alias"].lower()] = items[-1][1]
+            if fold(item["alias"]) not in ("", "rowid"):
+                aliases[fold(item["alias"])] = items[-1][1]
         self.conditions += conjuncts(self.resolve(select["where_clause"], scope))
         return replace(scope, aliases=aliases), items
 
     def _expand_star(self, star: Node, scope: Scope) -> Iterator[tuple[str, Node]]:
         """Yield the name and expression of each column of a `*`, after EXCLUDE, REPLACE and RENAME."""
         relation = star["relation_name"]
-        columns = scope.relations.get(relation.lower()) if relation else scope.columns
+        columns = scope.relations.get(fold(relation)) if relation else scope.columns
         if columns is None:
             value = self._column(self.parser.column(relation), scope)
             fields = self.parser.describe(self.select_sql(f"unnest({self.parser.sql(value)})"))
             columns = [(one.name, self._field(value, [one.name])) for one in fields]
 
         def means(listed: Node, name: str, value: Node) -> bool:
-            own = scope.relations.get(listed["table"].lower())
-            return listed["column"].lower() == name.lower() and (own is None or _find(own, name) is value)
+            own = scope.relations.get(fold(listed["table"]))
+            return fold(listed["column"]) == fold(name) and (own is None or _find(own, name) is value)
 
         replacements = [(one["key"], self.resolve(one["value"], scope)) for one in star["replace_list"]]
         excluded = [{"table": "", "column": name} for name in star["exclude_list"]] + star[
@@ -221,7 +221,7 @@ class FlatSelect:
         names = node["column_name_alias"]
         columns = [(names[at] if names[at:] else name, value) for at, (name, value) in enumerate(columns)]
         relation = node["alias"] or node.get("table_name")
-        return Scope(columns, {relation.lower(): columns} if relation else {})
+        return Scope(columns, {fold(relation): columns} if relation else {})
 
     def _subquery(self, query: Node) -> Named:
         """Merge a subquery of FROM into this SELECT and return its columns, or refuse it if that is unsafe."""
@@ -230,7 +230,7 @@ class FlatSelect:
         _, items = self._select(query)
         if found := non_row_wise_part([value for _, value in items]):
             raise unsupported_error(f"{found} below its aggregates")
-        names = [name.lower() for name, _ in items if name]
+        names = [fold(name) for name, _ in items if name]
         if any(
             name.rpartition("_")[0] in names and names.count(name.rpartition("_")[0]) > 1 for name in names
         ):
@@ -257,8 +257,8 @@ class FlatSelect:
         names = (
             [name for name, _ in right.columns] if join["ref_type"] == "NATURAL" else join["using_columns"]
         )
-        shared = [name.lower() for name in names if _find(left.columns, name)]
-        columns = left.columns + [one for one in right.columns if one[0].lower() not in shared]
+        shared = [fold(name) for name in names if _find(left.columns, name)]
+        columns = left.columns + [one for one in right.columns if fold(one[0]) not in shared]
         scope = Scope(columns, {**left.relations, **right.relations})
         self.conditions += conjuncts(self.resolve(join["condition"], scope))
         for name in shared:
@@ -274,7 +274,7 @@ class FlatSelect:
 
 def _find(columns: Named, name: str) -> Node | None:
     """Return the expression of the first column with this name, ignoring case, or None."""
-    return next((value for one, value in columns if one.lower() == name.lower()), None)
+    return next((value for one, value in columns if fold(one) == fold(name)), None)
 
 
 def _with_field_names(call: Node) -> list[Node]:

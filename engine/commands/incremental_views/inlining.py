@@ -17,7 +17,7 @@ from ...parser.bodies import view_query
 from ...parser.determinism import STABLE_FUNCTIONS
 from ...parser.duckdb_tree import name_in
 from ...planner.mergeable import AGGREGATES
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from .syntax import CLOCK_VALUES, SET_FUNCTIONS, Node, Parser, function_name, nodes, unsupported_error
 
 if TYPE_CHECKING:
@@ -70,7 +70,7 @@ class Inliner:
 
         Relations are looked up in `schema`, and then in `main`.
         """
-        tree: Node = self._expand(self._parser.query(sql), schema.lower(), {})
+        tree: Node = self._expand(self._parser.query(sql), fold(schema), {})
         return tree
 
     def _expand(self, part: Any, schema: str, ctes: Mapping[str, tuple[Node, int]]) -> Any:
@@ -90,7 +90,7 @@ class Inliner:
             query = self._expand(entry["value"]["query_node"], schema, ctes)
             self._parser.describe(self._parser.query_sql(query))  # A correlated CTE cannot be moved.
             subquery = self._subquery(query) | {"column_name_alias": entry["value"]["aliases"]}
-            ctes = {**ctes, entry["key"].lower(): (subquery, self._relation_count - before)}
+            ctes = {**ctes, fold(entry["key"]): (subquery, self._relation_count - before)}
             part = part | {"cte_map": {"map": []}}
         if "select_list" in part:
             part = part | {"select_list": [*map(self._with_alias, part["select_list"])]}
@@ -109,7 +109,7 @@ class Inliner:
     def _relation(self, node: Node, schema: str, ctes: Mapping[str, tuple[Node, int]]) -> Node:
         """Replace a reference to a CTE, view or table by its subquery or qualified name, keeping its aliases."""
         name = name_in(node)
-        found, count = ctes.get("" if name[1:] else name[0].lower(), (None, 1))
+        found, count = ctes.get("" if name[1:] else fold(name[0]), (None, 1))
         self._relation_count += max(count, 1)
         if self._relation_count > _MAX_RELATIONS:
             raise unsupported_error(f"more than {_MAX_RELATIONS} references to tables, views and CTEs")
@@ -121,14 +121,14 @@ class Inliner:
 
     def _find(self, name: tuple[str, ...], schema: str) -> Node:
         """Return the FROM item that a name means: a qualified table, or a view's query. Refuse anything else."""
-        gateway, catalog, last = self._gateway, self._gateway.catalog, name[-1].lower()
+        gateway, catalog, last = self._gateway, self._gateway.catalog, fold(name[-1])
         if not name[1:] and schema != "main" and (RELATION, schema, last) in catalog.objects():
             if (RELATION, "main", last) in catalog.objects():  # The older one may be meant.
                 raise unsupported_error(
                     f'"{last}" without a schema, since both "{schema}" and "main" have that name'
                 )
             name = (schema, *name)
-        key = gateway.schema_and_name(name)[0].lower(), last
+        key = fold(gateway.schema_and_name(name)[0]), last
         if key[0] != SCHEMA and not gateway.is_elsewhere(name):
             if (table := catalog.listed_table(*key)) is not None:
                 return self._parser.relation(user_table(table))
@@ -144,7 +144,7 @@ class Inliner:
 
     def _check(self, node: Node) -> None:
         """Record a node's name, and refuse recursive CTEs, samples, macros and functions that may be volatile."""
-        *path, name = [part.lower() for part in name_in(node)] or [""]
+        *path, name = [fold(part) for part in name_in(node)] or [""]
         self.names.add(name)
         if construct := _REFUSED_NODES.get(str(node.get("type"))):
             raise unsupported_error(construct)

@@ -21,7 +21,7 @@ from ...parser.classify import StatementKind, begins_as_write
 from ...parser.statement import Statement
 from ...settings import VIEW_REWRITE
 from ...storage.rows import INPUT_ROWS
-from ...types import Parameters
+from ...types import Parameters, fold
 from .definition import fill_slots
 from .substitution import Substitution, cached_statement, may_aggregate
 
@@ -38,7 +38,7 @@ def run_on_stored_rows(
 
     None means that the caller must run it as written. Raises errors.Error.
     """
-    catalog, written = context.gateway.catalog, statement.written.lower()
+    catalog, written = context.gateway.catalog, fold(statement.written)
     if catalog.uncommitted is not None or context.has_own_macros or SCHEMA in written:
         return None
     if begins_as_write(written) and not ("insert" in written and ("from" in written or "table" in written)):

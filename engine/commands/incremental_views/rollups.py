@@ -20,7 +20,7 @@ from ...gateway.shards.names import user_table
 from ...parser.mentions import references_in
 from ...parser.references import ReferenceKind
 from ...storage.settings import Settings, without_time
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from .analysis import analyze
 from .definition import Core, Source, fill_slots
 from .delta_merge import full_compute_sql, merge_select_list
@@ -106,7 +106,7 @@ def _expiring_source(catalog: Catalog, core: Core) -> Source:
 def _unused_names(catalog: Catalog, view: Definition) -> Iterator[str]:
     """Yield the free, qualified names for a view's rollup tables: `<view>_expired`, `<view>_expired1`, …."""
     for name in (f"{view.name}_expired{at or ''}" for at in count()):
-        if (RELATION, view.schema.lower(), name.lower()) not in catalog.objects():
+        if (RELATION, fold(view.schema), fold(name)) not in catalog.objects():
             yield f"{quote_identifier(view.schema)}.{quote_identifier(name)}"
 
 

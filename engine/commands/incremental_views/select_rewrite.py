@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
+from ...types import fold
 from .aggregates import AggregateRewriter
 from .core_builder import GROUPS, CoreBuilder
 from .flattening import has_columns, is_column, is_grouped
@@ -189,7 +190,7 @@ class SelectRewriter:
         if node["class"] == "COLLATE":
             raise unsupported_error("COLLATE in ORDER BY")
         names = column_names(node)
-        found = [at for at, (name, _) in enumerate(self._flat.items) if (name.lower(),) == names]
+        found = [at for at, (name, _) in enumerate(self._flat.items) if (fold(name),) == names]
         if len({signature(self._items[at]) for at in found}) > 1:
             raise unsupported_error(f'ORDER BY "{names[0]}", which is the name of several columns')
         return self._parser.expression(str(found[0] + 1)) if found else None

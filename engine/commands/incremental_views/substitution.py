@@ -22,7 +22,7 @@ from ...parser.statement import Statement
 from ...parser.text_cache import cached_by_text
 from ...planner.mergeable import AGGREGATES
 from ...transactions.transactions import tables_of
-from ...types import Parameters, quote_identifier
+from ...types import Parameters, fold, quote_identifier
 from .analysis import match
 from .definition import ViewDefinition
 from .inlining import view_of
@@ -42,7 +42,7 @@ _MAX_EXPANSIONS = 64
 
 def may_aggregate(sql: str) -> bool:
     """Return whether SQL mentions GROUP, DISTINCT or an aggregate, and is short enough to match to a view."""
-    return len(sql) <= _MAX_MATCH_CHARS and not _AGGREGATING_WORDS.isdisjoint(_WORD.findall(sql.lower()))
+    return len(sql) <= _MAX_MATCH_CHARS and not _AGGREGATING_WORDS.isdisjoint(_WORD.findall(fold(sql)))
 
 
 class Substitution:
@@ -129,7 +129,7 @@ class Substitution:
         query, objects = view_query(view.sql), self._catalog.objects()
         references = cached_statement(query).references
         for one in references.names:  # Each name must mean the same outside of the view.
-            name = one.name[-1].lower()
+            name = fold(one.name[-1])
             schemas = {schema for _, schema, other in objects if other == name and schema in ("main", key[0])}
             is_known = one.name[1:] or (
                 len(schemas) == 1 if one.sort is ReferenceKind.RELATION else schemas <= {"main"}
@@ -138,9 +138,7 @@ class Substitution:
                 return None
         if references.queries or references.computes_names:
             return None
-        query = qualified(
-            query, lambda name: key[0] if (RELATION, key[0], name.lower()) in objects else "main"
-        )
+        query = qualified(query, lambda name: key[0] if (RELATION, key[0], fold(name)) in objects else "main")
         return None if (body := self.with_views(query)) == query else body
 
     def _use(self, view: Key, cores: Collection[CoreStorage]) -> None:
@@ -153,7 +151,7 @@ class Substitution:
         context, found = self._context, dict[Key, list[Reference]]()
         for one in cached_statement(query).references.names:
             if one.sort is ReferenceKind.RELATION:
-                schema, name = (part.lower() for part in context.gateway.schema_and_name(one.name))
+                schema, name = (fold(part) for part in context.gateway.schema_and_name(one.name))
                 is_other = (
                     one.in_string or name in context.temporaries or context.gateway.is_elsewhere(one.name)
                 )
@@ -192,7 +190,7 @@ def _is_unambiguous(key: Key, relations: Mapping[Key, object], lexemes: Sequence
     """Return whether a CTE of the view's bare name would stand for it, and for nothing else."""
     words = [one.upper or one.text for one in lexemes]
     for at, lexeme in enumerate(lexemes):
-        if lexeme.identifier.lower() == key[1]:
+        if fold(lexeme.identifier) == key[1]:
             before, after = words[at - 1], words[at + 1 : at + 3]
             may_be_cte = after[:1] in (["("], ["USING"]) or after in (
                 ["AS", "("],

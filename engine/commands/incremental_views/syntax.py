@@ -14,7 +14,7 @@ from ...parser.determinism import STABLE_FUNCTIONS
 from ...parser.parameters import parameters_in
 from ...planner.mergeable import AGGREGATES
 from ...storage import duck
-from ...types import Column, Parameters, Row
+from ...types import Column, Parameters, Row, fold
 
 Node = dict[str, Any]
 
@@ -142,7 +142,7 @@ def signature(part: Any) -> str:
     # The children of a type have the names of its fields as their aliases.
     named = [one["alias"] for one in part["children"]] if part.get("class") == "TYPE" else []
     values = (
-        one.lower() if name in _CASELESS else one for name, one in part.items() if name not in _INSIGNIFICANT
+        fold(one) if name in _CASELESS else one for name, one in part.items() if name not in _INSIGNIFICANT
     )
     return signature([*values, *named])
 
@@ -168,12 +168,12 @@ def all_of(conditions: Sequence[str]) -> str:
 
 def column_names(node: Node) -> tuple[str, ...]:
     """Return the lowercase name parts of a column reference, or () for other syntax nodes."""
-    return tuple(name.lower() for name in node["column_names"]) if node.get("class") == "COLUMN_REF" else ()
+    return tuple(fold(name) for name in node["column_names"]) if node.get("class") == "COLUMN_REF" else ()
 
 
 def function_name(node: Node) -> str:
     """Return the lowercase name of a called function or operator, or "" for other syntax nodes."""
-    return node["function_name"].lower() if node.get("class") == "FUNCTION" else ""
+    return fold(node["function_name"]) if node.get("class") == "FUNCTION" else ""
 
 
 def arguments(node: Node) -> list[Node]:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from ...types import fold
 from .flattening import FlatSelect, has_columns
 from .syntax import Node, arguments, function_name, literal, non_row_wise_part, replace_expressions
 
@@ -89,7 +90,7 @@ def _granularity(node: Node) -> tuple[str, Node | None]:
     if node["class"] == "CAST" and node["type_expr"].get("type_name", "").upper() == "DATE":
         return "day", node["child"]
     if name in ("date_trunc", "date_part") and len(given) == 2:
-        name, given = literal(given[0], "STRING").lower(), given[1:]
+        name, given = fold(literal(given[0], "STRING")), given[1:]
     return (_PARTS[name], given[0]) if name in _PARTS and len(given) == 1 else ("", None)
 
 

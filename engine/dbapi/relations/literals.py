@@ -18,7 +18,7 @@ from ...errors import Error
 from ...parser.lexer import Kind, significant
 from ...storage import duck
 from ...storage.conversion import converter
-from ...types import Parameters, quote_string
+from ...types import Parameters, fold, quote_string
 from ..exceptions import InvalidInputException
 
 
@@ -97,13 +97,13 @@ def inline_parameters(text: str, parameters: Parameters) -> str:
     if not parameters:
         return text
     if isinstance(parameters, Mapping):
-        values = {str(name).lower(): value for name, value in parameters.items()}
+        values = {fold(str(name)): value for name, value in parameters.items()}
     else:
         values = {str(number): value for number, value in enumerate(parameters, start=1)}
     parts, end, count = [], 0, 0
     for lexeme in significant(text):
         if lexeme.kind is Kind.PARAMETER:
-            name = lexeme.text[1:].lower() or str(count + 1)
+            name = fold(lexeme.text[1:]) or str(count + 1)
             count = max(count, int(name)) if name.isdigit() else count
             parts += [text[end : lexeme.start], f"({_parameter_literal(values[name])})"]
             end = lexeme.end

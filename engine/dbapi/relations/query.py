@@ -13,8 +13,7 @@ from itertools import pairwise
 
 from ...lazy import dataclass
 from ...parser.lexer import Kind, significant
-from ...parser.names import folded
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from . import snippets
 
 _CLAUSES = ("SELECT", "FROM", "WHERE", "GROUP", "HAVING", "ORDER", "LIMIT")
@@ -172,11 +171,11 @@ def _clauses(text: str) -> dict[str, str]:
 
 def by_position(order: str, columns: list[str]) -> str | None:
     """Replace the result column names in an ORDER BY with positions. Return None if it sorts by anything else."""
-    names, terms = [folded(column) for column in columns], []
+    names, terms = [fold(column) for column in columns], []
     for term in snippets.split_list(order):
         first, *others = significant(term)
         direction = "".join(f"{lexeme.upper or '?'} " for lexeme in others)
-        name = folded(first.identifier)
+        name = fold(first.identifier)
         is_name = first.kind is Kind.QUOTED or (first.kind is Kind.WORD and first.upper != "ALL")
         if not is_name or names.count(name) != 1 or not _DIRECTION.fullmatch(direction):
             return None

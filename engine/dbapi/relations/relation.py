@@ -12,8 +12,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from ...lazy import dataclass
-from ...parser.names import folded
-from ...types import quote_identifier, quote_string
+from ...types import fold, quote_identifier, quote_string
 from ..exceptions import InvalidInputException
 from ..missing import Missing
 from . import snippets
@@ -188,10 +187,10 @@ class Relation(BoundRelation, Shortcuts):
 
     def with_columns(self, **columns: Any) -> Relation:
         """Replace the columns with these names in place, and append those that are new."""
-        known = set(map(folded, self.columns))
+        known = set(map(fold, self.columns))
         items = {name: f"{operand(value)} AS {quote_identifier(name)}" for name, value in columns.items()}
-        replaced = ", ".join(item for name, item in items.items() if folded(name) in known)
-        added = [item for name, item in items.items() if folded(name) not in known]
+        replaced = ", ".join(item for name, item in items.items() if fold(name) in known)
+        added = [item for name, item in items.items() if fold(name) not in known]
         return self.project(", ".join([f"* REPLACE ({replaced})" if replaced else "*", *added]))
 
     def unnest(self, *columns: str) -> Relation:
@@ -224,7 +223,7 @@ class Relation(BoundRelation, Shortcuts):
         if kind is None:
             raise InvalidInputException(f"invalid join type {how!r}: valid types are {', '.join(_JOINS)}")
         text = _sql(condition, str)
-        names = snippets.bare_names(text) if text.lower() not in ("true", "false") else None
+        names = snippets.bare_names(text) if fold(text) not in ("true", "false") else None
         is_using = names is not None and not isinstance(condition, Expression)
         return self._joined("JOIN", f"{kind} JOIN", other_rel, f" {'USING' if is_using else 'ON'} ({text})")
 
@@ -296,20 +295,20 @@ class Relation(BoundRelation, Shortcuts):
             query.keeps_rows
             and (keeps_order or not query.order)
             and (keeps_cut or not query.is_limited)
-            and (query.alias == self.alias or folded(self.alias) not in names)
+            and (query.alias == self.alias or fold(self.alias) not in names)
             and (query.items == "*" or self._can_bypass_projection(fragment))
         )
         return query if fits else query.nested(self.alias)
 
     def _can_bypass_projection(self, fragment: str) -> bool:
         """Return whether an SQL fragment means the same if it can also see the columns that a projection dropped."""
-        shown = set(map(folded, self.columns))
+        shown = set(map(fold, self.columns))
         if len(shown) < len(self._columns) or snippets.depends_on_column_set(fragment) or self._parameters:
             return False
-        hidden = {folded(column.name) for column in self._describe_columns(self._query.source_only())}
+        hidden = {fold(column.name) for column in self._describe_columns(self._query.source_only())}
         return not snippets.identifiers_in(fragment) & {
             *(hidden | _VIRTUAL_COLUMNS) - shown,
-            folded(self.alias),
+            fold(self.alias),
         }
 
     def _as_table(self) -> str:
@@ -329,7 +328,7 @@ class Relation(BoundRelation, Shortcuts):
     def _joined(self, kind: str, words: str, other: Relation, condition: str) -> Relation:
         """Return the join of this relation and another. Raises InvalidInputException if their aliases match."""
         right = _relation(other)._without_parameters(self._connection).as_table(other.alias)
-        if folded(self.alias) == folded(other.alias):
+        if fold(self.alias) == fold(other.alias):
             raise InvalidInputException(
                 f'both relations have the alias "{self.alias}"',
                 hint="Use set_alias() to rename one of them.",
@@ -338,7 +337,7 @@ class Relation(BoundRelation, Shortcuts):
             self.type in ("JOIN_RELATION", "CROSS_PRODUCT_RELATION")
             and self._query == self._query.source_only()
         )
-        is_open = is_join and folded(self.alias) not in snippets.identifiers_in(condition)
+        is_open = is_join and fold(self.alias) not in snippets.identifiers_in(condition)
         left = self._query.source if is_open else self._as_table()
         return self._derive_binary(kind, Query(f"{left} {words} {right}{condition}"), new_alias(), other)
 

@@ -11,8 +11,8 @@ from itertools import pairwise
 
 from ...errors import ProgrammingError
 from ...parser.lexer import Kind, Lexeme, significant
-from ...parser.names import folded, name_at
-from ...types import quote_identifier
+from ...parser.names import name_at
+from ...types import fold, quote_identifier
 from ..exceptions import ParserException
 
 _OPENING, _CLOSING = frozenset("([{"), frozenset(")]}")
@@ -63,7 +63,7 @@ def bare_names(text: str) -> list[str] | None:
 
 def identifiers_in(text: str) -> set[str]:
     """Return the set of words and quoted identifiers in an SQL fragment, in lower case."""
-    return {folded(lexeme.identifier) for lexeme in significant(text) if lexeme.kind in _NAMES}
+    return {fold(lexeme.identifier) for lexeme in significant(text) if lexeme.kind in _NAMES}
 
 
 def depends_on_column_set(text: str) -> bool:

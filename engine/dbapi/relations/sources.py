@@ -9,9 +9,8 @@ from ...gateway.results.query_start import WantsArrow, exact_arrow
 from ...gateway.results.result import Result
 from ...parser.classify import StatementKind, classify
 from ...parser.lexer import significant
-from ...parser.names import folded
 from ...parser.split import split_script
-from ...types import Parameters
+from ...types import Parameters, fold
 from ..exceptions import InvalidInputException, ParserException
 from ..frame_registry import not_a_frame_error
 from ..variables import is_frame
@@ -148,7 +147,7 @@ class Sources:
             copied = parameters.copy() if isinstance(parameters, (list, dict)) else parameters
             relation = Relation(connection, opaque(text, alias), alias, "QUERY_RELATION", copied, frames)
         # A subquery would rename duplicate columns.
-        if len(set(map(folded, relation.columns))) == len(relation.columns):
+        if len(set(map(fold, relation.columns))) == len(relation.columns):
             relation._query = read_query(text.lstrip(), alias)
         return relation
 
@@ -171,7 +170,7 @@ class Sources:
         if not objects:
             return text, {}
         named = tables_in(text)
-        sources = {name: self._source_of(one) for name, one in objects.items() if folded(name) in named}
+        sources = {name: self._source_of(one) for name, one in objects.items() if fold(name) in named}
         text, frames = inline_sources(text, sources)
         return text, frames | {
             name: one

@@ -12,10 +12,9 @@ from typing import NamedTuple
 
 from ...errors import NotSupportedError
 from ...parser.lexer import Kind, Lexeme, matching_parenthesis, significant
-from ...parser.names import folded
 from ...parser.references import Reference, ReferenceKind, references
 from ...parser.target import start_of_target
-from ...types import quote_identifier, quote_string
+from ...types import fold, quote_identifier, quote_string
 
 _NO_ALIAS = frozenset(
     {
@@ -72,13 +71,13 @@ def inline_sources(text: str, sources: Mapping[str, Source]) -> tuple[str, dict[
     Raises errors.Error.
     """
     lexemes = significant(text)
-    by_name = {folded(name): source for name, source in sources.items()}
+    by_name = {fold(name): source for name, source in sources.items()}
     at = {lexeme.start: index for index, lexeme in enumerate(lexemes)}
     # The table being created or written is not replaced.
     target = None if lexemes[0].upper == "COPY" else start_of_target(lexemes)
     parts, end, frames = [], 0, dict[str, object]()
     for found in sorted(_tables(lexemes), key=lambda one: one.start):
-        source = by_name.get(folded(found.name[0]))
+        source = by_name.get(fold(found.name[0]))
         if source is None or at[found.start] == target:
             continue
         _check_unshadowed(found.name[0], source, lexemes)
@@ -103,7 +102,7 @@ def inline_sources(text: str, sources: Mapping[str, Source]) -> tuple[str, dict[
 
 def tables_in(text: str) -> set[str]:
     """Return the lowercase names of the tables that SQL refers to without a schema."""
-    return {folded(one.name[0]) for one in _tables(significant(text))}
+    return {fold(one.name[0]) for one in _tables(significant(text))}
 
 
 def _tables(lexemes: list[Lexeme]) -> list[Reference]:
@@ -136,7 +135,7 @@ def _check_unshadowed(name: str, source: Source, lexemes: list[Lexeme]) -> None:
     if any(lexeme.upper == "WITH" for lexeme in lexemes):
         read = tables_in(f"FROM {source.sql}")
         for index, lexeme in enumerate(lexemes):
-            if folded(lexeme.identifier) in read and _defines_cte(lexemes, index):
+            if fold(lexeme.identifier) in read and _defines_cte(lexemes, index):
                 raise NotSupportedError(
                     f'relation "{name}" reads table "{lexeme.identifier}", which is hidden by a WITH query '
                     "of the same name",

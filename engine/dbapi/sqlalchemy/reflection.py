@@ -11,6 +11,7 @@ from sqlalchemy.engine import reflection
 from sqlalchemy.exc import NoSuchTableError
 from sqlalchemy.types import TypeEngine, UserDefinedType
 
+from ...types import fold_sql
 from .compiler import nextval_sql, sequence_name
 
 _TYPES: dict[str, Any] = {
@@ -143,7 +144,7 @@ class Reflection:
         rows = self._rows(
             connection,
             "SELECT 1 FROM information_schema.tables"
-            " WHERE table_schema = ? AND system.main.lower(table_name) = system.main.lower(?)",
+            f" WHERE table_schema = ? AND {fold_sql('table_name')} = {fold_sql('?')}",
             schema,
             table_name,
         )

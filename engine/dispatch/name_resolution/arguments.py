@@ -17,7 +17,7 @@ from ...parser.brackets import arguments
 from ...parser.edits import Edit
 from ...parser.lexer import Kind, Lexeme, significant
 from ...parser.references import Reference, ReferenceKind, References, reference_at, references_in_string
-from ...types import quote_string
+from ...types import fold, quote_string
 
 _TAKE_NAMES = frozenset({"query", "query_table", "nextval", "currval", "setval"})
 _BUILTIN_TABLE_MACROS = {"histogram": [(0, "source")], "histogram_values": [(0, "source")]}
@@ -37,13 +37,13 @@ def computed_name_edits(
     Raises errors.Error.
     """
     for call in found.names:
-        if call.sort is not ReferenceKind.FUNCTION or call.name[-1].lower() not in _TAKE_NAMES:
+        if call.sort is not ReferenceKind.FUNCTION or fold(call.name[-1]) not in _TAKE_NAMES:
             continue
         given = next(_arguments(lexemes, call), [])
         if not given or given[0].upper in _QUALIFIED_NAME_CALLS or _is_plain(given):
             continue
         start, end = given[0].start, given[-1].end
-        if call.name[-1].lower() == "query_table" and len(given) == 1 and given[0].kind in _NAMES:
+        if fold(call.name[-1]) == "query_table" and len(given) == 1 and given[0].kind in _NAMES:
             yield Edit(start, end, quote_string(given[0].text))
         elif all(
             one.kind in (Kind.STRING, Kind.NUMBER, Kind.SYMBOL) or one.upper in _EVALUABLE_WORDS
@@ -68,19 +68,19 @@ def tables_of_macros(
 ) -> list[Reference]:
     """Return the table names that macro calls pass on to `query_table`."""
     calls = [one for one in found.names if one.sort is ReferenceKind.FUNCTION and one.receiver is None]
-    called = {one.name[-1].lower() for one in calls}
+    called = {fold(one.name[-1]) for one in calls}
     reading = {
-        one.name.lower(): _table_parameters(one.sql)
+        fold(one.name): _table_parameters(one.sql)
         for one in definitions
-        if one.kind.startswith("MACRO") and one.name.lower() in called
+        if one.kind.startswith("MACRO") and fold(one.name) in called
     }
     names: list[Reference] = []
     for call in calls:
-        builtin = _BUILTIN_TABLE_MACROS.get(call.name[-1].lower(), []) if call.is_source else []
-        for position, name in reading.get(call.name[-1].lower(), builtin):
+        builtin = _BUILTIN_TABLE_MACROS.get(fold(call.name[-1]), []) if call.is_source else []
+        for position, name in reading.get(fold(call.name[-1]), builtin):
             for number, given in enumerate(_arguments(lexemes, call)):
                 is_named = len(given) > 2 and given[1].text in (":=", "=>")
-                if given[0].identifier.lower() == name if is_named else number == position:
+                if fold(given[0].identifier) == name if is_named else number == position:
                     names += _relation(given[2 * is_named :])
     return names
 
@@ -102,10 +102,10 @@ def _relation(given: list[Lexeme]) -> list[Reference]:
 
 def _table_parameters(definition: str) -> list[tuple[int, str]]:
     """Return the position and name of each macro parameter that names a table."""
-    read = {name.lower() for name in _READ.findall(definition)}
+    read = {fold(name) for name in _READ.findall(definition)}
     lexemes = significant(definition) if read else []
     opening = next((index for index, one in enumerate(lexemes) if one.text == "("), len(lexemes))
-    names = [given[0].identifier.lower() for given in _parenthesized_items(lexemes, opening)]
+    names = [fold(given[0].identifier) for given in _parenthesized_items(lexemes, opening)]
     return [(position, name) for position, name in enumerate(names) if name in read]
 
 

@@ -11,6 +11,7 @@ from ...gateway.home import HOME
 from ...gateway.user_catalog import SCHEMA as LISTS
 from ...parser.references import ReferenceKind
 from ...storage import duck
+from ...types import fold
 
 Names = frozenset[tuple[str, str, str]]
 """This is a set of lowercase (database, schema, name) triples. A schema has its own name as `name`."""
@@ -46,11 +47,11 @@ class Namespace:
 
     def has(self, sort: ReferenceKind, database: str, schema: str, name: str) -> bool:
         """Return whether an object exists. Raises errors.Error."""
-        key = (database.lower(), schema.lower(), name.lower())
+        key = (fold(database), fold(schema), fold(name))
         if key[0] == HOME and sort is not ReferenceKind.INDEX:
             return key in self._in_catalog(sort)
         if key[0] == "temp" and sort is ReferenceKind.RELATION:
-            return key[1] == "main" and any(one.lower() == key[2] for one in self._context.temporaries)
+            return key[1] == "main" and any(fold(one) == key[2] for one in self._context.temporaries)
         may_have = self._context.has_own_state if key[0] == "temp" else True
         return may_have and key in self._in_duckdb(sort)
 
@@ -61,7 +62,7 @@ class Namespace:
     def is_database(self, name: str) -> bool:
         """Return whether a database of this name exists. Raises errors.Error."""
         may_be_attached = self._context.gateway.has_foreign_functions
-        return name.lower() == HOME or (may_be_attached and self.has_schema(name, "main"))
+        return fold(name) == HOME or (may_be_attached and self.has_schema(name, "main"))
 
     def _in_catalog(self, sort: ReferenceKind) -> Names:
         """Return the names of the catalog's objects of one kind, cached until the catalog changes."""
@@ -80,7 +81,7 @@ class Namespace:
                 self._context.connections.gateway, f"SELECT database_name, schema_name, {_LISTS[sort]}"
             )
             self._duckdb_names[sort] = frozenset(
-                (one.lower(), two.lower(), name.lower()) for one, two, name in rows
+                (fold(one), fold(two), fold(name)) for one, two, name in rows
             )
         return self._duckdb_names[sort]
 

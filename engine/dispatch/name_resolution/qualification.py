@@ -14,7 +14,7 @@ from ...gateway.home import HOME
 from ...parser.edits import Edit
 from ...parser.references import Reference, ReferenceKind
 from ...parser.search_path import MAIN, PathEntry, SearchPath
-from ...types import quote_identifier, quote_string
+from ...types import fold, quote_identifier, quote_string
 from .namespace import Namespace
 from .targets import Head
 
@@ -35,7 +35,7 @@ class Qualifier:
         self._namespace = namespace
         self._head = head
         self._path_entries = [PathEntry(place.database or HOME, place.schema) for place in path.searched]
-        self._path_databases = {place.database.lower() for place in path.places}
+        self._path_databases = {fold(place.database) for place in path.places}
         """The path names these databases. Only for them is `database.name` resolved through the path."""
         self._database = path.current.database or HOME
         self._target_schema: PathEntry | None = None
@@ -77,7 +77,7 @@ class Qualifier:
         )
         return (
             PathEntry(self._database, created.name[0])
-            if is_unknown and created.name[0].lower() != "temp"
+            if is_unknown and fold(created.name[0]) != "temp"
             else place
         )
 
@@ -109,13 +109,13 @@ class Qualifier:
     def _is_temporary(self, reference: Reference) -> bool:
         """Return whether a name, bare or qualified by `main`, refers to a temporary object of the session."""
         *qualifiers, last = reference.name
-        may_be = [part.lower() for part in qualifiers] in ([], [MAIN])
+        may_be = [fold(part) for part in qualifiers] in ([], [MAIN])
         return may_be and self._namespace.has(reference.sort, _TEMPORARY.database, MAIN, last)
 
     def _resolves_in_target_schema(self, reference: Reference) -> bool:
         """Return whether DuckDB resolves a name in the schema of the view or table that contains it, for any caller."""
         is_default = reference.sort is ReferenceKind.SEQUENCE and self._head.kind == "TABLE"
-        is_attached = self._target_schema is not None and self._target_schema.database.lower() != HOME
+        is_attached = self._target_schema is not None and fold(self._target_schema.database) != HOME
         is_in_view = self._head.kind == "VIEW" and self._head.made is not None
         return is_in_view or reference.is_parent or (is_default and is_attached)
 
@@ -124,12 +124,12 @@ class Qualifier:
         own = self._target_schema
         if own is None or not is_read_there:
             return len(reference.name) == 1 and _same(place, _HOME)
-        if own.database.lower() == HOME:
+        if fold(own.database) == HOME:
             if reference.is_parent or reference.in_string:
                 return len(reference.name) == 1 and _same(place, _HOME) and _same(own, _HOME)
             return len(reference.name) == 1 and (_same(place, _HOME) or _same(place, own))
         # Omit the database name, since the file may be attached under another name next time.
-        is_relative = len(reference.name) == 1 or reference.name[0].lower() == place.schema.lower()
+        is_relative = len(reference.name) == 1 or fold(reference.name[0]) == fold(place.schema)
         return is_relative and _same(place, own)
 
     def _qualify_missing(self, reference: Reference) -> Iterator[Edit]:
@@ -169,9 +169,9 @@ class Qualifier:
         if len(reference.name) != 2:
             return places if len(reference.name) == 1 else ()
         first = reference.name[0]
-        found = [place for place in places if first.lower() == place.schema.lower()]
-        if first.lower() in self._path_databases:
-            found += [place for place in places if first.lower() == place.database.lower()]
+        found = [place for place in places if fold(first) == fold(place.schema)]
+        if fold(first) in self._path_databases:
+            found += [place for place in places if fold(first) == fold(place.database)]
         if self._namespace.is_database(first):
             return [*found, PathEntry(first, MAIN)]
         return [*found, PathEntry(self._database, first)]
@@ -179,12 +179,12 @@ class Qualifier:
     def _qualify_with(self, place: PathEntry, reference: Reference) -> Iterator[Edit]:
         """Yield the text edit that qualifies a name with a given database and schema, unless it already is."""
         *qualifiers, last = reference.name
-        is_home = place.database.lower() == HOME
+        is_home = fold(place.database) == HOME
         if reference.sort is ReferenceKind.SCHEMA:
             text = f"{quote_identifier(place.database)}.{quote_identifier(last)}"
             if not is_home:
                 yield Edit(reference.start, reference.end, text)
-        elif not (is_home and qualifiers and qualifiers[0].lower() == place.schema.lower()):
+        elif not (is_home and qualifiers and fold(qualifiers[0]) == fold(place.schema)):
             text = self._qualified_sql(
                 place, reference.sort, (last, *reference.suffix), bare=reference.in_string
             )
@@ -198,7 +198,7 @@ class Qualifier:
     ) -> str:
         """Return a qualified name as SQL. `bare` omits needless quotes, for a string, in which no word is a keyword."""
         # A schema alone also finds the tables on a shard, but macros and types exist only on the gateway.
-        is_short = place.database.lower() == HOME and sort not in (ReferenceKind.FUNCTION, ReferenceKind.TYPE)
+        is_short = fold(place.database) == HOME and sort not in (ReferenceKind.FUNCTION, ReferenceKind.TYPE)
         parts = [place.schema, *name]
         if not is_short or self._namespace.is_database(place.schema):
             parts.insert(0, place.database)
@@ -207,7 +207,7 @@ class Qualifier:
 
 def _same(one: PathEntry, other: PathEntry) -> bool:
     """Return whether two search path entries name the same database and schema, ignoring case."""
-    return ((one.database or HOME).lower(), one.schema.lower()) == (
-        (other.database or HOME).lower(),
-        other.schema.lower(),
+    return (fold(one.database or HOME), fold(one.schema)) == (
+        fold(other.database or HOME),
+        fold(other.schema),
     )

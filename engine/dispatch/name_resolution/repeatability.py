@@ -15,8 +15,8 @@ from ...executor.privileges.permission import may_have_policies
 from ...lazy import dataclass
 from ...parser.determinism import GENERATORS
 from ...parser.lexer import significant
-from ...parser.names import folded
 from ...parser.references import Reference, ReferenceKind, references
+from ...types import fold
 
 if TYPE_CHECKING:
     from ...executor.context import Context
@@ -68,7 +68,7 @@ def _tables_read(context: Context, sql: str) -> set[str] | None:
         for one in references(lexemes).names:
             if one.sort is not ReferenceKind.RELATION and one.sort is not ReferenceKind.FUNCTION:
                 continue
-            name = folded(one.name[-1])
+            name = fold(one.name[-1])
             if not _is_known(context, one):
                 return None
             if name not in seen:
@@ -82,7 +82,7 @@ def _tables_read(context: Context, sql: str) -> set[str] | None:
 def _is_known(context: Context, reference: Reference) -> bool:
     """Return whether a relation or function is in the catalog, or is a DuckDB built-in that reads nothing."""
     catalog = context.gateway.catalog
-    *before, name = map(folded, reference.name)
+    *before, name = map(fold, reference.name)
     schema = ".".join(before) or "main"
     kinds = {known.kind for known in catalog.definitions if known.key[1:] == (schema, name)}
     if reference.sort is ReferenceKind.FUNCTION:

@@ -22,7 +22,6 @@ from ...parser.dialect import Dialect
 from ...parser.edits import Edit, edited
 from ...parser.fingerprint import number_parameters
 from ...parser.lexer import Kind, Lexeme, first_word, significant
-from ...parser.names import folded
 from ...parser.references import ReferenceKind, References, references
 from ...parser.search_path import MAIN, SearchPath
 from ...parser.show import UNRESERVED_LISTS
@@ -31,7 +30,7 @@ from ...parser.target import start_of_target
 from ...parser.value_rows import before_constants
 from ...postgres.dialect.translation import Translation, translation_of
 from ...storage import duck
-from ...types import quote_identifier, quote_string
+from ...types import fold, quote_identifier, quote_string
 from . import arguments, schema_statements, setting_functions
 from .namespace import Namespace
 from .qualification import Qualifier, is_default_path
@@ -145,7 +144,7 @@ class Resolver:
             written = known.written or known.sql
             resolved = self.resolved(written)
             text = written if resolved is None else resolved.text
-            self._context.prepared[known.name.lower()] = replace(known, sql=text, written=written)
+            self._context.prepared[fold(known.name)] = replace(known, sql=text, written=written)
 
     def record_prepared(self, sql: str) -> None:
         """Record the original text of a PREPARE that ran in rewritten form. Ignore other statements."""
@@ -154,7 +153,7 @@ class Resolver:
             return
         if (known := self._context.prepared.get(statement.prepared.key)) is not None:
             written = number_parameters(statement.prepared.body)
-            self._context.prepared[known.name.lower()] = replace(known, written=written)
+            self._context.prepared[fold(known.name)] = replace(known, written=written)
 
     def _edits(self, sql: str, *, only_names: bool) -> list[Edit]:
         """Return the text edits that qualify a statement's names, inline settings and keep its column names."""
@@ -190,7 +189,7 @@ class Resolver:
         if len(words) != 2 or words[0] != "SHOW" or words[1] not in UNRESERVED_LISTS:
             return False
         # Check the local catalog first, because these commands must also work without a primary.
-        name, catalog = words[1].lower(), self._context.gateway.catalog
+        name, catalog = fold(words[1]), self._context.gateway.catalog
         if name not in {*(one[-1] for one in catalog.objects()), *self._context.temporaries}:
             return False
         self._has_names = True
@@ -272,7 +271,7 @@ def _name_of_column(connection: duck.Connection, item: str) -> str | None:
 def _case_edits(lexemes: list[Lexeme], case: str, edits: Sequence[Edit]) -> Iterator[Edit]:
     """Yield the edits that apply `preserve_identifier_case` to the words that no other edit replaces."""
     for lexeme in lexemes if case != "preserve_case" else ():
-        text = folded(lexeme.text) if case == "lowercase" else lexeme.text.encode().upper().decode()
+        text = fold(lexeme.text) if case == "lowercase" else lexeme.text.encode().upper().decode()
         is_replaced = any(edit.start <= lexeme.start < edit.end for edit in edits)
         if lexeme.kind is Kind.WORD and text != lexeme.text and not is_replaced:
             yield Edit(lexeme.start, lexeme.end, text)

@@ -6,10 +6,10 @@ from ...gateway.home import HOME
 from ...parser.edits import Edit
 from ...parser.lexer import Lexeme
 from ...parser.search_path import SearchPath
-from ...types import quote_identifier, quote_string
+from ...types import fold, fold_sql, quote_identifier, quote_string
 from .namespace import Namespace
 
-_PLACE = "system.main.lower(database_name || '.' || schema_name)"
+_PLACE = fold_sql("database_name || '.' || schema_name")
 
 
 def search_path_edit(lexemes: list[Lexeme], path: SearchPath, known: Namespace) -> Edit | None:
@@ -26,10 +26,10 @@ def search_path_edit(lexemes: list[Lexeme], path: SearchPath, known: Namespace) 
             f" WHERE {_PLACE} IN {searched_sql(path)} ORDER BY name",
         )
     if words == ["SHOW", "SCHEMAS"]:
-        current = quote_string(f"{database}.{path.current.schema}".lower())
+        current = quote_string(fold(f"{database}.{path.current.schema}"))
         shown = f'SELECT * REPLACE ({_PLACE} = {current} AS "current") FROM (SHOW SCHEMAS) ORDER BY 1, 2'
         return Edit(start, end, shown)
-    if database.lower() == HOME:
+    if fold(database) == HOME:
         return None
     quoted = quote_identifier(database)
     if words[:3] == ["SHOW", "TABLES", "FROM"] and len(words) == 4:
@@ -44,5 +44,5 @@ def search_path_edit(lexemes: list[Lexeme], path: SearchPath, known: Namespace) 
 
 def searched_sql(path: SearchPath, *more: str) -> str:
     """Return an SQL `IN` list of the search path's schemas and `temp.main`, as lowercase 'database.schema'."""
-    places = [f"{place.database or HOME}.{place.schema}".lower() for place in path.searched]
+    places = [fold(f"{place.database or HOME}.{place.schema}") for place in path.searched]
     return f"({', '.join(map(quote_string, ['temp.main', *places, *more]))})"

@@ -13,7 +13,7 @@ from typing import Any
 from ...parser.dml import DmlParts, Match, relation_name
 from ...parser.reader import Piece
 from ...storage import duck
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from .volatility import is_niladic_function
 
 SOURCE_ROW = "duckraft source row"
@@ -29,7 +29,7 @@ def qualifiers(
     """
     source = None if parts.source is None else relation_name(parts.source.text)
     relations = {Match.BY_TARGET: source or SOURCE_ROW, Match.BY_SOURCE: alias}
-    known = {column.lower() for column in columns}
+    known = {fold(column) for column in columns}
     found: dict[int, str] = {}
     for match, relation in relations.items():
         pieces = [
@@ -40,8 +40,8 @@ def qualifiers(
             if piece is not None
         ]
         for offset, names in _column_names(connection, pieces):
-            qualified = len(names) > 1 and names[0].lower() == relation.lower()
-            if names[0].lower() in known and not qualified and not is_niladic_function(names[0]):
+            qualified = len(names) > 1 and fold(names[0]) == fold(relation)
+            if fold(names[0]) in known and not qualified and not is_niladic_function(names[0]):
                 found[offset] = f"{quote_identifier(relation)}."
     return found
 
@@ -84,11 +84,11 @@ def _references(node: Any, hidden: frozenset[str]) -> Iterator[tuple[int, list[s
     if not isinstance(node, dict) or node.get("class") == "SUBQUERY":
         return
     if node.get("class") == "COLUMN_REF":
-        if node["column_names"][0].lower() not in hidden:
+        if fold(node["column_names"][0]) not in hidden:
             yield node["query_location"], node["column_names"]
         return
     if node.get("class") == "LAMBDA":
-        parameters = {names[0].lower() for _, names in _references(node["lhs"], frozenset())}
+        parameters = {fold(names[0]) for _, names in _references(node["lhs"], frozenset())}
         yield from _references(node["expr"], hidden | parameters)
         return
     for value in node.values():

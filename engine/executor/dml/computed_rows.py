@@ -28,7 +28,7 @@ from ...parser.lexer import significant
 from ...parser.reader import Piece
 from ...sharding import SpreadStrategy
 from ...storage import duck
-from ...types import Parameters, quote_identifier
+from ...types import Parameters, fold, quote_identifier
 from .bare_names import with_qualifiers
 from .identity import SEEN_ROWID, Identity, identity_of, old_name
 from .job import no_shard_error
@@ -114,7 +114,7 @@ class Target:
 
     def assigned(self, column: str, value: Piece | None) -> Assignment:
         """Pair a column with the SQL of its new value, or of its default for None. DuckDB has validated the column."""
-        known = next(one for one in self.columns if one.column.name.lower() == column.lower())
+        known = next(one for one in self.columns if fold(one.column.name) == fold(column))
         if value is not None:
             return Assignment(known.column.name, tuple(self.own(value)))
         return Assignment(known.column.name, (Piece(known.default or "NULL", None),))
@@ -296,8 +296,8 @@ def step_of(target: Target, number: int, action: Action, values: Sequence[Assign
                 if one.column.name not in given and (one.default or one.column.name in target.table.shard_key)
             ),
         ]
-    key = {name.lower() for name in target.table.shard_key}
-    moves = action is Action.UPDATE and any(value.column.lower() in key for value in values)
+    key = {fold(name) for name in target.table.shard_key}
+    moves = action is Action.UPDATE and any(fold(value.column) in key for value in values)
     columns = tuple(value.column for value in values)
     return ComputedStep(Step(number, action, columns, moves), tuple(values))
 
@@ -410,7 +410,7 @@ def _check_no_row_numbers(target: Target) -> None:
     That is one with RETURNING rowid, a reference to the whole target row, or a table column named rowid.
     """
     names = [column.name for column in target.table.columns]
-    if any(name.lower() == "rowid" for name in names):
+    if any(fold(name) == "rowid" for name in names):
         raise NotSupportedError(
             f'cannot identify rows of table "{target.table.name}" across shards because it has a column '
             "named rowid",
@@ -418,7 +418,7 @@ def _check_no_row_numbers(target: Target) -> None:
         )
     returned = significant(target.parts.returning.text) if target.parts.returning is not None else []
     if (target.table.is_distributed or target.table.placements[1:]) and any(
-        one.identifier.lower() == "rowid" for one in returned
+        fold(one.identifier) == "rowid" for one in returned
     ):
         raise NotSupportedError(
             "RETURNING rowid is not supported for a table with multiple shards",

@@ -27,7 +27,7 @@ from ...parser.insert import ConflictUpdate, InsertParts, parse_conflict
 from ...parser.mentions import keywords
 from ...parser.parameters import parameters_in
 from ...storage import duck
-from ...types import Parameters, quote_identifier
+from ...types import Parameters, fold, quote_identifier
 from .duplicate_keys import count_duplicates, report_duplicates
 from .keys.conflicts import delete_duplicates
 from .merge import run_merge
@@ -39,8 +39,8 @@ from .returning_order import in_order, without_mark
 def shard_key_conflict_update(table: Table, parts: InsertParts) -> ConflictUpdate | None:
     """Return an INSERT's ON CONFLICT DO UPDATE if it sets the shard key, and otherwise None."""
     conflict = parse_conflict(parts.tail)
-    key = {name.lower() for name in table.shard_key}
-    if conflict is None or not any(column.lower() in key for column in conflict.columns):
+    key = {fold(name) for name in table.shard_key}
+    if conflict is None or not any(fold(column) in key for column in conflict.columns):
         return None
     return conflict
 
@@ -75,8 +75,8 @@ def rewrite_partial_replace(
     """
     if parts.verb != "INSERT OR REPLACE INTO" or parts.columns is None:
         return parts
-    named = {name.lower() for name in parts.columns}
-    if all(name.lower() in named for name in volatile):
+    named = {fold(name) for name in parts.columns}
+    if all(fold(name) in named for name in volatile):
         return parts
     return as_update(parts, (), unique_columns(gateway, table))
 

@@ -20,7 +20,7 @@ from ...parser.lexer import Kind, significant
 from ...parser.parameters import check_parameters, parameters_in
 from ...parser.statement import Statement
 from ...storage import duck
-from ...types import Column, Parameters, quote_identifier, quote_string
+from ...types import Column, Parameters, fold, quote_identifier, quote_string
 from .input_rows import with_defaults
 from .insert import load_all
 from .job import Load
@@ -214,9 +214,9 @@ def names_in_file(connection: duck.Connection, file: str, options: Mapping[str, 
 
 def format_of(file: str, options: Mapping[str, str]) -> str:
     """Return the format from the options, or else from the file's extension. Raises NotSupportedError."""
-    kind = options.get("format", "").strip("'").lower()
+    kind = fold(options.get("format", "").strip("'"))
     if not kind:
-        bare = file.strip("'").lower().removesuffix(".gz").removesuffix(".zst")
+        bare = fold(file.strip("'")).removesuffix(".gz").removesuffix(".zst")
         kind = next((kind for ending, kind in _FORMATS_BY_EXTENSION.items() if bare.endswith(ending)), "csv")
     if kind not in ("csv", "json", "parquet"):
         raise NotSupportedError(

@@ -44,7 +44,7 @@ from ...planner.route import routers
 from ...planner.target_keys import target_ref
 from ...planner.unique_keys import ColumnComparison, matched_unique_key
 from ...storage import duck
-from ...types import Parameters
+from ...types import Parameters, fold
 from .computed_rows import Target, change_rows, target_of
 from .copy_from import run_copy
 from .insert import run_insert, values_shard
@@ -166,9 +166,9 @@ class PlannedChange:
     @property
     def places_rows(self) -> bool:
         """Return whether the write is a MERGE or sets the shard key, so rows may land on shards where none matched."""
-        key = {name.lower() for name in self.table.shard_key}
+        key = {fold(name) for name in self.table.shard_key}
         return self.parts.verb == "MERGE" or any(
-            column.lower() in key for clause in self.parts.clauses for column in clause.columns or ()
+            fold(column) in key for clause in self.parts.clauses for column in clause.columns or ()
         )
 
 
@@ -237,7 +237,7 @@ def _run_in_duckdb(
                 returning=statement.returning is not None,
             )
     except ProgrammingError as error:
-        known = {table.name.lower() for table in gateway.catalog.listed_tables()}
+        known = {fold(table.name) for table in gateway.catalog.listed_tables()}
         named = not known.isdisjoint(statement.identifiers)
         if error.sqlstate == "42601" or not named or statement.change is not None:
             raise
@@ -322,11 +322,11 @@ def planned_change(gateway: Gateway, statement: Statement, parameters: Parameter
 def _assigned(analysis: Analysis, parts: DmlParts) -> dict[str, Constant | None]:
     """Map each lowercase column that an UPDATE sets to its constant, or to None if the value is not constant."""
     constants = {
-        one.this.name.lower(): constant_of(one.expression)
+        fold(one.this.name): constant_of(one.expression)
         for one in analysis.root.expressions
         if isinstance(one, exp.EQ) and isinstance(one.this, exp.Column) and not one.this.table
     }
-    names = [column.lower() for clause in parts.clauses for column in clause.columns or ()]
+    names = [fold(column) for clause in parts.clauses for column in clause.columns or ()]
     return {name: constants.get(name) for name in names}
 
 
@@ -362,8 +362,8 @@ def _cross_shard_reason(
         if not all(ref.table.is_reference for ref in analysis.refs):
             return "a write to a reference table cannot read sharded tables locally"
         return None if is_replayable_write(gateway, target.table, analysis.text) else _NONDETERMINISTIC
-    key = {name.lower() for name in target.table.shard_key}
-    if any(column.lower() in key for clause in parts.clauses for column in clause.columns or ()):
+    key = {fold(name) for name in target.table.shard_key}
+    if any(fold(column) in key for clause in parts.clauses for column in clause.columns or ()):
         return _MOVES
     if not aligned([ref for ref in analysis.refs if not ref.table.is_reference], conditions):
         return "its rows depend on rows of other shards"

@@ -19,7 +19,7 @@ from ...parser.insert import parse_insert
 from ...parser.sequences import texts_advancing_sequences
 from ...parser.statement import Statement
 from ...parser.table_lists import single_table_statement
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from ..context import Context
 
 _EVENTS = {
@@ -46,7 +46,7 @@ class TableTriggers:
         known, found = self._known
         if known is not catalog:
             found = {}
-            for trigger in sorted(triggers_of(catalog), key=lambda one: one.parts.name.lower()):
+            for trigger in sorted(triggers_of(catalog), key=lambda one: fold(one.parts.name)):
                 found.setdefault(trigger.table[1:], []).append(trigger)
             self._known = (catalog, found)
         return found
@@ -158,7 +158,7 @@ def defers_returning(context: Context, event: Event) -> bool:
 def sequence_texts(context: Context, sql: str) -> list[str]:
     """Return the texts that advance a sequence, among `sql` and the permanent and temporary macros that it calls."""
     own = context.connections.transactions.definitions.temporary_texts
-    listed = {one.name.lower(): one.sql for one in context.gateway.catalog.definitions if one.kind == "MACRO"}
+    listed = {fold(one.name): one.sql for one in context.gateway.catalog.definitions if one.kind == "MACRO"}
     return texts_advancing_sequences(sql, listed | own)
 
 
@@ -175,7 +175,7 @@ def events_of(gateway: Gateway, statement: Statement) -> list[Event]:
     name, tag = _EVENTS[statement.kind]
     head, listed = statement.numbered.head_and_returning
     parts = statement.numbered.change if name in ("UPDATE", "DELETE") else None
-    columns = {column.lower() for column in parts.clauses[0].columns or ()} if parts else set()
+    columns = {fold(column) for column in parts.clauses[0].columns or ()} if parts else set()
     known = gateway.shared(TableTriggers).by_table()
     return [
         Event(
@@ -201,5 +201,5 @@ def _tables(gateway: Gateway, statement: Statement) -> list[Table]:
 def _fires(trigger: Trigger, event: str, columns: Collection[str]) -> bool:
     """Return whether an event fires a trigger. `columns` are those that an UPDATE sets."""
     listed = trigger.parts.columns
-    columns_match = not listed or any(column.lower() in columns for column in listed)
+    columns_match = not listed or any(fold(column) in columns for column in listed)
     return event == "MERGE" or (event == trigger.parts.event and columns_match)

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from ...parser.names import folded
 from ...storage import duck
+from ...types import fold
 from ..context import Context
 from .temporary import refresh_temporaries
 
@@ -16,8 +16,8 @@ def register_frame(context: Context, name: str, frame: object) -> None:
     refresh_temporaries(context)
     context.connections.transactions.check_usable()
     duck.register(context.connections.gateway, name, frame)
-    context.borrowed |= {folded(name)}
-    context.temporaries |= {folded(name)}
+    context.borrowed |= {fold(name)}
+    context.temporaries |= {fold(name)}
     _record_transaction(context)
 
 
@@ -25,8 +25,8 @@ def unregister_frame(context: Context, name: str) -> None:
     """Remove the temporary view over a DataFrame from the session. Raises errors.Error."""
     refresh_temporaries(context)
     duck.guarded(lambda: context.connections.gateway.unregister(name))
-    context.borrowed -= {folded(name)}
-    context.temporaries -= {folded(name)}
+    context.borrowed -= {fold(name)}
+    context.temporaries -= {fold(name)}
     _record_transaction(context)
 
 

@@ -22,7 +22,7 @@ from ...parser.reader import Reader
 from ...parser.sequences import may_advance_sequence, sequence_names
 from ...parser.statement import Statement
 from ...storage import duck
-from ...types import quote_identifier, quote_string
+from ...types import fold, quote_identifier, quote_string
 from .. import last_value
 from ..context import Context
 
@@ -85,8 +85,8 @@ def parse_values_list(
     is_default = reader.word(at - 1) == "DEFAULT"
     named = () if is_default else parts.columns
     omitted = omitted_serial_columns(described, named)
-    known = {one.column.name.lower(): one for one in described.insertable}
-    columns = described.insertable if named is None else [known.get(name.lower()) for name in named]
+    known = {fold(one.column.name): one for one in described.insertable}
+    columns = described.insertable if named is None else [known.get(fold(name)) for name in named]
     omitted += [one for one in random if one not in columns]
     spans = [[]] if is_default else _row_spans(reader, at + 1)
     if spans is None or parts.by_name or any(len(row) != len(columns) for row in spans):
@@ -200,9 +200,9 @@ def omitted_serial_columns(described: TableColumns, named: Sequence[str] | None)
     """Return the columns that an INSERT omits and whose defaults use a sequence. With `named` None, it omits none."""
     if named is None:
         return []
-    folded = {name.lower() for name in named}
+    folded = {fold(name) for name in named}
     return [
-        one for one in described.insertable if _uses_sequence(one) and one.column.name.lower() not in folded
+        one for one in described.insertable if _uses_sequence(one) and fold(one.column.name) not in folded
     ]
 
 

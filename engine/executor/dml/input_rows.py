@@ -19,7 +19,7 @@ from ...parser.insert import InsertParts
 from ...parser.parameters import parameters_in
 from ...parser.reader import Reader
 from ...storage import duck
-from ...types import Column, Parameters, quote_identifier
+from ...types import Column, Parameters, fold, quote_identifier
 
 STAGING = "__duckraft_staging"
 
@@ -68,15 +68,15 @@ def given_columns(
     if parts.columns is None:
         return [one.column for one in columns]
     named = [column_of(table, name) for name in parts.columns]
-    folded = {column.name.lower() for column in named}
-    key = {name.lower() for name in table.shard_key}
+    folded = {fold(column.name) for column in named}
+    key = {fold(name) for name in table.shard_key}
     resolves = parts.verb != "INSERT INTO" or parts.tail[:2].upper() == "ON"
     return named + [
         one.column
         for one in columns
-        if one.column.name.lower() not in folded
+        if fold(one.column.name) not in folded
         and (
-            one.column.name.lower() in key
+            fold(one.column.name) in key
             or one.column.name in volatile
             or (one.default is not None and not resolves)
         )
@@ -104,8 +104,8 @@ def with_defaults(given: Sequence[Column], count: int, columns: Sequence[Inserta
 def typed_rows(gateway: Gateway, parts: InsertParts) -> list[str] | None:
     """Return each VALUES row as a select list cast to the column types, or None if the rows do not fit the columns."""
     table = gateway.find_placed(parts.name)
-    known = {one.column.name.lower(): one for one in insertable_columns(gateway, table)} if table else {}
-    names, reader = [name.lower() for name in parts.columns or known], Reader(parts.body)
+    known = {fold(one.column.name): one for one in insertable_columns(gateway, table)} if table else {}
+    names, reader = [fold(name) for name in parts.columns or known], Reader(parts.body)
     rows = reader.rows((reader.find(0, "VALUES") or 0) + 1)
     if rows is None or not known.keys() >= set(names) or any(len(row) != len(names) for row in rows):
         return None

@@ -38,7 +38,7 @@ from ...planner.analysis import Analysis, analyse
 from ...planner.comparison import Constant, constant_of
 from ...sharding import SpreadStrategy
 from ...storage.rows import INPUT_ROWS
-from ...types import Column, Parameters, quote_identifier
+from ...types import Column, Parameters, fold, quote_identifier
 from ..queries.memory import single_stream_scans_for
 from .conflict import (
     as_update,
@@ -290,10 +290,10 @@ def pinned_values(
 
 def keys_of_values(table: Table, names: Sequence[str], values: exp.Values) -> PinnedRows | None:
     """Return the shard keys of VALUES rows that have the columns `names`, or None unless all are constants."""
-    folded = [name.lower() for name in names]
-    if not all(name.lower() in folded for name in table.shard_key):
+    folded = [fold(name) for name in names]
+    if not all(fold(name) in folded for name in table.shard_key):
         return None
-    places = [folded.index(name.lower()) for name in table.shard_key]
+    places = [folded.index(fold(name)) for name in table.shard_key]
     rows: list[list[Constant]] = []
     for row in values.expressions:
         if not isinstance(row, exp.Tuple) or len(row.expressions) != len(names):

@@ -15,9 +15,8 @@ from ...catalog.triggers import triggers_of
 from ...gateway.columns import insertable_columns
 from ...lazy import dataclass
 from ...parser.insert import InsertParts
-from ...parser.names import folded
 from ...storage.rows import INPUT_ROWS
-from ...types import Column, quote_identifier
+from ...types import Column, fold, quote_identifier
 from ..context import Context
 
 if TYPE_CHECKING:
@@ -59,10 +58,10 @@ class InsertTarget:
 def target_of(context: Context, parts: InsertParts) -> InsertTarget | None:
     """Return an INSERT's table and columns, or None if the table may be temporary or a name is invalid."""
     table = context.gateway.find_placed(parts.name)
-    if table is None or folded(table.name) in context.temporaries:
+    if table is None or fold(table.name) in context.temporaries:
         return None
-    known = {folded(one.column.name): one.column for one in insertable_columns(context.gateway, table)}
-    names = [folded(name) for name in parts.columns or known]
+    known = {fold(one.column.name): one.column for one in insertable_columns(context.gateway, table)}
+    names = [fold(name) for name in parts.columns or known]
     if len(known.keys() & names) != len(names):
         return None
     return InsertTarget(table, tuple(known[name] for name in names))
@@ -84,4 +83,4 @@ def multirow_inserts(head: str, rows: Sequence[Sequence[Any]], size: int) -> Ite
 def has_statement_trigger(context: Context, parts: InsertParts) -> bool:
     """Return whether a table of the INSERT's name has a statement-level trigger, which would notice batching."""
     triggers = triggers_of(context.gateway.catalog)
-    return any(one.table[2] == parts.name[-1].lower() and not one.parts.for_each_row for one in triggers)
+    return any(one.table[2] == fold(parts.name[-1]) and not one.parts.for_each_row for one in triggers)

@@ -23,7 +23,7 @@ from ...gateway.results.result import Result, columns_of
 from ...parser.dml import Action, Clause, Match, Star, parse_dml, relation_name
 from ...parser.reader import Piece
 from ...storage import duck
-from ...types import Parameters, quote_identifier
+from ...types import Parameters, fold, quote_identifier
 from .bare_names import SOURCE_ROW, qualifiers
 from .computed_rows import (
     Assignment,
@@ -209,8 +209,8 @@ def _source_row(connections: SessionConnections, target: Target, parameters: Par
     if not is_join or not (takes_all or f"{row}." in target.qualifiers.values()):
         return ""
     names = _source_columns(connections, target, parameters)
-    folded = [name.lower() for name in names]
-    once = [quote_identifier(name) for name in names if takes_all or folded.count(name.lower()) == 1]
+    folded = [fold(name) for name in names]
+    once = [quote_identifier(name) for name in names if takes_all or folded.count(fold(name)) == 1]
     return f", system.main.struct_pack({', '.join(once)}) AS {row}"
 
 

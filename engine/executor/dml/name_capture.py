@@ -14,7 +14,7 @@ from itertools import pairwise
 from ...parser.dml import Clause, DmlParts, Match, may_use_all_columns, relation_name
 from ...parser.lexer import significant
 from ...parser.reader import Piece
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from .volatility import calls_volatile_function
 
 
@@ -52,11 +52,9 @@ def with_one_side(
         lexemes = significant(piece.text)
         if side is None or not any(one.upper in ("SELECT", "FROM") for one in lexemes):
             return piece
-        bare = {
-            one.identifier.lower() for before, one in pairwise(lexemes[:1] + lexemes) if before.text != "."
-        }
-        of_both = bare.intersection(map(str.lower, source_columns()))
-        ambiguous = [column for column in columns if column.lower() in of_both]
+        bare = {fold(one.identifier) for before, one in pairwise(lexemes[:1] + lexemes) if before.text != "."}
+        of_both = bare.intersection(map(fold, source_columns()))
+        ambiguous = [column for column in columns if fold(column) in of_both]
         return _bind_to_columns(piece, side, ambiguous) if ambiguous else piece
 
     clauses = (

@@ -23,7 +23,7 @@ from ...planner.comparison import Comparison, Constant, Operator, is_comparable
 from ...sharding import UNDECIDED
 from ...sharding.key_types import KeyType
 from ...sharding.keys import types_of
-from ...types import Parameters
+from ...types import Parameters, fold
 
 MAX_KEYS = 64
 """A write with more keys than this is described only by its shards."""
@@ -76,7 +76,7 @@ class PinnedRows:
             choices = (
                 _choice(comparison, column.type)
                 for comparison in comparisons
-                if comparison.column.lower() == column.name.lower()
+                if fold(comparison.column) == fold(column.name)
             )
             choice = next((choice for choice in choices if choice is not None), None)
             if choice is None:
@@ -92,8 +92,8 @@ class PinnedRows:
         (before,) = self.rows
         after = list(before)
         for place, name in enumerate(self.table.shard_key):
-            if name.lower() in assigned:
-                constant = assigned[name.lower()]
+            if fold(name) in assigned:
+                constant = assigned[fold(name)]
                 if constant is None:
                     return None
                 after[place] = Choice((constant,), takes_null=True)

@@ -9,6 +9,7 @@ from ...catalog.model import Table
 from ...errors import DataError, Notice
 from ...gateway.connections import SessionConnections
 from ...storage import duck
+from ...types import fold
 
 _LINES = "duckraft_rejected_lines"
 _FILES = "duckraft_rejected_files"
@@ -19,7 +20,7 @@ _FALSE = frozenset({"false", "f", "0", "off", "no"})
 
 def is_on(option: str, value: str) -> bool:
     """Return the value of a Boolean option of COPY. Raises DataError."""
-    text = value.strip("'").lower()
+    text = fold(value.strip("'"))
     if text not in _TRUE | _FALSE:
         raise DataError(f"{option.upper()} requires a Boolean value", sqlstate="22023")
     return text in _TRUE
@@ -27,7 +28,7 @@ def is_on(option: str, value: str) -> bool:
 
 def with_rejects(kind: str, options: Mapping[str, str]) -> dict[str, str]:
     """Add the options that make DuckDB store skipped CSV lines, unless the user already stores them."""
-    ignores_errors = options.get("ignore_errors", "").strip("'").lower() in _TRUE
+    ignores_errors = fold(options.get("ignore_errors", "").strip("'")) in _TRUE
     is_stored = any(name == "store_rejects" or name.startswith("rejects_") for name in options)
     return (
         {**options, **_REJECT_OPTIONS}

@@ -14,12 +14,13 @@ from ...gateway.gateway import Gateway
 from ...parser.determinism import is_replayable, is_replayable_expression, without_clock_calls
 from ...parser.insert import parse_insert
 from ...parser.mentions import keywords
+from ...types import fold
 
 
 def user_defined_names(gateway: Gateway) -> frozenset[str]:
     """Return the folded names of user-defined macros and types, whose meaning may differ at replay."""
     kinds = ("MACRO", "TYPE")
-    return frozenset(known.name.lower() for known in gateway.catalog.definitions if known.kind in kinds)
+    return frozenset(fold(known.name) for known in gateway.catalog.definitions if known.kind in kinds)
 
 
 def is_replayable_write(gateway: Gateway, table: Table, text: str) -> bool:
@@ -35,7 +36,7 @@ def is_replayable_write(gateway: Gateway, table: Table, text: str) -> bool:
     parts = parse_insert(text) if volatile and "DEFAULT" not in words else None
     if parts is None or not parts.is_values or parts.by_name or parts.handles_conflicts:
         return not volatile
-    return parts.columns is None or {*map(str.lower, volatile)} <= {*map(str.lower, parts.columns)}
+    return parts.columns is None or {*map(fold, volatile)} <= {*map(fold, parts.columns)}
 
 
 def may_run_on_one_shard(gateway: Gateway, table: Table, text: str) -> bool:

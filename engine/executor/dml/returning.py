@@ -17,7 +17,7 @@ from ...gateway.results.row_source import ARROW_BATCH_ROWS
 from ...parser.lexer import Kind, significant
 from ...storage.returning import INEXACT, ReturnedArrow, as_arrow
 from ...storage.rows import without_views
-from ...types import Column, Row
+from ...types import Column, Row, fold
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -41,13 +41,13 @@ def wants_exact(wants: WantsArrow | None, sql: str, table: Table | None) -> Want
         return None
     if wants == query_start.exact_arrow:
         return as_arrow  # The rows go back into DuckDB on another node.
-    types = {column.name.lower(): column.type for column in table.columns} if table is not None else {}
+    types = {fold(column.name): column.type for column in table.columns} if table is not None else {}
     for lexeme in lexemes[starts[-1] + 1 :]:
         found: Sequence[str | None] = ()
         if lexeme.text == "*":
             found = list(types.values()) or [None]
         elif lexeme.kind in (Kind.WORD, Kind.QUOTED):
-            found = [types.get(lexeme.identifier.lower())]
+            found = [types.get(fold(lexeme.identifier))]
         if any(kind is None or INEXACT.search(kind) for kind in found):
             return wants  # An expression may have any type.
     return None

@@ -11,7 +11,7 @@ from ...errors import InternalError
 from ...gateway.gateway import Gateway
 from ...parser.dml import DmlParts, parse_dml
 from ...parser.insert import InsertParts, parse_insert
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from .input_rows import typed_rows
 
 _ROW = '"duckraft fired"'
@@ -30,9 +30,9 @@ def for_all_rows(gateway: Gateway, trigger: Trigger, rows: str) -> str:
         raise InternalError(f"could not parse the body of {trigger}")
     # Select the row as one column, plus those of its columns that a bare name in the body can refer to.
     own, fired = gateway.find_placed(deleted.target), gateway.find_placed(trigger.table[1:])
-    taken = {row, *(column.name.lower() for column in own.columns)} if own else {row}
+    taken = {row, *(fold(column.name) for column in own.columns)} if own else {row}
     columns = fired.columns if fired and deleted.source is None else ()
-    bare = "".join(f", {quote_identifier(one.name)}" for one in columns if one.name.lower() not in taken)
+    bare = "".join(f", {quote_identifier(one.name)}" for one in columns if fold(one.name) not in taken)
     return _delete(deleted, body, f"(SELECT {_ROW} AS {row}{bare} FROM {rows} AS {_ROW}) AS {_ROW}")
 
 

@@ -30,7 +30,7 @@ from ...parser.edits import Edit, edited
 from ...parser.lexer import significant
 from ...parser.reader import Piece
 from ...storage import duck
-from ...types import Column, Parameters, quote_identifier, quote_string
+from ...types import Column, Parameters, fold, quote_identifier, quote_string
 from .identity import Identity, match_join, old_name
 
 STEP = '"duckraft step"'
@@ -288,7 +288,7 @@ def _insert_moved_sql(change: StagedChange, shard: int, step: Step, source: str)
 
 def _as_update(piece: Piece) -> Piece:
     """Replace `merge_action` with 'UPDATE' in a piece of the RETURNING list."""
-    found = (one for one in significant(piece.text) if one.identifier.lower() == "merge_action")
+    found = (one for one in significant(piece.text) if fold(one.identifier) == "merge_action")
     return Piece(
         edited(piece.text, (Edit(one.start, one.end, quote_string(Action.UPDATE)) for one in found)), None
     )

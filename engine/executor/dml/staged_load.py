@@ -21,7 +21,7 @@ from ...monitoring.recorder import CHANGE, work
 from ...parser.parameters import parameters_in
 from ...sharding import SpreadStrategy
 from ...storage import duck
-from ...types import Column, Row, quote_identifier
+from ...types import Column, Row, fold, quote_identifier
 from .duplicate_keys import count_duplicates
 from .job import SHARD, Load, LoadResult, no_shard_error
 from .returning_order import hash_of, in_order, without_mark
@@ -101,7 +101,7 @@ def _input_order(job: Load) -> str:
 
     Another session may have turned off order preservation.
     """
-    is_ordered = job.returning and "rowid" not in (name.lower() for name in job.columns)
+    is_ordered = job.returning and "rowid" not in (fold(name) for name in job.columns)
     return " ORDER BY rowid ASC" if is_ordered else ""
 
 

@@ -18,7 +18,7 @@ from ...gateway.gateway import Gateway
 from ...parser.classify import StatementKind
 from ...parser.statement import Statement
 from ...storage import duck
-from ...types import Parameters
+from ...types import Parameters, fold_sql
 from .dml import planned_change, truncated_tables
 from .insert import pinned_values
 from .keys.differences import shard_key_condition
@@ -158,8 +158,8 @@ def _relations(gateway: Gateway) -> dict[tuple[str, str], frozenset[tuple[str, s
     with gateway.internal_connection(about_rows=False) as connection:
         found = duck.rows(
             connection,
-            "SELECT DISTINCT system.main.lower(schema_name), system.main.lower(table_name),"
-            " system.main.lower(referenced_table)"
+            f"SELECT DISTINCT {fold_sql('schema_name')}, {fold_sql('table_name')},"
+            f" {fold_sql('referenced_table')}"
             " FROM system.main.duckdb_constraints() WHERE constraint_type = 'FOREIGN KEY'",
         )
     linked: dict[tuple[str, str], set[tuple[str, str]]] = {}

@@ -18,13 +18,12 @@ from ...gateway.shards.definitions import all_table_ddl
 from ...parser.classify import ROW_WRITES, StatementKind
 from ...parser.lexer import Kind, significant
 from ...parser.mentions import identifiers
-from ...parser.names import folded
 from ...parser.references import ReferenceKind
 from ...parser.statement import Statement
 from ...parser.table_lists import split_by_table
 from ...storage import duck
 from ...storage.rows import INPUT_ROWS
-from ...types import Parameters, quote_identifier
+from ...types import Parameters, fold, quote_identifier
 from ..context import Context
 from ..queries.queries import stream
 
@@ -59,7 +58,7 @@ def record_temporaries(context: Context) -> None:
             "SELECT table_name FROM system.main.duckdb_tables() WHERE temporary"
             " UNION ALL SELECT view_name FROM system.main.duckdb_views() WHERE temporary AND NOT internal",
         )
-    context.temporaries = frozenset(folded(name) for (name,) in found) - {INPUT_ROWS}
+    context.temporaries = frozenset(fold(name) for (name,) in found) - {INPUT_ROWS}
     context.temporaries_recorded_in = context.connections.transactions.explicit
 
 
@@ -78,7 +77,7 @@ def shadows_table(context: Context, sql: str) -> bool:
     tables = {name for schema, name in (*catalog.tables, *catalog.grouped) if schema == "main"}
     shadowed = context.temporaries & tables
     return bool(shadowed) and any(
-        folded(lexeme.identifier) in shadowed
+        fold(lexeme.identifier) in shadowed
         for lexeme in significant(sql)
         if lexeme.kind in (Kind.WORD, Kind.QUOTED)
     )
@@ -93,8 +92,8 @@ def qualify_temporaries(context: Context, statement: Statement) -> Statement | N
     if statement.kind not in ROW_WRITES & _ANALYSED or targets_temporary(context, statement):
         return None
     for one in sorted(statement.references.names, key=lambda one: -one.start):
-        is_open = [part.lower() for part in one.name[:-1]] in ([], ["main"]) and not one.in_string
-        if one.sort is ReferenceKind.RELATION and is_open and folded(one.name[-1]) in context.temporaries:
+        is_open = [fold(part) for part in one.name[:-1]] in ([], ["main"]) and not one.in_string
+        if one.sort is ReferenceKind.RELATION and is_open and fold(one.name[-1]) in context.temporaries:
             sql = f"{sql[: one.start]}temp.main.{quote_identifier(one.name[-1])}{sql[one.end :]}"
     return statement.with_text(sql)
 
@@ -125,12 +124,12 @@ def check_shadows_no_table_macro(context: Context, statement: Statement) -> None
     if statement.object_kind not in ("MACRO", "FUNCTION"):
         return
     name = statement.name[-1]
-    if not context.gateway.has_macro(name.lower()):
+    if not context.gateway.has_macro(fold(name)):
         return
     with context.gateway.internal_connection(about_rows=False) as connection:
         texts = all_table_ddl(connection)
     for table, text in texts:
-        if name.lower() in identifiers(text):
+        if fold(name) in identifiers(text):
             raise NotSupportedError(
                 f'table "{table}" calls macro "{name}", which is hidden by a temporary macro in this session',
                 hint="Use a different name for the temporary macro.",
@@ -141,7 +140,7 @@ def targets_temporary(context: Context, statement: Statement) -> bool:
     """Return whether a statement's target is one of the session's temporary tables or views."""
     target = statement.target
     return target is not None and (
-        (len(target) == 1 and folded(target[0]) in context.temporaries) or target[0].lower() == "temp"
+        (len(target) == 1 and fold(target[0]) in context.temporaries) or fold(target[0]) == "temp"
     )
 
 

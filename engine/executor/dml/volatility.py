@@ -10,6 +10,7 @@ from collections.abc import Sequence
 
 from ...parser.lexer import Kind, Lexeme
 from ...parser.mentions import identifiers
+from ...types import fold
 
 _FUNCTIONS = frozenset(
     {
@@ -75,7 +76,7 @@ def volatile_call(lexemes: Sequence[Lexeme]) -> Lexeme | None:
     """Return the first lexeme that certainly calls a volatile or stable function, or None."""
     for index, lexeme in enumerate(lexemes):
         called = index + 1 < len(lexemes) and lexemes[index + 1].text == "("
-        if called and lexeme.identifier.lower() in _FUNCTIONS and lexeme.kind is not Kind.STRING:
+        if called and fold(lexeme.identifier) in _FUNCTIONS and lexeme.kind is not Kind.STRING:
             return lexeme
         if lexeme.upper in _WORDS:
             return lexeme

@@ -14,6 +14,7 @@ from ...access.privileges import Privilege
 from ...parser.mentions import calls_in_definition
 from ...parser.statement import Statement
 from ...storage import duck
+from ...types import fold
 from .object_checks import ObjectChecker
 from .uses import Name, Trace, unanalyzable_error, uses_of_expressions, uses_of_query
 
@@ -84,7 +85,7 @@ def temporary_view_texts(context: Context, name: str) -> list[str]:
         "SELECT view_name, sql FROM system.main.duckdb_views() WHERE temporary AND NOT internal",
     )
     # Compare in Python: DuckDB's `lower` folds different letters, and a missed view would go unchecked.
-    return [str(sql) for known, sql in rows if str(known).lower() == name.lower()]
+    return [str(sql) for known, sql in rows if fold(str(known)) == fold(name)]
 
 
 def schema_qualified(name: Name) -> Name:

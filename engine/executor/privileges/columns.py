@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Iterator, Set
 from typing import Any
 
 from ...parser.duckdb_tree import name_in
+from ...types import fold
 
 _Node = dict[str, Any]
 _SOURCES = ("from_table", "table", "table_ref", "using_clauses")
@@ -54,7 +55,7 @@ class ColumnSearch:
     def _in_query(self, node: _Node, outer: frozenset[str], *, is_direct: bool) -> bool:
         """Return whether a query node may read a hidden column, with its own aliases of the table in scope."""
         sources = [node, *_relations([node.get(key) for key in _SOURCES])]
-        own = {(one.get("alias") or self._table).lower() for one in sources if self._is_table(one)}
+        own = {fold(one.get("alias") or self._table) for one in sources if self._is_table(one)}
         is_direct = bool(own) or (is_direct and (node.get("from_table") or {}).get("type") == "EMPTY")
         return any(
             self.reads_hidden_column(part, outer)
@@ -65,7 +66,7 @@ class ColumnSearch:
 
     def _is_table(self, node: _Node) -> bool:
         """Return whether a node names the searched table, in whatever schema."""
-        return [part.lower() for part in name_in(node)[-1:]] == [self._table]
+        return [fold(part) for part in name_in(node)[-1:]] == [self._table]
 
     def _reads(self, node: _Node, aliases: frozenset[str], *, is_direct: bool) -> bool:
         """Return whether a node itself, such as a column, star, join or macro call, may read a hidden column."""
@@ -73,8 +74,8 @@ class ColumnSearch:
             case "COLUMN_REF":
                 return self._is_hidden(node["column_names"], aliases)
             case "STAR":
-                relation = (node.get("relation_name") or "").lower()
-                excluded = {"rowid", *map(str.lower, node.get("exclude_list") or ())}
+                relation = fold(node.get("relation_name") or "")
+                excluded = {"rowid", *map(fold, node.get("exclude_list") or ())}
                 covers = relation in aliases if relation else is_direct
                 return relation in self._hidden or (covers and not self._hidden <= excluded)
             case "POSITIONAL_REFERENCE":
@@ -85,7 +86,7 @@ class ColumnSearch:
                 return self._is_table(node) and bool(node.get("column_name_alias"))
         if node.get("function_name"):
             *receiver, function = name_in(node) or (node["function_name"],)  # `a.f()` may mean `f(a)`.
-            call = function.lower(), aliases, is_direct
+            call = fold(function), aliases, is_direct
             is_new, self._macros = call not in self._macros, self._macros | {call}
             bodies = list(self._macro_trees(call[0])) if is_new else []
             return self._is_hidden(receiver, aliases) or self.reads_hidden_column(
@@ -93,12 +94,12 @@ class ColumnSearch:
             )
         listed = (*(node.get("using_columns") or ()), *(node.get("indexed_columns") or ()))
         return is_direct and (
-            node.get("ref_type") == "NATURAL" or not self._hidden.isdisjoint(map(str.lower, listed))
+            node.get("ref_type") == "NATURAL" or not self._hidden.isdisjoint(map(fold, listed))
         )
 
     def _is_hidden(self, name: Iterable[str], aliases: frozenset[str]) -> bool:
         """Return whether a dotted name may mean a hidden column, a field of one, or the whole row."""
-        parts = [part.lower() for part in name]
+        parts = [fold(part) for part in name]
         if not parts or (len(parts) == 1 and parts[0] in self._visible):
             return False
         return parts[0] in self._hidden or any(

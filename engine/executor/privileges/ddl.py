@@ -9,10 +9,10 @@ from ...errors import Error, NotSupportedError, ProgrammingError
 from ...parser.bodies import enum_query
 from ...parser.classify import StatementKind
 from ...parser.mentions import calls_and_operators, referenced_tables
-from ...parser.names import folded
 from ...parser.on_commit import extract_on_commit
 from ...parser.statement import Statement
 from ...storage import duck
+from ...types import fold, fold_sql
 from .checker import Checker, schema_qualified
 from .refusals import denied
 from .uses import Name, query_of_view, unanalyzable_error, uses_of_query
@@ -52,7 +52,7 @@ def create_table(checker: Checker, statement: Statement) -> None:
 
 def _folded(name: Name) -> Name:
     """Return a name schema-qualified and case-folded, so that names can be compared."""
-    return tuple(map(folded, schema_qualified(name)))
+    return tuple(map(fold, schema_qualified(name)))
 
 
 def _check_references(checker: Checker, sql: str, own: Name) -> None:
@@ -64,9 +64,9 @@ def _check_references(checker: Checker, sql: str, own: Name) -> None:
 
 def _check_calls_no_macro(checker: Checker, sql: str) -> None:
     """Reject macros in a table definition: later users of the table would call whatever has replaced the macro."""
-    macros = {one.name.lower() for one in checker.context.gateway.catalog.definitions if one.kind == "MACRO"}
+    macros = {fold(one.name) for one in checker.context.gateway.catalog.definitions if one.kind == "MACRO"}
     for name in calls_and_operators(sql):
-        if name.lower() in macros:
+        if fold(name) in macros:
             raise denied(
                 f'must be superuser to use macro "{name}" in a table definition, because macros '
                 "can be replaced",
@@ -131,7 +131,7 @@ def _check_new_macro(checker: Checker, sql: str, name: Name) -> None:
         duck.begin(checker.connection)
         try:
             duck.execute(checker.connection, sql)
-            checker.object_checker.check_new_macro(name[-1].lower())
+            checker.object_checker.check_new_macro(fold(name[-1]))
         finally:
             duck.clean_up(checker.connection, "ROLLBACK")
 
@@ -189,7 +189,7 @@ def _check_index_owner(checker: Checker, statement: Statement) -> None:
     rows = duck.rows(
         checker.connection,
         "SELECT DISTINCT schema_name, table_name FROM system.main.duckdb_indexes()"
-        " WHERE system.main.lower(index_name) = system.main.lower($1)",
+        f" WHERE {fold_sql('index_name')} = {fold_sql('$1')}",
         [name[-1]],
     )
     rows += [table.key for table in checker.context.gateway.catalog.ready_tables() if table.index(name[-1])]

@@ -21,10 +21,10 @@ from ...parser.classify import StatementKind
 from ...parser.lexer import Kind, significant
 from ...parser.locks import without_row_locks
 from ...parser.mentions import first_parentheses
-from ...parser.names import folded
 from ...parser.show import parse_system_table_show
 from ...parser.statement import Statement
 from ...storage import duck
+from ...types import fold, fold_sql
 from .uses import (
     Call,
     Name,
@@ -49,11 +49,11 @@ _SECRET_SETTING = re.compile("secret|password|token|key|credential", re.IGNORECA
 _BEFORE_RELATIONS = frozenset({"FROM", "JOIN", "PIVOT", "UNPIVOT", "SUMMARIZE", "DESCRIBE", "TABLE", "USING"})
 _MACROS = (
     "SELECT function_type, macro_definition FROM system.main.duckdb_functions() WHERE NOT internal"
-    " AND macro_definition IS NOT NULL AND system.main.lower(function_name) = system.main.lower($1)"
+    f" AND macro_definition IS NOT NULL AND {fold_sql('function_name')} = {fold_sql('$1')}"
 )
 _TEMPORARY_VIEWS = (
     "SELECT sql FROM system.main.duckdb_views() WHERE temporary AND NOT internal"
-    " AND system.main.lower(view_name) = system.main.lower($1)"
+    f" AND {fold_sql('view_name')} = {fold_sql('$1')}"
 )
 
 
@@ -107,7 +107,7 @@ def _names_files(sql: str) -> bool:
     lexemes = significant(sql)
     for before, lexeme in pairwise(lexemes):
         is_name = lexeme.kind in (Kind.STRING, Kind.QUOTED)
-        if lexeme.identifier.lower() in FILE_READERS:
+        if fold(lexeme.identifier) in FILE_READERS:
             return True
         if (
             is_name
@@ -134,14 +134,14 @@ class _ExternalAccessSearch:
     def _is_file(self, name: Name) -> bool:
         """Return whether a relation name is a file path, or a view that accesses something outside the database."""
         gateway = self._context.gateway
-        if folded(name[-1]) in self._context.temporaries and name[:-1] in ((), ("temp",)):
+        if fold(name[-1]) in self._context.temporaries and name[:-1] in ((), ("temp",)):
             rows = duck.rows(self._context.connections.gateway, _TEMPORARY_VIEWS, [name[-1]])
             return self._is_first_visit(f"temp {name[-1]}") and any(
                 self._is_external_view(str(text)) for (text,) in rows
             )
         if gateway.is_elsewhere(name):
             return _FILE.search(name[-1]) is not None
-        schema, last = (part.lower() for part in gateway.schema_and_name(name))
+        schema, last = (fold(part) for part in gateway.schema_and_name(name))
         if (RELATION, schema, last) not in gateway.catalog.objects():
             return any(map(_FILE.search, name[:1] if len(name) == 1 else name[-1:]))
         views = (one for one in gateway.catalog.definitions if one.key == ("VIEW", schema, last))
@@ -155,7 +155,7 @@ class _ExternalAccessSearch:
 
     def _is_external_call(self, call: Call) -> bool:
         """Return whether a call may read files or secrets or needs a superuser, directly or through a macro."""
-        *qualifiers, last = (part.lower() for part in call.name)
+        *qualifiers, last = (fold(part) for part in call.name)
         if _INTERNAL_SCHEMAS.intersection(qualifiers):
             return False
         if self._context.has_own_macros or self._context.gateway.has_macro(last):

@@ -31,12 +31,11 @@ from ...gateway.participants.markers import NUMBERED
 from ...gateway.setting_macros import READER
 from ...gateway.shards.binding import ROWS_PREFIX
 from ...parser.lexer import significant
-from ...parser.names import folded as folded_name
 from ...parser.names import name_at
 from ...sharding import DirectoryStrategy, RangeStrategy
 from ...storage import duck
 from ...storage.rows import INPUT_ROWS
-from ...types import quote_identifier
+from ...types import fold, fold_sql, quote_identifier
 from .columns import ColumnSearch
 from .refusals import denied, denied_on, missing_table_error
 from .uses import Call, Name, Trace, Uses, query_of_view, uses_of_expressions, uses_of_query
@@ -134,8 +133,8 @@ class ObjectChecker:
 
     def _record_names(self, uses: Uses) -> None:
         """Record the names of the called functions and of the CTEs in the trace."""
-        self.trace.functions.update(call.name[-1].lower() for call in uses.calls)
-        self.trace.ctes.update(map(str.lower, uses.ctes))
+        self.trace.functions.update(fold(call.name[-1]) for call in uses.calls)
+        self.trace.ctes.update(map(fold, uses.ctes))
 
     def check_stored(self, uses: Uses) -> None:
         """Check the privileges for a view's or macro's body. A table with a file-like name also needs READ_FILES.
@@ -158,7 +157,7 @@ class ObjectChecker:
         """
         target = self.target(kind, name)
         is_hidden = self.is_temporary(name)
-        if is_hidden and not is_made and ("main", name[0].lower()) in self._gateway.catalog.tables:
+        if is_hidden and not is_made and ("main", fold(name[0])) in self._gateway.catalog.tables:
             return
         if target is None:
             self.elsewhere(name)
@@ -170,16 +169,14 @@ class ObjectChecker:
 
     def is_temporary(self, name: Name) -> bool:
         """Return whether both DuckDB and the planner resolve a name to a temporary table or view of the session."""
-        if len(name) != 1 or folded_name(name[0]) not in self._temporaries:
+        if len(name) != 1 or fold(name[0]) not in self._temporaries:
             return False
-        lower = name[0].lower()
-        return (
-            lower == folded_name(name[0]) or (RELATION, "main", lower) not in self._gateway.catalog.objects()
-        )
+        lower = fold(name[0])
+        return lower == fold(name[0]) or (RELATION, "main", lower) not in self._gateway.catalog.objects()
 
     def target(self, kind: str, name: Name) -> Object | None:
         """Return the (kind, schema, name) that a name denotes, existing or not, or None if in another database."""
-        folded = tuple(part.lower() for part in name)
+        folded = tuple(fold(part) for part in name)
         if kind == "SCHEMA":
             return (kind, "main", folded[-1]) if len(folded) == 1 or folded[0] == "memory" else None
         if folded[0] in ("temp", "system") and len(folded) > 1:
@@ -187,11 +184,11 @@ class ObjectChecker:
         if len(folded) > 1 and self._gateway.is_elsewhere(name):
             return None
         schema, last = self._gateway.schema_and_name(name)
-        return kind, schema.lower(), last.lower()
+        return kind, fold(schema), fold(last)
 
     def elsewhere(self, name: Name) -> None:
         """Require the file privileges for a name in an attached database. Allow `temp`, and refuse internal ones."""
-        first = name[0].lower()
+        first = fold(name[0])
         if first.startswith("duckraft") and first != "duckraft":
             raise denied(f'"{name[0]}" is internal to duckraft', hint="Refer to the table by its own name.")
         if first != "temp":
@@ -203,22 +200,20 @@ class ObjectChecker:
         if _may_become_file(name) and not self._has_relation(name):
             self._check_external(name, privilege)
             return
-        folded: Name = tuple(part.lower() for part in name)
+        folded: Name = tuple(fold(part) for part in name)
         if len(folded) > 1 and folded[0] == "memory":
             folded = folded[1:]
         if self.is_temporary(name):
-            self._check_temporary(folded_name(name[0]))
+            self._check_temporary(fold(name[0]))
             return
-        if len(name) == 2 and name[0].lower() == "main" and folded_name(name[1]) in self._temporaries:
-            self._check_temporary(
-                folded_name(name[1])
-            )  # In DuckDB, temporary objects are also in schema "main".
+        if len(name) == 2 and fold(name[0]) == "main" and fold(name[1]) in self._temporaries:
+            self._check_temporary(fold(name[1]))  # In DuckDB, temporary objects are also in schema "main".
         if len(folded) == 1 and folded[0] == INPUT_ROWS:
             return
         if self._is_temp_or_system(folded, privilege):
             return
         if len(folded) <= 2:
-            target = (RELATION, folded[0] if len(folded) == 2 else "main", name[-1].lower())
+            target = (RELATION, folded[0] if len(folded) == 2 else "main", fold(name[-1]))
             if target in self._gateway.catalog.objects():
                 if not self._principal.has_table_privilege(target, privilege):
                     self._check_columns(name, target, privilege, uses)
@@ -244,7 +239,7 @@ class ObjectChecker:
         )
         if not granted or table is None or uses is None or not uses.trees:
             raise error
-        others = {column.name.lower() for column in table.columns} - granted
+        others = {fold(column.name) for column in table.columns} - granted
         if privilege is TablePrivilege.SELECT:
             search = ColumnSearch(
                 target[2],
@@ -275,7 +270,7 @@ class ObjectChecker:
 
     def _has_relation(self, name: Name) -> bool:
         """Return whether DuckDB resolves a name to a relation for this session. Otherwise it looks for a file."""
-        *qualifiers, last = map(folded_name, name)
+        *qualifiers, last = map(fold, name)
         if qualifiers in ([], ["temp"], ["temp", "main"]) and last in self._temporaries:
             return True
         try:
@@ -354,10 +349,10 @@ class ObjectChecker:
     def uses_of_view(self, schema: str, sql: str) -> Uses:
         """Return what a view's definition uses. Unqualified names resolve to the view's schema if they exist there."""
         uses = uses_of_query(self._connection, query_of_view(sql))
-        place, objects = schema.lower(), self._gateway.catalog.objects()
+        place, objects = fold(schema), self._gateway.catalog.objects()
         if place != "main":
             uses.reads = {
-                (schema, *name) if len(name) == 1 and (RELATION, place, name[0].lower()) in objects else name
+                (schema, *name) if len(name) == 1 and (RELATION, place, fold(name[0])) in objects else name
                 for name in uses.reads
             }
         return uses
@@ -375,16 +370,16 @@ class ObjectChecker:
                 self.trace.relations.add(("", target, TablePrivilege.SELECT))
                 self._check_view(target)
         for call in uses.calls:
-            for inner, owner in self._macros(call.name[-1].lower()):
+            for inner, owner in self._macros(fold(call.name[-1])):
                 if not self._has_all_privileges(owner):
                     self._checker_for(owner).check(replace(inner, trees=[]))
-                elif self._is_first_visit("lent macro", call.name[-1].lower()):
+                elif self._is_first_visit("lent macro", fold(call.name[-1])):
                     self._check_superuser_view(inner)
 
     def _record_files(self, uses: Uses) -> None:
         """Record the files that the body of a view reads."""
         names = (name for name in uses.reads if _may_become_file(name) and not self._has_relation(name))
-        calls = (call.name for call in uses.calls if call.name[-1].lower() in FILE_READERS)
+        calls = (call.name for call in uses.calls if fold(call.name[-1]) in FILE_READERS)
         for name in (*names, *calls):
             self._is_first_visit("file", name)
 
@@ -409,13 +404,13 @@ class ObjectChecker:
 
     def _check_external(self, name: Name, privilege: TablePrivilege) -> None:
         """Require READ_FILES, or WRITE_FILES for a write, for a name that may be a file or an attached table."""
-        first = name[0].lower()
-        if first.startswith("duckraft") or name[-1].lower().startswith(ROWS_PREFIX):
+        first = fold(name[0])
+        if first.startswith("duckraft") or fold(name[-1]).startswith(ROWS_PREFIX):
             raise denied(f'"{name[0]}" is internal to duckraft', hint="Refer to the table by its own name.")
         needed = Privilege.READ_FILES if privilege is TablePrivilege.SELECT else Privilege.WRITE_FILES
         if not self._principal.may(needed):
             if len(name) == 2 and _PLAIN.fullmatch(name[1]) and self._gateway.has_schema(name[0]):
-                raise missing_table_error(name[1:] if name[0].lower() == "main" else name)
+                raise missing_table_error(name[1:] if fold(name[0]) == "main" else name)
             raise denied(
                 f'''"{".".join(name)}" is not a table in this database, and reading files requires '''
                 f"privilege {needed}",
@@ -431,13 +426,13 @@ class ObjectChecker:
         if (
             kind == "SHOW"
             and is_hidden_setting(name[-1])
-            and (RELATION, "main", name[-1].lower()) not in (self._gateway.catalog.objects())
+            and (RELATION, "main", fold(name[-1])) not in (self._gateway.catalog.objects())
         ):
             self.require(Privilege.MONITOR)
 
     def _check_call(self, call: Call) -> None:
         """Raise ProgrammingError unless the principal may call this function or macro with these arguments."""
-        *qualifiers, last = (part.lower() for part in call.name)
+        *qualifiers, last = (fold(part) for part in call.name)
         known = self._native.tables if call.is_table else self._native.scalars | SUPERUSER_SCALARS
         is_ours = (
             qualifiers[-1:] != []
@@ -504,7 +499,7 @@ class ObjectChecker:
         found = duck.rows(
             self._connection,
             "SELECT database_name, internal FROM system.main.duckdb_functions()"
-            " WHERE system.main.lower(function_name) = $1",
+            f" WHERE {fold_sql('function_name')} = $1",
             [name],
         )
         if any(database == "memory" and not internal for database, internal in found):
@@ -555,11 +550,11 @@ class ObjectChecker:
         """Return the objects used by each macro of this name in DuckDB, even an uncommitted one, and its owner."""
         found: list[tuple[Uses, str]] = []
         for known, text, function_type, schema in duck.rows(self._connection, _MACROS):
-            if str(known).lower() != name:
+            if fold(str(known)) != name:
                 continue
             is_table = function_type == "table_macro"
             analyze = uses_of_query if is_table else uses_of_expressions
-            target = ("MACRO TABLE" if is_table else "MACRO", str(schema).lower(), name)
+            target = ("MACRO TABLE" if is_table else "MACRO", fold(str(schema)), name)
             owner = self._gateway.catalog.access.owners.get(target, "")
             found.append((analyze(self._connection, str(text)), owner))
         return found
@@ -589,5 +584,5 @@ class ObjectChecker:
 
 def _may_become_file(name: Name) -> bool:
     """Return whether a name denotes a file when no relation has that name, as in `FROM notes.csv`."""
-    ending = name[-1].lower().partition("?")[0]  # DuckDB treats the rest as a URL's query string.
+    ending = fold(name[-1]).partition("?")[0]  # DuckDB treats the rest as a URL's query string.
     return any("." in part for part in name) or (len(name) > 1 and ending in _FILE_TYPES)

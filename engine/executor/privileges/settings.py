@@ -9,6 +9,7 @@ from ...parser.configuration import Configuration
 from ...parser.resharding import ALTER_VERBS, TASK_VERBS, Request, Verb
 from ...parser.statement import Statement
 from ...settings import SESSION_SETTINGS
+from ...types import fold
 from ..settings.security_settings import is_security_setting
 from .checker import Checker
 from .refusals import denied
@@ -113,4 +114,4 @@ def admin(checker: Checker, statement: Statement) -> None:
 def _is_default_restore_name(name: tuple[str, ...], table: tuple[str, ...]) -> bool:
     """Return whether a restored table is named `<table>_before`, optionally numbered, in the same schema."""
     is_same_schema = len(name) == 1 or name[:-1] == table[:-1]
-    return is_same_schema and name[-1].lower().rstrip("0123456789") == f"{table[-1].lower()}_before"
+    return is_same_schema and fold(name[-1]).rstrip("0123456789") == f"{fold(table[-1])}_before"

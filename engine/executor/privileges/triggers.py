@@ -19,6 +19,7 @@ from ...parser.dml import parse_dml
 from ...parser.statement import Statement
 from ...parser.triggers import TriggerParts
 from ...storage import duck
+from ...types import fold
 from .checker import Checker
 from .object_checks import ObjectChecker
 from .refusals import denied
@@ -103,7 +104,7 @@ def _check_not_shadowed(context: Context, trigger: Trigger) -> None:
     if not context.has_own_state and not context.temporaries:
         return
     own = {*context.temporaries, *(name for (name,) in duck.rows(context.connections.gateway, _TEMPORARY))}
-    hidden = {name.lower() for name in own} & {name for _, _, name in trigger.definition.needs}
+    hidden = {fold(name) for name in own} & {name for _, _, name in trigger.definition.needs}
     if hidden:
         raise NotSupportedError(
             f'a temporary object hides "{min(hidden)}", which a trigger uses',

@@ -18,10 +18,9 @@ from ...lazy import dataclass
 from ...parser.bodies import view_body
 from ...parser.dml import Action, DmlParts
 from ...parser.duckdb_tree import name_in, scoped_children
-from ...parser.names import folded
 from ...parser.reader import Piece
 from ...storage import duck
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 
 Name = tuple[str, ...]
 """A `Name` has the parts of a qualified name as they were written."""
@@ -141,7 +140,7 @@ def uses_of_merge(connection: duck.Connection, parts: DmlParts) -> Uses:
 
 def _assign(uses: Uses, table: Name, privilege: TablePrivilege, columns: Sequence[str] | None) -> None:
     """Record in `uses` that a write gives values to these columns of a table, or to all if none are listed."""
-    names: list[str | None] = [name.lower() for name in columns or ()]
+    names: list[str | None] = [fold(name) for name in columns or ()]
     uses.assigned.update((table, privilege, name) for name in names or [None])
 
 
@@ -186,7 +185,7 @@ def _walk(value: Any, tables: frozenset[str], uses: Uses) -> None:
     match kind:
         case "BASE_TABLE":
             name = _name(value)
-            if len(name) != 1 or folded(name[0]) not in tables:
+            if len(name) != 1 or fold(name[0]) not in tables:
                 uses.reads.add(name)
         case "SHOW_REF":
             if value.get("query") is None:
@@ -261,9 +260,9 @@ def _reads_existing_rows(part: Any, new: str = "") -> bool:
     if not isinstance(part, dict):
         return False
     if part.get("class") == "COLUMN_REF":
-        return not new or folded(str(part["column_names"][0])) != new
+        return not new or fold(str(part["column_names"][0])) != new
     receiver = name_in(part)[:-1] if part.get("function_name") else ()  # `a.f()` may mean `f(a)`.
-    if receiver and folded(receiver[0]) != new and receiver not in (("main",), ("system", "main")):
+    if receiver and fold(receiver[0]) != new and receiver not in (("main",), ("system", "main")):
         return True
     is_all = part.get("class") in ("STAR", "POSITIONAL_REFERENCE")
     return is_all or any(_reads_existing_rows(item, new) for item in part.values())

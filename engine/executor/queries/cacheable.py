@@ -17,8 +17,8 @@ from ...lazy import dataclass
 from ...parser.bodies import bodies
 from ...parser.determinism import GENERATORS, STABLE_FUNCTIONS
 from ...parser.duckdb_tree import name_in, scoped_children
-from ...parser.names import folded
 from ...storage import duck
+from ...types import fold
 
 _EXPRESSIONS = frozenset(
     {
@@ -154,7 +154,7 @@ class _Walk:
         elif kind == "BASE_TABLE":
             if b"'" in text[part["query_location"] :][: part["query_location_length"]]:
                 raise _NotCacheableError("it references a table or file by a string")
-            name = tuple(map(folded, name_in(part)))
+            name = tuple(map(fold, name_in(part)))
             if len(name) > 1 or name[0] not in ctes:
                 self._relation(name, schema)
         elif kind == "TABLE_FUNCTION":
@@ -171,15 +171,15 @@ class _Walk:
         if kind in ("FUNCTION", "WINDOW"):
             self._call(part, schema, is_source=False)
         elif kind == "PARAMETER":
-            self.parameters.add(folded(part["identifier"]))
-        elif kind == "COLUMN_REF" and _PSEUDO_COLUMN.fullmatch(word := folded(part["column_names"][-1])):
+            self.parameters.add(fold(part["identifier"]))
+        elif kind == "COLUMN_REF" and _PSEUDO_COLUMN.fullmatch(word := fold(part["column_names"][-1])):
             raise _NotCacheableError(f"it references {word}")
         elif kind == "TYPE" and _ZONED_TIME.search(part["type_name"]):
             raise _NotCacheableError("it uses TIME WITH TIME ZONE")
 
     def _call(self, part: dict[str, Any], schema: str, *, is_source: bool) -> None:
         """Walk the macros that a call may mean, and reject any other function not known to be deterministic."""
-        *qualifiers, name = tuple(map(folded, name_in(part))) or ("",)
+        *qualifiers, name = tuple(map(fold, name_in(part))) or ("",)
         kind = "MACRO TABLE" if is_source else "MACRO"
         # Include the macros of all schemas, because the qualifier may actually be the first argument.
         macros = [known for known in self._catalog.definitions if (known.kind, known.key[2]) == (kind, name)]

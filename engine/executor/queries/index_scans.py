@@ -11,7 +11,7 @@ from ...lazy import regex
 from ...parser.filtered_tables import FilteredTable, filtered_tables
 from ...parser.fingerprint import number_parameters
 from ...transactions.key_lookups import find_candidates
-from ...types import Parameters, quote_identifier
+from ...types import Parameters, fold, quote_identifier
 from ..context import Context
 
 _WHERE = regex(r"(?i)\bwhere\b")
@@ -73,7 +73,7 @@ def _shards(table: Table, shard: int | None) -> tuple[int, ...]:
 def _candidates(context: Context, read: FilteredTable, parameters: Parameters, shard: int | None) -> str:
     """Return SQL for the rows that a table's in-memory indexes find for its equality filters, or "" for a full scan."""
     transactions, table = context.connections.transactions, context.gateway.find_table(read.name)
-    if table is None or read.name[-1].lower() in context.temporaries:
+    if table is None or fold(read.name[-1]) in context.temporaries:
         return ""
     numbers = _shards(table, shard)
     maps = [transactions.shared.stores[number].key_maps for number in numbers]

@@ -24,7 +24,7 @@ from ...parser.parameters import parameters_in
 from ...parser.reader import Reader
 from ...sharding import UNDECIDED
 from ...sharding.keys import types_of
-from ...types import Parameters, quote_identifier
+from ...types import Parameters, fold, quote_identifier
 
 if TYPE_CHECKING:
     from sqlglot import exp
@@ -164,17 +164,17 @@ def _locked_tables(
     found: dict[int, tuple[TableRef, RowLock]] = {}
     for lock in locks:
         for name in lock.tables:
-            if name.lower() not in relations:
+            if fold(name) not in relations:
                 raise ProgrammingError(
                     f'relation "{name}" in FOR UPDATE clause not found in FROM clause',
                     sqlstate="42P01",
                     position=lock.position,
                 )
-        wanted = {name.lower() for name in lock.tables} or set(relations)
-        for name in wanted - {ref.name.lower() for ref in refs}:
+        wanted = {fold(name) for name in lock.tables} or set(relations)
+        for name in wanted - {fold(ref.name) for ref in refs}:
             _check_needs_no_locks(gateway, analysis.root, relations[name], lock)
         for ref in refs:
-            if ref.name.lower() not in wanted:
+            if fold(ref.name) not in wanted:
                 continue
             if _is_on_nullable_side(analysis.root, ref):
                 raise _unsupported_error("the nullable side of an outer join", lock)
@@ -189,7 +189,7 @@ def _relations(root: exp.Expr) -> dict[str, exp.Expr]:
     from_clause = root.args.get("from_")
     nodes = [from_clause.this] if from_clause is not None else []
     nodes += [join.this for join in root.args.get("joins") or []]
-    return {node.alias_or_name.lower(): node for node in nodes}
+    return {fold(node.alias_or_name): node for node in nodes}
 
 
 def _check_needs_no_locks(gateway: Gateway, root: exp.Expr, node: exp.Expr, lock: RowLock) -> None:
@@ -207,12 +207,12 @@ def _check_needs_no_locks(gateway: Gateway, root: exp.Expr, node: exp.Expr, lock
         return  # The relation is a table function.
     name = tuple(part.name for part in node.parts)
     with_clause = root.args.get("with_")
-    common = {cte.alias.lower() for cte in with_clause.expressions} if with_clause is not None else set()
-    if (len(name) == 1 and name[0].lower() in common) or gateway.is_elsewhere(name):
+    common = {fold(cte.alias) for cte in with_clause.expressions} if with_clause is not None else set()
+    if (len(name) == 1 and fold(name[0]) in common) or gateway.is_elsewhere(name):
         return
     if gateway.find_placed(name) is not None:
         raise _unsupported_error("a database-qualified table name", lock)
-    key = ("VIEW", *(part.lower() for part in gateway.schema_and_name(name)))
+    key = ("VIEW", *(fold(part) for part in gateway.schema_and_name(name)))
     if any(definition.key == key for definition in gateway.catalog.definitions):
         raise _unsupported_error("a view", lock)
 

@@ -27,7 +27,7 @@ from ...planner.distributed.expression_reader import CLOCK_FUNCTIONS
 from ...planner.distributed.operators import UnsupportedError
 from ...planner.plan import Plan
 from ...storage import duck
-from ...types import Parameters, quote_string
+from ...types import Parameters, fold, quote_string
 from ..context import Context
 from .sampling import Samples
 
@@ -88,7 +88,7 @@ class SessionEnvironment:
 
         Raises UnsupportedError if the planner cannot distribute this use of the table.
         """
-        database, key = name[0], (name[-2].lower(), name[-1].lower())
+        database, key = name[0], (fold(name[-2]), fold(name[-1]))
         shard = shard_of_database(database)
         if database != stub_tables.DATABASE and shard is None:
             return None

@@ -30,12 +30,11 @@ from ...gateway.results.row_source import BATCH_ROWS
 from ...lazy import dataclass
 from ...parser.consistency import Consistency
 from ...parser.fingerprint import fingerprint
-from ...parser.names import folded
 from ...parser.statement import Statement
 from ...parser.text_cache import MAX_CACHED_LENGTH
 from ...storage import duck, settings
 from ...transactions.transaction import State
-from ...types import Parameters
+from ...types import Parameters, fold
 from ..context import Context
 from ..used_tables import lock_queried
 from .cacheable import Reads, reads_of
@@ -172,7 +171,7 @@ def _cacheable_query(context: Context, sql: str, parameters: Parameters) -> _Cac
     if (sessions := context.group_sessions) is not None and (sessions.begun or sessions.reads_to_write):
         return "the transaction is open in replication groups"
     given = parameters if isinstance(parameters, Mapping) else range(1, len(parameters or ()) + 1)
-    if not reads.parameters <= {folded(str(name)) for name in given}:
+    if not reads.parameters <= {fold(str(name)) for name in given}:
         return "a parameter has no value and may refer to a variable"
     if not context.temporaries.isdisjoint(reads.names):
         return "it may read a temporary table"

@@ -11,7 +11,7 @@ from ...planner.explain import Values
 from ...planner.plan import Plan
 from ...planner.sort_advice import filters_in, suggested_key
 from ...storage import duck
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 
 _REPORTED_ROWS = 10_000
 _WASTEFUL_SHARE = 0.1
@@ -56,6 +56,6 @@ def _hint(catalog: Catalog, sql: str, table: Table, scan: TableScan) -> str | No
     if not key:
         return None
     name = ".".join(map(quote_identifier, (table.schema, table.name)))
-    if {one.name.lower() for one in key} == {one.name.lower() for one in table.sort_key[: len(key)]}:
+    if {fold(one.name) for one in key} == {fold(one.name) for one in table.sort_key[: len(key)]}:
         return f"OPTIMIZE TABLE {name} may let this query scan fewer rows"
     return f"ALTER TABLE {name} SET SORTED BY ({sort_key_text(key)}) may let this query scan fewer rows"

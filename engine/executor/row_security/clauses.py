@@ -9,6 +9,7 @@ from ...parser.locks import without_row_locks
 from ...parser.reader import Reader
 from ...parser.references import BEGINS_QUERY, ENDS_CLAUSE
 from ...storage import duck
+from ...types import fold
 from ..privileges.uses import uses_of_dml, uses_of_query
 
 MARKER = "'duckraft condition'"
@@ -89,7 +90,7 @@ def is_simple(connection: duck.Connection, sql: str, verb: str) -> bool:
         return False
     tables = [one for one in (node.get("table"), node.get("from_table")) if one]
     where = node.get("where_clause") or (node.get("set_info") or node).get("condition") or {}
-    aliases = [(one.get("alias") or "").lower() for one in (*tables, *node.get("select_list", ()))]
+    aliases = [fold(one.get("alias") or "") for one in (*tables, *node.get("select_list", ()))]
     return (
         not any(alias.startswith(_VALUE_FUNCTIONS) or alias == "user" for alias in aliases)
         and [one["type"] for one in tables] == ["BASE_TABLE"]

@@ -23,7 +23,7 @@ from ...parser.policies import ALL
 from ...parser.reader import Reader
 from ...parser.session_functions import CURRENT_USER, SESSION_USER, SessionValue, with_session_values
 from ...storage import duck
-from ...types import quote_string
+from ...types import fold, quote_string
 
 PREFIX = "duckraft_session_"
 """The names of the parameters begin with this."""
@@ -65,7 +65,7 @@ def applicable_conditions(
     if not permissive:
         return [Condition("false")]
     restrictive = [Condition(sql, policy.name) for policy, sql in found if not policy.is_permissive]
-    if any(sql.lower() == "true" for sql in permissive):
+    if any(fold(sql) == "true" for sql in permissive):
         return restrictive
     return [Condition(" OR ".join(f"({sql})" for sql in permissive)), *restrictive]
 
@@ -142,7 +142,7 @@ class SessionParameters:
             name = Reader(column)
             if name.end == 1 and (names := name.names(0, 1)) and (computed := self._computed(other)):
                 parameter = self._name(computed)
-                return Condition(f"{column} = ${parameter}", policy, (names[0].lower(), parameter))
+                return Condition(f"{column} = ${parameter}", policy, (fold(names[0]), parameter))
         return None
 
     def _computed(self, sql: str) -> _Computed | None:

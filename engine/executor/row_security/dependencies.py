@@ -8,6 +8,7 @@ from ...parser.alter import Action
 from ...parser.classify import StatementKind
 from ...parser.mentions import identifiers, references_in
 from ...parser.statement import Statement
+from ...types import fold
 from ..context import Context
 from ..dml.temporary import targets_temporary
 
@@ -30,7 +31,7 @@ def check_ddl(context: Context, statement: Statement) -> None:
         return
     names = statement.listed_names or [statement.target or ("",)]
     if statement.target_kind == "SCHEMA":
-        schemas = {name[-1].lower() for name in names}
+        schemas = {fold(name[-1]) for name in names}
         changed = {key[1:] for key in context.gateway.catalog.objects() if key[1] in schemas}
     else:
         changed = {_key(context, name) for name in names}
@@ -47,7 +48,7 @@ def check_ddl(context: Context, statement: Statement) -> None:
 def _key(context: Context, name: tuple[str, ...]) -> _Key:
     """Resolve a name to its lowercase (schema, name) pair."""
     schema, last = context.gateway.schema_and_name(name)
-    return schema.lower(), last.lower()
+    return fold(schema), fold(last)
 
 
 def _breaks(
@@ -63,9 +64,9 @@ def _breaks(
     alteration = statement.alteration
     if alteration.action is Action.RENAME:
         return is_used or (is_own and table[2] in words)
-    if alteration.renamed_column and words.isdisjoint(("select", "from", alteration.new_name.lower())):
+    if alteration.renamed_column and words.isdisjoint(("select", "from", fold(alteration.new_name))):
         return False  # The rename is applied to the policy as well.
     # A new name in the table of a subquery could capture a reference to the outer table.
     columns = {*alteration.path[:1], alteration.new_name, *(one.identifier for one in alteration.item[:1])}
-    is_named = alteration.action in _COLUMN_ACTIONS and not words.isdisjoint(map(str.lower, columns))
+    is_named = alteration.action in _COLUMN_ACTIONS and not words.isdisjoint(map(fold, columns))
     return is_named and (is_used or (is_own and alteration.action is not Action.ADD_COLUMN))

@@ -19,12 +19,11 @@ from ...gateway.gateway import Gateway
 from ...parser.bodies import qualified, view_query
 from ...parser.edits import with_parameters_replaced
 from ...parser.mentions import references_in
-from ...parser.names import folded
 from ...parser.references import Reference
 from ...parser.session_functions import with_session_values
 from ...parser.statement import Statement
 from ...storage import duck
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from ..context import Context
 from ..privileges.checker import temporary_view_texts
 from ..privileges.kinds import check_statement
@@ -57,9 +56,9 @@ def without_session_values(condition: str) -> str:
 
 def qualified_in(gateway: Gateway, sql: str, schema: str = "main") -> str:
     """Qualify the relations of a definition in a schema, so that the CTEs of a statement cannot hide them."""
-    objects, path = gateway.catalog.objects(), (schema.lower(), "main")
+    objects, path = gateway.catalog.objects(), (fold(schema), "main")
     return qualified(
-        sql, lambda name: next((one for one in path if (RELATION, one, name.lower()) in objects), "")
+        sql, lambda name: next((one for one in path if (RELATION, one, fold(name)) in objects), "")
     )
 
 
@@ -139,7 +138,7 @@ class Inspector:
         sql = without_session_values(condition)
         # A column that the table lacks would bind to one of the user's query.
         self._describe(f"SELECT 1 FROM {table_sql(table)} WHERE {sql}")
-        names = {table[2], *(one.name[-1].lower() for one in references_in(f"SELECT {sql}").names)}
+        names = {table[2], *(fold(one.name[-1]) for one in references_in(f"SELECT {sql}").names)}
         return self._body_trace(role, f"SELECT {sql}"), names
 
     def _check_not_shadowed(self, trace: Trace, names: set[str]) -> None:
@@ -147,7 +146,7 @@ class Inspector:
         context = self._context
         own = {*context.temporaries, *context.connections.transactions.definitions.temporary_texts}
         relations = {table[2] for _, table, _ in trace.relations}
-        hidden = {name.lower() for name in own} & (relations | names)
+        hidden = {fold(name) for name in own} & (relations | names)
         if self.calls_macro(trace):  # DuckDB binds a macro's body at the call site.
             hidden |= self._ctes & relations
         if hidden:
@@ -174,11 +173,11 @@ class Inspector:
         if self._is_temporary(name) or self._gateway.is_elsewhere(name):
             return None
         schema, last = self._gateway.schema_and_name(name)
-        return RELATION, schema.lower(), last.lower()
+        return RELATION, fold(schema), fold(last)
 
     def _is_temporary(self, name: Name) -> bool:
         """Return whether a name resolves to a temporary table or view of the session."""
-        return folded(name[-1]) in self._context.temporaries and (len(name) == 1 or name[0].lower() == "temp")
+        return fold(name[-1]) in self._context.temporaries and (len(name) == 1 or fold(name[0]) == "temp")
 
     def temporary_view(self, name: Name) -> str | None:
         """Return the query of the session's temporary view that a name means, unless it uses other temporaries."""
@@ -194,10 +193,10 @@ class Inspector:
 
     def macro(self, call: Reference) -> Definition | None:
         """Return the definition of the macro that is called, or None if the function is not a macro."""
-        if not self._gateway.has_macro(call.name[-1].lower()):
+        if not self._gateway.has_macro(fold(call.name[-1])):
             return None
         schema, name = ("main", *call.name)[-2:]
-        return self._definition("MACRO TABLE" if call.is_source else "MACRO", schema.lower(), name.lower())
+        return self._definition("MACRO TABLE" if call.is_source else "MACRO", fold(schema), fold(name))
 
     def _definition(self, *key: str) -> Definition | None:
         """Return the catalog's definition with this kind, schema and name, or None if there is none."""
@@ -219,4 +218,4 @@ class Inspector:
     def _describe(self, query: str) -> dict[str, str]:
         """Bind a query in DuckDB, and return its column types by lowercase name."""
         with self._gateway.internal_connection(about_rows=False) as connection:
-            return {name.lower(): kind for name, kind, *_ in duck.rows(connection, f"DESCRIBE {query}")}
+            return {fold(name): kind for name, kind, *_ in duck.rows(connection, f"DESCRIBE {query}")}

@@ -15,6 +15,7 @@ from ...parser.fingerprint import literal_value
 from ...parser.lexer import Kind, Lexeme, significant
 from ...sharding.key_types import UNDECIDED
 from ...sharding.keys import coerce
+from ...types import fold
 
 _BITS = {"TINYINT": 8, "SMALLINT": 16, "INTEGER": 32, "BIGINT": 64}
 _INTEGERS = {
@@ -63,11 +64,11 @@ def leakproof(condition: str, alias: str, types: Mapping[str, str]) -> Leakproof
     names to types.
     """
     lexemes = significant(condition)
-    if [one.identifier.lower() for one in lexemes[:2]] == [alias.lower(), "."]:
+    if [fold(one.identifier) for one in lexemes[:2]] == [fold(alias), "."]:
         lexemes = lexemes[2:]
     if len(lexemes) < 3 or lexemes[0].kind not in (Kind.WORD, Kind.QUOTED):
         return None
-    column_type = types.get(lexemes[0].identifier.lower())
+    column_type = types.get(fold(lexemes[0].identifier))
     words = [f"v{at}" if one.kind in _VALUES else one.upper or one.text for at, one in enumerate(lexemes)]
     found = _COMPARISON.fullmatch(" ".join(words[1:]))
     if column_type is None or found is None or words.count("INTERVAL") > _MAX_INTERVALS:

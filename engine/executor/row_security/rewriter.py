@@ -31,7 +31,7 @@ from ...parser.references import Reference, ReferenceKind
 from ...parser.statement import Statement
 from ...parser.writable_ctes import find_writable_ctes
 from ...storage.rows import INPUT_ROWS
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from ..privileges.uses import Trace
 from .clauses import MARKER, Clauses, clauses_of, may_be_simple
 from .conditions import Condition, SessionParameters, all_of, applicable_conditions
@@ -130,7 +130,7 @@ class Rewriter:
         else:
             commands = ("SELECT", "UPDATE") if trace.locks_rows else ("SELECT",)
             policy = all_of(one for each in commands for one in self.conditions(inspector.role, table, each))
-        if not (policy := _with_alias(policy, table[2], (clauses.alias or table[2]).lower())):
+        if not (policy := _with_alias(policy, table[2], fold(clauses.alias or table[2]))):
             return None
         self._verify(edited(text, [Edit(name.start, name.end, _BLANK_TARGET)]), None, table)
         safe, is_complete = self._leakproof(table, clauses)
@@ -243,7 +243,7 @@ def _with_alias(condition: str, table: str, alias: str) -> str:
     if alias == table:
         return condition
     reader = Reader(condition)
-    named = [at for at, one in enumerate(reader.lexemes) if one.identifier.lower() == table]
+    named = [at for at, one in enumerate(reader.lexemes) if fold(one.identifier) == table]
     if alias in identifiers(condition) or any(
         reader.symbol(at + 1) != "." or reader.symbol(at - 1) == "." for at in named
     ):
@@ -280,8 +280,8 @@ def _as_subquery(reader: Reader, name: Reference, end: int, clauses: Clauses, qu
 
 def _without_schema(reader: Reader, table: Reference) -> Iterator[Edit]:
     """Yield the edits that shorten `schema.table.column` to `table.column`, because a subquery has no schema."""
-    wanted = [("main", *table.name)[-2].lower(), ".", table.name[-1].lower(), "."]
-    names = [one.identifier.lower() for one in reader.lexemes]
+    wanted = [fold(("main", *table.name)[-2]), ".", fold(table.name[-1]), "."]
+    names = [fold(one.identifier) for one in reader.lexemes]
     for at, name in enumerate(names):
         if name == wanted[0] and names[at : at + 4] == wanted and names[at - 1] != ".":
             yield Edit(reader.lexemes[at].start, reader.lexemes[at + 2].start, "")

@@ -17,6 +17,7 @@ from ...parser.lexer import significant
 from ...parser.mentions import identifiers
 from ...parser.statement import Statement
 from ...parser.value_rows import parse_value_rows
+from ...types import fold
 from ..privileges.uses import Trace
 from .conditions import Condition, Value, all_of
 from .rewriter import Rewriter, unsupported
@@ -112,7 +113,7 @@ def _preserves_conditions(
     if parts is None or not new <= old:
         return False
     changed = {*(parts.clauses[0].columns or ()), *described_columns(gateway, table).generated, table.name}
-    return identifiers(" ".join(old)).isdisjoint(map(str.lower, changed))
+    return identifiers(" ".join(old)).isdisjoint(map(fold, changed))
 
 
 def listed_values(
@@ -128,10 +129,8 @@ def listed_values(
     if rows is None or table is None or {one[1:] for one in trace.protected} != {table.key}:
         return None
     (key,), insertable = trace.protected, described_columns(gateway, table).insertable
-    names = [name.lower() for name in rows.parts.columns or (one.column.name for one in insertable)]
-    exact = {
-        one.name.lower() for one in table.columns if one.type in ("INTEGER", "BIGINT", "VARCHAR", "UUID")
-    }
+    names = [fold(name) for name in rows.parts.columns or (one.column.name for one in insertable)]
+    exact = {fold(one.name) for one in table.columns if one.type in ("INTEGER", "BIGINT", "VARCHAR", "UUID")}
     conditions = rewriter.conditions(trace.role, key, "INSERT", is_new=True)
     found = []
     for one in conditions + (

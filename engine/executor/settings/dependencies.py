@@ -15,7 +15,7 @@ from ...gateway.mentions import Mention
 from ...gateway.results.result import Result
 from ...parser.classify import StatementKind
 from ...parser.statement import Statement
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from ..context import Context
 from ..dml.subtransactions import atomic_block
 from . import emulated_settings
@@ -51,7 +51,7 @@ def run_checking_dependents(context: Context, statement: Statement, run: Callabl
     if not (is_drop or is_alter) or sort is None or statement.is_temporary:
         return run()
     names = statement.listed_names or ([statement.target] if statement.target else [])
-    names = [name for name in names if len(name) > 1 or name[0].lower() not in context.temporaries]
+    names = [name for name in names if len(name) > 1 or fold(name[0]) not in context.temporaries]
     dependents = _dependents(context, {_key(context, sort, name, "main") for name in names})
     if not dependents:
         return run()
@@ -108,9 +108,9 @@ def _resolve(context: Context, mention: Mention, schema: str) -> _Key:
 def _key(context: Context, sort: str, name: tuple[str, ...], schema: str) -> _Key:
     """Return the lowercase (kind, schema, name) key of a name, using `schema` if it is unqualified."""
     if context.gateway.is_elsewhere(name):
-        return sort, "", ".".join(name).lower()
+        return sort, "", fold(".".join(name))
     schema, last = context.gateway.schema_and_name(name) if len(name) > 1 else (schema, name[0])
-    return sort, schema.lower(), last.lower()
+    return sort, fold(schema), fold(last)
 
 
 def _key_of(definition: Definition) -> _Key:

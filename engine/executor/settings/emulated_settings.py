@@ -15,7 +15,7 @@ from ...gateway.user_catalog import EMULATED_SETTINGS_VARIABLE, SEARCHED
 from ...lazy import dataclass
 from ...parser.search_path import SearchPath, names_in_path
 from ...storage import duck
-from ...types import quote_string
+from ...types import fold, quote_string
 from ..context import Context
 from .setting_classes import ALIASES, WITHOUT_EFFECT, canonical
 
@@ -106,7 +106,7 @@ def publish(context: Context) -> None:
     shown = {name: value.text for name, value in values(context).items()}
     shown |= {"search_path": str(path), "schema": path.current.schema}
     if context.search_path is not None:
-        shown[SEARCHED] = ",".join(place.schema.lower() for place in path.searched)
+        shown[SEARCHED] = ",".join(fold(place.schema) for place in path.searched)
     sql = f"SET VARIABLE {EMULATED_SETTINGS_VARIABLE} = CAST($1 AS MAP(VARCHAR, VARCHAR))"
     duck.execute(context.connections.gateway, sql, [shown])
     context.connections.apply_to_shards(EMULATED_SETTINGS_VARIABLE, sql, [shown])
@@ -120,7 +120,7 @@ def check_unlocked(context: Context, name: str) -> None:
     if not is_on(context, "lock_configuration") or context.client.node or name in _NEVER_LOCKED:
         return
     allowed = values(context).get("allowed_configs", Value("[]")).text[1:-1]
-    names = {canonical(one.lower()) for one, *_ in names_in_path(allowed)}
+    names = {canonical(fold(one)) for one, *_ in names_in_path(allowed)}
     if canonical(name) not in names - {"lock_configuration", "allowed_configs"}:
         raise DataError(
             f'Cannot change configuration option "{name}" - the configuration has been locked',

@@ -11,11 +11,10 @@ from collections.abc import Callable
 from ...errors import NotSupportedError
 from ...gateway.results.result import Result
 from ...parser.dialect import Dialect
-from ...parser.names import folded
 from ...parser.on_commit import DELETE_ROWS, DROP, extract_on_commit
 from ...parser.statement import Statement
 from ...storage import duck
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from ..context import Context
 from ..dml.temporary import record_temporaries
 
@@ -34,7 +33,7 @@ def create(context: Context, statement: Statement, run: Callable[[Statement], Re
             "ON COMMIT DELETE ROWS is only supported in the PostgreSQL dialect",
             hint="SET dialect = 'postgresql' first, or use ON COMMIT DROP.",
         )
-    name = folded(statement.name[-1])
+    name = fold(statement.name[-1])
     exists = statement.if_exists and name in context.temporaries
     result = run(statement.with_text(sql))
     if not exists:

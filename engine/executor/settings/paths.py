@@ -13,6 +13,7 @@ from ...parser.names import name_at
 from ...parser.search_path import MAIN, PathEntry, SearchPath, names_in_path
 from ...parser.statement import Statement
 from ...storage import duck
+from ...types import fold
 from ..context import Context
 from . import emulated_settings
 from .duckdb_settings import assigned_value
@@ -43,10 +44,10 @@ def set_path(context: Context, parsed: Configuration) -> None:
         f"SELECT database_name, schema_name FROM {LISTS}.duckdb_schemas() UNION ALL SELECT $1, 'duckraft'",
         [HOME],
     )
-    schemas = {(database.lower(), schema.lower()) for database, schema in listed}
+    schemas = {(fold(database), fold(schema)) for database, schema in listed}
     current = (context.search_path or SearchPath()).current.database
     entries = tuple(_resolve_entry(one, current, schemas) for one in names)
-    if not is_list and entries[0].database.lower() in _INTERNAL:
+    if not is_list and fold(entries[0].database) in _INTERNAL:
         raise ProgrammingError(
             f'SET schema cannot be set to internal schema "{entries[0].database}"', sqlstate="3F000"
         )
@@ -64,8 +65,8 @@ def leave_dropped_schema(context: Context, statement: Statement) -> None:
     path = context.search_path
     if path is None or not path.ends_in_main or statement.object_kind != "SCHEMA":
         return
-    *database, schema = (part.lower() for part in statement.name)
-    if (database or [HOME], schema) == ([path.current.database.lower() or HOME], path.current.schema.lower()):
+    *database, schema = (fold(part) for part in statement.name)
+    if (database or [HOME], schema) == ([fold(path.current.database) or HOME], fold(path.current.schema)):
         store_path(context, SearchPath((PathEntry(path.current.database, MAIN),)))
 
 
@@ -73,12 +74,7 @@ def check_is_not_current(context: Context, statement: Statement) -> None:
     """Raise ProgrammingError for a DETACH of the session's current database."""
     path = context.search_path
     name = "".join(statement.operands[-1:])
-    if (
-        path is not None
-        and statement.verb == "DETACH"
-        and name
-        and name.lower() == path.current.database.lower()
-    ):
+    if path is not None and statement.verb == "DETACH" and name and fold(name) == fold(path.current.database):
         raise ProgrammingError(
             f'Cannot detach database "{name}" because it is the default database.',
             sqlstate="42000",
@@ -101,8 +97,8 @@ def _resolve_entry(name: tuple[str, ...], current: str, schemas: set[tuple[str, 
     else:
         candidates = [PathEntry(*name)] if len(name) == 2 else []
     for entry in candidates:
-        is_builtin = entry.schema.lower() in ("pg_catalog", "information_schema")
-        if is_builtin or ((entry.database or HOME).lower(), entry.schema.lower()) in schemas:
+        is_builtin = fold(entry.schema) in ("pg_catalog", "information_schema")
+        if is_builtin or (fold(entry.database or HOME), fold(entry.schema)) in schemas:
             return entry
     raise ProgrammingError(
         f'No catalog + schema named "{".".join(name)}" found.',

@@ -11,6 +11,7 @@ from dataclasses import field
 from typing import TYPE_CHECKING, Any, Protocol, Self
 
 from ...lazy import dataclass
+from ...types import fold
 
 if TYPE_CHECKING:
     from .transactions import SessionTransactions
@@ -53,7 +54,7 @@ class DeferredChecks:
 
     def defers(self, check: Check) -> bool:
         """Return whether a constraint check waits until COMMIT under these SET CONSTRAINTS modes."""
-        return check.is_deferred(requested=self.modes.get(check.name.lower(), self.modes.get("")))
+        return check.is_deferred(requested=self.modes.get(fold(check.name), self.modes.get("")))
 
 
 _INITIAL_STATE = DeferredChecks()

@@ -10,6 +10,7 @@ import re
 from collections.abc import Callable, Iterable
 
 from ...catalog.model import Catalog, Table
+from ...types import fold
 
 _READING = ("VIEW", "MACRO", "MACRO TABLE")
 _DYNAMIC_SQL = re.compile(r"\bquery|serialized_sql")
@@ -26,10 +27,10 @@ def reachable_tables(text: str, catalog: Catalog, tables: Iterable[Table]) -> li
 
 def name_matcher(text: str, catalog: Catalog) -> Callable[[str], bool]:
     """Return a predicate for whether the SQL may use a name, directly or through the catalog's views and macros."""
-    sql = text.lower()
+    sql = fold(text)
     waiting = [definition for definition in catalog.definitions if definition.kind in _READING]
     while found := [definition for definition in waiting if _may_contain(sql, definition.name)]:
-        sql = "\n".join([sql, *(definition.sql.lower() for definition in found)])
+        sql = "\n".join([sql, *(fold(definition.sql) for definition in found)])
         waiting = [definition for definition in waiting if definition not in found]
     everything = _DYNAMIC_SQL.search(sql) is not None
     return lambda name: everything or _may_contain(sql, name)
@@ -39,6 +40,6 @@ def _may_contain(sql: str, name: str) -> bool:
     """Return whether lowercase SQL may contain a name."""
     if not _PLAIN.fullmatch(name):
         return True
-    name = name.lower()
+    name = fold(name)
     # Try a substring search first: a catalog may have ten thousand names, and each pattern must be compiled.
     return name in sql and re.search(rf"(?<!\w){re.escape(name)}(?!\w)", sql) is not None

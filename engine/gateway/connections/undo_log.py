@@ -16,14 +16,14 @@ from ... import interruption
 from ...errors import Error
 from ...lazy import dataclass
 from ...storage import duck
-from ...types import quote_identifier
+from ...types import fold, fold_sql, quote_identifier
 from ..shards.definitions import defaults_and_generated
 
 KINDS = ("TABLE", "VIEW", "SEQUENCE")
 INTERNAL_PREFIXES = ("duckraft_", "__duckraft_")
 """These prefixes mark the internal tables that a statement creates and drops itself."""
 
-_NAMED = "system.main.lower(name) = system.main.lower(?)"
+_NAMED = f"{fold_sql('name')} = {fold_sql('?')}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,11 +61,11 @@ class UndoLog:
         for *place, _, oid in () if before is None else _find_objects(connection, kind, _NAMED, name):
             if tuple(place) not in (before or ()):
                 self._changes.append(_Change(kind, oid))
-                self._saved.update([name.lower()] if place[0] == "temp" else [])
+                self._saved.update([fold(name)] if place[0] == "temp" else [])
 
     def save_rows(self, connection: duck.Connection, name: str) -> None:
         """Save the rows of a temporary table that is about to be written. Raises errors.Error."""
-        if name.lower() in self._saved or name.startswith(INTERNAL_PREFIXES):
+        if fold(name) in self._saved or name.startswith(INTERNAL_PREFIXES):
             return
         for *place, oid in _find_objects(connection, "TABLE", f"temporary AND {_NAMED}", name):
             table, copy = _qualified_name(place), f"temp.__duckraft_before_{len(self._changes)}"
@@ -73,7 +73,7 @@ class UndoLog:
             names = ", ".join(quote_identifier(column) for column in defaults if column not in generated)
             duck.execute(connection, f"CREATE OR REPLACE TEMP TABLE {copy} AS SELECT {names} FROM {table}")
             self._changes.append(_Change("TABLE", oid, copy))
-        self._saved.add(name.lower())
+        self._saved.add(fold(name))
 
     def undo(self, connection: duck.Connection, mark: int = 0) -> None:
         """Drop the temporary or attached objects created since a mark, and restore the rows of temporary tables.

@@ -20,7 +20,7 @@ from ...parser.mentions import identifiers
 from ...sharding import UNDECIDED
 from ...sharding.keys import coerce
 from ...storage import duck
-from ...types import INTEGER_TYPES, quote_identifier
+from ...types import INTEGER_TYPES, fold, quote_identifier
 from ..collations import Collations
 from ..shards.definitions import defaults_and_generated
 from ..shards.stub_tables import defining_table
@@ -193,7 +193,7 @@ class RowChange:
         if self.sets is None:
             return True
         return not self.sets.isdisjoint(key.reads) or any(
-            name.lower() in self.sets for name in key.table.shard_key
+            fold(name) in self.sets for name in key.table.shard_key
         )
 
 
@@ -311,13 +311,13 @@ def bind_foreign_key(gateway: Gateway, child: Table, key: ForeignKey, parent: Ta
 
 def key_of(gateway: Gateway, table: Table, columns: Sequence[str]) -> Key:
     """Return a `Key` with the SQL, types and collation needed to find rows by these columns. Raises errors.Error."""
-    known = {column.name.lower(): column.type for column in table.columns}
+    known = {fold(column.name): column.type for column in table.columns}
     for name in columns:
-        if name.lower() not in known:
+        if fold(name) not in known:
             raise ProgrammingError(
                 f'Table "{table.name}" does not have a column with name "{name}"', sqlstate="42703"
             )
-    types = tuple(known[name.lower()] for name in columns)
+    types = tuple(known[fold(name)] for name in columns)
     is_collated = "VARCHAR" in types and Collations(gateway.internal_connection).has(table)
     parts = tuple(map(quote_identifier, columns))
     return Key(
@@ -334,24 +334,24 @@ def key_of(gateway: Gateway, table: Table, columns: Sequence[str]) -> Key:
 def shard_key_of(table: Table) -> Key:
     """Return a `Key` for a table's shard key, which has no collation and is not generated."""
     names, types = table.shard_key, tuple(column.type for column in table.strategy.key)
-    reads = frozenset(map(str.lower, names))
+    reads = frozenset(map(fold, names))
     return Key(table, names, tuple(map(quote_identifier, names)), types, "", reads, is_collated=False)
 
 
 def columns_in(table: Table, key: UniqueKey) -> set[str]:
     """Return the folded names of the columns that a unique key may reference."""
     words = {name for text in (*key.parts, key.condition) for name in identifiers(text)}
-    return words & {column.name.lower() for column in table.columns}
+    return words & {fold(column.name) for column in table.columns}
 
 
 def _reads(gateway: Gateway, table: Table, columns: Iterable[str]) -> frozenset[str]:
     """Return the folded names of these columns, or of all columns if one of them is generated."""
-    names = frozenset(name.lower() for name in columns)
+    names = frozenset(fold(name) for name in columns)
     with gateway.internal_connection(about_rows=False) as connection:
         _, generated = defaults_and_generated(connection, defining_table(table))
-    if names.isdisjoint(name.lower() for name in generated):
+    if names.isdisjoint(fold(name) for name in generated):
         return names
-    return frozenset(column.name.lower() for column in table.columns)
+    return frozenset(fold(column.name) for column in table.columns)
 
 
 def _placed(gateway: Gateway, table: Table) -> Table:

@@ -17,7 +17,7 @@ from ...errors import NoShardError
 from ...sharding import UNDECIDED
 from ...sharding.keys import coerce
 from ...storage import duck
-from ...types import Parameters, Row
+from ...types import Parameters, Row, fold
 from ..participants.interface import Mark, Participant, Scan, Scans
 from ..participants.lookup import participant_of
 from .enforced_keys import Key, Value
@@ -167,12 +167,12 @@ def all_shards(table: Table) -> range:
 
 def shards_of(key: Key, values: Collection[Value] | None) -> Collection[int]:
     """Return the shards that can have these values: all for None, or if the key does not contain the shard key."""
-    table, names = key.table, [name.lower() for name in key.columns]
-    if values is None or not table.shard_key or not all(name.lower() in names for name in table.shard_key):
+    table, names = key.table, [fold(name) for name in key.columns]
+    if values is None or not table.shard_key or not all(fold(name) in names for name in table.shard_key):
         return all_shards(table)
     found: set[int] = set()
     for value in values:
-        placing = tuple(coerce(value[names.index(one.name.lower())], one.type) for one in table.strategy.key)
+        placing = tuple(coerce(value[names.index(fold(one.name))], one.type) for one in table.strategy.key)
         if UNDECIDED in placing:
             return all_shards(table)
         try:

@@ -14,7 +14,7 @@ from ...parser.insert import InsertParts, parse_insert
 from ...parser.lexer import significant
 from ...parser.reader import Reader
 from ...storage.operations import Operation
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 
 _VERBS = ("INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE")
 
@@ -116,4 +116,4 @@ def _may_default(parts: InsertParts, conflicts: Conflicts) -> bool:
         return False
     if parts.by_name or any(lexeme.upper == "DEFAULT" for lexeme in significant(parts.body)):
         return True
-    return parts.columns is not None and not conflicts.with_defaults <= {*map(str.lower, parts.columns)}
+    return parts.columns is not None and not conflicts.with_defaults <= {*map(fold, parts.columns)}

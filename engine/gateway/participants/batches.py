@@ -32,7 +32,7 @@ from ...transactions.locks import Mode
 from ...transactions.mapped_keys import as_uint64, mapped_key
 from ...transactions.transactions import note_append, rows_of
 from ...transactions.write_set import Batches
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from ..columns import described_columns
 from ..shards.definitions import nullable_columns, table_ddl
 from ..shards.names import table_on
@@ -64,7 +64,7 @@ class LocalBatch:
         self._table = table = write.table
         self._upsert, self._is_upsert = upsert, upsert is not None
         self._types = types_of(table.strategy.key) if table.shard_key else ()
-        given = {column.name.lower() for column in write.columns}
+        given = {fold(column.name) for column in write.columns}
         keys = [mapped_key(table, key) for key in table.local_keys]
         self._unique = [key for key in keys if given.issuperset(key.columns)]  # The other columns are NULL.
         self._hashes: dict[int, list[list[Words]]] = {}
@@ -77,14 +77,14 @@ class LocalBatch:
         if not (self._types or self._unique) or self._rows > MAX_LOCKED_ROWS:
             return batch
         connect = self._transactions.shared.stores[self._table.shard_numbers[0]].key_maps.connect
-        named = {one.name.lower(): batch.column(at) for at, one in enumerate(self._write.columns)}
+        named = {fold(one.name): batch.column(at) for at, one in enumerate(self._write.columns)}
         unique = [[named[name] for name in key.columns] for key in self._unique]
         if (
             all(kind.name in TYPES for kind in self._types)
             and all(TYPES.issuperset(key.types) and is_computable(key, connect) for key in self._unique)
             and not any(column.null_count for columns in unique for column in columns)
         ):
-            shard_key = [named[name.lower()] for name in self._table.shard_key]
+            shard_key = [named[fold(name)] for name in self._table.shard_key]
             self._record_hashes(batch.column(-1), shard_key, map(hash_columns, self._unique, unique))
         else:
             with connect() as connection:
@@ -320,6 +320,6 @@ class _BufferedTables:
                 return None
             nullable = nullable_columns(connection, table)
         return _Buffered(
-            [one.name for one in table.columns if one.name.lower() not in nullable],
+            [one.name for one in table.columns if fold(one.name) not in nullable],
             {one.column.name for one in described.insertable if one.default is not None},
         )

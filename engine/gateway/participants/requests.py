@@ -18,7 +18,7 @@ from ...sharding.keys import types_of
 from ...storage.value_codec import read_value, write_value
 from ...transactions.key_locks import Purpose, Value, ValueLock
 from ...transactions.locks import Mode
-from ...types import Column, Parameters, Row
+from ...types import Column, Parameters, Row, fold
 from ..connections.locked_rows import Key, LockedRows, lock_order
 from ..connections.row_transfer import describe_query
 from ..connections.table_locks import Uses
@@ -62,7 +62,7 @@ def answer(gateway: Gateway, connections: SessionConnections, request: bytes) ->
     call, name, *arguments = decoded(request)
     transactions = connections.transactions
     transactions.check_usable()
-    key = (name[0].lower(), name[1].lower())
+    key = (fold(name[0]), fold(name[1]))
     uses = Uses(written={key}) if call.startswith("lock") else Uses(read={key})
     transactions.lock_tables(lambda: uses)
     transactions.snapshots.release_held()

@@ -17,7 +17,7 @@ from ...parser.fingerprint import number_parameters
 from ...parser.parameters import parameters_in
 from ...storage import duck
 from ...storage.operations import Operation, apply
-from ...types import Column, quote_identifier
+from ...types import Column, fold, quote_identifier
 from ..columns import equal_is_same, insertable_columns
 from ..composed import at_position
 from ..shards.definitions import unique_keys
@@ -53,7 +53,7 @@ class RowChanges:
         self._connection = connection
         self._table = table
         self._target = table_on(number, table.schema, table.name)
-        self._has_rowids = all(one.name.lower() != "rowid" for one in table.columns)
+        self._has_rowids = all(fold(one.name) != "rowid" for one in table.columns)
         self._copied = {one.name: f"c{at}" for at, one in enumerate(columns)}
         copied = (f", {quote_identifier(name)} AS {copy}" for name, copy in self._copied.items())
         self._saved_columns = f"{'rowid' if self._has_rowids else 0} AS number{''.join(copied)}"
@@ -147,9 +147,9 @@ class RowChanges:
 
     def _conflicts(self) -> affected_rows.Conflicts:
         """Return the keys on which an upsert can conflict, with an empty trial table for its input if one can serve."""
-        insertable = {one.column.name.lower(): one for one in insertable_columns(self._gateway, self._table)}
+        insertable = {fold(one.column.name): one for one in insertable_columns(self._gateway, self._table)}
         keys = self._gateway.shared(_UniqueKeys).of(self._connection, self._table)
-        keyed = {name.lower() for key in keys for name in key}
+        keyed = {fold(name) for key in keys for name in key}
         if not keyed <= insertable.keys():
             return affected_rows.Conflicts(keys, frozenset(), None)
         names = ", ".join(_names([one.column for one in insertable.values()]))

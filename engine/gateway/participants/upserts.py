@@ -20,7 +20,7 @@ from ...parser.insert import InsertParts
 from ...parser.reader import Reader
 from ...parser.target import find_target
 from ...storage import duck
-from ...types import Parameters, quote_identifier
+from ...types import Parameters, fold, quote_identifier
 from ..columns import TableColumns, described_columns, stand_in
 from ..composed import ComposedSql, check, numbered_from
 from ..shards.names import user_table
@@ -55,7 +55,7 @@ def merge_sql(
     returning = f" RETURNING {resolution.returning}" if resolution.returning else ""
     clauses = f"{matched}WHEN NOT MATCHED THEN INSERT ({', '.join(columns)}) VALUES ({values}){returning}"
     rest, new = f"ON {on} {without_schema(clauses, table.schema, table.name)}", "excluded"
-    if any(column.name.lower() == new for column in table.columns):
+    if any(fold(column.name) == new for column in table.columns):
         new = '"duckraft excluded"'
         rest = _requalified(rest, new)
     return (
@@ -68,7 +68,7 @@ def _requalified(sql: str, name: str) -> str:
     """Return a text with another name in place of the qualifier `excluded`."""
     reader = Reader(sql)
     for at, one in reversed(list(enumerate(reader.lexemes))):
-        if one.identifier.lower() == "excluded" and reader.symbol(at + 1) == "." != reader.symbol(at - 1):
+        if fold(one.identifier) == "excluded" and reader.symbol(at + 1) == "." != reader.symbol(at - 1):
             sql = sql[: one.start] + name + sql[one.end :]
     return sql
 
@@ -82,7 +82,7 @@ def same_key(
 ) -> str:
     """Return the condition that a row of the table and `excluded` have the same value of a key."""
     sides = [
-        {one.name.lower(): f"{side}.{quote_identifier(one.name)}" for one in table.columns}
+        {fold(one.name): f"{side}.{quote_identifier(one.name)}" for one in table.columns}
         for side in (quote_identifier(alias), "excluded")
     ]
     terms = [
@@ -94,8 +94,8 @@ def same_key(
 
 def replace_assignments(columns: Sequence[str], key: Sequence[str]) -> str:
     """Return the assignments of an INSERT OR REPLACE of these columns, on a table with this unique key."""
-    unique = {name.lower() for name in key}
-    quoted = [quote_identifier(name) for name in columns if name.lower() not in unique]
+    unique = {fold(name) for name in key}
+    quoted = [quote_identifier(name) for name in columns if fold(name) not in unique]
     return ", ".join(f"{name} = excluded.{name}" for name in quoted)
 
 
@@ -159,8 +159,8 @@ def _clauses(
     if (do is None) == (parts.verb == "INSERT INTO"):
         return (), resolution
     if do is not None and do > 2:
-        named = set(map(str.lower, reader.names(3, do - 1) or ()))
-        keys = tuple(key for key in keys if set(map(str.lower, key.columns)) == named)[:1]
+        named = set(map(fold, reader.names(3, do - 1) or ()))
+        keys = tuple(key for key in keys if set(map(fold, key.columns)) == named)[:1]
     if parts.ignores:
         return keys if do in (None, end - 2) else (), resolution
     if len(keys) != 1:
@@ -181,8 +181,8 @@ def _clauses(
 
 def _complete_rows(table: Table, described: TableColumns, parts: InsertParts) -> str | None:
     """Return a subquery of an INSERT's rows with defaults filled in and values cast, or None if they do not fit."""
-    known = {one.column.name.lower(): one for one in described.insertable}
-    given = list(map(str.lower, parts.columns or known))
+    known = {fold(one.column.name): one for one in described.insertable}
+    given = list(map(fold, parts.columns or known))
     if len(known.keys() & given) != len(given):
         return None
 
@@ -209,6 +209,6 @@ def _complete_rows(table: Table, described: TableColumns, parts: InsertParts) ->
     generated = [
         f"{sql} AS {quote_identifier(name)}"
         for name, sql in described.generated.items()
-        if name.lower() in f"{parts.tail} {[key.parts for key in table.local_keys]}".lower()
+        if fold(name) in fold(f"{parts.tail} {[key.parts for key in table.local_keys]}")
     ]
     return f"(SELECT *, {', '.join(generated)} FROM {whole})" if generated else whole

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from ...errors import NotSupportedError
 from ...storage import duck
 from ...storage.conversion import converter
-from ...types import Column, quote_string
+from ...types import Column, fold, quote_string
 from .result import Result
 
 if TYPE_CHECKING:
@@ -69,10 +69,10 @@ def deduplicate_names(names: Iterable[str]) -> list[str]:
     counts: dict[str, int] = {}
     for name in names:
         other = name
-        while other.lower() in found:
-            counts[name.lower()] = counts.get(name.lower(), 0) + 1
-            other = f"{name}_{counts[name.lower()]}"
-        found[other.lower()] = other
+        while fold(other) in found:
+            counts[fold(name)] = counts.get(fold(name), 0) + 1
+            other = f"{name}_{counts[fold(name)]}"
+        found[fold(other)] = other
     return list(found.values())
 
 

@@ -15,7 +15,7 @@ from ...catalog.model import KeyKind, Table, UniqueKey
 from ...parser.constraints import column_list_offset, is_table_constraint, items_of, keyword_spans
 from ...parser.lexer import Lexeme, significant
 from ...storage import duck
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from .definitions import Constraint, constraints_of
 
 _PLAIN = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
@@ -27,7 +27,7 @@ def quote_if_needed(connection: duck.Connection, name: str) -> str:
     if not _keywords:
         found = duck.rows(connection, "SELECT keyword_name FROM system.main.duckdb_keywords()")
         _keywords.update({word for (word,) in found})
-    return name if _PLAIN.fullmatch(name) and name.lower() not in _keywords else quote_identifier(name)
+    return name if _PLAIN.fullmatch(name) and fold(name) not in _keywords else quote_identifier(name)
 
 
 def local_constraints(table: Table) -> list[tuple[UniqueKey, LocalDeclaration]]:
@@ -48,9 +48,7 @@ def listed_name(table: Table, key: UniqueKey) -> str:
     """
     if key.declaration is None or key.kind is KeyKind.INDEX:
         return key.name
-    return "_".join(
-        [table.name, *map(str.lower, key.columns), "pkey" if key.kind is KeyKind.PRIMARY else "key"]
-    )
+    return "_".join([table.name, *map(fold, key.columns), "pkey" if key.kind is KeyKind.PRIMARY else "key"])
 
 
 def declared_constraints(connection: duck.Connection, table: Table) -> list[tuple[Constraint, str]]:

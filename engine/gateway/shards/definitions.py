@@ -16,12 +16,12 @@ from ...parser.lexer import significant
 from ...storage import duck, shard
 from ...storage.table_info import generated_columns
 from ...transactions.writer import ShardWriter
-from ...types import quote_string
+from ...types import fold, fold_sql, quote_string
 from .names import shard_table
 from .stub_tables import DATABASE
 
-_IN_SCHEMA = "database_name = $1 AND system.main.lower(schema_name) = system.main.lower($2)"
-OF_TABLE = f"{_IN_SCHEMA} AND system.main.lower(table_name) = system.main.lower($3)"
+_IN_SCHEMA = f"database_name = $1 AND {fold_sql('schema_name')} = {fold_sql('$2')}"
+OF_TABLE = f"{_IN_SCHEMA} AND {fold_sql('table_name')} = {fold_sql('$3')}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +53,7 @@ def _name_parts(table: Table, number: int = 0) -> list[str]:
 
 def table_ddl(connection: duck.Connection, table: Table) -> str | None:
     """Return a table's CREATE TABLE as DuckDB writes it, or None if the table is missing."""
-    # DuckDB evaluates the condition for one table at a time, and lower() takes most of that time.
+    # DuckDB evaluates the condition for one table at a time, and folding takes most of that time.
     for condition in ("database_name = $1 AND table_name = $3 AND schema_name = $2", OF_TABLE):
         query = f"SELECT sql FROM system.main.duckdb_tables() WHERE {condition}"
         if found := duck.rows(connection, query, _name_parts(table)):
@@ -66,8 +66,8 @@ def ddl_by_table(connection: duck.Connection, tables: Sequence[Table]) -> dict[t
     if len(tables) < 2:
         return {table.key: table_ddl(connection, table) for table in tables}
     query = "SELECT database_name, schema_name, table_name, sql FROM system.main.duckdb_tables()"
-    texts = {tuple(map(str.lower, place)): sql for *place, sql in duck.rows(connection, query)}
-    return {table.key: texts.get(tuple(map(str.lower, _name_parts(table)))) for table in tables}
+    texts = {tuple(map(fold, place)): sql for *place, sql in duck.rows(connection, query)}
+    return {table.key: texts.get(tuple(map(fold, _name_parts(table)))) for table in tables}
 
 
 def all_table_ddl(connection: duck.Connection) -> list[tuple[str, str]]:
@@ -89,7 +89,7 @@ def estimated_rows(connection: duck.Connection) -> dict[tuple[int, str, str], in
     """Return estimated row counts by (database shard, lowercase schema, lowercase table name)."""
     found = duck.rows(
         connection,
-        "SELECT database_name, system.main.lower(schema_name), system.main.lower(table_name), estimated_size"
+        f"SELECT database_name, {fold_sql('schema_name')}, {fold_sql('table_name')}, estimated_size"
         " FROM system.main.duckdb_tables() WHERE NOT internal",
     )
     numbered = ((shard.number_of(database), schema, name, rows) for database, schema, name, rows in found)
@@ -159,9 +159,9 @@ def constraints_of(connection: duck.Connection, table: Table) -> list[Constraint
 def find_constraint(connection: duck.Connection, table: Table, name: str) -> Constraint | None:
     """Find a constraint by its name or, failing that, by the name that DuckDB lists for it."""
     constraints = constraints_of(connection, table)
-    by_name = {one.listed.lower(): one for one in reversed(constraints)}
-    by_name |= {one.name.lower(): one for one in reversed(constraints)}
-    return by_name.get(name.lower())
+    by_name = {fold(one.listed): one for one in reversed(constraints)}
+    by_name |= {fold(one.name): one for one in reversed(constraints)}
+    return by_name.get(fold(name))
 
 
 def default_name(table: str, kind: str, columns: Sequence[str]) -> str:
@@ -234,13 +234,13 @@ def index_locations(connection: duck.Connection, catalog: Catalog, name: tuple[s
     found = duck.rows(
         connection,
         "SELECT database_name, schema_name, table_name, index_name FROM system.main.duckdb_indexes()"
-        " WHERE system.main.lower(schema_name) = system.main.lower(?)"
-        " AND system.main.lower(index_name) = system.main.lower(?)",
+        f" WHERE {fold_sql('schema_name')} = {fold_sql('?')}"
+        f" AND {fold_sql('index_name')} = {fold_sql('?')}",
         list(name),
     )
     locations: dict[int, str] = {}
     for database, schema, owner, index in found:
-        number, table = shard.number_of(database), catalog.tables.get((schema.lower(), owner.lower()))
+        number, table = shard.number_of(database), catalog.tables.get((fold(schema), fold(owner)))
         if number is not None and table is not None and number in table.placements:
             locations[number] = shard.qualified(number, schema, index)
     return locations
@@ -253,8 +253,8 @@ def owners_of_index(connection: duck.Connection, catalog: Catalog, name: tuple[s
     found = duck.rows(
         connection,
         "SELECT DISTINCT schema_name, table_name FROM system.main.duckdb_indexes()"
-        " WHERE system.main.lower(schema_name) = system.main.lower(?)"
-        " AND system.main.lower(index_name) = system.main.lower(?)",
+        f" WHERE {fold_sql('schema_name')} = {fold_sql('?')}"
+        f" AND {fold_sql('index_name')} = {fold_sql('?')}",
         list(name),
     )
     return [table for key in found if (table := catalog.table(*key)) is not None]
@@ -278,7 +278,7 @@ def referencing_tables(connection: duck.Connection, table: Table) -> list[str]:
     found = duck.rows(
         connection,
         "SELECT DISTINCT table_name FROM system.main.duckdb_constraints() WHERE constraint_type = 'FOREIGN KEY'"
-        f" AND {_IN_SCHEMA} AND system.main.lower(referenced_table) = system.main.lower($3)",
+        f" AND {_IN_SCHEMA} AND {fold_sql('referenced_table')} = {fold_sql('$3')}",
         _name_parts(table),
     )
     return [name for (name,) in found]
@@ -319,7 +319,7 @@ def linked_tables(connection: duck.Connection) -> set[tuple[str, str]]:
         "SELECT DISTINCT schema_name, table_name, referenced_table"
         " FROM system.main.duckdb_constraints() WHERE constraint_type = 'FOREIGN KEY'",
     )
-    return {(schema.lower(), name.lower()) for schema, *names in found for name in names}
+    return {(fold(schema), fold(name)) for schema, *names in found for name in names}
 
 
 def defaults_and_generated(
@@ -333,7 +333,7 @@ def defaults_and_generated(
 def nullable_columns(connection: duck.Connection, table: Table) -> frozenset[str]:
     """Return the lowercase names of a table's nullable columns."""
     described = duck.rows(connection, f"DESCRIBE {shard_table(table, 0)}")
-    return frozenset(str(row[0]).lower() for row in described if row[2] == "YES")
+    return frozenset(fold(str(row[0])) for row in described if row[2] == "YES")
 
 
 def record_schema_change(writer: ShardWriter, change: int) -> None:

@@ -6,7 +6,7 @@ from ...catalog.model import Table
 from ...parser.lexer import significant
 from ...parser.names import name_at
 from ...storage import duck, shard
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 
 
 def shard_table(table: Table, number: int) -> str:
@@ -45,5 +45,5 @@ def table_key_of(full_name: str) -> tuple[str, str] | None:
     """Return the lowercase (schema, table) in a name `shard_database.schema.table`, or None for any other name."""
     match name_at(significant(full_name), 0):
         case (database, schema, name), _ if shard.number_of(database) is not None:
-            return schema.lower(), name.lower()
+            return fold(schema), fold(name)
     return None

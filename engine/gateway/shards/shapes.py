@@ -6,7 +6,6 @@ from dataclasses import replace
 
 from ...catalog.definition import ForeignKey, Shape
 from ...catalog.model import Table
-from ...parser.names import check_case_collision
 from ...storage import duck, shard
 from ...storage.table_info import generated_columns
 from ...types import Column
@@ -37,15 +36,10 @@ def shape_on(connection: duck.Connection, table: Table) -> Shape:
 
 
 def read_columns(connection: duck.Connection, table: str) -> Shape:
-    """Describe a DuckDB table's column names, types and generated columns as a `Shape` without keys.
-
-    Raises NotSupportedError if two names differ only in the case of a non-ASCII letter.
-    """
+    """Describe a DuckDB table's column names, types and generated columns as a `Shape` without keys."""
     described = duck.rows(connection, f"DESCRIBE {table}")
     generated = tuple(generated_columns(connection, table, described))
     columns = tuple(Column(str(row[0]), str(row[1])) for row in described)
-    for number, column in enumerate(columns):
-        check_case_collision(column.name, [other.name for other in columns[:number]])
     if has_states(columns):
         return Shape(with_value_types(connection, table, columns), generated=generated, has_states=True)
     return Shape(columns, generated=generated)

@@ -20,7 +20,7 @@ from ...parser.names import object_name
 from ...parser.sequences import mask_nextval
 from ...storage import duck
 from ...storage.shard import PREFIX
-from ...types import Column, quote_identifier, quote_string
+from ...types import Column, fold, quote_identifier, quote_string
 from .aggregate_states import typed_nulls_of
 from .binding import row_view_name, view_sql
 from .names import shard_table
@@ -72,7 +72,7 @@ def with_rowid(table: Table) -> Table:
 
 def index_names(made_by: Sequence[str]) -> set[str]:
     """Return the lowercase names of the indexes that a distributed table's DDL statements create."""
-    return {object_name(sql, "INDEX")[-1].lower() for sql in made_by if sql.startswith(_CREATE_INDEX)}
+    return {fold(object_name(sql, "INDEX")[-1]) for sql in made_by if sql.startswith(_CREATE_INDEX)}
 
 
 def has_states(one: DistributedTable) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from ...types import fold
 from .cardinality import Estimator
 from .expressions import Column
 from .operators import (
@@ -48,7 +49,7 @@ def _step(node: Node) -> str:
     if isinstance(node, Aggregate):
         return ("partial " if node.is_partial else "") + ("aggregate" if node.calls else "distinct")
     if isinstance(node, SetOperation):
-        return "recursion" if node.recursion else node.operation.lower()
+        return "recursion" if node.recursion else fold(node.operation)
     return _WORDS.get(type(node), "")
 
 

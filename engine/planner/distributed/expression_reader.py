@@ -12,6 +12,7 @@ from dataclasses import field
 from itertools import pairwise
 
 from ...lazy import dataclass
+from ...types import fold
 from ..mergeable import AGGREGATES
 from .environment import Environment
 from .expressions import (
@@ -171,7 +172,7 @@ class ExpressionReader:
         while self._tokens[end] == ".":
             end += 2
         name = self._tokens.text((at, end))
-        collation = "" if unquoted(name).lower() in _BINARY_COLLATIONS else name
+        collation = "" if fold(unquoted(name)) in _BINARY_COLLATIONS else name
         subject = items.pop()
         sql_type = "" if isinstance(subject, str) else subject.type
         items.append(term("COLLATE", subject, f" COLLATE {name}", sql_type=sql_type, collation=collation))

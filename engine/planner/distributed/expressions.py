@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Mapping
 from enum import IntFlag
 
 from ...lazy import dataclass
+from ...types import fold
 
 
 class Trait(IntFlag):
@@ -106,7 +107,7 @@ class ColumnFactory:
     def new(self, name: str, sql_type: str, collation: str = "", sample: str = "") -> Column:
         """Create a uniquely numbered plan column of a type. `name` is any text that helps a reader of EXPLAIN."""
         self._count += 1
-        stem = re.sub(r"[^a-z0-9]+", "_", name.lower()).strip("_").lstrip("0123456789_")[:24] or "c"
+        stem = re.sub(r"[^a-z0-9]+", "_", fold(name)).strip("_").lstrip("0123456789_")[:24] or "c"
         return Column(self._count, stem, sql_type, collation, sample)
 
     def like(self, expression: Expr) -> Column:

@@ -13,6 +13,7 @@ from __future__ import annotations
 from sqlglot import exp
 
 from ...lazy import dataclass
+from ...types import fold
 from ..analysis import Analysis, TableRef
 from ..binder import Binder
 from ..block import SELECT_PARTS
@@ -92,13 +93,13 @@ def _columns_in(
     """Return the columns in a clause and its subqueries, or None if any cannot be resolved with certainty."""
     part = select.args.get(clause)
     nodes = part if isinstance(part, list) else [part] if part is not None else []
-    aliases = {item.alias.lower() for item in select.expressions if isinstance(item, exp.Alias)}
+    aliases = {fold(item.alias) for item in select.expressions if isinstance(item, exp.Alias)}
     found: list[tuple[exp.Column, TableRef]] = []
     for node in nodes:
         if any(not isinstance(star.parent, exp.Count) for star in node.find_all(exp.Star)):
             return None
         for column in node.find_all(exp.Column):
-            if clause != "expressions" and not column.table and column.name.lower() in aliases:
+            if clause != "expressions" and not column.table and fold(column.name) in aliases:
                 if clause == "order" and isinstance(column.parent, exp.Ordered):
                     continue  # The name refers to a result column.
                 return None
@@ -132,9 +133,9 @@ def _canonical(block: _Block, condition: exp.Expr) -> str:
         ref = next(
             ref
             for ref in block.refs
-            if (ref.name.lower() == node.table.lower() if node.table else has_column(ref, node.name))
+            if (fold(ref.name) == fold(node.table) if node.table else has_column(ref, node.name))
         )
-        return exp.column(node.name.lower(), table=ref.table.name, db=ref.table.schema)
+        return exp.column(fold(node.name), table=ref.table.name, db=ref.table.schema)
 
     whole = condition.copy().transform(named)
     if isinstance(whole, exp.EQ):
@@ -156,7 +157,7 @@ def _share(blocks: list[_Block], alias: str) -> exp.CTE:
     derived = select_of(first.refs, [], first.conditions)
     for block in blocks:
         for column, ref in block.columns:
-            key = (ref.table.schema, ref.table.name, column.name.lower())
+            key = (ref.table.schema, ref.table.name, fold(column.name))
             if key not in names:
                 names[key] = f"column_{len(names) + 1}"
                 own = exp.column(column.name, table=by_table[id(ref.table)].name, quoted=True)
@@ -174,7 +175,7 @@ def _read_shared(block: _Block, alias: str, names: dict[tuple[str, str, str], st
             item.replace(renamed)
             renamed.set("this", item)
     for column, ref in block.columns:
-        name = names[(ref.table.schema, ref.table.name, column.name.lower())]
+        name = names[(ref.table.schema, ref.table.name, fold(column.name))]
         column.set("table", exp.to_identifier(alias))
         column.set("this", exp.to_identifier(name))
     table = exp.Table(this=exp.to_identifier(alias))

@@ -16,6 +16,7 @@ import re
 
 from sqlglot import exp
 
+from ...types import fold
 from ..aggregate import is_aggregate
 from ..analysis import Analysis, TableRef
 from ..binder import Binder
@@ -84,9 +85,9 @@ def _is_grouped_by_columns(select: exp.Select) -> bool:
     group = select.args.get("group")
     if group is None or present_args(group) != {"expressions"}:
         return False
-    aliased = {item.alias.lower(): item.this for item in select.expressions if isinstance(item, exp.Alias)}
+    aliased = {fold(item.alias): item.this for item in select.expressions if isinstance(item, exp.Alias)}
     return all(
-        isinstance(item, exp.Column) and (item.table or aliased.get(item.name.lower(), item) == item)
+        isinstance(item, exp.Column) and (item.table or aliased.get(fold(item.name), item) == item)
         for item in group.expressions
     )
 
@@ -134,7 +135,7 @@ def _is_count_star(aggregate: exp.Expr) -> bool:
 def _sides_of(analysis: Analysis, select: exp.Select, join: Join, aggregates: list[exp.Expr]) -> Sides | None:
     """Split a join into the tables to aggregate first and the rest, or return None if that would not pay."""
     grouped = {
-        (owning_table(analysis, select, column), column.name.lower())
+        (owning_table(analysis, select, column), fold(column.name))
         for column in select.args["group"].expressions
     }
     inside = set[TableRef]().union(*(tables_used(analysis, select, one) or set() for one in aggregates))
@@ -180,7 +181,7 @@ _Grouped = set[tuple[TableRef | None, str]]
 def _is_grouped(analysis: Analysis, select: exp.Select, condition: exp.Expr, grouped: _Grouped) -> bool:
     """Return whether a condition equates two columns, one of which is a grouping key."""
     return joins_two_tables(condition, None) and any(
-        (owning_table(analysis, select, column), column.name.lower()) in grouped
+        (owning_table(analysis, select, column), fold(column.name)) in grouped
         for column in condition.find_all(exp.Column)
     )
 
@@ -193,7 +194,7 @@ def _has_outside_grouping_key(
     Each row of such a table is then likely one group.
     """
     keys = {
-        (owning_table(analysis, select, column), column.name.lower())
+        (owning_table(analysis, select, column), fold(column.name))
         for condition in across
         for column in condition.find_all(exp.Column)
     }

@@ -11,6 +11,7 @@ from dataclasses import field
 from sqlglot import exp
 
 from ...lazy import dataclass
+from ...types import fold
 from ..analysis import Analysis, TableRef
 from ..sqlglot_parser import DIALECT
 from .names import fresh_name, owning_table
@@ -67,7 +68,7 @@ def merged_select(
     rewritten = select_of(sides.outside, projections, [])
     rewritten.set("group", merger.merged(select.args["group"]))
     if (order := select.args.get("order")) is not None:
-        if not (sorting := _rewrite_order_by(order, merger, {name.lower() for name in names})):
+        if not (sorting := _rewrite_order_by(order, merger, {fold(name) for name in names})):
             return None
         rewritten.set("order", exp.Order(expressions=sorting))
     for clause in ("limit", "offset"):
@@ -90,12 +91,10 @@ def _rewrite_order_by(order: exp.Expr, merger: _Merger, names: set[str]) -> list
     items: list[exp.Expr] = []
     for item in order.expressions:
         by_name = [
-            column
-            for column in item.find_all(exp.Column)
-            if not column.table and column.name.lower() in names
+            column for column in item.find_all(exp.Column) if not column.table and fold(column.name) in names
         ]
         key = item.this if isinstance(item, exp.Ordered) else None
-        if key is None or key.name.lower() == "all" or item.args.get("with_fill"):
+        if key is None or fold(key.name) == "all" or item.args.get("with_fill"):
             return []
         if by_name and by_name != [key]:
             return []
@@ -126,7 +125,7 @@ class _Merger:
             ref = owning_table(self.analysis, self.select, column)
             if ref is not None and ref in self.inside:
                 name = f"{self.alias}_key_{len(self.keys) + 1}"
-                self.keys.setdefault((ref, column.name.lower()), (column, name))
+                self.keys.setdefault((ref, fold(column.name)), (column, name))
 
     def merged(self, expression: exp.Expr) -> exp.Expr:
         """Return a copy of an expression that reads its aggregates and keys from the pre-aggregating subquery."""
@@ -151,7 +150,7 @@ class _Merger:
         if isinstance(node, exp.Column):
             ref = owning_table(self.analysis, self.select, node)
             if ref is not None and ref in self.inside:
-                _, name = self.keys.get((ref, node.name.lower()), (node, ""))
+                _, name = self.keys.get((ref, fold(node.name)), (node, ""))
                 self.is_lost = self.is_lost or not name
                 return exp.column(name, table=self.alias)
         return node

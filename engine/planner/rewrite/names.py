@@ -10,6 +10,7 @@ from collections.abc import Sequence
 
 from sqlglot import exp
 
+from ...types import fold
 from ..analysis import INTEGERS, REF, Analysis, TableRef, has_outer_order_by, receivers, resolve
 from ..binder import Binder
 from ..block import function_name
@@ -119,7 +120,7 @@ def prepend_ctes(root: exp.Expr, tables: Sequence[exp.CTE]) -> None:
 
 def fresh_name(root: exp.Expr, base: str) -> str:
     """Return the first of `base_1`, `base_2`, … that is not a prefix of any name in the statement."""
-    used = [identifier.name.lower() for identifier in root.find_all(exp.Identifier)]
+    used = [fold(identifier.name) for identifier in root.find_all(exp.Identifier)]
     number = 1
     while any(name.startswith(f"{base}_{number}") for name in used):
         number += 1

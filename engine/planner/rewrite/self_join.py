@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from sqlglot import exp
 
+from ...types import fold
 from ..aggregate import is_aggregate
 from ..analysis import REF, Analysis, type_of
 from ..binder import Binder
@@ -68,7 +69,7 @@ def _compared_columns(join: Join, binder: Binder) -> tuple[str, str] | None:
     found: dict[type[exp.Expr], str] = {}
     for condition, refs in join.conditions:
         sides = [side.unnest() for side in condition.iter_expressions()]
-        names = {side.name.lower() if isinstance(side, exp.Column) else "" for side in sides}
+        names = {fold(side.name) if isinstance(side, exp.Column) else "" for side in sides}
         if len(refs) == 2 and len(names) == 1 and is_exact(type_of(first, name := names.pop())):
             found[type(condition)] = name
     return (found[exp.EQ], found[exp.NEQ]) if found.keys() == {exp.EQ, exp.NEQ} else None
@@ -78,7 +79,7 @@ def _is_column(analysis: Analysis, select: exp.Select, node: exp.Expr, name: str
     """Return whether `node` is certainly the column `name` of one of the SELECT's own tables."""
     return (
         isinstance(node, exp.Column)
-        and node.name.lower() == name
+        and fold(node.name) == name
         and owning_table(analysis, select, node) is not None
     )
 
@@ -96,16 +97,16 @@ def _items_read(analysis: Analysis, select: exp.Select, binder: Binder) -> list[
         return None
     names: set[str] = set()
     for table in analysis.root.find_all(exp.Table):
-        if REF not in table.meta and table.name.lower() == cte.alias.lower():
+        if REF not in table.meta and fold(table.name) == fold(cte.alias):
             read = _names_read(table, binder)
             if read is None:
                 return None
             names |= read
     if not all(isinstance(item.unalias(), exp.Column) and not item.is_star for item in select.expressions):
         return None
-    if len({item.alias_or_name.lower() for item in select.expressions}) < len(select.expressions):
+    if len({fold(item.alias_or_name) for item in select.expressions}) < len(select.expressions):
         return None  # DuckDB would number the duplicate names.
-    return [item for item in select.expressions if item.alias_or_name.lower() in names]
+    return [item for item in select.expressions if fold(item.alias_or_name) in names]
 
 
 def _names_read(table: exp.Table, binder: Binder) -> set[str] | None:
@@ -117,10 +118,10 @@ def _names_read(table: exp.Table, binder: Binder) -> set[str] | None:
         return None
     columns = list(reader.find_all(exp.Column))
     if reader.find(exp.Star, exp.Columns) or any(
-        one.name.lower() == table.alias_or_name.lower() for one in columns
+        fold(one.name) == fold(table.alias_or_name) for one in columns
     ):
         return None
-    return {part.name.lower() for column in columns for part in column.parts}
+    return {fold(part.name) for column in columns for part in column.parts}
 
 
 def _is_membership_subquery(select: exp.Select) -> bool:

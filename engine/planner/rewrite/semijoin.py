@@ -13,6 +13,7 @@ from __future__ import annotations
 from sqlglot import exp
 
 from ...lazy import dataclass
+from ...types import fold
 from ..aggregate import is_aggregate
 from ..analysis import Analysis, TableRef, conjuncts, resolve
 from ..binder import Binder
@@ -134,12 +135,12 @@ def _is_inner(analysis: Analysis, select: exp.Select, ref: TableRef, column: exp
         if has_column(ref, column.name):
             return True
         return False if owning_table(analysis, select, column) is not None else None
-    name = column.table.lower()
-    if name == ref.name.lower():
+    name = fold(column.table)
+    if name == fold(ref.name):
         return True if has_column(ref, column.name) else None
     if has_column(ref, name):
         return None  # This is more likely a struct field.
-    sources = [source for source in sources_of(select) if source.alias_or_name.lower() == name]
+    sources = [source for source in sources_of(select) if fold(source.alias_or_name) == name]
     if len(sources) != 1:
         return None
     is_table = any(known.node is sources[0] for known in analysis.refs_of(select))

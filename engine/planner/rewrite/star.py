@@ -17,6 +17,7 @@ from collections.abc import Mapping, Sequence
 from sqlglot import exp
 
 from ...lazy import dataclass
+from ...types import fold
 from ..analysis import INTEGERS, Analysis, TableRef, type_of
 from ..binder import Binder
 from ..sqlglot_parser import DIALECT
@@ -165,7 +166,7 @@ def _probe_dimension(
 
 def _bounds(ref: TableRef, column: exp.Column, statistics: Statistics) -> tuple[int, int] | None:
     """Return the minimum and maximum of an integer column over the shards that report them, or None."""
-    name = column.name.lower()
+    name = fold(column.name)
     if type_of(ref, name) not in INTEGERS:
         return None
     reported = [

@@ -15,7 +15,7 @@ from collections.abc import Sequence
 
 from sqlglot import exp
 
-from ...types import Column
+from ...types import Column, fold
 from ..analysis import Analysis, TableRef, type_of
 from ..binder import Binder
 from ..mergeable import (
@@ -89,7 +89,7 @@ def _keys(star: Star, uses: Uses, late: Sequence[Dimension]) -> Keys | None:
         if ref not in outside:
             if not is_exact(type_of(ref, column.name)):
                 return None
-            found.setdefault(ref, {}).setdefault(column.name.lower(), column.copy())
+            found.setdefault(ref, {}).setdefault(fold(column.name), column.copy())
     return {ref: list(columns.values()) for ref, columns in found.items()}
 
 
@@ -101,8 +101,8 @@ def _is_profitable(
     if star.filters and any(not dimension.ref.table.is_reference for dimension in late):
         return False
     # A foreign key has no more values than its dimension has keys.
-    foreign = {dimension.foreign_key.name.lower() for dimension in late}
-    own = [column for column in keys[star.facts] if column.name.lower() not in foreign]
+    foreign = {fold(dimension.foreign_key.name) for dimension in late}
+    own = [column for column in keys[star.facts] if fold(column.name) not in foreign]
     by = {**keys, star.facts: own, **{dimension.ref: [dimension.key] for dimension in late}}
     size = size_of(star, by, binder, statistics)
     return size is not None and size.rows >= max(MIN_ROWS, MIN_ROWS_PER_GROUP * size.groups)
@@ -144,12 +144,12 @@ class _PreAggregation:
 
     def __init__(self, alias: str, keys: Keys) -> None:
         self._alias = alias
-        self._keys = {(ref, column.name.lower()): column for ref in keys for column in keys[ref]}
+        self._keys = {(ref, fold(column.name)): column for ref in keys for column in keys[ref]}
         self._parts: list[exp.Expr] = []
 
     def key(self, ref: TableRef, column: exp.Column) -> exp.Column | None:
         """Return the derived table's column for a grouping column, or None for any other column."""
-        named = (ref, column.name.lower())
+        named = (ref, fold(column.name))
         return self._column(list(self._keys).index(named)) if named in self._keys else None
 
     def redirect_references(self, uses: Uses, steps: Sequence[TwoPhaseAggregate]) -> None:

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from sqlglot import exp
 
 from ...lazy import dataclass
+from ...types import fold
 from ..aggregate import is_aggregate
 from ..analysis import Analysis, TableRef, type_of
 from ..binder import Binder
@@ -117,24 +118,24 @@ def _is_window_call(call: exp.Expr) -> bool:
 
 def _result_name(item: exp.Expr) -> str:
     """Return the lowercase alias or column name of a select-list item, or "" if it has neither."""
-    return item.alias_or_name.lower() if isinstance(item, (exp.Alias, exp.Column)) else ""
+    return fold(item.alias_or_name) if isinstance(item, (exp.Alias, exp.Column)) else ""
 
 
 def _is_result(analysis: Analysis, select: exp.Select, column: exp.Column, names: list[str]) -> bool:
     """Return whether a name refers to a result column: it is a bare ORDER BY key, or matches no table or column."""
-    if column.table or column.name.lower() not in names:
+    if column.table or fold(column.name) not in names:
         return False
     order = select.args.get("order")
     if order is not None and any(item.this is column for item in order.expressions):
         return True
-    name, refs = column.name.lower(), analysis.refs_of(select)
-    return not any(has_column(ref, name) or ref.name.lower() == name for ref in refs)
+    name, refs = fold(column.name), analysis.refs_of(select)
+    return not any(has_column(ref, name) or fold(ref.name) == name for ref in refs)
 
 
 def _is_also_alias(select: exp.Select, column: exp.Column) -> bool:
     """Return whether a table column's name is also the alias of a different expression."""
     return not column.table and any(
-        isinstance(item, exp.Alias) and item.alias.lower() == column.name.lower() and item.this != column
+        isinstance(item, exp.Alias) and fold(item.alias) == fold(column.name) and item.this != column
         for item in select.expressions
     )
 

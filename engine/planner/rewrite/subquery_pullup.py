@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from sqlglot import exp
 
+from ...types import fold
 from ..aggregate import is_aggregate
 from ..analysis import Analysis, conjuncts
 from ..binder import Binder
@@ -29,7 +30,7 @@ def pull_up_subquery(analysis: Analysis, binder: Binder) -> bool:
     sources = sources_of(select)
     if len(sources) != 1 or not isinstance(sources[0], exp.Subquery) or not is_plain_source(sources[0]):
         return False
-    inner, name = sources[0].this, sources[0].alias.lower()
+    inner, name = sources[0].this, fold(sources[0].alias)
     if (
         not isinstance(inner, exp.Select)
         or present_args(inner) - _SUBQUERY_CLAUSES
@@ -79,7 +80,7 @@ def _subquery_outputs(inner: exp.Select, binder: Binder) -> dict[str, exp.Expr] 
     """Return the subquery's outputs by folded name, or None unless all are uniquely named per-row values."""
     outputs: dict[str, exp.Expr] = {}
     for projection in inner.expressions:
-        value, name = projection.unalias(), projection.alias_or_name.lower()
+        value, name = projection.unalias(), fold(projection.alias_or_name)
         if not name or name in outputs:
             return None
         if any(isinstance(node, _OPAQUE) or is_aggregate(node, binder) for node in value.walk()):
@@ -93,17 +94,17 @@ def _can_inline(part: exp.Expr, name: str, outputs: dict[str, exp.Expr]) -> bool
     if any(isinstance(node, _OPAQUE) and not isinstance(node.parent, exp.Count) for node in part.walk()):
         return False
     return all(
-        column.table.lower() in ("", name) and not column.args.get("db") and column.name.lower() in outputs
+        fold(column.table) in ("", name) and not column.args.get("db") and fold(column.name) in outputs
         for column in part.find_all(exp.Column)
     )
 
 
 def _orders_by_results(order: exp.Expr, names: list[str]) -> bool:
     """Return whether ORDER BY uses only output column names and ordinals."""
-    known = {name.lower() for name in names}
+    known = {fold(name) for name in names}
     return all(
         isinstance(item.this, exp.Literal)
-        or (isinstance(item.this, exp.Column) and not item.this.table and item.this.name.lower() in known)
+        or (isinstance(item.this, exp.Column) and not item.this.table and fold(item.this.name) in known)
         for item in order.expressions
     )
 
@@ -111,5 +112,5 @@ def _orders_by_results(order: exp.Expr, names: list[str]) -> bool:
 def _inline_columns(part: exp.Expr, outputs: dict[str, exp.Expr]) -> None:
     """Replace each column in `part` by the subquery expression that defines it, in place."""
     for column in list(part.find_all(exp.Column)):
-        value = outputs[column.name.lower()].copy()
+        value = outputs[fold(column.name)].copy()
         column.replace(value if isinstance(value, _SIMPLE) else exp.Paren(this=value))

@@ -17,6 +17,7 @@ import re
 from sqlglot import exp
 
 from ...lazy import dataclass
+from ...types import fold
 from ..aggregate import is_aggregate
 from ..analysis import Analysis, TableRef
 from ..binder import Binder
@@ -183,7 +184,7 @@ def _outer_columns(
         # A table or column of the subquery would shadow the outer name.
         if any(has_column(ref, column.name) for ref in analysis.refs_of(subquery)) and not column.table:
             return None
-        if any(ref.name.lower() == column.table.lower() for ref in analysis.refs_of(subquery)):
+        if any(fold(ref.name) == fold(column.table) for ref in analysis.refs_of(subquery)):
             return None
         ref = owning_table(analysis, select, column)
         if ref is None or ref in inside:
@@ -207,7 +208,7 @@ def _qualify_columns(
         ref = owning_table(analysis, scope, node) or owning_table(analysis, select, node)
         if ref is None:
             return node
-        return exp.column(node.name.lower(), table=moved.get(ref, ref).name, quoted=True)
+        return exp.column(fold(node.name), table=moved.get(ref, ref).name, quoted=True)
 
     return expression.copy().transform(located)
 
@@ -254,7 +255,7 @@ def _rewrite_with_window(
             for one, column in zip(select.expressions, columns, strict=True)
         ]
     )
-    aliases = {one.alias.lower() for one in select.expressions if isinstance(one, exp.Alias)}
+    aliases = {fold(one.alias) for one in select.expressions if isinstance(one, exp.Alias)}
     if not _sorts_by_plain_names(select.args.get("order"), aliases):
         return None
     for clause in ("group", "having", "order", "limit", "offset", "distinct"):
@@ -279,7 +280,7 @@ def _sorts_by_plain_names(order: exp.Expr | None, aliases: set[str]) -> bool:
     """Return whether ORDER BY uses aliases only as bare keys. In an expression they may mean table columns."""
     items = order.expressions if order is not None else []
     return not any(
-        column is not item.this and not column.table and column.name.lower() in aliases
+        column is not item.this and not column.table and fold(column.name) in aliases
         for item in items
         for column in item.find_all(exp.Column)
     )
@@ -303,16 +304,16 @@ class _Derived:
             self.columns = None
 
         def renamed(node: exp.Expr) -> exp.Expr:
-            if not isinstance(node, exp.Column) or node.table.lower() == self.alias:
+            if not isinstance(node, exp.Column) or fold(node.table) == self.alias:
                 return node
-            if not node.table and node.name.lower() in aliases:
+            if not node.table and fold(node.name) in aliases:
                 return node
             ref = owning_table(self.analysis, self.select, node)
             if ref is None or self.columns is None:
                 self.columns = None
                 return node
             name = f"column_{len(self.columns) + 1}"
-            _, name = self.columns.setdefault((ref, node.name.lower()), (node, name))
+            _, name = self.columns.setdefault((ref, fold(node.name)), (node, name))
             return exp.column(name, table=self.alias)
 
         return expression.copy().transform(renamed)

@@ -25,9 +25,9 @@ from ...parser.classify import StatementKind, classify
 from ...parser.declared_types import types_of_postgresql, written_types
 from ...parser.edits import Edit
 from ...parser.lexer import Kind
-from ...parser.names import folded, name_at, skip_if_exists
+from ...parser.names import name_at, skip_if_exists
 from ...parser.reader import Reader
-from ...types import Column, Parameters, quote_identifier, quote_string
+from ...types import Column, Parameters, fold, quote_identifier, quote_string
 from ..client import PostgresClient, engine_name_of
 from ..column_bounds import Bound, bound_of, translate_guard_error
 from ..dialect.additions.tables import table_named
@@ -153,7 +153,7 @@ def find_alter_table(state: PostgresClient, sql: str) -> Statement | None:
     name, start = found
     state.session.catch_up()
     known = table_named(state.session.context, name)
-    if known is not None and known.schema.lower() != "main":  # Use the schema from the search path.
+    if known is not None and fold(known.schema) != "main":  # Use the schema from the search path.
         name = (known.schema, known.name)
     spans = reader.listed(start, reader.end)
     head = reader.lexemes[start - 1].end
@@ -182,8 +182,8 @@ def _adds_existing_column(state: PostgresClient, name: tuple[str, ...], alterati
     table = state.session.context.gateway.find_listed(engine_name_of(state, name))
     if table is None or not (alteration.column_of(Action.ADD_COLUMN) and alteration.is_conditional):
         return False
-    column = folded(alteration.path[0])
-    return any(folded(known.name) == column for known in table.columns)
+    column = fold(alteration.path[0])
+    return any(fold(known.name) == column for known in table.columns)
 
 
 def _parse_action(text: str, start: int) -> _Action:

@@ -18,7 +18,7 @@ from ...lazy import dataclass
 from ...parser.classify import StatementKind, classify
 from ...parser.reader import Reader
 from ...parser.words import Words
-from ...types import Parameters
+from ...types import Parameters, fold
 from ..client import PostgresClient
 from ..statement import Statement, refuse_parameters
 
@@ -176,7 +176,7 @@ def find_do(state: PostgresClient, sql: str, find: Callable[[str], Statement | N
 
 def _take_language(words: Words) -> None:
     """Skip an optional LANGUAGE clause. Raises NotSupportedError unless it names plpgsql."""
-    if words.take("LANGUAGE") and (language := words.name().lower()) != "plpgsql":
+    if words.take("LANGUAGE") and (language := fold(words.name())) != "plpgsql":
         raise NotSupportedError(f'language "{language}" is not supported in a DO block', hint=_HINT)
 
 
@@ -218,7 +218,7 @@ def _handler(words: Words, body: str) -> tuple[frozenset[str], tuple[_Step, ...]
     words.expect("WHEN")
     states: frozenset[str] = frozenset()
     while True:
-        name = words.name().lower()
+        name = fold(words.name())
         found = _OTHERS if name == "others" else _CONDITIONS.get(name)
         if name == "sqlstate":
             found = frozenset({words.string()})

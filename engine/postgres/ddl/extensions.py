@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from ...errors import Notice, NotSupportedError, ProgrammingError
 from ...parser.words import Words
+from ...types import fold
 from ..client import PostgresClient
 from ..pg_catalog.static import EXTENSIONS
 from ..statement import NoticeOnly, Statement
@@ -23,7 +24,7 @@ def find_extension(state: PostgresClient, sql: str) -> Statement | None:
     if not words.take("EXTENSION"):
         return None
     is_lenient = words.take("IF", "NOT", "EXISTS") if verb == "CREATE" else words.take("IF", "EXISTS")
-    position, name = words.position, words.name().lower()
+    position, name = words.position, fold(words.name())
     words.take("WITH")
     while option := words.take_one("SCHEMA", "VERSION", "CASCADE", "RESTRICT"):
         if option in ("SCHEMA", "VERSION"):

@@ -12,9 +12,8 @@ from ...catalog.model import Sequence
 from ...errors import Notice, ProgrammingError
 from ...gateway.column_sequences import column_sequences
 from ...lazy import dataclass
-from ...parser.names import folded
 from ...parser.reader import Reader
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from ..client import PostgresClient
 from ..dialect.additions.tables import table_named
 from .serial_columns import drop_sequence, name_of, set_sequence_owner
@@ -74,7 +73,7 @@ def owned_sequence(state: PostgresClient, name: tuple[str, ...], column: str) ->
     table = table_named(context, name)
     if table is None or all(sequence.owner != table.key for sequence in context.gateway.catalog.sequences):
         return None
-    sequence = column_sequences(context.gateway, table).get(folded(column))
+    sequence = column_sequences(context.gateway, table).get(fold(column))
     return sequence if sequence is not None and sequence.owner == table.key else None
 
 

@@ -22,7 +22,7 @@ from ...parser.index_options import IndexOptions
 from ...parser.names import name_at
 from ...parser.reader import Reader
 from ...parser.words import Words
-from ...types import Parameters, quote_identifier, quote_string
+from ...types import Parameters, fold, fold_sql, quote_identifier, quote_string
 from ..client import PostgresClient
 from ..statement import Statement, refuse_parameters
 
@@ -84,10 +84,13 @@ class CreateIndex(Statement):
     def _free_name(self) -> str:
         """Return PostgreSQL's default name for the index, with a number appended if that name is taken."""
         taken = {
-            name for (name,) in self._state.run("SELECT lower(index_name) FROM duckdb_indexes()").fetchall()
+            name
+            for (name,) in self._state.run(
+                f"SELECT {fold_sql('index_name')} FROM duckdb_indexes()"
+            ).fetchall()
         }
         return next(
-            one for number in count() if (one := f"{self._index.stem}{number or ''}").lower() not in taken
+            one for number in count() if fold(one := f"{self._index.stem}{number or ''}") not in taken
         )
 
 
@@ -152,7 +155,7 @@ def find_create_index(state: PostgresClient, sql: str) -> Statement | None:
 def _why_skipped(reader: Reader, method: str, opening: int, closing: int) -> str:
     """Return why DuckDB cannot build an index (its access method or a JSON key), or "" if it can."""
     if method in _MISSING_METHODS:
-        return f"access method {method.lower()} is not supported"
+        return f"access method {fold(method)} is not supported"
     return "JSON expressions cannot be indexed" if _has_json(reader, opening, closing) else ""
 
 

@@ -24,7 +24,7 @@ from ...parser.declared_types import (
 from ...parser.edits import Edit, edited
 from ...parser.names import name_at
 from ...parser.reader import Reader
-from ...types import Parameters
+from ...types import Parameters, fold
 from ..client import PostgresClient
 from ..dialect.additions.missing_types import STORED_AS_TEXT
 from ..dialect.operands import end_of_type
@@ -127,7 +127,7 @@ def _edits(state: PostgresClient, reader: Reader, column: str, start: int) -> It
     found = name_at(reader.lexemes, start)
     if found is None:
         return
-    name, after = found[0][-1].lower(), found[1]
+    name, after = fold(found[0][-1]), found[1]
     first, last = reader.lexemes[start].start, reader.lexemes[after - 1].end
     if _definition(state, name).endswith(f" AS {NUMERIC}"):
         yield Edit(first, last, "numeric")  # A domain over numeric must also reject excess decimals.
@@ -166,14 +166,14 @@ def _narrowed(state: PostgresClient, column: str, known: WrittenType) -> Edit:
 
 def _is_missing(state: PostgresClient, name: str) -> bool:
     """Return whether a PostgreSQL type must be stored as text, as no extension or user-defined type provides it."""
-    is_of_extension = name.lower() == "inet" and state.session.context.gateway.has_foreign_functions
-    return name.lower() in STORED_AS_TEXT and not is_of_extension and not _definition(state, name.lower())
+    is_of_extension = fold(name) == "inet" and state.session.context.gateway.has_foreign_functions
+    return fold(name) in STORED_AS_TEXT and not is_of_extension and not _definition(state, fold(name))
 
 
 def _definition(state: PostgresClient, name: str) -> str:
     """Return the DDL of the user-defined type `name`, or an empty string if there is none."""
     definitions = state.session.context.gateway.catalog.definitions
-    return next((one.sql for one in definitions if one.kind == "TYPE" and one.name.lower() == name), "")
+    return next((one.sql for one in definitions if one.kind == "TYPE" and fold(one.name) == name), "")
 
 
 def _warning(message: str, detail: str) -> Notice:

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 
 from ...parser.brackets import closing
 from ...parser.lexer import Kind, Lexeme, significant
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from .operands import is_column
 
 LISTS = ("SELECT", "RETURNING")
@@ -120,7 +120,7 @@ def select_items(lexemes: list[Lexeme], start: int) -> Iterator[tuple[int, int]]
 def _name(lexemes: list[Lexeme], first: int, last: int) -> str:
     """Return PostgreSQL's column name for a select-list item such as a call or cast, or "" to keep DuckDB's."""
     if last - first == 1:
-        return lexemes[first].text.lower() if lexemes[first].upper in _VALUES else ""
+        return fold(lexemes[first].text) if lexemes[first].upper in _VALUES else ""
     if is_column(lexemes, first, last):
         return "xmin" if lexemes[last - 1].upper == "XMIN" else ""
     return "".join(_names(lexemes, first, last))
@@ -167,7 +167,7 @@ def _primary(lexemes: list[Lexeme], first: int, last: int) -> tuple[str, str, in
         return "", "", last + 1
     if end < last and lexemes[end].text == "(" and known.upper not in _NO_FUNCTIONS:
         end = end_of_call(lexemes, end, last)
-    return known.identifier if known.kind is Kind.QUOTED else known.text.lower(), "", end
+    return known.identifier if known.kind is Kind.QUOTED else fold(known.text), "", end
 
 
 def _type(lexemes: list[Lexeme], start: int, last: int) -> tuple[str, int]:
@@ -175,7 +175,7 @@ def _type(lexemes: list[Lexeme], start: int, last: int) -> tuple[str, int]:
     start += 2 if start + 2 < last and lexemes[start + 1].text == "." else 0
     end = _end_of_type(lexemes, start + 1, last)
     words = " ".join(
-        one.identifier.lower() for one in lexemes[start:end] if one.kind in (Kind.WORD, Kind.QUOTED)
+        fold(one.identifier) for one in lexemes[start:end] if one.kind in (Kind.WORD, Kind.QUOTED)
     )
     if end + 1 < last and lexemes[end].text == "[" and lexemes[end + 1].text == "]":
         end += 2

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 
 from ...gateway.user_catalog import SCHEMA as LISTS
 from ...gateway.user_catalog import table_lists
-from ...types import quote_string
+from ...types import fold_sql, quote_string
 from .layout import SCHEMA as S
 
 DATABASE = f"{S}.database_name()"
@@ -65,17 +65,18 @@ def sources(shards: Iterable[str]) -> Contents:
             SELECT c.*, coalesce(d.declared, c.data_type) AS told, q.sequence_schema, q.sequence_name,
                 coalesce(q.identity, '') AS identity
             FROM (FROM ({lists["duckdb_columns"]}) WHERE {_IS_USER_OBJECT}) AS c LEFT JOIN {S}.source_declared AS d
-                ON d.schema_name = lower(c.schema_name) AND d.table_name = lower(c.table_name)
-                AND d.column_name = lower(c.column_name)
-            LEFT JOIN {S}.source_numbered AS q ON q.schema_name = lower(c.schema_name)
-                AND q.table_name = lower(c.table_name) AND q.column_name = lower(c.column_name)
+                ON d.schema_name = {fold_sql("c.schema_name")} AND d.table_name = {fold_sql("c.table_name")}
+                AND d.column_name = {fold_sql("c.column_name")}
+            LEFT JOIN {S}.source_numbered AS q ON q.schema_name = {fold_sql("c.schema_name")}
+                AND q.table_name = {fold_sql("c.table_name")} AND q.column_name = {fold_sql("c.column_name")}
         """,
         "source_views": f"FROM ({lists['duckdb_views']}) WHERE {_IS_USER_OBJECT}",
         "source_indexes": f"FROM ({lists['duckdb_indexes']}) WHERE database_name = 'memory'",
         "source_sequences": f"FROM {LISTS}.duckdb_sequences() WHERE database_name = 'memory'",
         "source_schemas": f"""
             SELECT *, schema_name = 'main' AS is_home,
-                CASE WHEN is_home AND NOT bool_or(lower(schema_name) = '{PUBLIC_SCHEMA}') OVER () THEN '{PUBLIC_SCHEMA}'
+                CASE WHEN is_home
+                    AND NOT bool_or({fold_sql("schema_name")} = '{PUBLIC_SCHEMA}') OVER () THEN '{PUBLIC_SCHEMA}'
                     ELSE schema_name END AS shown
             FROM {LISTS}.duckdb_schemas() WHERE database_name = 'memory'
         """,
@@ -91,11 +92,11 @@ def sources(shards: Iterable[str]) -> Contents:
                       row_number() OVER (PARTITION BY table_oid, constraint_type ORDER BY constraint_index) AS of_type
                   FROM ({lists["duckdb_constraints"]})
                   WHERE database_name = 'memory' AND constraint_type <> 'NOT NULL') AS c
-            LEFT JOIN {S}.source_named AS n ON n.schema_name = lower(c.schema_name)
-                AND n.table_name = lower(c.table_name)
+            LEFT JOIN {S}.source_named AS n ON n.schema_name = {fold_sql("c.schema_name")}
+                AND n.table_name = {fold_sql("c.table_name")}
                 AND n.number = CASE n.among WHEN 'all' THEN c.number WHEN c.constraint_type THEN c.of_type END
-            LEFT JOIN {S}.source_foreign_keys AS d ON d.schema_name = lower(c.schema_name)
-                AND d.table_name = lower(c.table_name) AND d.constraint_name = c.constraint_name
+            LEFT JOIN {S}.source_foreign_keys AS d ON d.schema_name = {fold_sql("c.schema_name")}
+                AND d.table_name = {fold_sql("c.table_name")} AND d.constraint_name = c.constraint_name
         """,
     }
 
@@ -115,11 +116,14 @@ def _pg_class_query(query: str) -> str:
             r.is_enabled IS TRUE AS relrowsecurity, r.is_forced IS TRUE AS relforcerowsecurity,
             CASE WHEN r.is_invoker THEN ['security_invoker=true'] END AS reloptions
         FROM ({query}) AS c LEFT JOIN {S}.source_schemas AS n ON n.oid = c.relnamespace
-        LEFT JOIN {S}.source_materialized AS m ON view_schema = lower(n.schema_name) AND view_name = lower(c.relname)
-        LEFT JOIN {S}.source_row_security AS r ON r.schema_name = lower(n.schema_name) AND r.name = lower(c.relname)
-        LEFT JOIN {S}.source_owners AS o ON o.schema_name = lower(n.schema_name) AND o.name = lower(c.relname)
+        LEFT JOIN {S}.source_materialized AS m
+            ON view_schema = {fold_sql("n.schema_name")} AND view_name = {fold_sql("c.relname")}
+        LEFT JOIN {S}.source_row_security AS r
+            ON r.schema_name = {fold_sql("n.schema_name")} AND r.name = {fold_sql("c.relname")}
+        LEFT JOIN {S}.source_owners AS o
+            ON o.schema_name = {fold_sql("n.schema_name")} AND o.name = {fold_sql("c.relname")}
         LEFT JOIN (SELECT schema_name, name, list(letters ORDER BY role) AS acl FROM {S}.source_grants GROUP BY ALL)
-            AS g ON g.schema_name = lower(n.schema_name) AND g.name = lower(c.relname)
+            AS g ON g.schema_name = {fold_sql("n.schema_name")} AND g.name = {fold_sql("c.relname")}
     """
 
 
@@ -130,16 +134,17 @@ _CLASSES = (
             estimated_size AS reltuples, has_primary_key OR index_count > 0 AS relhasindex,
             CASE WHEN query IS NULL THEN 'r' ELSE 'm' END AS relkind,
             column_count AS relnatts, check_constraint_count AS relchecks, 'd' AS relreplident,
-            (schema_oid, lower(table_name)) IN (
-                SELECT (schema_oid, lower(name)) FROM (
+            (schema_oid, {fold_sql("table_name")}) IN (
+                SELECT (schema_oid, {fold_sql("name")}) FROM (
                     SELECT schema_oid, unnest([table_name, referenced_table]) AS name FROM {S}.source_constraints
                     WHERE constraint_type = 'FOREIGN KEY')) AS relhastriggers
         FROM {S}.source_tables
-        LEFT JOIN {S}.source_materialized ON view_schema = lower(schema_name) AND view_name = lower(table_name)
+        LEFT JOIN {S}.source_materialized
+            ON view_schema = {fold_sql("schema_name")} AND view_name = {fold_sql("table_name")}
     """),
     _pg_class_query(f"""
         SELECT view_oid AS oid, view_name AS relname, schema_oid AS relnamespace, view_oid + {_ROW_TYPES} AS reltype,
-            CASE WHEN (lower(schema_name), lower(view_name)) IN (
+            CASE WHEN ({fold_sql("schema_name")}, {fold_sql("view_name")}) IN (
                 SELECT (view_schema, view_name) FROM {S}.source_materialized) THEN 'm' ELSE 'v' END AS relkind,
             column_count AS relnatts, true AS relhasrules, -1 AS reltuples, 'n' AS relreplident
         FROM {S}.source_views
@@ -175,9 +180,10 @@ DEFINITIONS: Contents = {
         SELECT i.index_oid, i.index_name, i.table_oid, i.table_name, i.schema_name, i.schema_oid, i.is_unique,
             i.is_primary, NULL::UINTEGER AS constraint_oid, i.parts AS columns, i.comment,
             list_transform(i.parts, lambda part: coalesce((
-                list_filter(t.columns, lambda c: lower(c.name) = lower(part)))[1].number, 0)) AS keys,
+                list_filter(t.columns, lambda c: {fold_sql("c.name")} = {fold_sql("part")}))[1].number, 0)) AS keys,
             coalesce((SELECT any_value(p.predicate) FROM {S}.source_partial AS p
-                WHERE p.schema_name = lower(i.schema_name) AND p.index_name = lower(i.index_name)), i.condition)
+                WHERE p.schema_name = {fold_sql("i.schema_name")}
+                    AND p.index_name = {fold_sql("i.index_name")}), i.condition)
                 AS predicate, i.orders
         FROM {S}.source_index_parts AS i JOIN (
             SELECT table_oid, list(struct_pack(name := column_name, number := column_index)) AS columns
@@ -204,9 +210,9 @@ DEFINITIONS: Contents = {
         FROM {S}.source_columns AS c JOIN {S}.source_types AS t ON t.told = c.told
         LEFT JOIN (
             SELECT r.oid, g.column_name, list(letters ORDER BY role) AS acl FROM {S}.source_column_grants AS g
-            JOIN {S}.source_schemas AS n ON lower(n.schema_name) = g.schema_name
-            JOIN {S}.pg_class AS r ON r.relnamespace = n.oid AND lower(r.relname) = g.name GROUP BY ALL
-        ) AS g ON g.oid = c.table_oid AND g.column_name = lower(c.column_name)
+            JOIN {S}.source_schemas AS n ON {fold_sql("n.schema_name")} = g.schema_name
+            JOIN {S}.pg_class AS r ON r.relnamespace = n.oid AND {fold_sql("r.relname")} = g.name GROUP BY ALL
+        ) AS g ON g.oid = c.table_oid AND g.column_name = {fold_sql("c.column_name")}
         """,
         f"""
         SELECT k.index_oid AS attrelid, k.name AS attname, coalesce(t.oid, 25) AS atttypid,
@@ -303,7 +309,7 @@ DEFINITIONS: Contents = {
         SELECT 1259 AS classid, q.sequence_oid AS objid, 1259 AS refclassid, c.table_oid AS refobjid,
             c.column_index AS refobjsubid, CASE c.identity WHEN '' THEN 'a' ELSE 'i' END AS deptype
         FROM {S}.source_columns AS c JOIN {S}.source_sequences AS q
-            ON lower(q.schema_name) = c.sequence_schema AND lower(q.sequence_name) = c.sequence_name
+            ON {fold_sql("q.schema_name")} = c.sequence_schema AND {fold_sql("q.sequence_name")} = c.sequence_name
     """,
     "pg_sequence": f"""
         SELECT sequence_oid AS seqrelid, 20 AS seqtypid, start_value AS seqstart, increment_by AS seqincrement,

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from ...gateway.user_catalog import EMULATED_SETTINGS_VARIABLE, SEARCHED
 from ...parser.full_names import qualify_builtin_calls
+from ...types import fold_sql
 from .contents import DATABASE
 from .layout import INFORMATION
 from .layout import SCHEMA as S
@@ -40,9 +41,11 @@ def _function_property(column: str) -> str:
     return _lookup_sql(column, "functions", "duckraft_oid = the_oid")
 
 
-_PLAIN = "replace(regexp_replace(lower(CAST(the_name AS VARCHAR)), '\\s*[.]\\s*', '.', 'g'), '\"', '')"
+_PLAIN = (
+    f"replace(regexp_replace({fold_sql('CAST(the_name AS VARCHAR)')}, '\\s*[.]\\s*', '.', 'g'), '\"', '')"
+)
 _NAME_WITHOUT_DATABASE = (
-    f"regexp_replace({_PLAIN}, '^' || regexp_escape(lower({DATABASE})) || '[.]([^.]+[.])', '\\1')"
+    f"regexp_replace({_PLAIN}, '^' || regexp_escape({fold_sql(DATABASE)}) || '[.]([^.]+[.])', '\\1')"
 )
 _SEARCHED = (
     f"string_split(CAST(getvariable('{EMULATED_SETTINGS_VARIABLE}') AS MAP(VARCHAR, VARCHAR))"
@@ -56,8 +59,8 @@ _IS_VISIBLE = (
 """This SQL tests whether a relation's schema is on the session's search path."""
 _IS_RELATION = (
     f"(CAST(duckraft_oid AS VARCHAR) = CAST(the_name AS VARCHAR) OR {_NAME_WITHOUT_DATABASE} ="
-    f" lower(duckraft_space || '.' || duckraft_plain) OR {_NAME_WITHOUT_DATABASE} = duckraft_other"
-    f" OR ({_IS_VISIBLE} AND {_PLAIN} = lower(duckraft_plain)))"
+    f" duckraft_qualified OR {_NAME_WITHOUT_DATABASE} = duckraft_other"
+    f" OR ({_IS_VISIBLE} AND {_PLAIN} = {fold_sql('duckraft_plain')}))"
 )
 _RELATION = (
     f"(SELECT arg_min(duckraft_oid, (coalesce({_IN_PATH}, 0), duckraft_oid)) FROM {S}.look_relations"
@@ -71,11 +74,11 @@ _TYPE = (
 )
 _NAMESPACE = (
     f"(SELECT min(duckraft_oid) FROM {S}.look_namespaces WHERE CAST(duckraft_oid AS VARCHAR) ="
-    f" CAST(the_name AS VARCHAR) OR lower(duckraft_name) = {_PLAIN})"
+    f" CAST(the_name AS VARCHAR) OR {fold_sql('duckraft_name')} = {_PLAIN})"
 )
 _ROLE = (
     f"(SELECT min(duckraft_oid) FROM {S}.look_roles WHERE CAST(duckraft_oid AS VARCHAR) = CAST(the_name AS VARCHAR)"
-    f" OR lower(duckraft_name) = {_PLAIN})"
+    f" OR lower(duckraft_name) = lower({_PLAIN}))"
 )
 _MODIFIER = """
     CASE WHEN starts_with(duckraft_shown, 'numeric')
@@ -277,7 +280,7 @@ MACROS: dict[str, Macro] = {
         (
             "the_name",
             _or_error(
-                f"(SELECT min(duckraft_oid) FROM {S}.look_functions WHERE lower(duckraft_plain) = {_PLAIN})",
+                f"(SELECT min(duckraft_oid) FROM {S}.look_functions WHERE {fold_sql('duckraft_plain')} = {_PLAIN})",
                 "function",
             ),
         ),
@@ -297,7 +300,7 @@ MACROS: dict[str, Macro] = {
             "the_name",
             'list_transform(regexp_extract_all(the_name, \'"(?:[^"]|"")*"|[^."[:space:]]+\'), lambda the_part:'
             " CASE WHEN starts_with(the_part, '\"') THEN replace(the_part[2:len(the_part) - 1], '\"\"', '\"')"
-            " ELSE lower(the_part) END)",
+            f" ELSE {fold_sql('the_part')} END)",
         ),
     ),
     "bpchar": (("a", "CAST(a AS VARCHAR)"),),
@@ -466,7 +469,9 @@ MACROS |= {
     "has_column_privilege": (
         (
             "the_user, the_name, the_column, the_privilege",
-            _has_column_privilege("list_contains(duckraft_column, lower(CAST(the_column AS VARCHAR)))"),
+            _has_column_privilege(
+                f"list_contains(duckraft_column, {fold_sql('CAST(the_column AS VARCHAR)')})"
+            ),
         ),
     ),
 }

@@ -6,6 +6,7 @@ name binds to the nearest matching column.
 
 from __future__ import annotations
 
+from ...types import fold_sql
 from .contents import FIRST_USER_OID, SYSTEM_NAMESPACE, Contents
 from .layout import SCHEMA as S
 from .roles import ANY_ROLE
@@ -44,7 +45,9 @@ LOOKUPS: Contents = {
             s.duckraft_in_path AS duckraft_visible,
             CASE WHEN s.duckraft_in_path THEN '' ELSE {quoted("n.nspname")} || '.' END || {quoted("c.relname")}
                 AS duckraft_shown,
-            lower(CASE WHEN s.duckraft_is_home THEN 'main' ELSE n.nspname END || '.' || c.relname) AS duckraft_other,
+            {fold_sql("n.nspname || '.' || c.relname")} AS duckraft_qualified,
+            {fold_sql("CASE WHEN s.duckraft_is_home THEN 'main' ELSE n.nspname END || '.' || c.relname")}
+                AS duckraft_other,
             coalesce(b.bytes, 0) AS duckraft_bytes, c.relkind AS duckraft_kind
         FROM {S}.pg_class AS c JOIN {S}.pg_namespace AS n ON n.oid = c.relnamespace
         JOIN {S}.look_namespaces AS s ON s.duckraft_oid = n.oid LEFT JOIN {S}.source_bytes AS b ON b.table_oid = c.oid
@@ -55,8 +58,8 @@ LOOKUPS: Contents = {
         FROM {S}.source_columns AS c JOIN {S}.look_relations AS s ON s.duckraft_kind = 'S'
             AND (c.sequence_name IS NOT NULL
                 OR starts_with(s.duckraft_plain, c.table_name || '_' || c.column_name || '_seq'))
-            AND lower(replace(regexp_extract(c.column_default, '^nextval[(]''(.*)''[)]$', 1), '"', ''))
-                IN (lower(s.duckraft_plain), lower(s.duckraft_space || '.' || s.duckraft_plain), s.duckraft_other)
+            AND replace(regexp_extract({fold_sql("c.column_default")}, '^nextval[(]''(.*)''[)]$', 1), '"', '')
+                IN ({fold_sql("s.duckraft_plain")}, s.duckraft_qualified, s.duckraft_other)
     """,
     "look_types": f"""
         SELECT t.oid AS duckraft_oid, coalesce(s.shown, CASE WHEN n.duckraft_in_path THEN ''
@@ -68,8 +71,8 @@ LOOKUPS: Contents = {
         LEFT JOIN {S}.look_namespaces AS n ON n.duckraft_oid = t.typnamespace
     """,
     "look_type_spellings": f"""
-        SELECT duckraft_oid AS duckraft_type, lower(duckraft_plain) AS duckraft_spelling FROM {S}.look_types
-        UNION SELECT duckraft_oid, replace(lower(duckraft_shown), '"', '') FROM {S}.look_types
+        SELECT duckraft_oid AS duckraft_type, {fold_sql("duckraft_plain")} AS duckraft_spelling FROM {S}.look_types
+        UNION SELECT duckraft_oid, replace({fold_sql("duckraft_shown")}, '"', '') FROM {S}.look_types
         UNION SELECT t.oid, a.spelling FROM {S}.pg_type AS t JOIN (VALUES ('int4', 'int'), ('float8', 'float'),
             ('numeric', 'decimal'), ('timestamp', 'timestamp'), ('time', 'time'), ('_int2', 'int2[]'),
             ('_int4', 'int[]'), ('_int4', 'int4[]'), ('_int8', 'int8[]'), ('_varchar', 'varchar[]'),
@@ -103,7 +106,7 @@ LOOKUPS: Contents = {
         SELECT view_oid, 0, ' ' || regexp_replace(sql, '^CREATE .*? AS ', '', 's') FROM {S}.source_views
         UNION ALL
         SELECT table_oid, 0, ' ' || query || ';' FROM {S}.source_tables
-        JOIN {S}.source_materialized ON view_schema = lower(schema_name) AND view_name = lower(table_name)
+        JOIN {S}.source_materialized ON view_schema = {fold_sql("schema_name")} AND view_name = {fold_sql("table_name")}
     """,
     "look_comments": f"""
         SELECT objoid AS duckraft_oid, classoid AS duckraft_class, objsubid AS duckraft_part,
@@ -112,8 +115,8 @@ LOOKUPS: Contents = {
     """,
     "look_privileges": f"""
         SELECT g.role AS duckraft_role, c.oid AS duckraft_relation, unnest(g.privileges) AS duckraft_privilege
-        FROM {S}.source_grants AS g JOIN {S}.pg_class AS c ON lower(c.relname) = g.name
-        JOIN {S}.source_schemas AS n ON n.oid = c.relnamespace AND lower(n.schema_name) = g.schema_name
+        FROM {S}.source_grants AS g JOIN {S}.pg_class AS c ON {fold_sql("c.relname")} = g.name
+        JOIN {S}.source_schemas AS n ON n.oid = c.relnamespace AND {fold_sql("n.schema_name")} = g.schema_name
         UNION
         SELECT r.rolname, c.oid, unnest({_ALL_PRIVILEGES})
         FROM {S}.pg_class AS c JOIN {S}.pg_authid AS r ON r.oid = c.relowner OR r.rolsuper
@@ -122,8 +125,8 @@ LOOKUPS: Contents = {
     "look_rights": f"""
         SELECT g.role AS duckraft_role, g.oid AS duckraft_role_oid, c.oid AS duckraft_relation,
             unnest(g.privileges) AS duckraft_privilege
-        FROM {S}.source_rights AS g JOIN {S}.pg_class AS c ON lower(c.relname) = g.name
-        JOIN {S}.source_schemas AS n ON n.oid = c.relnamespace AND lower(n.schema_name) = g.schema_name
+        FROM {S}.source_rights AS g JOIN {S}.pg_class AS c ON {fold_sql("c.relname")} = g.name
+        JOIN {S}.source_schemas AS n ON n.oid = c.relnamespace AND {fold_sql("n.schema_name")} = g.schema_name
         UNION
         SELECT r.role, r.oid, c.oid, unnest({_ALL_PRIVILEGES}) FROM {S}.pg_class AS c, (
             SELECT rolname AS role, oid FROM {S}.pg_authid WHERE rolsuper

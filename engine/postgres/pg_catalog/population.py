@@ -21,7 +21,7 @@ from ...gateway.user_catalog import HOMES
 from ...lazy import dataclass
 from ...parser.full_names import qualify_builtin_calls
 from ...storage import duck
-from ...types import quote_string
+from ...types import fold, quote_string
 from . import activity, contents, databases, functions, information, roles, static
 from .layout import INFORMATION, SCHEMA, relations
 from .lookups import LOOKUPS
@@ -168,7 +168,7 @@ def _declared_types(gateway: Gateway) -> static.Columns:
     return static.columns(
         "schema_name:VARCHAR table_name:VARCHAR column_name:VARCHAR declared:VARCHAR",
         [
-            (*table.key, column.name.lower(), column.declared)
+            (*table.key, fold(column.name), column.declared)
             for table in gateway.catalog.listed_tables()
             for column in table.columns
             if column.declared
@@ -197,7 +197,7 @@ def _serial_columns(gateway: Gateway) -> static.Columns:
         [
             (
                 *table.key,
-                column.lower(),
+                fold(column),
                 *sequence.key,
                 {"ALWAYS": "a", "BY DEFAULT": "d"}.get(sequence.identity, ""),
             )
@@ -246,7 +246,7 @@ def _partial_indexes(gateway: Gateway) -> static.Columns:
     return static.columns(
         "schema_name:VARCHAR index_name:VARCHAR predicate:VARCHAR",
         [
-            (table.key[0], key.name.lower(), key.condition)
+            (table.key[0], fold(key.name), key.condition)
             for table in gateway.catalog.listed_tables()
             for key in table.unique_keys
             if key.condition

@@ -12,7 +12,7 @@ from ...access.policies import Policy
 from ...access.privileges import Privilege, TablePrivilege
 from ...access.roles import COLUMN, PUBLIC, RELATION, Access, Object
 from ...parser.policies import ALL
-from ...types import Row
+from ...types import Row, fold_sql
 from .contents import OWNER, Contents
 from .layout import SCHEMA as S
 from .static import Columns, columns
@@ -209,8 +209,8 @@ CONTENTS: Contents = {
 """These relations are filled in this order."""
 
 _JOIN_RELATION = f"""
-    JOIN {S}.pg_class AS c ON lower(c.relname) = s.name JOIN {S}.pg_namespace AS n ON n.oid = c.relnamespace
-    JOIN {S}.source_schemas AS o ON o.oid = n.oid AND lower(o.schema_name) = s.schema_name
+    JOIN {S}.pg_class AS c ON {fold_sql("c.relname")} = s.name JOIN {S}.pg_namespace AS n ON n.oid = c.relnamespace
+    JOIN {S}.source_schemas AS o ON o.oid = n.oid AND {fold_sql("o.schema_name")} = s.schema_name
 """
 
 TABLE_SECURITY_CONTENTS: Contents = {
@@ -228,7 +228,7 @@ TABLE_SECURITY_CONTENTS: Contents = {
         SELECT c.oid AS duckraft_relation, [column_name, CAST(attnum AS VARCHAR)] AS duckraft_column,
             members AS duckraft_roles, privileges AS duckraft_privileges
         FROM {S}.source_column_grants AS s {_JOIN_RELATION}
-        JOIN {S}.pg_attribute ON attrelid = c.oid AND lower(attname) = column_name
+        JOIN {S}.pg_attribute ON attrelid = c.oid AND {fold_sql("attname")} = column_name
     """,
 }
 """These relations are filled after `pg_class` and `pg_attribute`."""

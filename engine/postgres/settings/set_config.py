@@ -13,7 +13,7 @@ from ...lazy import dataclass
 from ...parser.lexer import Kind, Lexeme
 from ...parser.reader import Reader
 from ...parser.setting_values import is_on
-from ...types import Column, Parameters
+from ...types import Column, Parameters, fold
 from ..statement import Statement
 from .session_values import ConfiguredClient
 from .statements import get_value, set_value, text_of, unknown_setting
@@ -99,7 +99,7 @@ def _call(reader: Reader, start: int, end: int) -> _Call | None:
         start += 2
     if start >= end:
         return None
-    function = reader.lexemes[start].identifier.lower()
+    function = fold(reader.lexemes[start].identifier)
     closing = reader.closing(start + 1) if reader.symbol(start + 1) == "(" else None
     if function not in ("set_config", "current_setting") or closing is None:
         return None

@@ -14,6 +14,7 @@ from itertools import accumulate
 
 from ...lazy import dataclass
 from ...storage import duck, shard
+from ...types import fold
 from .policy import RowGroup
 
 _BLOCK_BYTES = 1 << 18
@@ -49,7 +50,7 @@ def tables_on(connection: duck.Connection, number: int) -> list[ShardTable]:
         [shard.alias(number)],
     )
     return [
-        ShardTable((schema.lower(), name.lower()), shard.qualified(number, schema, name), *rest)
+        ShardTable((fold(schema), fold(name)), shard.qualified(number, schema, name), *rest)
         for schema, name, *rest in listed
     ]
 

@@ -16,7 +16,7 @@ from ...errors import IntegrityError, invariant
 from ...lazy import dataclass
 from ...storage import duck, shard
 from ...storage.table_info import generated_columns
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from ..store import ShardStore
 from ..transactions import Transactions
 from .policy import Step
@@ -77,7 +77,7 @@ class ShardSteps:
         """Return whether resharding, whose cursor is a rowid, may be reading a table. Some tasks name no tables."""
         number = self._store.number
         return any(
-            not watch.tables or table.lower() in (shard.qualified(number, *key) for key in watch.tables)
+            not watch.tables or fold(table) in (shard.qualified(number, *key) for key in watch.tables)
             for watch in self._transactions.watches.all
         )
 
@@ -160,7 +160,7 @@ def hides_rowid(connection: duck.Connection, table: str) -> bool:
 
     Raises errors.Error.
     """
-    return any(name.lower() == "rowid" for name, *_ in duck.rows(connection, f"DESCRIBE {table}"))
+    return any(fold(name) == "rowid" for name, *_ in duck.rows(connection, f"DESCRIBE {table}"))
 
 
 def _begin_move(connection: duck.Connection, table: str, step: Step, lowest: TopN | None = None) -> int:

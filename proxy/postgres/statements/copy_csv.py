@@ -6,6 +6,8 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
+from duckraft.engine.types import fold
+
 from .copy_lines import END, Field, LineReader, read_arrow
 from .copy_rows import LINE
 from .copy_syntax import ALL_COLUMNS, CopyOptions
@@ -21,7 +23,7 @@ class CsvReader(LineReader):
         super().__init__(table, columns, options)
         self._quote = options.quote.encode()
         self._escape = options.escape.encode()
-        folded = [name.lower() for name in columns]
+        folded = [fold(name) for name in columns]
         self._never_null = _flags(options.force_not_null, folded)
         self._null_in_quotes = _flags(options.force_null, folded)
         # With one column, a blank line is a value.
@@ -234,5 +236,5 @@ def _split_null_rows(batch: pa.RecordBatch, *, is_everywhere: bool) -> tuple[pa.
 
 def _flags(names: Sequence[str], columns: Sequence[str]) -> list[bool]:
     """Return, for each column, whether a FORCE option's list names it or is `*`."""
-    folded = {name.lower() for name in names}
+    folded = {fold(name) for name in names}
     return [ALL_COLUMNS in folded or column in folded for column in columns]

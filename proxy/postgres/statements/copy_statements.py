@@ -26,7 +26,7 @@ from duckraft.engine.storage.text_files.ambiguities import column_order_differs,
 from duckraft.engine.storage.text_files.blank_lines import skipped_lines_notice
 from duckraft.engine.storage.text_files.load_errors import header_fault
 from duckraft.engine.storage.text_files.sample import HEAD_BYTES, Sample
-from duckraft.engine.types import Column, quote_identifier
+from duckraft.engine.types import Column, fold, quote_identifier
 
 from ...spool import Spool
 from ..origins import client_columns, origins
@@ -73,7 +73,7 @@ class CopyIn(Statement):
         self._targets = [Target(name, column) for column in self.columns]
         options = self._text.options
         for wanted in (*options.force_null, *options.force_not_null):
-            if wanted != "*" and wanted.lower() not in {column.name.lower() for column in self.columns}:
+            if wanted != "*" and fold(wanted) not in {fold(column.name) for column in self.columns}:
                 raise ProgrammingError(f'FORCE column "{wanted}" not referenced by COPY', sqlstate="42703")
         names = [column.name for column in self.columns]
         match options.format:
@@ -310,7 +310,7 @@ def _target_columns(state: ClientState, text: ParsedCopy) -> tuple[Column, ...]:
     """Return the columns that a COPY lists, or else all insertable columns. Raises errors.Error."""
     name = engine_name_of(state, text.name)
     context = state.session.context
-    is_temporary = len(name) == 1 and name[0].lower() in context.temporaries
+    is_temporary = len(name) == 1 and fold(name[0]) in context.temporaries
     table = None if is_temporary else context.gateway.find_placed(name)
     if table is not None:
         columns = tuple(one.column for one in insertable_columns(context.gateway, table))
@@ -321,15 +321,15 @@ def _target_columns(state: ClientState, text: ParsedCopy) -> tuple[Column, ...]:
         result.close()
     if text.columns is None:
         return columns
-    known = {column.name.lower(): column for column in columns}
+    known = {fold(column.name): column for column in columns}
     for column in text.columns:
-        if column.lower() not in known:
+        if fold(column) not in known:
             raise ProgrammingError(
                 f'column "{column}" of relation "{name[-1]}" does not exist', sqlstate="42703"
             )
-    if len({column.lower() for column in text.columns}) != len(text.columns):
+    if len({fold(column) for column in text.columns}) != len(text.columns):
         raise ProgrammingError("a column is specified more than once", sqlstate="42701")
-    return tuple(known[column.lower()] for column in text.columns)
+    return tuple(known[fold(column)] for column in text.columns)
 
 
 def _may_be_infinite(value: object) -> bool:

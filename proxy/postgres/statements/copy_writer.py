@@ -15,7 +15,7 @@ import pyarrow as pa
 import pyarrow.compute
 
 from duckraft.engine.errors import DataError, ProgrammingError
-from duckraft.engine.types import Column, Row
+from duckraft.engine.types import Column, Row, fold
 
 from ..values.columns import Texts, column_binary, column_text, fixed_width
 from ..values.rows import encoder, kind_of
@@ -148,8 +148,8 @@ class CsvWriter(TextWriter):
     """A `CsvWriter` writes delimited fields, and quotes those with special characters."""
 
     def __init__(self, options: CopyOptions, columns: Sequence[Column]) -> None:
-        forced = {name.lower() for name in options.force_quote}
-        unknown = forced - {column.name.lower() for column in columns} - {ALL_COLUMNS}
+        forced = {fold(name) for name in options.force_quote}
+        unknown = forced - {fold(column.name) for column in columns} - {ALL_COLUMNS}
         if unknown:
             raise ProgrammingError(
                 f'FORCE_QUOTE column "{unknown.pop()}" not referenced by COPY', sqlstate="42703"
@@ -157,7 +157,7 @@ class CsvWriter(TextWriter):
         self._quoted = "[" + re.escape(options.delimiter + options.quote) + "\\r\\n]"
         self._is_single = len(columns) == 1
         super().__init__(options, columns)
-        self._forced = [ALL_COLUMNS in forced or column.name.lower() in forced for column in columns]
+        self._forced = [ALL_COLUMNS in forced or fold(column.name) in forced for column in columns]
 
     def start(self) -> bytes:
         """Return the CopyData message with the column names, or no bytes without HEADER. FORCE_QUOTE is ignored."""

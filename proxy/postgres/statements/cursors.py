@@ -22,7 +22,7 @@ from duckraft.engine.parser.lexer import Kind
 from duckraft.engine.parser.words import Words
 from duckraft.engine.postgres.dialect.additions import translated
 from duckraft.engine.postgres.statement import Statement, refuse_parameters
-from duckraft.engine.types import Column, Parameters, Row
+from duckraft.engine.types import Column, Parameters, Row, fold
 
 from ..values.rows import wants_arrow
 
@@ -386,7 +386,7 @@ def _name(words: Words) -> str:
     """Parse a cursor name, folding its case as PostgreSQL does."""
     lexeme = words.next
     name = words.name()
-    return name.lower() if lexeme is not None and lexeme.kind is Kind.WORD else name
+    return fold(name) if lexeme is not None and lexeme.kind is Kind.WORD else name
 
 
 def _forward_only_error() -> ProgrammingError:

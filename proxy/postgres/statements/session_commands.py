@@ -10,7 +10,7 @@ from duckraft.engine.parser.text_cache import cached_by_text
 from duckraft.engine.parser.words import Words
 from duckraft.engine.postgres.settings.statements import SettingChange
 from duckraft.engine.postgres.statement import NoticeOnly, Statement
-from duckraft.engine.types import quote_identifier
+from duckraft.engine.types import fold, fold_sql, quote_identifier
 
 if TYPE_CHECKING:
     from ..state import ClientState
@@ -102,7 +102,7 @@ def find_deallocate(state: ClientState, sql: str) -> Statement | None:
         raise words.error()
     lexeme = words.next
     name = words.name()
-    folded = name if lexeme is not None and lexeme.text.startswith('"') else name.lower()
+    folded = name if lexeme is not None and lexeme.text.startswith('"') else fold(name)
     words.finish()
     if folded not in state.statements:
         return None
@@ -132,7 +132,7 @@ def drop_temporary(state: ClientState) -> None:
     state.check_usable()
     for name in sorted(state.session.context.temporaries):
         found = state.session.execute(
-            "SELECT 'VIEW' FROM duckdb_views() WHERE temporary AND system.main.lower(view_name) = $1", [name]
+            f"SELECT 'VIEW' FROM duckdb_views() WHERE temporary AND {fold_sql('view_name')} = $1", [name]
         ).fetchall()
         kind = "VIEW" if found else "TABLE"
         state.session.execute(f"DROP {kind} IF EXISTS temp.{quote_identifier(name)}").close()

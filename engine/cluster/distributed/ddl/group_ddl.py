@@ -13,6 +13,7 @@ from ....commands.ddl.user_types import inline_user_types
 from ....executor.layout_changes import MovedError
 from ....executor.remote.group_sessions import sessions_of
 from ....parser.classify import StatementKind
+from ....types import fold
 from ..names.named_tables import distributed_tables_of
 from . import schema_changes
 from .catalog_sync import refresh
@@ -43,7 +44,7 @@ def affected_tables(context: Context, statement: Statement) -> list[DistributedT
         return distributed_tables_of(context, statement) if statement.kind in _ALTERS else []
     found = distributed_tables_of(context, statement) if kind in ("TABLE", "INDEX", "SCHEMA") else []
     for sequence in catalog.sequences:
-        if (kind, name[-1].lower()) in zip(("SCHEMA", "SEQUENCE"), sequence.key, strict=True):
+        if (kind, fold(name[-1])) in zip(("SCHEMA", "SEQUENCE"), sequence.key, strict=True):
             others = [one.table for one in catalog.grouped.values() if one not in found]
             found += [catalog.grouped[table.key] for table in dependents_of(gateway, sequence, others)]
     return found

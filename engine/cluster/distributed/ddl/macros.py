@@ -20,7 +20,7 @@ from ....gateway.shards.stub_tables import index_names
 from ....parser.mentions import references_in
 from ....parser.references import ReferenceKind
 from ....parser.target import find_target, name_of_target
-from ....types import quote_identifier
+from ....types import fold, quote_identifier
 from .catalog_sync import fetch_table_ddl, refresh
 
 if TYPE_CHECKING:
@@ -51,10 +51,8 @@ def share_macros(context: Context, groups: Iterable[str], sql: str) -> None:
 def _drop_stale(gateway: Gateway, sessions: GroupSessions, group: str) -> None:
     """Drop a group's copies of macros that the catalog no longer has and that shadow built-in functions."""
     for schema, name in sessions.execute(group, _COPIES, is_harmless=True).fetchall():
-        is_gone = all(
-            one.key != ("MACRO", schema.lower(), name.lower()) for one in gateway.catalog.definitions
-        )
-        if is_gone and name.lower() in native_names().scalars:
+        is_gone = all(one.key != ("MACRO", fold(schema), fold(name)) for one in gateway.catalog.definitions)
+        if is_gone and fold(name) in native_names().scalars:
             sessions.execute(group, macro_change(schema, name).sql).close()
 
 
@@ -63,7 +61,7 @@ def tables_calling(catalog: Catalog, name: str) -> list[DistributedTable]:
 
     def calls_it(one: DistributedTable) -> bool:
         names = _called_functions(*one.made_by)
-        return name.lower() in names | _called_functions(*(macro.sql for macro in _macros(catalog, names)))
+        return fold(name) in names | _called_functions(*(macro.sql for macro in _macros(catalog, names)))
 
     return list(filter(calls_it, catalog.grouped.values()))
 
@@ -95,7 +93,7 @@ def update_macro(
     A group drops the indexes that it cannot rebuild. The other groups then drop them too, and its error is returned
     instead of None. This is idempotent. Raises errors.Error.
     """
-    schema, name = map(str.lower, name_of_target(change.sql) or ())
+    schema, name = map(fold, name_of_target(change.sql) or ())
     groups, macros, failure = sorted(set(one.groups)), _macros(gateway.catalog, {name}), None
     is_called = any(other.table.key == one.table.key for other in tables_calling(gateway.catalog, name))
     for group in groups:
@@ -134,7 +132,7 @@ def _macros(catalog: Catalog, names: set[str]) -> list[Definition]:
 
     def visit(called: set[str]) -> Iterator[Definition]:
         for one in catalog.definitions:
-            if one.kind == "MACRO" and one.name.lower() in called and one not in seen:
+            if one.kind == "MACRO" and fold(one.name) in called and one not in seen:
                 seen.add(one)
                 yield from visit(_called_functions(one.sql))
                 yield one
@@ -145,4 +143,4 @@ def _macros(catalog: Catalog, names: set[str]) -> list[Definition]:
 def _called_functions(*texts: str) -> set[str]:
     """Return the case-folded names of the functions that these statements call."""
     used = (one for text in texts for one in references_in(text).names)
-    return {one.name[-1].lower() for one in used if one.sort is ReferenceKind.FUNCTION}
+    return {fold(one.name[-1]) for one in used if one.sort is ReferenceKind.FUNCTION}

@@ -45,7 +45,7 @@ from ....parser.sequences import mask_group_nextval
 from ....parser.sort_keys import sort_clause
 from ....parser.statement import Statement
 from ....sharding import Strategy
-from ....types import Parameters, quote_identifier
+from ....types import Parameters, fold, quote_identifier
 from ..connections.step_requests import DECISIONS
 from .catalog_sync import fetch_table_ddl, refresh
 from .macros import share_macros
@@ -232,7 +232,7 @@ def _publish(gateway: Gateway, sessions: GroupSessions, one: DistributedTable, m
     left = {
         stray
         for stray in catalog.strays - made
-        if stray.group not in one.groups or (stray.schema.lower(), stray.name.lower()) != table.key
+        if stray.group not in one.groups or (fold(stray.schema), fold(stray.name)) != table.key
     }
     gateway.catalogs.publish(catalog.with_distributed(one).with_strays(left))
     if old_local is not None:

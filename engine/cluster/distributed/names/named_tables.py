@@ -16,10 +16,10 @@ from ....parser.classify import ROW_WRITES, StatementKind
 from ....parser.lexer import significant
 from ....parser.locks import LockTable, without_row_locks
 from ....parser.mentions import references_in
-from ....parser.names import folded
 from ....parser.references import ReferenceKind
 from ....parser.sequences import may_advance_sequence
 from ....parser.statement import Statement
+from ....types import fold
 
 _HAS_TARGET = ROW_WRITES | {
     StatementKind.COPY_FROM,
@@ -37,7 +37,7 @@ def distributed_tables_of(context: Context, statement: Statement) -> list[Distri
         return distributed_tables_of(context, statement.explained)
     grouped = context.gateway.catalog.grouped
     if statement.kind is StatementKind.DROP and statement.object_kind == "SCHEMA":
-        schema = statement.name[-1].lower()
+        schema = fold(statement.name[-1])
         return [one for key, one in grouped.items() if key[0] == schema]
     if statement.targets_index:
         table = distributed_table_of_index(context.gateway, statement.name)
@@ -105,16 +105,16 @@ def reachable_sql(context: Context, query: str, *, expands: bool = False) -> Ite
             if one.sort is ReferenceKind.RELATION and find(context, one.name) is None:
                 more += _view_queries(context, one.name)
             elif one.sort is ReferenceKind.FUNCTION:
-                found = _macros(context, one.name[-1].lower())
+                found = _macros(context, fold(one.name[-1]))
                 more += [expanded_call(sql, text, one) or sql for sql in found] if expands else found
         texts += [text for text in dict.fromkeys(more) if text not in texts]
 
 
 def _view_queries(context: Context, name: tuple[str, ...]) -> list[str]:
     """Return the queries of the views that a name may refer to."""
-    catalog, last = context.gateway.catalog, name[-1].lower()
+    catalog, last = context.gateway.catalog, fold(name[-1])
     own = context.connections.transactions.definitions.temporary_texts.get(last)
-    views = (one for one in catalog.definitions if one.kind == "VIEW" and one.name.lower() == last)
+    views = (one for one in catalog.definitions if one.kind == "VIEW" and fold(one.name) == last)
     queries = [query_of_view(catalog, one) for one in views]
     return [*queries, view_query(own)] if own is not None and last in context.temporaries else queries
 
@@ -123,16 +123,16 @@ def _macros(context: Context, name: str) -> list[str]:
     """Return the SQL of the macros that a name may refer to. Temporary tables shadow nothing in a permanent macro."""
     own = context.connections.transactions.definitions.temporary_texts.get(name)
     found = [
-        qualified(one.sql, lambda table: "main" if folded(table) in context.temporaries else "")
+        qualified(one.sql, lambda table: "main" if fold(table) in context.temporaries else "")
         for one in context.gateway.catalog.definitions
-        if one.kind.startswith("MACRO") and one.name.lower() == name
+        if one.kind.startswith("MACRO") and fold(one.name) == name
     ]
     return found if own is None or Statement(own).object_kind == "VIEW" else [*found, own]
 
 
 def find(context: Context, name: tuple[str, ...]) -> DistributedTable | None:
     """Return the distributed table `name`, or None if there is none or a temporary object shadows it."""
-    if len(name) == 1 and folded(name[0]) in context.temporaries:
+    if len(name) == 1 and fold(name[0]) in context.temporaries:
         return None
     if name[-1].startswith(ROWS_PREFIX):  # `rowid_view`
         name = tuple(one.identifier for one in significant(name[-1].removeprefix(ROWS_PREFIX))[:3:2]) or name
@@ -154,7 +154,7 @@ def called_macro(context: Context, sql: str) -> str | None:
     if not context.has_own_macros and not context.gateway.has_macros:
         return None
     temporary = context.connections.transactions.definitions.temporary_texts
-    calls = (one.name[-1].lower() for one in references_in(sql).names if one.sort is ReferenceKind.FUNCTION)
+    calls = (fold(one.name[-1]) for one in references_in(sql).names if one.sort is ReferenceKind.FUNCTION)
     return next((name for name in calls if name in temporary or context.gateway.has_macro(name)), None)
 
 

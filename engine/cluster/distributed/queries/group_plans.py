@@ -30,7 +30,7 @@ from ....planner.fallback import Source, Sources, plan_fallback
 from ....planner.plan import Plan
 from ....planner.planner import Shards, plan_query
 from ....planner.tier import Tier
-from ....types import Parameters
+from ....types import Parameters, fold
 from ..names.named_tables import called_macro, calls_sequence, reachable_sql, scans_in
 from .statistics import GroupStatistics
 
@@ -184,7 +184,7 @@ def _sources(context: Context, groups: Sequence[str], sql: str, parameters: Para
     catalog, sources = planner_catalog(context.gateway.catalog, groups), []
     texts = list(reachable_sql(context, number_parameters(sql), expands=True))
     # A computed name may mean any table. Rather than copy all, take those whose names occur: others fail if read.
-    words = " ".join([*texts, repr(parameters)]).lower()
+    words = fold(" ".join([*texts, repr(parameters)]))
     likely = {key for key in catalog.tables if key[1] in words or not key[1].isidentifier()} or set(
         catalog.tables
     )
@@ -193,7 +193,7 @@ def _sources(context: Context, groups: Sequence[str], sql: str, parameters: Para
         for one, is_numbered in scans_in(context, text):
             if one.table.key in likely:
                 table = catalog.tables[one.table.key]
-                scans.append(("main", rowid_view_name(table).lower()) if is_numbered else table.key)
+                scans.append(("main", fold(rowid_view_name(table))) if is_numbered else table.key)
                 catalog.tables[scans[-1]] = with_rowid(table) if is_numbered else table
         sources.append(Source(inline_user_types(context.gateway, text), scans))
     return sources, catalog

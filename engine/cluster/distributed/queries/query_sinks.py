@@ -21,11 +21,10 @@ from ....gateway.results.result import Result
 from ....gateway.results.row_source import BATCH_ROWS
 from ....gateway.shards.aggregate_states import has_states
 from ....parser.classify import StatementKind
-from ....parser.names import folded
 from ....parser.parameters import parameters_in
 from ....parser.statement import Statement
 from ....storage.rows import INPUT_ROWS
-from ....types import Parameters, quote_identifier
+from ....types import Parameters, fold, quote_identifier
 from ...forwarding.source_queries import ALL_ROWS, SplitStatement, split_off_query, storing_sql
 
 
@@ -68,7 +67,7 @@ def buffer_query(
     """
     with context.binder.given(parameters) as binder:
         columns = binder.describe(query) or ()  # Running the query reports any error.
-        are_distinct = len({folded(column.name) for column in columns}) == len(columns)
+        are_distinct = len({fold(column.name) for column in columns}) == len(columns)
         if not are_distinct:
             columns = binder.describe(f"SELECT * FROM ({query}\n)") or ()
     listed = ""

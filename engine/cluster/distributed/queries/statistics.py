@@ -13,7 +13,7 @@ from ....executor.queries.sampling import Counts, SampleQuery, Samples
 from ....executor.remote.group_sessions import is_node_unavailable
 from ....gateway.gateway import Gateway
 from ....gateway.shards.binding import view_name
-from ....types import quote_identifier
+from ....types import fold, quote_identifier
 from ..connections.fan_out import run_in_parallel
 
 if TYPE_CHECKING:
@@ -53,7 +53,7 @@ class SizeCache:
         finally:
             sessions.give_back(lent)
         sizes = {
-            (str(schema).lower(), str(name).lower()): (int(count or 0), int(size or 0))
+            (fold(str(schema)), fold(str(name))): (int(count or 0), int(size or 0))
             for schema, name, count, size in rows
         }
         with self._lock:

@@ -18,7 +18,7 @@ from ....storage import duck, settings
 from ....storage.operations import Operation
 from ....storage.rows import ROWS_NAME, Rows, arrow_rows, round_trips_in_arrow, rows_of, without_views
 from ....transactions.prepared import MAJORITY_MODE
-from ....types import quote_identifier
+from ....types import fold, quote_identifier
 from ..protocol.steps import Scope
 from .routes import KEPT_PLACE, NO_PLACE, MovedTable, Route, no_shard_error, outdated_task_error
 
@@ -86,7 +86,7 @@ class RowCopier:
         number of destination files. A checkpoint may renumber rows, in which case some are missed.
         """
         leg, (part, row, end) = self._route.legs[number], at
-        has_numbers = all(column.name.lower() != "rowid" for column in leg.table.columns)
+        has_numbers = all(fold(column.name) != "rowid" for column in leg.table.columns)
         counted = "coalesce(system.main.max(rowid) + 1, 0)" if has_numbers else "count(*)"
         sources = []
         with self._reading() as connection:
@@ -166,7 +166,7 @@ class RowCopier:
 
         Common conditions appear only once, or DuckDB would take longer to parse the query than to run it.
         """
-        needs_rowid = "rowid" in leg.place_sql + leg.shard_sql and "rowid" not in map(str.lower, leg.stored)
+        needs_rowid = "rowid" in leg.place_sql + leg.shard_sql and "rowid" not in map(fold, leg.stored)
         listed = _column_list(leg) + ", rowid" * needs_rowid
         selects = (
             f"SELECT {listed}, {self._route.stays_sql(shard)} FROM {name} WHERE {own}"

@@ -24,7 +24,7 @@ from ....gateway.names import full_type_names
 from ....gateway.shards.definitions import referencing_tables, tables_with_prefix
 from ....gateway.shards.names import schema_on, table_on, use_shard
 from ....storage import duck
-from ....types import quote_identifier
+from ....types import fold, quote_identifier
 from ..blueprints import Blueprint, blueprint_of
 from .checks import failing_checks, failing_columns
 
@@ -94,9 +94,9 @@ def restore_statements(gateway: Gateway, images: Collection[Image]) -> Iterator[
     for key in TopologicalSorter(parents).static_order():
         blueprint, copy = blueprints[key]
         blueprint = _without_failing_checks(gateway, blueprint, copy)
-        table, generated = blueprint.table, {name.lower() for name in blueprint.generated}
+        table, generated = blueprint.table, {fold(name) for name in blueprint.generated}
         names = ", ".join(
-            quote_identifier(one.name) for one in table.columns if one.name.lower() not in generated
+            quote_identifier(one.name) for one in table.columns if fold(one.name) not in generated
         )
         for home in table.shard_numbers:
             schema, create, *rest = _create_statements(gateway, blueprint, schema_on(home, table.schema))
@@ -137,7 +137,7 @@ def _capture_definition(gateway: Gateway, table: Table) -> tuple[Blueprint, list
     """
     with gateway.internal_connection() as connection:
         blueprint = blueprint_of(connection, table)
-        if table.name.lower() in blueprint.parents:
+        if fold(table.name) in blueprint.parents:
             raise _not_restorable_error(
                 table, "The table has a self-referencing foreign key that DuckDB enforces."
             )

@@ -9,8 +9,8 @@ from __future__ import annotations
 from ....gateway.shards.stub_tables import stub_name
 from ....parser.classify import DML, StatementKind
 from ....parser.dml import without_schema
-from ....parser.names import folded
 from ....parser.target import find_target
+from ....types import fold
 from ...context import Context
 
 
@@ -28,7 +28,7 @@ def bindable(context: Context, sql: str, kind: StatementKind) -> str:
             return resolved
     if kind in DML and gateway.catalog.grouped and (target := find_target(sql)) is not None:
         name, start, end = target
-        is_hidden = len(name) == 1 and folded(name[0]) in context.temporaries
+        is_hidden = len(name) == 1 and fold(name[0]) in context.temporaries
         if not is_hidden and (grouped := gateway.find_distributed(name)) is not None:
             table = grouped.table
             return sql[:start] + stub_name(table) + without_schema(sql[end:], table.schema, table.name)

@@ -31,7 +31,7 @@ from ....parser.dml import without_schema
 from ....parser.insert import InsertParts, parse_conflict, parse_insert
 from ....parser.lexer import significant
 from ....storage import duck
-from ....types import quote_identifier
+from ....types import fold, quote_identifier
 from ..staged_change import staging_table
 
 _NOT_ONLY_COLUMNS = re.compile(r"(?i)constraint|conflict\s*\([^)]*[(:]")
@@ -52,7 +52,7 @@ def arbiter_keys(gateway: Gateway, table: Table, parts: InsertParts) -> Sequence
     words = [lexeme.upper for lexeme in lexemes]
     named = lexemes[2 : words.index("DO")] if words[:1] == ["ON"] and "DO" in words else []
     if words[2:4] == ["ON", "CONSTRAINT"] and len(named) == 3:
-        found = [one for one in uniques if one.definition.name.lower() == named[2].identifier.lower()]
+        found = [one for one in uniques if fold(one.definition.name) == fold(named[2].identifier)]
         if not found:
             return [_key_by_name(gateway, table, named[2].identifier)]
     elif named:
@@ -157,7 +157,7 @@ def _returning(parts: InsertParts) -> str:
 def _key_by_name(gateway: Gateway, table: Table, name: str) -> Key:
     """Return the shard-local primary key or unique constraint of this name. Raises ProgrammingError."""
     found: UniqueKey | Constraint | None = next(
-        (one for one in table.local_keys if one.name.lower() == name.lower()), None
+        (one for one in table.local_keys if fold(one.name) == fold(name)), None
     )
     if found is None:
         with gateway.internal_connection(about_rows=False) as connection:
@@ -195,13 +195,13 @@ def _normalized_tokens(table: Table, expression: str) -> tuple[str, ...]:
 
     pg_dump writes such a cast for each use of a varchar column.
     """
-    strings = {one.name.lower() for one in table.columns if one.type == "VARCHAR"}
+    strings = {fold(one.name) for one in table.columns if one.type == "VARCHAR"}
     words: list[str] = []
     for one in significant(expression):
-        if one.text == "." and words[-1:] in ([table.name.lower()], [table.schema.lower()]):
+        if one.text == "." and words[-1:] in ([fold(table.name)], [fold(table.schema)]):
             words.pop()
         elif one.text not in ("(", ")"):
-            words.append(one.text if one.string is not None else one.identifier.lower())
+            words.append(one.text if one.string is not None else fold(one.identifier))
         for cast in _CASTS_TO_TEXT:
             at = len(words) - len(cast) - 1
             if at >= 0 and words[at + 1 :] == cast and (words[at] in strings or words[at].endswith("'")):

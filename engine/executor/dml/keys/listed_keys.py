@@ -18,7 +18,7 @@ from ....lazy import dataclass
 from ....parser.insert import InsertParts
 from ....planner.analysis import analyse
 from ....planner.comparison import Constant, constant_of
-from ....types import Parameters
+from ....types import Parameters, fold
 from ..pinned_keys import MAX_KEYS
 
 
@@ -47,10 +47,8 @@ class ListedRows:
 
     def __init__(self, gateway: Gateway, table: Table, parts: InsertParts, sql: str) -> None:
         columns = insertable_columns(gateway, table)
-        self.names = [name.lower() for name in parts.columns or [one.column.name for one in columns]]
-        self._nulls = {one.column.name.lower() for one in columns if one.default is None}.difference(
-            self.names
-        )
+        self.names = [fold(name) for name in parts.columns or [one.column.name for one in columns]]
+        self._nulls = {fold(one.column.name) for one in columns if one.default is None}.difference(self.names)
         analysis = analyse(sql, gateway.placed) if parts.is_values and not parts.by_name else None
         found = None if analysis is None or len(analysis.refs) != 1 else analysis.root.args.get("expression")
         is_short = isinstance(found, exp.Values) and len(found.expressions) <= MAX_KEYS
@@ -59,7 +57,7 @@ class ListedRows:
     def given(self, key: Key) -> KeyConstants | None:
         """Return the constants that an INSERT's VALUES rows give to a key's columns, or None unless all are
         constants."""
-        names = [name.lower() for name in key.columns]
+        names = [fold(name) for name in key.columns]
         if self.values is None or key.condition:
             return None
         if not self._nulls.isdisjoint(names):

@@ -7,6 +7,7 @@ from ....parser.classify import StatementKind
 from ....parser.dml import Action, DmlParts
 from ....parser.insert import InsertParts, parse_conflict
 from ....parser.statement import Statement
+from ....types import fold
 
 
 def change_of(statement: Statement) -> RowChange:
@@ -33,9 +34,7 @@ def _insert_effects(parts: InsertParts | None) -> RowChange:
     if parts.verb == "INSERT OR REPLACE INTO":  # The table has one unique key, which does not change.
         return RowChange(inserts=True, sets=None, renews=False)
     conflict = parse_conflict(parts.tail)
-    return RowChange(
-        inserts=True, sets=None if conflict is None else frozenset(map(str.lower, conflict.columns))
-    )
+    return RowChange(inserts=True, sets=None if conflict is None else frozenset(map(fold, conflict.columns)))
 
 
 def _update_effects(change: DmlParts | None) -> RowChange:
@@ -46,5 +45,5 @@ def _update_effects(change: DmlParts | None) -> RowChange:
     updated = [clause for clause in change.clauses if clause.action is Action.UPDATE]
     sets = None
     if all(clause.columns is not None and clause.star is None for clause in updated):
-        sets = frozenset(name.lower() for clause in updated for name in clause.columns or ())
+        sets = frozenset(fold(name) for clause in updated for name in clause.columns or ())
     return RowChange(Action.INSERT in actions, Action.DELETE in actions, sets)

@@ -14,8 +14,7 @@ from typing import Any
 
 from sqlglot import exp
 
-from ....parser.names import folded
-from ....types import Row
+from ....types import Row, fold
 from .expressions import NULL, Arguments, Compiler, Evaluate, Term, binary, unary
 from .functions import CONVERSIONS, PARAMETER_CHECKS, SIGNATURES, WILDCARDS, Signature
 from .syntax import CALL_PREFIX
@@ -222,7 +221,7 @@ class StatementCompiler(Compiler):
 
     def _lambda(self, node: exp.Expr, kinds: Sequence[str]) -> Term:
         """Compile the body of a lambda whose parameters have the types `kinds`."""
-        names, outer = [folded(one.name) for one in node.expressions], self._variables
+        names, outer = [fold(one.name) for one in node.expressions], self._variables
         is_ambiguous = any(name in column for name in names for column in self.columns)
         if not isinstance(node, exp.Lambda) or len(names) != len(kinds) or is_ambiguous:
             raise self._unsupported(node)
@@ -234,9 +233,9 @@ class StatementCompiler(Compiler):
     def _variable(self, node: exp.Expr) -> Term | None:
         """Compile a reference to a lambda's variable, or return None if the node is not one."""
         names = [name for name, _ in reversed(self._variables)]
-        if not isinstance(node, exp.Identifier) or folded(node.name) not in names:
+        if not isinstance(node, exp.Identifier) or fold(node.name) not in names:
             return None
-        at = -1 - names.index(folded(node.name))
+        at = -1 - names.index(fold(node.name))
         return Term(lambda _, row: row[at], self._variables[at][1])
 
     def _list(self, node: exp.Expr) -> Term:
@@ -290,7 +289,7 @@ class StatementCompiler(Compiler):
 def _function_name(node: exp.Expr) -> str:
     """Return the lowercase name of the function that a node calls, or "" unless it is a call with `CALL_PREFIX`."""
     is_call = isinstance(node, exp.Anonymous) and node.name.startswith(CALL_PREFIX)
-    return node.name.removeprefix(CALL_PREFIX).lower() if is_call else ""
+    return fold(node.name.removeprefix(CALL_PREFIX)) if is_call else ""
 
 
 def _fits(term: Term, parameter: str) -> bool:

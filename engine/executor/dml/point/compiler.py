@@ -18,10 +18,9 @@ from ....errors import DataError, ProgrammingError
 from ....gateway.results.exact import are_exact
 from ....lazy import dataclass
 from ....parser.fingerprint import number_parameters, with_literals
-from ....parser.names import folded
 from ....parser.reader import Reader
 from ....planner.analysis import conjuncts
-from ....types import Column, Row
+from ....types import Column, Row, fold
 from ..generated_keys import RANDOM_UUIDS
 from ..shapes import markers_of, parameter_count
 from .calls import StatementCompiler
@@ -159,11 +158,11 @@ def _insert(plan: PointPlan, compiler: Compiler, listed: Sequence[exp.Expr] | No
     """Compile the rows of a VALUES list into `plan.rows`, with defaults for omitted columns."""
     table = plan.table
     names = (
-        [folded(_require(one, exp.Identifier, "this", "quoted").name) for one in listed]
+        [fold(_require(one, exp.Identifier, "this", "quoted").name) for one in listed]
         if listed
-        else [folded(one.name) for one in table.table.columns]
+        else [fold(one.name) for one in table.table.columns]
     )
-    held = {folded(one.name) for one in table.columns}
+    held = {fold(one.name) for one in table.columns}
     if not table.takes_inserts or not held.issuperset(names):
         raise UnsupportedError("a column has a type that only DuckDB can hold")
     for row in values.expressions:
@@ -171,7 +170,7 @@ def _insert(plan: PointPlan, compiler: Compiler, listed: Sequence[exp.Expr] | No
         if not len(given) == len(names) == len(row.expressions):
             raise UnsupportedError(_NO_POINT)
         plan.rows.append(
-            [_value(plan, compiler, at, given.get(folded(one.name))) for at, one in enumerate(table.columns)]
+            [_value(plan, compiler, at, given.get(fold(one.name))) for at, one in enumerate(table.columns)]
         )
 
 
@@ -186,7 +185,7 @@ def _value(plan: PointPlan, compiler: Compiler, at: int, node: exp.Expr | None) 
             return NULL.evaluate
         compiler, node = Compiler({}), parsed(default)
     is_call = isinstance(node, exp.Anonymous) and not node.expressions
-    if is_call and kind == "UUID" and node.name.removeprefix(CALL_PREFIX).lower() in RANDOM_UUIDS:
+    if is_call and kind == "UUID" and fold(node.name.removeprefix(CALL_PREFIX)) in RANDOM_UUIDS:
         plan.is_random = True
         return lambda _arguments, _row: uuid4()
     value = compiler.value(node, kind)

@@ -18,8 +18,7 @@ from sqlglot import exp
 
 from ....lazy import dataclass
 from ....parser.fingerprint import literal_value
-from ....parser.names import folded
-from ....types import Row
+from ....types import Row, fold
 from .syntax import CALL_PREFIX, Verbatim
 from .values import EXACT, SIGNED, UTC, UnsupportedError, cast_to, checked, decimal_size, type_name
 
@@ -101,7 +100,7 @@ class Compiler:
     def column(self, node: exp.Expr) -> tuple[int, str]:
         """Return the position and type of a column. Raises UnsupportedError."""
         is_name = isinstance(node, exp.Identifier | exp.Column) and not node.text("db") and not node.is_star
-        found = self.columns.get((folded(node.text("table")), folded(node.name))) if is_name else None
+        found = self.columns.get((fold(node.text("table")), fold(node.name))) if is_name else None
         if found is None:
             raise self._unsupported(node)
         return found
@@ -147,7 +146,7 @@ class Compiler:
 
     def _now(self, node: exp.Expr) -> Term:
         """Compile `now()` or CURRENT_TIMESTAMP into the statement's time. Other calls raise UnsupportedError."""
-        if str(node.this or "now").lower() != "now" or node.expressions:
+        if fold(str(node.this or "now")) != "now" or node.expressions:
             raise self._unsupported(node)
         return Term(lambda arguments, _: datetime.fromtimestamp(arguments[-1], UTC), "TIMESTAMPTZ")
 

@@ -10,6 +10,7 @@ from ....parser.lexer import significant
 from ....parser.mentions import references_in
 from ....parser.references import ReferenceKind
 from ....planner.sqlglot_parser import DollarParameters, parse
+from ....types import fold
 from ..generated_keys import RANDOM_UUIDS
 from .functions import SIGNATURES
 from .values import UnsupportedError
@@ -47,7 +48,7 @@ class Verbatim(DollarParameters):
 def parsed(sql: str) -> exp.Expr:
     """Parse SQL into a sqlglot tree. Raises UnsupportedError if that fails, or for a function the fast path lacks."""
     for one in references_in(sql).names:  # sqlglot would parse some unsupported functions as supported ones.
-        if one.sort is ReferenceKind.FUNCTION and (name := one.name[-1].lower()) not in FUNCTIONS | _KEYWORDS:
+        if one.sort is ReferenceKind.FUNCTION and (name := fold(one.name[-1])) not in FUNCTIONS | _KEYWORDS:
             raise UnsupportedError(f"only DuckDB can evaluate {name}()")
     lexemes = significant(sql)
     starts = [
@@ -55,10 +56,10 @@ def parsed(sql: str) -> exp.Expr:
         for at, (word, after) in enumerate(pairwise(lexemes))
         if after.text == "("
         and word.text.isidentifier()
-        and word.text.lower() in _CALLS
+        and fold(word.text) in _CALLS
         and lexemes[at - 1].text.upper() not in ("INTO", ".", "AS")  # A table may have such a name.
     ]
     marked = CALL_PREFIX.join(sql[start:end] for start, end in pairwise([0, *starts, len(sql)]))
-    if CALL_PREFIX in sql.lower() or (root := parse(marked, Verbatim)) is None:
+    if CALL_PREFIX in fold(sql) or (root := parse(marked, Verbatim)) is None:
         raise UnsupportedError("only DuckDB can parse it")
     return root

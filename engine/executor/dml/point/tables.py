@@ -18,12 +18,11 @@ from ....gateway.shards.definitions import constraints_of, indexes_of, nullable_
 from ....gateway.shards.names import user_table
 from ....lazy import dataclass
 from ....parser.constraints import indexed_columns
-from ....parser.names import folded
 from ....sharding import UNDECIDED
 from ....sharding.key_types import KeyType
 from ....sharding.keys import types_of
 from ....transactions.write_set import RowLayout
-from ....types import Column, Row, quote_identifier
+from ....types import Column, Row, fold, quote_identifier
 from ..targets import WriteTargets
 from .capture import PointCapture
 from .expressions import Compiler, Evaluate
@@ -91,9 +90,9 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
         constraints, indexes = constraints_of(connection, table), indexes_of(connection, table)
         nullable, text = nullable_columns(connection, table), table_ddl(connection, table) or ""
     keys = keys_on_shards(gateway, table)
-    key = [folded(name) for one in keys if one.kind is KeyKind.PRIMARY for name in one.columns]
-    supported = {folded(one.name): one for one in table.columns if cast_to(type_name(one.type))}
-    shard_key = [folded(name) for name in table.shard_key]
+    key = [fold(name) for one in keys if one.kind is KeyKind.PRIMARY for name in one.columns]
+    supported = {fold(one.name): one for one in table.columns if cast_to(type_name(one.type))}
+    shard_key = [fold(name) for name in table.shard_key]
     obstacles = {
         "a generated column": described.generated,
         "a collation": " COLLATE " in text,
@@ -118,7 +117,7 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
     fields = tuple((quote_identifier(one.name), type_name(one.type)) for one in columns)
     is_inexact = " OR ".join(filter(None, (is_inexact_sql(*one) for one in fields))) or "false"
     defaults = {one.column.name: one.default for one in described.insertable if one.default is not None}
-    listed = ([folded(name) for name in one.columns] for one in table.global_keys)
+    listed = ([fold(name) for name in one.columns] for one in table.global_keys)
     global_keys = tuple(tuple(map(names.index, one)) for one in listed if supported.keys() >= {*one})
     capture = capture_of(gateway.catalog, table)
     return PointTable(
@@ -128,11 +127,11 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
         tuple(
             zip(map(names.index, shard_key), types_of(table.strategy.key) if shard_key else (), strict=True)
         ),
-        tuple(at for at, one in enumerate(columns) if at < len(key) or one.name.lower() not in nullable),
+        tuple(at for at, one in enumerate(columns) if at < len(key) or fold(one.name) not in nullable),
         tuple(_compile_check(columns, one.text) for one in constraints if one.kind == "CHECK"),
         defaults,
         all(
-            one in columns or (one.name.lower() in nullable and one.name not in defaults)
+            one in columns or (fold(one.name) in nullable and one.name not in defaults)
             for one in table.columns
         ),
         None if capture is None else PointCapture(table, columns, capture),
@@ -145,7 +144,7 @@ def scope_of(
     """Map each folded (qualifier, column name) to the column's position in a row, counted from `first`, and its
     type."""
     return {
-        (folded(qualifier), folded(one.name)): (at, type_name(one.type))
+        (fold(qualifier), fold(one.name)): (at, type_name(one.type))
         for at, one in enumerate(columns, first)
         for qualifier in qualifiers
     }

@@ -19,6 +19,7 @@ from ....parser.declared_types import qualify_postgresql_types
 from ....parser.dialect import Dialect
 from ....parser.lexer import first_word, leading
 from ....storage import duck
+from ....types import fold
 from ...pg_catalog.layout import INFORMATION, SCHEMA
 from ..operators.rewriter import with_operators
 from .missing_types import STORED_AS_TEXT
@@ -89,7 +90,7 @@ _HINTS = (
     "code(",
     "aclexplode",
     "oidvectortypes",
-    *(f"{word.lower()}." for word in WORDS),
+    *(f"{fold(word)}." for word in WORDS),
 )
 """These substrings are a prefilter for `_NEEDS_REWRITE`. The search takes a microsecond, a thirtieth of the regex."""
 
@@ -140,7 +141,7 @@ def _rewrite_schema_dependent(context: Context, sql: str) -> str:
 
     These are identity values, TRUNCATE … CASCADE, GROUP BY a primary key, and `pg_get_serial_sequence`.
     """
-    folded = sql.lower()
+    folded = fold(sql)
     has_groups = "group" in folded and _GROUPS.search(sql) is not None
     has_serials = "pg_get_serial_sequence" in folded
     has_identities = _may_write_identity(context, folded)
@@ -199,7 +200,7 @@ def _rewritten(context: Context, sql: str) -> str:
             database,
             context.search_path,
             lambda name: any(
-                one.kind == "TYPE" and one.name.lower() == name for one in gateway.catalog.definitions
+                one.kind == "TYPE" and fold(one.name) == name for one in gateway.catalog.definitions
             ),
             context.client.user or "duckraft",
         ),

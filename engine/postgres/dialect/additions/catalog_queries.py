@@ -30,7 +30,7 @@ from ....parser.edits import Edit, commas, edited, folded_at, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ....parser.search_path import SearchPath
 from ....parser.session_functions import CURRENT_USER, SESSION_USER
-from ....types import quote_identifier, quote_string
+from ....types import fold, quote_identifier, quote_string
 from ...pg_catalog.contents import PUBLIC_SCHEMA
 from ...pg_catalog.functions import (
     INFORMATION_MACROS,
@@ -111,11 +111,11 @@ def rewritten(sql: str, context: RewriteContext) -> str:
         *select_list_edits(lexemes),
     ]
     if any(
-        lexeme.identifier.lower() in _CATALOGS or folded_at([lexeme], 0) in relations() for lexeme in lexemes
+        fold(lexeme.identifier) in _CATALOGS or folded_at([lexeme], 0) in relations() for lexeme in lexemes
     ):
         edits += _strings(lexemes, context)
         edits += catalog_syntax_edits(lexemes)
-        edits += [Edit(alias.start, alias.end, alias.text.lower()) for alias in aliases(lexemes)]
+        edits += [Edit(alias.start, alias.end, fold(alias.text)) for alias in aliases(lexemes)]
     if not edits:
         return sql
     names = [Edit(place, place, text, closes=True) for place, text in implicit_aliases(lexemes)]
@@ -352,12 +352,12 @@ def _setting(lexemes: list[Lexeme], first: int, last: int) -> Generator[Edit, No
     if text_at(lexemes, end) not in (",", ")"):
         yield Edit(lexemes[first].start, lexemes[last].end, f"{SCHEMA}.setting")
         return last + 1
-    value = SETTINGS.get(name.text.strip("'").lower())
+    value = SETTINGS.get(fold(name.text.strip("'")))
     if name.kind is Kind.STRING and value is not None:
         yield Edit(lexemes[first].start, lexemes[closing].end, quote_string(value))
         return closing + 1
     if "." in (name.string or ""):
-        variable = f"CAST(getvariable({quote_string((name.string or '').lower())}) AS VARCHAR)"
+        variable = f"CAST(getvariable({quote_string(fold(name.string or ''))}) AS VARCHAR)"
         missing = quote_string(f'unrecognized configuration parameter "{name.string}"')
         comma = next(iter(commas(lexemes, last + 1, closing)), None)
         start = f"(CASE WHEN {variable} IS NOT NULL OR ("

@@ -20,7 +20,7 @@ from ....lazy import dataclass
 from ....parser.edits import Edit, edited, folded_at, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ....parser.names import name_at
-from ....types import quote_identifier
+from ....types import fold, quote_identifier
 from ...pg_catalog.contents import PUBLIC_SCHEMA
 
 _ROWS_PER_PAGE = 32_767
@@ -112,7 +112,7 @@ def with_ctids(context: Context, sql: str) -> str:
     lexemes = significant(sql)
     places = [index for index in range(len(lexemes)) if folded_at(lexemes, index) == "ctid"]
     rows = _ctid_builder(context, sql, lexemes) if places else None
-    if rows is None or any(column.name.lower() == "ctid" for column in rows.table.columns):
+    if rows is None or any(fold(column.name) == "ctid" for column in rows.table.columns):
         return sql
     edits: list[Edit] = []
     for index in places:
@@ -132,7 +132,7 @@ def _ctid_builder(context: Context, sql: str, lexemes: list[Lexeme]) -> _CtidBui
         return None
     name, end = found
     gateway = context.gateway
-    if len(name) > 1 and name[-2].lower() == PUBLIC_SCHEMA and not gateway.has_schema(PUBLIC_SCHEMA):
+    if len(name) > 1 and fold(name[-2]) == PUBLIC_SCHEMA and not gateway.has_schema(PUBLIC_SCHEMA):
         name = ("main", name[-1])
     table = gateway.find_listed(name)
     if table is None:
@@ -207,7 +207,7 @@ def _literal(lexemes: list[Lexeme], index: int) -> tuple[int, int] | None:
 
 def _folded(called: str) -> str:
     """Return a table name or alias in lowercase, without its quotes."""
-    return called.strip('"').lower()
+    return fold(called.strip('"'))
 
 
 def _refused(lexeme: Lexeme, what: str) -> NotSupportedError:

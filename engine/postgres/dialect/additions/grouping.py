@@ -15,9 +15,9 @@ from ....catalog.model import Table
 from ....lazy import dataclass
 from ....parser.edits import Edit, edited
 from ....parser.lexer import Kind
-from ....parser.names import folded, name_at
+from ....parser.names import name_at
 from ....parser.reader import Reader
-from ....types import quote_identifier
+from ....types import fold, quote_identifier
 from ..column_names import select_items
 from ..operands import is_column
 from .forms import alias_after
@@ -70,10 +70,10 @@ def _group_by_edits(reader: Reader, group: int, lookup: Lookup) -> Iterator[Edit
     is_shared = bool(words & {"USING", "NATURAL"})  # A bare name may then belong to several tables.
     for source in _sources(reader, [at for at in own if start <= at < group], lookup):
         known = {name for called, name in grouped if called == source.called or not (called or is_shared)}
-        key = set(map(folded, source.table.primary_key))
+        key = set(map(fold, source.table.primary_key))
         wanted = {name for called, name in named if called in (source.called, "")}
         for column in source.table.columns if key and key <= known else ():
-            if folded(column.name) not in known and {folded(column.name), "*"} & wanted:
+            if fold(column.name) not in known and {fold(column.name), "*"} & wanted:
                 place = reader.lexemes[end - 1].end
                 text = f", {quote_identifier(source.called)}.{quote_identifier(column.name)}"
                 yield Edit(place, place, text, closes=True)
@@ -131,7 +131,7 @@ def _column(reader: Reader, items: list[tuple[int, int]], first: int, last: int)
         last -= 2 if reader.word(last - 2) == "AS" else 0
     if last - first > 3 or not is_column(lexemes, first, last):
         return "", ""
-    return folded(lexemes[first].identifier) if last - first > 1 else "", folded(lexemes[last - 1].identifier)
+    return fold(lexemes[first].identifier) if last - first > 1 else "", fold(lexemes[last - 1].identifier)
 
 
 def _referenced_columns(reader: Reader, start: int, end: int) -> Iterator[tuple[str, str]]:
@@ -145,7 +145,7 @@ def _referenced_columns(reader: Reader, start: int, end: int) -> Iterator[tuple[
         is_name = index < end and lexemes[index].kind in (Kind.WORD, Kind.QUOTED)
         if is_star or (is_name and reader.word(index - 1) != "AS"):
             called = lexemes[index - 2].identifier if reader.symbol(index - 1) == "." else ""
-            yield folded(called), folded(lexemes[index].identifier)
+            yield fold(called), fold(lexemes[index].identifier)
         index += 1
 
 
@@ -161,13 +161,13 @@ def _sources(reader: Reader, own: list[int], lookup: Lookup) -> Iterator[_Source
         alias = alias_after(lexemes, after - 1)
         table = lookup(name)
         if table is not None and reader.symbol(after if alias is None else alias + 1) != "(":
-            yield _Source(table, folded(name[-1] if alias is None else lexemes[alias].identifier))
+            yield _Source(table, fold(name[-1] if alias is None else lexemes[alias].identifier))
 
 
 def _may_be_cte(reader: Reader, name: str) -> bool:
     """Return whether a CTE of this name may shadow the table."""
     return any(
-        folded(reader.lexemes[at].identifier) == folded(name)
+        fold(reader.lexemes[at].identifier) == fold(name)
         and (
             reader.word(at - 1) in ("WITH", "RECURSIVE")
             or (reader.symbol(at - 2), reader.symbol(at - 1)) == (")", ",")

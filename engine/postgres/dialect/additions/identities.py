@@ -20,8 +20,8 @@ from ....parser.dml import Action, parse_dml
 from ....parser.edits import Edit, edited
 from ....parser.insert import InsertParts, parse_conflict, parse_insert
 from ....parser.lexer import significant
-from ....parser.names import folded
 from ....parser.reader import Piece, Reader
+from ....types import fold
 from .tables import table_named
 
 _SETS_DEFAULT = r'(?:^|,)\s*"?{}"?\s*=\s*default\b'
@@ -100,12 +100,12 @@ def _updated(parts: InsertParts) -> Iterator[str]:
         if conflict is not None and not re.search(
             _SETS_DEFAULT.format(re.escape(column)), conflict.sets, re.IGNORECASE
         ):
-            yield folded(column)
+            yield fold(column)
 
 
 def _explicit_values(names: Sequence[str], values: Sequence[Piece | None]) -> list[tuple[str, Piece]]:
     """Pair folded column names with their values, omitting those that are DEFAULT."""
-    return [(folded(name), value) for name, value in zip(names, values, strict=False) if value is not None]
+    return [(fold(name), value) for name, value in zip(names, values, strict=False) if value is not None]
 
 
 def _check(columns: Sequence[str], kinds: dict[str, str], message: str, hint: str | None) -> None:

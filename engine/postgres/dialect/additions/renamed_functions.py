@@ -18,7 +18,7 @@ from ....errors import NotSupportedError
 from ....lazy import dataclass
 from ....parser.edits import Edit, commas, folded_at, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis
-from ....types import quote_string
+from ....types import fold, quote_string
 from ..column_names import end_of_call
 from .forms import alias_after, is_in_from
 from .templates import AT_RUN_TIME, strftime_format, strptime_format
@@ -105,7 +105,7 @@ def calls(
             if folded_at(lexemes, index - 2) != "pg_catalog":
                 continue
             start = lexemes[index - 2].start
-        code = _CODES.get((name, lexemes[closing - 1].text.lower()))
+        code = _CODES.get((name, fold(lexemes[closing - 1].text)))
         if name in _FORMS:
             form = _FORMS[name]
         elif code is not None and text_at(lexemes, closing - 2) == ",":

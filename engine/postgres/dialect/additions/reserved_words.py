@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 from ....parser.edits import Edit, text_at
 from ....parser.lexer import Lexeme
-from ....types import quote_identifier
+from ....types import fold, quote_identifier
 
 WORDS = frozenset(
     {
@@ -73,4 +73,4 @@ def quote_reserved_names(lexemes: list[Lexeme]) -> Iterator[Edit]:
 
 def as_name(lexeme: Lexeme) -> str:
     """Return a name, quoted if DuckDB reserves it."""
-    return quote_identifier(lexeme.text.lower()) if lexeme.upper in WORDS else lexeme.text
+    return quote_identifier(fold(lexeme.text)) if lexeme.upper in WORDS else lexeme.text

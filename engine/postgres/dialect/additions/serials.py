@@ -15,8 +15,8 @@ from ....executor.context import Context
 from ....gateway.column_sequences import column_sequences
 from ....parser.edits import Edit, edited, folded_at, text_at
 from ....parser.lexer import Lexeme, matching_parenthesis, significant
-from ....parser.names import folded, name_at
-from ....types import quote_identifier, quote_string
+from ....parser.names import name_at
+from ....types import fold, quote_identifier, quote_string
 from .tables import table_named
 
 
@@ -65,11 +65,11 @@ def _sequence(context: Context, relation: str, column: str) -> str | None:
     table = None if found is None else table_named(context, found[0])
     if table is None:
         raise ProgrammingError(f'relation "{relation}" does not exist', sqlstate="42P01")
-    if all(folded(known.name) != folded(column) for known in table.columns):
+    if all(fold(known.name) != fold(column) for known in table.columns):
         raise ProgrammingError(
             f'column "{column}" of relation "{table.name}" does not exist', sqlstate="42703"
         )
-    sequence = column_sequences(context.gateway, table).get(folded(column))
+    sequence = column_sequences(context.gateway, table).get(fold(column))
     return (
         None if sequence is None else f"{quote_identifier(sequence.schema)}.{quote_identifier(sequence.name)}"
     )

@@ -23,7 +23,7 @@ from ....parser.names import name_at
 from ....parser.reader import Reader
 from ....parser.target import name_of_target
 from ....storage import duck
-from ....types import quote_identifier
+from ....types import fold, quote_identifier
 from ..column_names import select_items
 from .tables import table_named
 
@@ -98,7 +98,7 @@ def _ends_query(reader: Reader, at: int) -> bool:
 
 def _columns(context: Context, name: tuple[str, ...], count: int) -> list[str]:
     """Return the columns that an INSERT can fill, or none if the table is unknown or `count` values are enough."""
-    if name[-1].lower() in context.temporaries and name[:-1] in ((), ("temp",), ("pg_temp",)):
+    if fold(name[-1]) in context.temporaries and name[:-1] in ((), ("temp",), ("pg_temp",)):
         described = duck.rows(context.connections.gateway, f"DESCRIBE temp.{quote_identifier(name[-1])}")
         return [row[0] for row in described]
     table = table_named(context, name)

@@ -6,6 +6,7 @@ from ....catalog.model import Sequence, Table
 from ....executor.context import Context
 from ....gateway.home import HOME as HOME_DATABASE
 from ....parser.search_path import MAIN, SearchPath
+from ....types import fold
 from ...pg_catalog.contents import PUBLIC_SCHEMA
 
 
@@ -17,7 +18,7 @@ def sequence_named(context: Context, name: tuple[str, ...]) -> Sequence | None:
 
 def table_named(context: Context, name: tuple[str, ...]) -> Table | None:
     """Resolve a table name in a session. Return None if it is not certain to be a table of the catalog."""
-    catalog, last = context.gateway.catalog, name[-1].lower()
+    catalog, last = context.gateway.catalog, fold(name[-1])
     for schema in _schemas(context, name):
         table = catalog.listed_table(schema, last)
         if table is not None or any(known.key == ("VIEW", schema, last) for known in catalog.definitions):
@@ -28,16 +29,14 @@ def table_named(context: Context, name: tuple[str, ...]) -> Table | None:
 def _schemas(context: Context, name: tuple[str, ...]) -> list[str]:
     """Return the schemas in which to look for a name, in order."""
     gateway = context.gateway
-    *qualifiers, last = (part.lower() for part in name)
-    if len(qualifiers) == 2 and qualifiers[0] in (gateway.name.lower(), HOME_DATABASE):
+    *qualifiers, last = (fold(part) for part in name)
+    if len(qualifiers) == 2 and qualifiers[0].lower() in (gateway.name.lower(), HOME_DATABASE):
         del qualifiers[0]
     if qualifiers == [PUBLIC_SCHEMA] and not gateway.has_schema(PUBLIC_SCHEMA):
         return [MAIN]
     if qualifiers:
         return qualifiers if len(qualifiers) == 1 else []
     path = (context.search_path or SearchPath()).searched
-    if last in context.temporaries or any(
-        place.database.lower() not in ("", HOME_DATABASE) for place in path
-    ):
+    if last in context.temporaries or any(fold(place.database) not in ("", HOME_DATABASE) for place in path):
         return []
-    return [place.schema.lower() for place in path]
+    return [fold(place.schema) for place in path]

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from ....parser.edits import Edit, commas, edited, text_at
 from ....parser.lexer import Kind, matching_parenthesis, significant
+from ....types import fold
 
 
 def with_casts(sql: str) -> str:
@@ -25,6 +26,6 @@ def with_casts(sql: str) -> str:
     edits = [
         Edit(lexeme.start, lexeme.end, f"CAST({lexeme.text} AS {types[lexeme.text]})")
         for lexeme in lexemes[closing:]
-        if lexeme.kind is Kind.PARAMETER and types.get(lexeme.text, "unknown").lower() != "unknown"
+        if lexeme.kind is Kind.PARAMETER and fold(types.get(lexeme.text, "unknown")) != "unknown"
     ]
     return edited(sql, [Edit(lexemes[2].start, lexemes[closing].end, ""), *edits])

@@ -26,6 +26,7 @@ from ....parser.edits import Edit, commas, edited, folded_at, text_at
 from ....parser.insert import parse_insert
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ....parser.names import name_at
+from ....types import fold
 from ...pg_catalog.contents import PUBLIC_SCHEMA
 from ..column_names import select_items
 from . import bytea, time_offsets
@@ -87,7 +88,7 @@ def complex_parameter_types(context: Context, sql: str) -> dict[int, str]:
 
 def _may_use_complex_types(context: Context, sql: str) -> bool:
     """Return whether a statement names anything that may have binary or nested columns."""
-    folded = sql.lower()
+    folded = fold(sql)
     if context.temporaries or (context.prepared and "execute" in folded):
         return True
     return any(name in folded for name in _names(context.gateway))
@@ -100,11 +101,11 @@ def _names(gateway: Gateway) -> frozenset[str]:
     if version != catalog.version:
         names = frozenset(
             [
-                one.name.lower()
+                fold(one.name)
                 for one in catalog.listed_tables()
                 if any(_is_binary_or_nested(column.type) for column in one.columns)
             ]
-            + [one.name.lower() for one in catalog.definitions if one.kind == "VIEW"]
+            + [fold(one.name) for one in catalog.definitions if one.kind == "VIEW"]
         )
         _relation_names_cache[gateway] = catalog.version, names
     return names
@@ -178,9 +179,9 @@ def _types_from_insert(context: Context, sql: str, lexemes: list[Lexeme], first:
     table = _table(context, insert.name)
     if table is None:
         return {}
-    types = {column.name.lower(): column.type for column in table.columns}
+    types = {fold(column.name): column.type for column in table.columns}
     into = insert.columns or [one.column.name for one in insertable_columns(context.gateway, table)]
-    kinds = [types.get(name.lower(), "") for name in into]
+    kinds = [types.get(fold(name), "") for name in into]
     word = "VALUES" if insert.is_values else "SELECT"
     begin = next((at for at in range(first, len(lexemes)) if lexemes[at].upper == word), len(lexemes))
     if insert.is_values:
@@ -204,7 +205,7 @@ def _set_default_edits(context: Context, lexemes: list[Lexeme]) -> Iterator[Edit
         return
     table = _table(context, found[0])
     for column in table.columns if table is not None else ():
-        if column.name.lower() == lexemes[at - 1].identifier.lower():
+        if fold(column.name) == fold(lexemes[at - 1].identifier):
             edit = _edit_for_type(column.type, lexemes[at + 2])
             if edit is not None:
                 yield edit
@@ -214,7 +215,7 @@ def _table(context: Context, name: tuple[str, ...]) -> Table | None:
     """Look up a table, reading `public` as `main` unless that schema exists. Return None if it is missing."""
     *above, last = name
     is_home = (
-        bool(above) and above[-1].lower() == PUBLIC_SCHEMA and not context.gateway.has_schema(PUBLIC_SCHEMA)
+        bool(above) and fold(above[-1]) == PUBLIC_SCHEMA and not context.gateway.has_schema(PUBLIC_SCHEMA)
     )
     return context.gateway.find_listed(("main", last) if is_home else name)
 

@@ -13,6 +13,7 @@ from ....parser.classify import StatementKind, classify
 from ....parser.edits import Edit, text_at
 from ....parser.lexer import matching_parenthesis
 from ....parser.reader import Reader
+from ....types import fold
 from ..additions.reserved_words import WORDS
 from .calls import CALLS
 from .casts import cast
@@ -59,7 +60,7 @@ _RULES: dict[str, Rule] = {
 }
 _NAMES = (*CALLS, *sorted(WORDS - {"BY"}))
 _MAY_DIFFER = re.compile(
-    rf"/|::|~~|[.][*]|\b(?:all|any|desc|i?like|include|returning|similar|cast|{'|'.join(_NAMES).lower()})\b|\bselect\b[^']*\(",
+    rf"/|::|~~|[.][*]|\b(?:all|any|desc|i?like|include|returning|similar|cast|{fold('|'.join(_NAMES))})\b|\bselect\b[^']*\(",
     re.IGNORECASE,
 )
 """A statement that does not match this pattern means the same in both dialects."""

@@ -9,7 +9,7 @@ from ....errors import DataError, NotSupportedError
 from ....parser.brackets import arguments, closing, outermost
 from ....parser.edits import Edit, text_at
 from ....parser.lexer import Kind
-from ....types import quote_string
+from ....types import fold, quote_string
 from .patterns import count_capture_groups, substring_regex, text_of
 from .statement import Rule, Statement
 
@@ -233,7 +233,7 @@ def _extract(statement: Statement, _: int, spans: list[tuple[int, int]]) -> str 
     if "FROM" not in parts:
         return None
     field, value = statement.written(*parts[""]), statement.written(*parts["FROM"])
-    name = field.strip("'\"").lower()
+    name = fold(field.strip("'\""))
     if name in _NUMERIC_PARTS:
         other, many, digits = _NUMERIC_PARTS[name]
         return f"CAST(extract({other} FROM {value}) / {many} AS DECIMAL(18, {digits}))"
@@ -250,7 +250,7 @@ def _date_part(statement: Statement, _: int, spans: list[tuple[int, int]]) -> st
     if len(spans) != 2:
         return None
     field, value = (statement.written(*span) for span in spans)
-    name = field.strip("'").lower()
+    name = fold(field.strip("'"))
     if name in _NUMERIC_PARTS:
         other, many, _digits = _NUMERIC_PARTS[name]
         return f"(date_part('{other}', {value}) / {many})"
@@ -276,7 +276,7 @@ def _round(statement: Statement, _: int, spans: list[tuple[int, int]]) -> str | 
         is_half = f"abs({value} - trunc({value})) = 0.5 AND trunc({value}) % 2 = 0"
         half = f"typeof({value}) IN ('DOUBLE', 'FLOAT') AND {is_half}"
         return f"(round({value}) - CASE WHEN {half} THEN CAST(sign({value}) AS TINYINT) ELSE 0 END)"
-    kind = statement.sql[lexemes[last - 1].start : lexemes[last - 1].end].lower()
+    kind = fold(statement.sql[lexemes[last - 1].start : lexemes[last - 1].end])
     if text_at(lexemes, last - 2) == "::" and kind in ("float8", "float4", "float", "real", "double"):
         return f"round_even({value}, 0)"
     if [lexeme.upper for lexeme in lexemes[last - 2 : last]] == ["DOUBLE", "PRECISION"]:

@@ -13,7 +13,7 @@ from ....errors import DataError
 from ....parser.brackets import closing, enclosing
 from ....parser.edits import Edit, text_at
 from ....parser.lexer import Lexeme
-from ....types import quote_string
+from ....types import fold, quote_string
 from ..additions.missing_types import is_cast, operand_start
 from ..operands import end_of_type, is_column
 from .patterns import text_of
@@ -78,7 +78,7 @@ def cast(statement: Statement, index: int) -> Iterator[Edit]:
         return
     first = operand_start(lexemes, index) if is_operator else _after_opening(lexemes, index)
     end = end_of_type(lexemes, index + 1)
-    name, length = lexemes[index + 1].text.lower(), None
+    name, length = fold(lexemes[index + 1].text), None
     is_try_cast = not is_operator and lexemes[first - 2].upper == "TRY_CAST"
     if text_at(lexemes, end - 1) == "]" or first >= index or is_try_cast:
         return
@@ -101,7 +101,7 @@ def _literal_edits(operand: Lexeme, literal: str, name: str) -> Iterator[Edit]:
     """Validate a string literal cast to an integer, or rewrite one such as 'today' or 'yes' for a time or Boolean."""
     if name in _INTEGERS:
         _check_integer(operand, literal, _INTEGERS[name])
-    word = literal.strip().lower()
+    word = fold(literal.strip())
     if name in _TIMES and word in _SPECIAL_TIMES:
         yield Edit(operand.start, operand.end, _SPECIAL_TIMES[word])
     if name in _BOOLEANS and word in _TRUE | _FALSE:
@@ -165,8 +165,8 @@ def _after_opening(lexemes: list[Lexeme], index: int) -> int:
 
 def _gives_text(lexemes: list[Lexeme], first: int, last: int) -> bool:
     """Return whether an expression is certain to be text: a string function, a cast to text, or `->>`."""
-    if lexemes[first].text.lower() in _TEXT_FUNCTIONS and text_at(lexemes, first + 1) == "(":
+    if fold(lexemes[first].text) in _TEXT_FUNCTIONS and text_at(lexemes, first + 1) == "(":
         return closing(lexemes, first + 1) == last - 1
     if text_at(lexemes, first) == "(" and closing(lexemes, first) == last - 1:
         return text_at(lexemes, last - 3) == "->>"
-    return text_at(lexemes, last - 2) == "::" and lexemes[last - 1].text.lower() in ("text", "varchar")
+    return text_at(lexemes, last - 2) == "::" and fold(lexemes[last - 1].text) in ("text", "varchar")

@@ -8,6 +8,7 @@ from ....parser.brackets import closing
 from ....parser.classify import StatementKind
 from ....parser.edits import Edit, text_at
 from ....parser.lexer import Kind
+from ....types import fold
 from ..additions.forms import is_in_from
 from ..operands import end_of_type, is_column
 from .statement import Statement
@@ -43,7 +44,7 @@ def limit(statement: Statement, index: int) -> Iterator[Edit]:
 def series(statement: Statement, index: int) -> Iterator[Edit]:
     """Make `generate_series` outside FROM return one row per value instead of a list."""
     lexemes = statement.lexemes
-    is_unnested = text_at(lexemes, index - 2).lower() == "unnest"
+    is_unnested = fold(text_at(lexemes, index - 2)) == "unnest"
     if text_at(lexemes, index + 1) == "(" and not is_unnested and not is_in_from(lexemes, index):
         end = lexemes[closing(lexemes, index + 1)].end
         yield Edit(lexemes[index].start, lexemes[index].start, "unnest(")

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from ....types import quote_string
+from ....types import fold, quote_string
 from .calls import regexp_replace_sql
 from .json_text import STRING
 
@@ -131,7 +131,7 @@ def _equals(value: str, scalar: Any) -> str:
     if scalar is None:
         return _has_json_type(value, "NULL")
     if isinstance(scalar, bool):
-        return f"({_has_json_type(value, 'BOOLEAN')} AND {text} = '{str(scalar).lower()}')"
+        return f"({_has_json_type(value, 'BOOLEAN')} AND {text} = '{fold(str(scalar))}')"
     if isinstance(scalar, str):
         return f"({_has_json_type(value, 'VARCHAR')} AND {text} = {quote_string(scalar)})"
     kind = "BIGNUM" if isinstance(scalar, int) and abs(scalar) >= _EXACT_BELOW else "DOUBLE"

@@ -31,7 +31,7 @@ from ....parser.fingerprint import fingerprint
 from ....parser.lexer import significant
 from ....parser.names import name_at
 from ....parser.reader import Reader
-from ....types import Column, quote_identifier
+from ....types import Column, fold, quote_identifier
 from ...pg_catalog.layout import relations
 from .calls import UNTYPED, Family, Operand, family_of
 from .parser import Expressions, blanked, number_class
@@ -183,7 +183,7 @@ def shape_of(context: Context, sql: str, types: Mapping[str, str]) -> Shape:
 
 def _may_name_session_objects(context: Context, sql: str) -> bool:
     """Return whether a statement may name a session-local object."""
-    return context.has_own_macros or any(name in sql.lower() for name in context.temporaries)
+    return context.has_own_macros or any(name in fold(sql) for name in context.temporaries)
 
 
 class Names:
@@ -193,7 +193,7 @@ class Names:
         self._context = context
         self._expressions = expressions
         self._sql = expressions.sql
-        self._names = [lexeme.identifier.lower() for lexeme in expressions.lexemes]
+        self._names = [fold(lexeme.identifier) for lexeme in expressions.lexemes]
         self._named = frozenset(self._names)
 
     @cached_property
@@ -205,14 +205,14 @@ class Names:
     @cached_property
     def _tables(self) -> list[Table]:
         """Return the catalog's tables whose names occur anywhere in the statement."""
-        return [table for table in self._catalog.listed_tables() if table.name.lower() in self._named]
+        return [table for table in self._catalog.listed_tables() if fold(table.name) in self._named]
 
     @cached_property
     def _may_name_non_tables(self) -> bool:
         """Return whether the statement may name a view, a type, a macro or a temporary object."""
         definitions = (one for one in self._catalog.definitions if one.kind != "SCHEMA")
         return _may_name_session_objects(self._context, self._sql) or any(
-            one.name.lower() in self._named for one in definitions
+            fold(one.name) in self._named for one in definitions
         )
 
     @property
@@ -226,7 +226,7 @@ class Names:
         text."""
         if self._may_name_non_tables:
             return set(Family)
-        folded = self._sql.lower()
+        folded = fold(self._sql)
         hinted = {family for family, hint in _HINTS.items() if hint.search(folded)}
         kinds = {one.type for table in self._tables for one in table.columns}
         return hinted | {family_of(one) for kind in kinds for one in (kind, kind.removesuffix("[]"))}
@@ -237,7 +237,7 @@ class Names:
         The result is an operand without SQL. Its type is set only if no operator rule concerns it, which saves most
         calls of DuckDB's binder.
         """
-        qualifier, name = qualifier.lower(), name.lower()
+        qualifier, name = fold(qualifier), fold(name)
         columns, queries = self._aliases
         is_ambiguous = qualifier in queries if qualifier else name in columns or self._has_hidden_columns
         found = [] if is_ambiguous else self._columns.get((qualifier, name), [])
@@ -260,7 +260,7 @@ class Names:
     @cached_property
     def _has_hidden_columns(self) -> bool:
         """Return whether the statement may read a view or the like, whose columns could have any name."""
-        views = (one.name.lower() for one in self._catalog.definitions if one.kind in ("VIEW", "MACRO TABLE"))
+        views = (fold(one.name) for one in self._catalog.definitions if one.kind in ("VIEW", "MACRO TABLE"))
         functions = (
             node
             for node in self._expressions.nodes
@@ -281,12 +281,12 @@ class Names:
         found: dict[tuple[str, str], list[tuple[Column, bool]]] = {}
         words = [word for word in self._names if word != "as"]
         for table in self._tables:
-            name = table.name.lower()
+            name = fold(table.name)
             if name in self._context.temporaries or name in self._aliases[1]:
                 continue
-            keys = {key.lower() for key in (*table.primary_key, *(one.name for one in table.strategy.key))}
+            keys = {fold(key) for key in (*table.primary_key, *(one.name for one in table.strategy.key))}
             for qualifier in {"", name, *(alias for word, alias in pairwise(words) if word == name)}:
                 for column in table.columns:
-                    entry = (column, column.name.lower() in keys)
-                    found.setdefault((qualifier, column.name.lower()), []).append(entry)
+                    entry = (column, fold(column.name) in keys)
+                    found.setdefault((qualifier, fold(column.name)), []).append(entry)
         return found

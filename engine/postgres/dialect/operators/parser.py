@@ -12,6 +12,7 @@ from itertools import pairwise
 
 from ....lazy import dataclass
 from ....parser.lexer import Kind, Lexeme, significant
+from ....types import fold
 from ..operands import end_of_type
 
 COMPARISONS = frozenset({"=", "<>", "!=", "<", "<=", ">", ">="})
@@ -105,7 +106,7 @@ class Expressions:
         for node in self.nodes:
             if node.operator != "NAME" and not (node.operator.endswith("()") and node.operator != "()"):
                 continue
-            name = self.lexemes[node.first].identifier.lower()
+            name = fold(self.lexemes[node.first].identifier)
             before = node.first - 1 - (self.word(node.first - 1) == "AS")
             is_alias = before < node.first - 1 or self._ends_operand(before)
             is_cte = self.word(node.last) == "AS" and self.word(node.last + 1) in (
@@ -117,7 +118,7 @@ class Expressions:
                 columns.add(name)
             if is_cte or (is_alias and (self.word(before) == ")" or node.operator != "NAME")):
                 queries.add(name)
-                columns.update(self.lexemes[one.first].identifier.lower() for one in node.operands)
+                columns.update(fold(self.lexemes[one.first].identifier) for one in node.operands)
         return columns, queries
 
     def _ends_operand(self, index: int) -> bool:
@@ -372,7 +373,7 @@ class Expressions:
     def _call(self, first: int, opening: int) -> Node:
         """Parse a CAST, or a function call with its FILTER, OVER and WITHIN GROUP clauses."""
         closing, inner = self._groups[opening]
-        name = self.lexemes[opening - 1].identifier.lower()
+        name = fold(self.lexemes[opening - 1].identifier)
         if name == "cast" and (at := self._separators(opening, ("AS",))):
             value, *_ = self._parts(inner, [opening, at[0], closing]) or [
                 self._node("", opening, closing, [])

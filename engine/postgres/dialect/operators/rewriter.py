@@ -18,6 +18,7 @@ from ....executor.context import Context
 from ....parser.classify import ROW_WRITES, StatementKind, classify
 from ....parser.dialect import Dialect
 from ....parser.lexer import Kind, significant
+from ....types import fold
 from ..column_names import implicit_aliases
 from .calls import UNKNOWN, UNTYPED, Call, Operand
 from .json_operators import unformatted
@@ -245,7 +246,7 @@ class _Statement:
             for at in range(node.first, node.last)
             if "." not in (expressions.word(at), expressions.word(at + 1))
         )
-        return tuple(expressions.lexemes[at].identifier.lower() for at in kept)
+        return tuple(fold(expressions.lexemes[at].identifier) for at in kept)
 
     def _as_written(self, node: Node, operands: tuple[Operand, ...]) -> Operand:
         """Return an expression as an operand with only its children translated, and its type if that is evident."""

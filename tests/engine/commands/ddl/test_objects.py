@@ -187,19 +187,3 @@ def test_temporary_macros_are_the_sessions_own(database: Database, session: Sess
     assert rows(session, "SELECT twice(k) FROM t WHERE k = 2") == [(4,)]
     assert error_of(database.session(), "SELECT twice(1)").sqlstate == "42883"
     assert database.catalog.definitions == ()
-
-
-@pytest.mark.parametrize(
-    ("before", "sql"),
-    [
-        ("CREATE SCHEMA Ö", "CREATE SCHEMA ö"),
-        ("CREATE VIEW Ö AS SELECT 1 AS x", "CREATE OR REPLACE VIEW ö AS SELECT 2 AS x"),
-        ("CREATE TABLE Ö (k INTEGER)", "CREATE OR REPLACE TABLE ö (k INTEGER)"),
-        ("CREATE TABLE u (k INTEGER, Ö INTEGER)", "ALTER TABLE u ADD COLUMN ö INTEGER"),
-        ("CREATE TABLE u (k INTEGER)", "CREATE OR REPLACE TABLE u (Ö INTEGER, ö INTEGER)"),
-    ],
-)
-def test_names_that_only_duckdb_tells_apart_are_refused(session: Session, before: str, sql: str) -> None:
-    session.execute(before)
-    assert error_of(session, sql).sqlstate == "0A000"
-    assert rows(session, "SELECT count(*) FROM duckdb_columns() WHERE column_name = 'ö'") == [(0,)]
