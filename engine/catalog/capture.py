@@ -51,7 +51,7 @@ def capture_of(catalog: Catalog, table: Table) -> Capture | None:
         one
         for one in catalog.ready_tables()
         if one.schema == SCHEMA
-        and one.name.endswith(f"_{digest(table.key)}")
+        and is_delta_of(one.name, table.key)
         # After DDL on the table a delta table may no longer fit, but then no view reads it.
         and _typed(delta_columns(one)) <= _typed(table.columns)
     )
@@ -91,7 +91,17 @@ def delta_name(owner: str, key: Key) -> str:
 
     `owner` is a `digest` that identifies the view.
     """
-    return f"delta_{owner}_{digest(key)}"
+    return f"delta_{owner}_{_table_digest(key)}"
+
+
+def is_delta_of(name: str, key: Key) -> bool:
+    """Return whether a table of this name in `SCHEMA` collects the changed rows of the table `key`."""
+    return name.endswith(f"_{_table_digest(key)}")
+
+
+def _table_digest(key: Key) -> str:
+    """Hash a table's key as every release does, with all its letters in lowercase."""
+    return digest(tuple(part.lower() for part in key))
 
 
 def delta_columns(delta: Table) -> tuple[Column, ...]:

@@ -38,6 +38,7 @@ from .model import (
 )
 from .resharding import Layout, Resharding
 from .standby import Source
+from .stored_keys import from_stored, to_stored
 from .subscriptions import MirroredTable, SourceTable, Subscription
 from .table_options import TableOptions
 from .uncommitted import Image, Level, Uncommitted
@@ -85,7 +86,8 @@ def catalog_pieces(catalog: Catalog, *encoders: json.JSONEncoder) -> Iterator[tu
 
     The text comes in pieces, because joining them would be most of the work.
     """
-    body = catalog_to_json(replace(catalog, tables={}))
+    catalog = to_stored(catalog)
+    body = _stored_to_json(replace(catalog, tables={}))
     tables = [catalog.tables[key] for key in sorted(catalog.tables)]
     for encoder in encoders:
         for table in tables:
@@ -104,6 +106,11 @@ def catalog_pieces(catalog: Catalog, *encoders: json.JSONEncoder) -> Iterator[tu
 
 def catalog_to_json(catalog: Catalog) -> dict[str, Any]:
     """Encode a catalog as a JSON object."""
+    return _stored_to_json(to_stored(catalog))
+
+
+def _stored_to_json(catalog: Catalog) -> dict[str, Any]:
+    """Encode a catalog whose references already have their stored spelling."""
     optional = {
         "alerts": catalog.alerts != AlertRules() and _alerts_to_json(catalog.alerts),
         "position": catalog.position,
@@ -135,7 +142,7 @@ def catalog_to_json(catalog: Catalog) -> dict[str, Any]:
 def catalog_from_json(value: Any) -> Catalog:
     """Decode a whole catalog from a JSON object, validating every field. Raises MalformedCatalogError."""
     tables = [table_from_json(table) for table in _field(value, "tables", list)]
-    return Catalog(
+    stored = Catalog(
         database_id=_field(value, "database_id", str),
         version=_field(value, "version", int),
         default_shards=_field(value, "default_shards", int),
@@ -158,6 +165,7 @@ def catalog_from_json(value: Any) -> Catalog:
         subscriptions=_from_json(tuple[Subscription, ...], _optional_list(value, "subscriptions")),
         options=dict(map(_options_from_json, _optional_list(value, "options"))),
     )
+    return from_stored(stored)
 
 
 def _options_to_json(options: Mapping[tuple[str, str], TableOptions]) -> list[dict[str, Any]]:

@@ -27,6 +27,7 @@ from .archive_settings import ArchiveSettings
 from .codec import MalformedCatalogError, catalog_from_json, catalog_pieces
 from .model import Catalog
 from .resharding import Resharding
+from .stored_keys import has_case_variants
 from .subscriptions import need_newest_format
 from .triggers import triggers_of
 from .uncommitted import committed_options
@@ -75,7 +76,10 @@ FORMAT_WITH_BARE_SHARDS = 15
 
 It also marks sort keys, priorities and concurrency limits, which they would forget.
 """
-NEWEST_FORMAT = FORMAT_WITH_BARE_SHARDS
+
+FORMAT_WITH_CASE_VARIANTS = 16
+"""This format marks objects with names such as `Ö` and `ö`, which earlier releases would take for one."""
+NEWEST_FORMAT = FORMAT_WITH_CASE_VARIANTS
 
 _AS_STORED = json.JSONEncoder()
 _CANONICAL = json.JSONEncoder(sort_keys=True, separators=(",", ":"))
@@ -217,6 +221,8 @@ def for_archive(data: bytes) -> bytes:
 
 def _format_of(catalog: Catalog) -> int:
     """Return the earliest format that can represent the catalog, so that as many releases as possible can read it."""
+    if has_case_variants(catalog):
+        return FORMAT_WITH_CASE_VARIANTS
     if _relies_on_bare_shards(catalog) or _has_sort_keys(catalog) or catalog.access.needs_newest_format:
         return FORMAT_WITH_BARE_SHARDS
     if need_newest_format(catalog.subscriptions) or any(map(catalog.subscription_of, catalog.options)):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ..errors import ProgrammingError
+from ..errors import NotSupportedError, ProgrammingError
 from ..parser.lexer import significant
 from ..types import fold, quote_identifier
 from .gateway import Gateway
@@ -15,9 +15,11 @@ REPLACEMENT = "\x1freplacement"
 def check_name(gateway: Gateway, schema: str, name: str, *, or_replace: bool) -> None:
     """Reject a table name that is invalid or taken. With `or_replace`, an existing table may have it, but no view.
 
-    Raises ProgrammingError.
+    Raises ProgrammingError or NotSupportedError.
     """
     known = gateway.catalog.listed_table(schema, name)
+    if known is None and not (schema + name).isascii():
+        _check_case_variants(gateway, schema, name)
     taken = None
     if not or_replace and known is not None:
         taken = ("Table", "DROP it first, or use CREATE OR REPLACE TABLE or CREATE TABLE IF NOT EXISTS.")
@@ -35,6 +37,16 @@ def check_name(gateway: Gateway, schema: str, name: str, *, or_replace: bool) ->
             sqlstate="3F000",
             hint=f"CREATE SCHEMA {quote_identifier(schema)} first.",
         )
+
+
+def _check_case_variants(gateway: Gateway, schema: str, name: str) -> None:
+    """Refuse a table `ö` beside a table `Ö`, since the two would share their delta tables (`catalog/capture.py`)."""
+    for table in gateway.catalog.listed_tables():
+        if (table.schema.lower(), table.name.lower()) == (schema.lower(), name.lower()):
+            raise NotSupportedError(
+                f'table name "{schema}.{name}" differs from "{table.schema}.{table.name}" only in case',
+                hint="Use a different name.",
+            )
 
 
 def full_type_names(gateway: Gateway, text: str) -> str:

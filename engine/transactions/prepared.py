@@ -34,10 +34,12 @@ from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, S
 from contextlib import closing, contextmanager
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
+from ..access.roles import RELATION
 from ..catalog.capture import PREPARED_TABLE
-from ..catalog.model import REFERENCE_SHARD
+from ..catalog.model import REFERENCE_SHARD, Catalog
+from ..catalog.stored_keys import by_stored_key
 from ..errors import LogDamagedError, OperationalError, ProgrammingError
 from ..lazy import dataclass
 from ..parser.isolation import Isolation
@@ -150,8 +152,14 @@ class PreparedTransactions:
     """
 
     def __init__(
-        self, locks: Locks, active: dict[str, Transaction], staged: StagedWrites, flush: Callable[[], None]
+        self,
+        locks: Locks,
+        active: dict[str, Transaction],
+        staged: StagedWrites,
+        flush: Callable[[], None],
+        catalog: Callable[[], Catalog | None],
     ) -> None:
+        self._catalog = catalog
         self._flush = flush
         self._locks = locks
         self._staged = staged
@@ -329,7 +337,7 @@ class PreparedTransactions:
             self._forget()
             try:
                 for head in heads:
-                    self._load(head)
+                    self._load(_with_folded_locks(head, self._catalog()))
                 for head in heads:
                     self._locks.restore_batches(head.transaction)
             except BaseException:
@@ -374,6 +382,19 @@ class PreparedTransactions:
         transaction.state = State.ENDED
         self._active.pop(transaction.id, None)
         self._locks.release_all(transaction.id)
+
+
+def _with_folded_locks(head: Head, catalog: Catalog | None) -> Head:
+    """Respell the tables in the locks of an earlier release, which lowercased all letters of their names."""
+    keys = {} if catalog is None else by_stored_key(catalog)
+
+    def folded(resource: Any) -> Resource:
+        if isinstance(resource[0], tuple):
+            return folded(resource[0]), *resource[1:]
+        key = keys.get((RELATION, *resource[1:3]))
+        return (resource[0], *(resource[1:3] if key is None else key[1:]), *resource[3:])
+
+    return replace(head, locks=tuple((folded(resource), mode) for resource, mode in head.locks))
 
 
 def _missing_table_locks(head: Head) -> set[tuple[Resource, Mode]]:

@@ -124,7 +124,9 @@ class Transactions:
         self.on_changed: Callable[[int], None] = lambda _: None
         """This callback receives a shard's number after a commit in DuckDB or a checkpoint."""
         self.staged = StagedWrites(time.monotonic, self.memory)
-        self.prepared = PreparedTransactions(self.locks, self.active, self.staged, self.show)
+        self.prepared = PreparedTransactions(
+            self.locks, self.active, self.staged, self.show, lambda: self.catalog()
+        )
         self.outcomes = {"committed": 0, "rolled back": 0}
         """This counts the finished transactions by outcome."""
         self._outcomes_lock = Lock()

@@ -11,6 +11,7 @@ prepared.tar.xz    of commit 89c60f1c, crashed: a checkpointed prepared load in 
 indexes.tar.xz     of commit 4ef8a8df, crashed: DuckDB's keys and indexes, and upserts that only the WAL has
 partitions.tar.xz  of commit 4ef8a8df: two pickled partitions, one with its file of rows and one at a server
 views.tar.xz       of commit 4ef8a8df: an incremental view with the former layout of its state table
+names.tar.xz       of commit d5df641a: privileges, options and a prepared transaction on names with capitals like Ä
 """
 
 from __future__ import annotations
@@ -218,3 +219,29 @@ def test_an_incremental_view_of_4ef8a8df_is_right_at_once_and_gets_new_tables(tm
         assert_current(session, "m", "VALUES (0, 4, 9), (1, 2, 3)")
         until(lambda: len(stored_tables(database.catalog)) == 2)
         assert {table.key for table in stored_tables(database.catalog)} != old
+
+
+def test_references_to_names_with_non_ascii_capitals_keep_their_effect_and_their_spelling(tmp_path):
+    unpack("names", tmp_path)
+    file, apples = tmp_path / "names" / "catalog.json", '"Über"."Äpfel"'
+    before = json.loads(file.read_text())["catalog"]
+    with Database.open(file.parent) as database, database.session() as session:
+        session.execute("SET lock_timeout = '10ms'")
+        assert error_of(session, 'INSERT INTO "Étape" VALUES (3, 1, 4)').sqlstate == "55P03"
+        assert error_of(session, 'INSERT INTO "Étape" VALUES (4, 1, 3)').sqlstate == "55P03"
+        session.execute("RESET lock_timeout")
+        session.execute("COMMIT PREPARED 'open'")
+        session.execute('REFRESH MATERIALIZED VIEW "Σ"')
+        assert rows(session, 'FROM "Σ"') == [(1, 3)]
+        assert rows(session, "SELECT table_name FROM duckraft.jobs ORDER BY kind") == [("Σ",), ("Äpfel",)]
+        after = json.loads(file.read_text())["catalog"]
+        assert after["version"] > before["version"]
+        assert (after["access"], after["options"]) == (before["access"], before["options"])
+        assert format_of(file.parent) == FORMAT_WITH_BARE_SHARDS
+        session.execute('CREATE TABLE "Über".later AS SELECT 1 AS id')
+        session.execute('SET ROLE "Örjan"')
+        assert rows(session, 'FROM "Über".later') == [(1,)]
+        assert (
+            rows(session, f'SELECT "Öl" FROM {apples}') == []
+        )  # Row-level security is on, without a policy.
+        assert error_of(session, f"SELECT secret FROM {apples}").sqlstate == "42501"

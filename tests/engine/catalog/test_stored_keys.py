@@ -1,0 +1,20 @@
+"""Objects whose names differ only in the case of a letter such as Ö keep their own privileges."""
+
+import json
+
+from duckraft.engine.catalog.store import FORMAT_WITH_CASE_VARIANTS
+from duckraft.engine.database import Database
+from tests.engine.gateway.support import error_of, rows
+
+
+def test_case_variants_stay_apart_after_reopening(tmp_path):
+    with Database.open(tmp_path, shards=1) as database, database.session() as session:
+        session.execute('CREATE TABLE "É" AS SELECT 1 AS "Ö", 2 AS "ö"')
+        session.execute("CREATE ROLE reader")
+        session.execute('GRANT SELECT ("ö") ON "É" TO reader')
+        assert error_of(session, 'CREATE TABLE "é" (id INT)').sqlstate == "0A000"
+    assert json.loads((tmp_path / "catalog.json").read_text())["format"] == FORMAT_WITH_CASE_VARIANTS
+    with Database.open(tmp_path) as database, database.session() as session:
+        session.execute("SET ROLE reader")
+        assert rows(session, 'SELECT "ö" FROM "É"') == [(2,)]
+        assert error_of(session, 'SELECT "Ö" FROM "É"').sqlstate == "42501"
