@@ -293,8 +293,10 @@ def substitute_columns(expression: str, written: Mapping[str, str]) -> str:
     lexemes = significant(expression)
     for at in reversed(range(len(lexemes))):
         one, before = lexemes[at], lexemes[at - 1].text.upper() if at else ""
-        # A field of a struct, a type or a function may have a column's name.
-        is_other = before in (".", "::", "AS") or [next_.text for next_ in lexemes[at + 1 : at + 2]] == ["("]
+        # A field of a struct, a type, a collation or a function may have a column's name.
+        after = [next_.text for next_ in lexemes[at + 1 : at + 3]]
+        is_call = after[:1] == ["("] or [one.text, *after] == ["system", ".", "main"]
+        is_other = before in (".", "::", "AS", "COLLATE") or is_call
         is_name = one.kind is Kind.QUOTED or (one.kind is Kind.WORD and one.upper not in _EXPRESSION_WORDS)
         if is_name and not is_other and fold(one.identifier) in written:
             expression = expression[: one.start] + written[fold(one.identifier)] + expression[one.end :]

@@ -56,7 +56,7 @@ class MappedKey:
 
     def hash_of(self, values: Sequence[str]) -> str:
         """Return SQL for the hash of a value, given SQL for its parts. Strings count bytewise, and no hash is 0."""
-        return f"(system.main.hash({', '.join(map(_bytewise, values, self.types))}) | 1)"
+        return f"(system.main.hash({', '.join(map(bytewise, values, self.types))}) | 1)"
 
 
 def mapped_key(table: Table, key: UniqueKey | Sequence[str]) -> MappedKey:
@@ -122,7 +122,7 @@ def _chunk(batches: Sequence[pa.RecordBatch]) -> tuple[Words, Words, int]:
     return hashes[has_value], rowids[has_value], int(rowids.max()) + 1
 
 
-def _bytewise(value: str, kind: str) -> str:
+def bytewise(value: str, kind: str) -> str:
     """Return SQL that prepares a key part for hashing: text as raw bytes, other values cast to their type."""
     encoded = f"system.main.encode(CAST({value} AS VARCHAR))"
     if kind == "VARCHAR" or kind.startswith("ENUM("):

@@ -20,6 +20,7 @@ from ...parser.insert import InsertParts
 from ...parser.reader import Reader
 from ...parser.target import find_target
 from ...storage import duck
+from ...transactions.mapped_keys import bytewise, mapped_key
 from ...types import Parameters, fold, quote_identifier
 from ..columns import TableColumns, described_columns, stand_in
 from ..composed import ComposedSql, check, numbered_from
@@ -28,7 +29,7 @@ from ..shards.names import user_table
 if TYPE_CHECKING:
     from ..gateway import Gateway
 
-_POSITION = '"duckraft position"'
+_POSITION, _IS_FIRST, _ROUNDS = '"duckraft position"', '"duckraft is first"', '"duckraft rounds"'
 WHOLE_ROW = "system.main.struct_pack(*COLUMNS(*))"
 """This is qualified because `SELECT t FROM t` would call a user's macro named `struct_pack`."""
 
@@ -113,14 +114,52 @@ def as_merge(
             f'this form of ON CONFLICT is not supported for table "{table.name}"',
             hint="Name the columns of one unique key after ON CONFLICT.",
         )
-    for key in keys[1:]:
-        taken = f"FROM {user_table(table)} AS stored WHERE {same_key(table, 'stored', key.parts)}"
-        rows = f"(FROM {rows} AS excluded WHERE NOT EXISTS ({taken}))"
-    for key in keys if parts.listed_rows != 1 else ():
-        is_first = f"system.main.row_number() OVER (PARTITION BY {', '.join(key.parts)} ORDER BY {_POSITION} ASC) = 1"
-        rows = f"(FROM {rows} QUALIFY {' OR '.join([is_first, *(f'{part} IS NULL' for part in key.parts)])})"
-    on = same_key(table, parts.alias or table.name, keys[0].parts)
+    compared = [_compared_parts(table, key) for key in keys]
+    if len(keys) > 1:  # A row that conflicts with a stored one must not displace a later row.
+        for key in compared:
+            taken = f"FROM {user_table(table)} AS stored WHERE {same_key(table, 'stored', key)}"
+            rows = f"(FROM {rows} AS excluded WHERE NOT EXISTS ({taken}))"
+    if parts.listed_rows != 1:
+        rows = _first_rows(rows, compared)
+    on = same_key(table, parts.alias or table.name, compared[0])
     return merge_sql(table, parts, list(map(quote_identifier, names)), rows, on, resolution), keys
+
+
+def _compared_parts(table: Table, key: UniqueKey) -> list[str]:
+    """Return expressions that are all equal only for the same value of a key, whatever the collation.
+
+    They include the plain parts, by which the key map and zone maps narrow the scan.
+    """
+    exact = [
+        f"({part} COLLATE C)" if kind else f"({bytewise(part, kind)})"
+        for part, kind in zip(key.parts, mapped_key(table, key).types, strict=True)
+        if kind in ("VARCHAR", "")
+    ]
+    return [*key.parts, *exact]
+
+
+def _first_rows(rows: str, keys: Sequence[Sequence[str]]) -> str:
+    """Return a relation of the rows that share no key with an earlier row that is itself returned."""
+
+    def for_all_keys(test: Callable[[str], str]) -> str:
+        """Return the condition that each key has a NULL, or passes a test over the rows with the same value."""
+        terms = (
+            [test(f"PARTITION BY {', '.join(key)}"), *(f"{part} IS NULL" for part in key)] for key in keys
+        )
+        return " AND ".join(f"({' OR '.join(alternatives)})" for alternatives in terms)
+
+    is_first = for_all_keys(
+        lambda same: f"system.main.row_number() OVER ({same} ORDER BY {_POSITION} ASC) = 1"
+    )
+    if len(keys) == 1:
+        return f"(FROM {rows} QUALIFY {is_first})"
+    # Each round accepts the rows that come first for all keys, and drops their duplicates. That makes others first.
+    is_free = for_all_keys(lambda same: f"NOT system.main.bool_or({_IS_FIRST}) OVER ({same})")
+    return (
+        f"(WITH RECURSIVE {_ROUNDS} AS (SELECT *, {is_first} AS {_IS_FIRST} FROM {rows} UNION ALL"
+        f" SELECT * REPLACE ({is_first} AS {_IS_FIRST}) FROM (FROM {_ROUNDS} QUALIFY NOT {_IS_FIRST} AND {is_free}))"
+        f" FROM {_ROUNDS} WHERE {_IS_FIRST})"
+    )
 
 
 def check_upsert(gateway: Gateway, table: Table, sql: str, parameters: Parameters) -> None:
