@@ -13,9 +13,10 @@ from dataclasses import replace
 from ..catalog.model import Table
 from ..errors import ProgrammingError
 from ..lazy import dataclass
+from ..parser.constraints import uses_column
 from ..parser.sequences import may_advance_sequence, unmask_nextval
 from ..storage import duck
-from ..storage.table_info import generated_columns
+from ..storage.table_info import generated_columns, unstable_columns
 from ..types import Column, fold, quote_identifier
 from .gateway import Gateway
 from .shards.aggregate_states import has_states
@@ -104,6 +105,13 @@ def _read_columns(gateway: Gateway, table: Table) -> TableColumns:
     return TableColumns(
         insertable, generated, defined if has_states([Column(*row[:2]) for row in described]) else ""
     )
+
+
+def unstable_column_in(gateway: Gateway, table: Table, sql: str) -> str | None:
+    """Return a generated column that these key expressions use and whose value depends on the session, or None."""
+    with gateway.internal_connection(about_rows=False) as connection:
+        unstable = unstable_columns(connection, defining_table(table))
+    return next((name for name in sorted(unstable) if uses_column(sql, name)), None)
 
 
 def sequence_defaults(gateway: Gateway, table: Table, given: Sequence[str]) -> list[Insertable]:

@@ -62,7 +62,8 @@ def key_for(maps: TableMaps, equal: Equalities) -> MappedKey | None:
     """
     for key in maps.keys:
         if key.is_plain and 0 < prod(len(equal.get(name, ())) for name in key.columns) <= MAX_LISTED_ROWIDS:
-            return None if "VARCHAR" in key.types and maps.is_collated else key
+            is_collated = "VARCHAR" in key.types and maps.is_collated
+            return None if is_collated or maps.unstable_columns.intersection(key.columns) else key
     return None
 
 

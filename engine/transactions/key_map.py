@@ -30,7 +30,7 @@ from ..catalog.model import Catalog, Definition, Table
 from ..errors import DataError, Error, ProgrammingError, invariant
 from ..lazy import dataclass
 from ..storage import duck, shard
-from ..storage.table_info import generated_columns
+from ..storage.table_info import generated_columns, unstable_columns
 from ..types import fold, quote_string
 from .mapped_keys import MappedKey, hashed_rows, mapped_keys
 from .write_set import TableKey
@@ -110,6 +110,7 @@ class TableMaps:
         self.name = shard.qualified(number, table.schema, table.name)
         self._name_parts = shard.alias(number), table.schema, table.name
         self.keys = keys
+        self._may_compute_keys = may_compute_keys(table)
         self._owner = owner
         self._locks = {key: threading.Lock() for key in keys}
         self._maps: dict[MappedKey, tuple[int, KeyMap]] = {}
@@ -171,6 +172,14 @@ class TableMaps:
             )
             return self.uses([fold(name) for name in generated])
         return True
+
+    @cached_property
+    def unstable_columns(self) -> set[str]:
+        """Return the generated columns that each session computes differently. Earlier releases could index them."""
+        if not self._may_compute_keys:
+            return set()
+        with self._owner.connect() as connection:
+            return unstable_columns(connection, self.name)
 
     def current(self, key: MappedKey) -> KeyMap:
         """Build or extend a key's hash-to-rowid index to cover all rows committed in DuckDB, and return it.

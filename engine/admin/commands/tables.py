@@ -6,7 +6,7 @@ from contextlib import closing
 
 from ...catalog.model import LOCAL_NODE, Table
 from ...errors import ProgrammingError
-from ...gateway.constraints.verification import unmapped_rows, verifications
+from ...gateway.constraints.verification import unmapped_rows, unstable_indexes, verifications
 from ...gateway.results.result import Result
 from ...gateway.services.sessions import Client
 from ...gateway.shards.binding import view_name
@@ -45,6 +45,9 @@ def _check(call: Call) -> Result:
         ((count, value),) = call.execute(one.query, None).fetchall()
         result, example = ("violated", f"({one.parts})=({value})") if count else ("ok", None)
         rows.append((one.table.schema, one.table.name, one.name, one.kind, result, count, example))
+    for index, column in unstable_indexes(call.gateway, table).items():
+        problem = f'generated column "{column}" depends on the session: drop this index'
+        rows.append((table.schema, table.name, index, "INDEX", "unstable", 0, problem))
     if (missing := _unmapped_rows(call, table)) is not None:
         rows.append(
             (table.schema, table.name, None, _KEY_MAP, "violated" if missing else "ok", missing, None)

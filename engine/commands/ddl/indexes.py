@@ -29,7 +29,7 @@ from .catalog_indexes import check_local_index, definition_of, with_catalog_inde
 from .distributed_tables import alter_in_groups, distributed_table_of_index
 from .foreign_keys import without_keys_on
 from .shard_changes import change_shards
-from .unique_keys import check_index, free_name, is_global_index, key_of_index
+from .unique_keys import check_index, check_stable, free_name, is_global_index, key_of_index
 
 
 def create_index(context: Context, statement: Statement) -> Result:
@@ -98,6 +98,7 @@ def _split_off_global_key(
     sql, clause = statement.text, statement.index
     if clause is None:
         return sql, table
+    check_stable(gateway, table, (*clause.parts, clause.condition))
     if statement.is_unique and is_global_index(table, clause):
         name = statement.name[-1]
         key = key_of_index(gateway, table, free_name(table, name, name), clause)

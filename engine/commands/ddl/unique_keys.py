@@ -16,6 +16,7 @@ from ...catalog.declarations import LocalDeclaration
 from ...catalog.model import KeyKind, Table, UniqueKey
 from ...errors import NotSupportedError, ProgrammingError
 from ...executor.dml.volatility import volatile_call
+from ...gateway.columns import unstable_column_in
 from ...gateway.composed import at_position, shown_as
 from ...gateway.gateway import Gateway
 from ...gateway.shards.definitions import default_name, nullable_columns
@@ -90,6 +91,16 @@ def check_index(gateway: Gateway, table: Table, clause: IndexClause) -> None:
         empty_copy(gateway, replace(table, name=_SCRATCH)) as own,
     ):
         duck.execute(own, f"CREATE INDEX trial ON {_SCRATCH} ({parts})")
+
+
+def check_stable(gateway: Gateway, table: Table, parts: Iterable[str]) -> None:
+    """Refuse a key or index on a generated column whose value is not the same for every session."""
+    if (column := unstable_column_in(gateway, table, ", ".join(parts))) is not None:
+        raise ProgrammingError(
+            f'cannot index generated column "{column}": its value is volatile or depends on a setting such as TimeZone',
+            sqlstate="42P17",
+            hint="Store the value in an ordinary column, and index that column.",
+        )
 
 
 def free_name(table: Table, given: str | None, default: str, taken: Collection[str] = ()) -> str:

@@ -8,10 +8,13 @@ from __future__ import annotations
 
 from ...catalog.model import KeyKind, Table
 from ...lazy import dataclass
+from ...parser.constraints import text_after_name
+from ..columns import unstable_column_in
 from ..gateway import Gateway
 from ..participants.unique_checks import format_key_parts, keys_on_shards
 from ..shards.binding import view_name
 from ..shards.definitions import linked_tables, native_foreign_keys
+from ..shards.stub_tables import index_names
 from .enforced_keys import BoundForeignKey, BoundUniqueKey, Key, bind_foreign_key, bind_unique_key
 from .finder import numbered
 
@@ -55,6 +58,18 @@ def verifications(gateway: Gateway, table: Table) -> list[Verification]:
         for child, key in references
     ]
     return found
+
+
+def unstable_indexes(gateway: Gateway, table: Table) -> dict[str, str]:
+    """Map each index or key on a generated column that depends on the session to that column. Raises errors.Error."""
+    parts = {index.name: index.definition for index in table.indexes}
+    parts |= {key.name: ", ".join([*key.parts, key.condition]) for key in table.unique_keys}
+    distributed = gateway.catalog.grouped.get(table.key)
+    for sql in () if distributed is None else distributed.made_by:
+        parts |= {name: text_after_name(sql, "ON") for name in index_names([sql]) - parts.keys()}
+    return {
+        name: column for name, sql in parts.items() if (column := unstable_column_in(gateway, table, sql))
+    }
 
 
 def unmapped_rows(gateway: Gateway, table: Table) -> int | None:

@@ -9,7 +9,7 @@ returning no rows.
 
 from __future__ import annotations
 
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -90,14 +90,23 @@ def create(connection: duck.Connection, one: DistributedTable) -> None:
     duck.execute(connection, f"CREATE SCHEMA IF NOT EXISTS {_schema(table)}")
     with closing(connection.cursor()) as own:
         duck.execute(own, f"SET search_path = '{DATABASE}.main,memory.main'")
-        for statements in (one.made_by, (_fallback_ddl(table),)):
-            if statements and _replace(own, table, statements):
-                break
+        if not (one.made_by and _replace(own, table, one.made_by)):
+            _replace_in_part(own, one)
     nulls = typed_nulls_of(connection, stub_name(table)) if has_states(one) else {}
     for sql in view_sql(table, _failing_query(one, table, nulls)):
         duck.execute(connection, sql)
     numbered = _failing_query(one, with_rowid(table), nulls)
     duck.execute(connection, f"CREATE OR REPLACE VIEW memory.{rowid_view(table)} AS {numbered}")
+
+
+def _replace_in_part(connection: duck.Connection, entry: DistributedTable) -> None:
+    """Recreate a stub with as much of its DDL as DuckDB accepts, which may exclude an index of an earlier release."""
+    if not (entry.made_by and _replace(connection, entry.table, entry.made_by[:1])):
+        _replace(connection, entry.table, [_fallback_ddl(entry.table)])
+        return
+    for sql in entry.made_by[1:]:
+        with suppress(Error):
+            duck.execute(connection, mask_nextval(sql))
 
 
 def _replace(connection: duck.Connection, table: Table, statements: Sequence[str]) -> bool:
