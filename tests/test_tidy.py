@@ -59,6 +59,7 @@ BEYOND_ONE_MODULE = {
     "tests/engine/test_fsync_failure.py",
     "tests/engine/test_first_use.py",
     "tests/engine/test_full_disk.py",
+    "tests/engine/test_name_folding.py",
     "tests/engine/test_notices.py",
     "tests/engine/test_placements.py",
     "tests/engine/replication/test_apply.py",
@@ -236,6 +237,15 @@ def reads_a_statement_again(file: File) -> Iterator[str]:
         )
 
 
+def lowercases_a_name(file: File) -> Iterator[str]:
+    """DuckDB folds only A to Z, as `fold` and `fold_sql` do."""
+    if file.path.startswith(
+        ("engine/planner/", "engine/executor/dml/", "engine/transactions/", "engine/gateway/shards/")
+    ):
+        yield from file.lines_with(r"(?:name|identifier|schema|alias)\.lower\(|str\.lower")
+    yield from file.lines_with(r"\blower\((?:\w+\.)?(?:(?:table|schema|column|index)_name|relname)\)")
+
+
 def missing_docstring(file: File) -> Iterator[str]:
     if not file.outline.has_docstring:
         yield f"{file.path}: no module docstring"
@@ -352,6 +362,7 @@ RULES: list[tuple[Rule, list[File]]] = [
     (duckdb_outside_storage, SOURCES),
     (needs_whole_client, SOURCES),
     (reads_a_statement_again, SOURCES),
+    (lowercases_a_name, SOURCES),
     (missing_docstring, PYTHON),
     (too_long, PYTHON),
     (names_no_module, SOURCES),
