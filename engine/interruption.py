@@ -19,10 +19,10 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from contextvars import ContextVar, Token
-from enum import Enum
+from enum import Enum, IntEnum
 from typing import Protocol
 
-from .errors import OperationalError, QueryCanceledError
+from .errors import DeadlockError, OperationalError, QueryCanceledError
 from .threads import start_thread
 
 _REPEAT_S = 0.01
@@ -50,6 +50,17 @@ class _State(Enum):
     STOPPABLE = 1
     DECIDED = 2
     OVER = 3
+
+
+class RetryCost(IntEnum):
+    """A `RetryCost` says what must be repeated if a statement is aborted. The cheapest one loses a deadlock."""
+
+    STATEMENT = 0
+    """An autocommit statement or a run of a job is retried, and no client notices."""
+    DDL = 1
+    """Autocommit DDL is retried too, but everything that has queued behind it must then wait twice."""
+    CLIENT = 2
+    """The client gets an error."""
 
 
 class Slot(Protocol):
@@ -87,11 +98,13 @@ class Running:
         "_wake",
         "_watched",
         "_worked_s",
+        "awaited_ddl",
         "began_s",
         "interrupt",
         "is_queued",
         "left_at",
         "on_end",
+        "retry_cost",
         "slot",
         "was_decided",
     )
@@ -117,6 +130,10 @@ class Running:
         self._worked_s = 0.0
         self._waited_s = 0.0
         self.is_queued = False
+        self.awaited_ddl = ""
+        """On a replica, this is the primary's transaction for whose uncommitted DDL the statement has waited."""
+        self.retry_cost: Callable[[], RetryCost] | None = None
+        """This is set while the statement could be retried. Any thread may call it."""
         self.slot: Slot | None = None
         self.on_end: Callable[[float, float], None] | None = None
         """This is called once at the end, with the seconds spent in session calls and the part of them spent blocked.
@@ -328,6 +345,8 @@ class Running:
     def stop(self, error: QueryCanceledError) -> None:
         """Cancel the statement with a specific error."""
         with self._lock:
+            if self._error is not None and self._error.sqlstate == DeadlockError.sqlstate:
+                self._error = error  # A deadlock's victim is retried, which must not undo a later cancel.
             if self._state is _State.OVER:
                 return
             if self._error is None:

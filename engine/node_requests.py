@@ -152,7 +152,10 @@ class Handover(_Plain):
 
 @dataclass(frozen=True, slots=True)
 class HasWaiters(_Plain):
-    """Return whether any session waits for a lock. This is answered whatever is locked or fenced."""
+    """Return whether any session waits for a lock. This is answered whatever is locked or fenced.
+
+    A second column, which earlier releases lack, has the result of `report_waits` as JSON.
+    """
 
     sql: ClassVar[str] = "CALL duckraft_has_waiters()"
 

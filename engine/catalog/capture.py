@@ -4,7 +4,7 @@
 - Rows are appended to a *delta table* while an incremental view has one for the table. The link is the delta table's
   name, so a replication group needs to know nothing about views.
 
-Both change only under the exclusive catalog lock, so a transaction captures all its writes to a table or none.
+Both change only while the table is locked for DDL, so a transaction captures all its writes to a table or none.
 """
 
 from __future__ import annotations

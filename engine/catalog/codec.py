@@ -36,7 +36,7 @@ from .model import (
     Stray,
     Table,
 )
-from .resharding import Layout, Resharding
+from .resharding import Layout, Resharding, Task
 from .standby import Source
 from .stored_keys import from_stored, to_stored
 from .subscriptions import MirroredTable, SourceTable, Subscription
@@ -70,6 +70,7 @@ _ADDED: dict[type, tuple[str, ...]] = {
     SourceTable: ("partitions", "columns_version", "options_version", "omits_deletes"),
     Subscription: ("stops_on_change", "has_failover", "system_id", "owner", "lacks_password"),
     Table: ("replication",),
+    Task: ("advanced_at", "activity"),
     TableOptions: ("ttl_zones", "sort_key"),
 }
 """These are always written, but earlier releases did not write them."""

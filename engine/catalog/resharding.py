@@ -132,6 +132,20 @@ class Task:
     progress: Progress = Progress()
     trouble: TaskProblem = TaskProblem()
     switched_at: float = 0.0
+    advanced_at: float = 0.0
+    """This is when the task last began a stage, was resumed or copied more of the existing rows."""
+    activity: str = ""
+    """This describes the step of the stage FOLLOWING that is taking long."""
+
+    def lag_s(self, now: float) -> float | None:
+        """Return the time since the task last advanced, or None if it has ended or waits for its user."""
+        if (
+            self.stage is Stage.ENDED
+            or self.is_paused
+            or (self.stage is Stage.REVERSIBLE and not self.is_reversing)
+        ):
+            return None
+        return max(now - (self.advanced_at or self.begun_at), 0.0)
 
     @property
     def state(self) -> str:
@@ -184,6 +198,14 @@ class Resharding:
     def unfinished(self) -> list[Task]:
         """Return the tasks that have not ended."""
         return [task for task in self.tasks if task.stage is not Stage.ENDED]
+
+    def ahead_of(self, task: Task) -> Task | None:
+        """Return an older task that a new one must wait for, because it is still copying or has one of its tables."""
+        for other in self.unfinished:
+            is_copying = other.stage in UNDECIDED and not other.is_paused and not task.wanted.is_bare
+            if other.number < task.number and (is_copying or not set(other.names).isdisjoint(task.names)):
+                return other
+        return None
 
     def task(self, number: int) -> Task | None:
         """Return the task with this number, or None."""

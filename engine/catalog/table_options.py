@@ -48,6 +48,13 @@ class TableOptions:
         return bool(self.built_with)
 
     @property
+    def job_kind(self) -> str:
+        """Return the kind of background job that the options call for: `ttl`, `compaction`, `refresh` or ""."""
+        if self.ttl or self.is_incremental:
+            return "ttl" if self.ttl else "compaction"
+        return "refresh" if self.refresh_interval else ""
+
+    @property
     def settings(self) -> dict[str, str]:
         """Return the non-default options by their SQL names."""
         if self.is_incremental:

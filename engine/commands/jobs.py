@@ -1,8 +1,8 @@
 """This module runs the primary's background jobs: TTL deletes, and refreshes and compactions of materialized views.
 
 A job runs ordinary statements, and only for committed table options. A TTL or a refresh has the privileges of its
-table's owner. A job keeps no state, so the next primary simply begins again. Jobs take turns in one thread, and an
-error ends only one run.
+table's owner. A job keeps no state, so the next primary simply begins again. The jobs of one kind take turns in a
+thread, an error ends only one run, and no run waits long for a lock (`job_pacing.py`).
 """
 
 from __future__ import annotations
@@ -10,22 +10,25 @@ from __future__ import annotations
 import logging
 import threading
 import time
-from contextlib import closing
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from ..catalog.capture import SCHEMA
 from ..catalog.model import Table
 from ..catalog.table_options import TableOptions
 from ..catalog.uncommitted import committed_options
-from ..errors import DataError, as_error
+from ..errors import DataError, InternalError, as_error
 from ..executor.derived_tables import TTL_JOB, owner_of
 from ..gateway.services.jobs import JobStatus
-from ..gateway.services.sessions import Client
+from ..gateway.services.sessions import YIELDING_JOB, Client
 from ..gateway.shards.names import user_table
 from ..threads import close_at_exit, join_canceling, start_thread
-from ..transactions.transactions import DDL_WAIT_S
+from ..transactions.lock_manager import blockers_in
 from .ddl.table_options import with_server_zone
+from .job_pacing import Backlog, Contention
 from .ttl import expire
 
 if TYPE_CHECKING:
@@ -36,10 +39,8 @@ log = logging.getLogger("duckraft.jobs")
 
 BATCH_ROWS = 20_000
 """A TTL deletes this many rows per batch, since a DELETE blocks the table's other writers."""
-_MAX_DOUBLINGS, _QUICK_BATCH_S = 4, 1.0
-"""While a TTL is behind, each quick batch doubles the next, because finding the oldest rows dominates the cost."""
-_TTL_SLEEP_FACTOR = 3
-"""After a batch, a TTL job sleeps for this multiple of the batch's duration."""
+_MAX_REST_S = 1.0
+"""A TTL that is behind leaves the table to its writers for as long as its batch took, but no longer than this."""
 _TTL_SHARE = 0.1
 _WAIT_MIN_S, _WAIT_MAX_S = 0.05, 60.0
 """Expiry is checked every tenth of the TTL, within these bounds. No job waits longer for its first run."""
@@ -47,6 +48,8 @@ _COMPACTION_S, _IDLE_COMPACTION_S = 2.0, 10.0
 """These are the intervals between compactions of a view, and between checks of a view without deltas."""
 _COMPACTION_REST = 9
 """After a compaction, all compactions rest for this multiple of its duration. Unmerged deltas cost a reader little."""
+_CONFLICTS = frozenset({"55P03", "55006", "40001", "40P01"})
+"""A run that ends with such a SQLSTATE has not failed, but waits for other sessions."""
 
 _Key = tuple[str, str]
 _CLEANUP = ("", ""), TableOptions()
@@ -57,27 +60,43 @@ class Jobs:
     """This thread-safe scheduler runs the jobs of one database."""
 
     def __init__(self, gateway: Gateway) -> None:
+        self._workers = [_Worker(gateway, kind) for kind in ("ttl", "refresh", "compaction")]
+        close_at_exit(self)
+
+    def wake(self) -> None:
+        """Have the jobs rescheduled, and start their threads if this is the primary. Raises errors.Error."""
+        for worker in self._workers:
+            worker.wake()
+
+    def close(self) -> None:
+        """Stop the threads, rolling back their uncommitted work."""
+        for worker in self._workers:
+            worker.close()
+
+
+class _Worker:
+    """A `_Worker` runs the jobs of one kind, in a thread that exists only while there are any."""
+
+    def __init__(self, gateway: Gateway, kind: str) -> None:
         self._gateway = gateway
+        self._kind = kind
         self._lock = threading.Lock()
         self._changed = threading.Event()
         self._is_closed = False
         self._thread: threading.Thread | None = None
         self._session: PrimarySession | None = None
         self._due_s: dict[tuple[_Key, TableOptions], float] = {}
-        self._doublings: dict[_Key, int] = {}
-        self._statuses = gateway.job_statuses
+        self._backlogs: dict[_Key, Backlog] = {}
+        self._contention: dict[_Key, Contention] = {}
+        self._statuses = gateway.job_board.statuses.setdefault(kind, {})
         self._cleaned_version = -1
-        close_at_exit(self)
 
     def wake(self) -> None:
-        """Have the background jobs rescheduled, and start their thread if this is the primary and has any.
-
-        Raises errors.Error.
-        """
+        """Have the schedule rebuilt, and start the thread if it is needed. Raises errors.Error."""
         with self._lock:
             self._changed.set()
             if self._thread is None and self._should_run():
-                self._thread = start_thread(self._run, name="duckraft-jobs", daemon=True)
+                self._thread = start_thread(self._run, name=f"duckraft-jobs-{self._kind}", daemon=True)
 
     def close(self) -> None:
         """Stop the thread, rolling back its uncommitted work."""
@@ -95,8 +114,8 @@ class Jobs:
     def _should_run(self) -> bool:
         """Return whether the thread should run: there are jobs, and this database is open and takes writes."""
         catalog = self._gateway.catalog
-        has_jobs = catalog.has_incremental_views or any(
-            one.ttl or one.refresh_interval for one in catalog.options.values()
+        has_jobs = (self._kind == "compaction" and catalog.has_incremental_views) or any(
+            options.job_kind == self._kind for options in catalog.options.values()
         )
         return (has_jobs or bool(self._due_s)) and not self._is_closed and self._gateway.accepts_writes
 
@@ -115,14 +134,11 @@ class Jobs:
             if job is None or wait_s > 0:
                 self._changed.wait(min(wait_s, _WAIT_MAX_S))
                 continue
-            began_s = time.monotonic()
             self._due_s[job] = self._run_once(*job) + time.monotonic()
-            if job[1].is_incremental:
-                self._postpone_compactions(time.monotonic() - began_s)
 
-    def _postpone_compactions(self, took_s: float) -> None:
-        """Postpone all view compactions in proportion to the last one's duration, keeping their order."""
-        until_s = time.monotonic() + min(_COMPACTION_REST * took_s, _WAIT_MAX_S)
+    def _postpone_compactions(self, rest_s: float) -> None:
+        """Let no view be compacted for this long, keeping their order."""
+        until_s = time.monotonic() + rest_s
         jobs = sorted((job for job in self._due_s if job[1].is_incremental), key=self._due_s.__getitem__)
         self._due_s |= {job: max(self._due_s[job], until_s + 1e-6 * turn) for turn, job in enumerate(jobs)}
 
@@ -132,72 +148,121 @@ class Jobs:
         jobs = [
             (key, one)
             for key, one in options.items()
-            if one.ttl or one.is_incremental or (one.refresh_interval and one.is_populated)
+            if one.job_kind == self._kind and (one.is_populated or self._kind != "refresh")
         ]
         catalog = self._gateway.catalog
-        if catalog.version != self._cleaned_version and catalog.has_incremental_views:
+        if (
+            self._kind == "compaction"
+            and catalog.version != self._cleaned_version
+            and catalog.has_incremental_views
+        ):
             jobs.append(_CLEANUP)
         for key in self._statuses.keys() - dict(jobs).keys():
             del self._statuses[key]
+            self._backlogs.pop(key, None)
+            self._contention.pop(key, None)
         self._due_s = {
             job: self._due_s.get(job) or time.monotonic() + min(_period_s(job[1]), _WAIT_MAX_S)
             for job in jobs
         }
+        for (key, _), due_s in self._due_s.items():
+            self._statuses.setdefault(key, JobStatus(due_at=time.time() + due_s - time.monotonic()))
 
     def _run_once(self, key: _Key, options: TableOptions) -> float:
-        """Run a job once, and return the seconds until its next run."""
+        """Run a job once, record its status, and return the seconds until its next run."""
         began_at, began_s = time.time(), time.monotonic()
-        status, wait_s = self._statuses.get(key, JobStatus()), _period_s(options)
-        is_compaction = options.is_incremental or not options.settings
-        doublings = self._doublings.pop(key, 0)
-        batch_rows = BATCH_ROWS << doublings
+        self._gateway.job_board.running[self._kind] = key
         try:
             rows = (
                 self._maintain(key, options)
-                if is_compaction
-                else self._expire_or_refresh(key, options, batch_rows)
+                if self._kind == "compaction"
+                else self._expire_or_refresh(key, options)
             )
         except Exception as error:  # A bug must show in the status, rather than end all jobs.
-            failure = as_error(error)
-            # A compaction reads with a superuser's privileges, and such messages quote values.
-            is_private = is_compaction and isinstance(failure, DataError)
-            message = f"the view's query fails ({failure.sqlstate})" if is_private else failure.message
-            if message != status.error and not self._is_closed:
-                log.warning('job of "%s": %s', key[1] or SCHEMA, message, exc_info=failure is not error)
-            self._statuses[key] = replace(status, error=message)
-            return _IDLE_COMPACTION_S if is_compaction else min(wait_s, _WAIT_MAX_S)
-        took_s = time.monotonic() - began_s
+            return self._record_failure(key, options, error)
+        finally:
+            del self._gateway.job_board.running[self._kind]
+        took_s, status, wait_s = time.monotonic() - began_s, self._statuses[key], _period_s(options)
+        self._contention.pop(key, None)
         if rows is None:
             return wait_s
-        self._statuses[key] = JobStatus(began_at, took_s, rows if options.query else rows + status.rows)
-        if is_compaction:
-            return wait_s if rows else _IDLE_COMPACTION_S
-        if not options.ttl:
-            return max(wait_s - took_s, _WAIT_MIN_S)
-        if rows >= batch_rows:
-            doublings, wait_s = doublings + (1 if took_s < _QUICK_BATCH_S else -1), 0
-        if rows >= BATCH_ROWS:
-            self._doublings[key] = min(max(doublings, 0), _MAX_DOUBLINGS)
-        return max(wait_s, _TTL_SLEEP_FACTOR * took_s)
+        due_at = None
+        if self._kind == "compaction":
+            rest_s = min(_COMPACTION_REST * took_s, max(took_s, _IDLE_COMPACTION_S), _WAIT_MAX_S)
+            self._postpone_compactions(rest_s)
+            wait_s = max(wait_s if rows else _IDLE_COMPACTION_S, rest_s + 1e-3)
+        elif self._kind == "refresh":
+            wait_s = max(wait_s - took_s, _WAIT_MIN_S)
+        elif rows >= self._batch_rows(key):
+            self._backlogs[key] = self._backlogs.get(key, Backlog()).after_full_batch(
+                took_s, status.lag_s or 0.0
+            )
+            wait_s, due_at = min(took_s, _MAX_REST_S), status.due_at
+        elif rows < BATCH_ROWS:
+            self._backlogs.pop(key, None)
+        self._statuses[key] = JobStatus(
+            began_at,
+            took_s,
+            rows if options.query else rows + status.rows,
+            due_at=time.time() + wait_s if due_at is None else due_at,
+            waits_for=None if due_at is None else "its backlog of expired rows",
+        )
+        return wait_s
 
-    def _expire_or_refresh(self, key: _Key, options: TableOptions, batch_rows: int) -> int | None:
+    def _record_failure(self, key: _Key, options: TableOptions, error: Exception) -> float:
+        """Record why a run has ended early, and return the seconds until the next one."""
+        failure, status = as_error(error), self._statuses[key]
+        if failure.sqlstate in _CONFLICTS:
+            before, blockers = self._contention.get(key, Contention()), blockers_in(failure)
+            self._contention[key] = before.after_defeat(blockers, time.monotonic())
+            reason = (
+                f"a lock held by {', '.join(sorted(blockers))}" if blockers else f"a retry: {failure.message}"
+            )
+            self._statuses[key] = replace(status, waits_for=reason)
+            return min(_MAX_REST_S, _WAIT_MAX_S)
+        # A compaction reads with a superuser's privileges, and such messages quote values.
+        is_private = self._kind == "compaction" and isinstance(failure, DataError)
+        message = f"the view's query fails ({failure.sqlstate})" if is_private else failure.message
+        if message != status.error and not self._is_closed:
+            log.warning('job of "%s": %s', key[1] or SCHEMA, message, exc_info=failure is not error)
+        self._statuses[key] = replace(status, error=message, waits_for="a retry after its error")
+        return _IDLE_COMPACTION_S if self._kind == "compaction" else min(_period_s(options), _WAIT_MAX_S)
+
+    def _batch_rows(self, key: _Key) -> int:
+        """Return how many rows a TTL's next batch may delete."""
+        return BATCH_ROWS << self._backlogs.get(key, Backlog()).doublings
+
+    def _report_lag(self, key: _Key, lag_s: float) -> None:
+        """Record how long ago a table's oldest row expired."""
+        self._statuses[key] = replace(self._statuses[key], due_at=time.time() - lag_s)
+
+    @contextmanager
+    def _session_for(self, key: _Key, client: Client) -> Iterator[PrimarySession]:
+        """Yield a session for one run, which insists on its locks the more often the job has failed to get them."""
+        if self._gateway.open_session is None:
+            raise InternalError("cannot open a session for a job")
+        contention = self._contention.get(key, Contention())
+        client = replace(client, application=YIELDING_JOB if contention.yields else f"{YIELDING_JOB} (late)")
+        with closing(self._gateway.open_session(client)) as session:
+            self._session = session
+            session.execute(f"SET lock_timeout = '{round(1000 * contention.lock_timeout_s)}ms'")
+            yield session
+
+    def _expire_or_refresh(self, key: _Key, options: TableOptions) -> int | None:
         """Delete a batch of expired rows or refresh a materialized view, as its owner, and return the row count.
 
         Return None, without committing, if the table is gone or its options have changed.
         """
         gateway = self._gateway
         table = gateway.catalog.listed_table(*key)
-        if table is None or gateway.open_session is None:
+        if table is None:
             return None
         zoned = with_server_zone(gateway, options) if options.ttl else options
-        client = replace(
-            owner_of(gateway, table, options), application="jobs", address=TTL_JOB if options.ttl else ""
-        )
-        with closing(gateway.open_session(client)) as session:
-            self._session = session
+        client = replace(owner_of(gateway, table, options), address=TTL_JOB if options.ttl else "")
+        with self._session_for(key, client) as session:
             session.execute("BEGIN")
             rows = (
-                expire(gateway, session, table, zoned, batch_rows)
+                expire(gateway, session, table, zoned, self._batch_rows(key), partial(self._report_lag, key))
                 if options.ttl
                 else _refresh(session, table)
             )
@@ -229,18 +294,17 @@ class Jobs:
         from .incremental_views import maintenance
 
         gateway, catalog = self._gateway, self._gateway.catalog
-        if catalog.uncommitted is not None or catalog.standby is not None or gateway.open_session is None:
+        if catalog.standby is not None:
+            return None
+        if catalog.uncommitted is not None:
+            reason = f"uncommitted DDL of {catalog.uncommitted.transaction}"
+            self._statuses[key] = replace(self._statuses[key], waits_for=reason)
             return None
         obsolete = [] if options.is_incremental else maintenance.obsolete_tables(gateway)
         if not options.is_incremental and not obsolete:
             self._cleaned_version = catalog.version
             return None
-        needs_ddl = obsolete or not maintenance.is_built(gateway, key)
-        if needs_ddl and gateway.transactions.would_delay_ddl():
-            return None
-        with closing(gateway.open_session(Client(application="jobs"))) as session:
-            self._session = session
-            session.execute(f"SET lock_timeout = '{DDL_WAIT_S:g}s'")
+        with self._session_for(key, Client()) as session:
             if options.is_incremental:
                 return maintenance.maintain(gateway, session, key)
             maintenance.drop(session, obsolete)

@@ -175,7 +175,7 @@ def _maintain(context: Context, key: Key, *, is_at_primary: bool) -> None:
         transaction.is_counted = False
         transaction.check_may_write("REFRESH MATERIALIZED VIEW")
     interruption.allow_cancel()
-    session = gateway.open_session(Client(application="jobs"))
+    session = gateway.open_session(Client(application="refresh"))
     with closing(session), interruption.wake_on_cancel(session.cancel):
         if (timeout_s := context.connections.transactions.lock_timeout_s) is not None:
             session.execute(f"SET lock_timeout = '{round(timeout_s * 1000)}ms'")

@@ -5,6 +5,7 @@ It runs in the job's transaction, so a row is always either in its table or in a
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from ..access.roles import RELATION
@@ -29,14 +30,22 @@ _MIN_UNMERGED_ROWS = 1000
 
 
 def expire(
-    gateway: Gateway, session: PrimarySession, table: Table, options: TableOptions, batch_rows: int
+    gateway: Gateway,
+    session: PrimarySession,
+    table: Table,
+    options: TableOptions,
+    batch_rows: int,
+    report_lag: Callable[[float], None],
 ) -> int:
     """Add a batch of the oldest expired rows to the table's rollups, delete them, and return their number.
 
-    The batch includes all rows with the same time as its last. Raises errors.Error.
+    The batch includes all rows with the same time as its last. `report_lag` first gets the seconds since the oldest
+    one expired. Raises errors.Error.
     """
-    if (condition := _batch_condition(session, table, options, batch_rows)) is None:
+    if (batch := _next_batch(session, table, options, batch_rows)) is None:
         return 0
+    condition, lag_s = batch
+    report_lag(lag_s)
     name, rollups = user_table(table), rollups_of(gateway.catalog, table.key)
     check_expiry_is_counted(gateway.catalog, table)  # A foreign key may be newer than the TTL.
     if rollups:
@@ -65,10 +74,10 @@ def expire(
     return count
 
 
-def _batch_condition(
+def _next_batch(
     session: PrimarySession, table: Table, options: TableOptions, batch_rows: int
-) -> str | None:
-    """Return an SQL condition for the next batch of the oldest expired rows, or None if none has expired."""
+) -> tuple[str, float] | None:
+    """Return an SQL condition for the oldest expired rows, and how late they are; or None if none has expired."""
     name, column = user_table(table), quote_identifier(options.ttl_column)
     kind = next(one.type for one in table.columns if fold(one.name) == fold(options.ttl_column))
     cutoff = f"now() - CAST({quote_string(options.ttl)} AS INTERVAL)"
@@ -76,8 +85,11 @@ def _batch_condition(
         local = ", ".join(f"timezone({quote_string(zone)}, {cutoff})" for zone in options.ttl_zones)
         cutoff = f"CAST(least({local}) AS {kind})"
     oldest = f"SELECT {column} FROM {name} WHERE {column} < {cutoff} ORDER BY {column} ASC LIMIT {batch_rows}"
-    ((last,),) = session.execute(f"SELECT CAST(max({column}) AS VARCHAR) FROM ({oldest})").fetchall()
-    return None if last is None else f"{column} <= CAST({quote_string(last)} AS {kind})"
+    lag = f"coalesce(epoch({cutoff}) - epoch(min({column})), 0){' - 86400' * (kind == 'DATE')}"
+    ((last, lag_s),) = session.execute(
+        f"SELECT CAST(max({column}) AS VARCHAR), {lag} FROM ({oldest})"
+    ).fetchall()
+    return None if last is None else (f"{column} <= CAST({quote_string(last)} AS {kind})", lag_s)
 
 
 def _configure(gateway: Gateway, session: PrimarySession) -> None:

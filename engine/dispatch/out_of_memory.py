@@ -19,7 +19,7 @@ from ..storage.rows import INPUT_ROWS
 RETRY_S, RETRY_CPU_S = 30.0, 0.5
 """Retries stop after this much elapsed or CPU time, since a statement that has worked longer may be the cause."""
 _PAUSE_S = 0.05
-_REPEATABLE = ROW_WRITES | {StatementKind.QUERY}
+REPEATABLE = ROW_WRITES | {StatementKind.QUERY}
 
 
 def may_retry(context: Context, statement: Statement, error: Error) -> bool:
@@ -62,7 +62,10 @@ def _is_cheap_setting(context: Context, statement: Statement) -> bool:
 
 def is_repeatable(context: Context, statement: Statement) -> bool:
     """Return whether a statement can be rerun: it is an autocommit query or DML, and reads no one-shot input."""
-    reads_once = INPUT_ROWS in statement.written or bool(context.borrowed) or statement.may_read_text_files
-    return (
-        statement.kind in _REPEATABLE and not reads_once and context.connections.transactions.current is None
-    )
+    is_autocommit = context.connections.transactions.current is None
+    return statement.kind in REPEATABLE and is_autocommit and not reads_once(context, statement)
+
+
+def reads_once(context: Context, statement: Statement) -> bool:
+    """Return whether a statement may consume its input: uploaded rows, a Python stream or a pipe."""
+    return INPUT_ROWS in statement.written or bool(context.borrowed) or statement.may_read_text_files

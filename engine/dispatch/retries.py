@@ -1,23 +1,36 @@
-"""This stage repeats a statement that has had no effect, after a change of layout or a lack of memory."""
+"""This stage repeats a statement that has had no effect, after a change of layout, a deadlock or a lack of memory."""
 
 from __future__ import annotations
 
+from functools import partial
+
 from .. import interruption
-from ..errors import OperationalError
+from ..errors import DeadlockError, Error, OperationalError
 from ..executor import admission, fencing, layout_changes
 from ..executor.context import Context, Handler
 from ..gateway.results.result import Result
+from ..interruption import RetryCost, Running
+from ..parser.classify import StatementKind
 from ..parser.statement import Statement
 from ..types import Parameters
 from . import out_of_memory
 from .routing import check_is_local
 
+_VOLUNTARY_RETRIES, _DEADLOCK_RETRIES = 4, 8
+"""After so many lost deadlocks, a statement is no longer the preferred victim, and no longer retried."""
+_REPEATABLE_TOO = frozenset({StatementKind.TRUNCATE, StatementKind.ROW_LOCKS, StatementKind.EXPLAIN})
+
 
 def retry(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run the later stages, repeating a statement that resharding, DDL or a lack of memory ended without effect."""
-    outer = context.begun
+    """Run the later stages, repeating a statement that a concurrent event has ended without effect."""
+    outer, deadlocks = context.begun, 0
     if outer is not None:
         admission.enter_nested(context, outer[1])
+    running = (
+        interruption.current() if outer is None and context.connections.transactions.current is None else None
+    )
+    if running is not None:
+        running.retry_cost = partial(_retry_cost, context, statement, running)
     try:
         while True:
             try:
@@ -28,10 +41,43 @@ def retry(proceed: Handler, context: Context, statement: Statement, parameters: 
             except layout_changes.MovedError:
                 interruption.allow_cancel()
             except OperationalError as error:
-                if outer is not None or not out_of_memory.may_retry(context, statement, error):
+                if (
+                    running is not None
+                    and deadlocks < _DEADLOCK_RETRIES
+                    and _is_silent_victim(context, statement, running, error)
+                ):
+                    running.reset_cancel()
+                    if context.group_sessions is not None:
+                        context.group_sessions.planned.forget()
+                    if (deadlocks := deadlocks + 1) == _VOLUNTARY_RETRIES:
+                        running.retry_cost = None
+                elif outer is not None or not out_of_memory.may_retry(context, statement, error):
                     raise
     finally:
         context.begun = outer
+        if running is not None:
+            running.retry_cost = None
+
+
+def _retry_cost(context: Context, statement: Statement, running: Running) -> RetryCost:
+    """Return what it would cost to abort an autocommit statement now."""
+    if running.was_decided or out_of_memory.reads_once(context, statement):
+        return RetryCost.CLIENT
+    if statement.kind in out_of_memory.REPEATABLE or statement.kind in _REPEATABLE_TOO:
+        return RetryCost.STATEMENT
+    return RetryCost.DDL if statement.verb in ("CREATE", "ALTER", "DROP", "COMMENT") else RetryCost.CLIENT
+
+
+def _is_silent_victim(context: Context, statement: Statement, running: Running, error: Error) -> bool:
+    """Return whether an autocommit statement has lost a deadlock, has left no trace, and can run again."""
+    # A group reports a cancel that the deadlock detector has caused like any other.
+    is_deadlock = (running.error or error).sqlstate == DeadlockError.sqlstate
+    return (
+        is_deadlock
+        and error.is_undone
+        and context.connections.transactions.current is None
+        and _retry_cost(context, statement, running) is not RetryCost.CLIENT
+    )
 
 
 def _begin_attempt(context: Context, statement: Statement) -> None:

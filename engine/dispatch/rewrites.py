@@ -5,12 +5,14 @@ Such statements are rare and their modules are slow to load, so these are import
 
 from __future__ import annotations
 
+import json
 from functools import partial
 
 from ..executor import derived_tables
 from ..executor.context import Context, Handler
 from ..executor.queries import fragments
 from ..executor.settings import dependencies, paths
+from ..gateway.lock_waits import report_waits
 from ..gateway.results.result import Result
 from ..node_requests import HasWaiters
 from ..parser.classify import StatementKind
@@ -36,8 +38,9 @@ def intercept(proceed: Handler, context: Context, statement: Statement, paramete
             return run_locking_subquery(context, statement, parameters)
     if context.client.node:
         if isinstance(context.request, HasWaiters):
-            waits = context.gateway.transactions.locks.has_waiters
-            return Result([Column("has_waiters", "BOOLEAN")], "SELECT", rows=[(waits,)], rowcount=1)
+            row = context.gateway.transactions.locks.has_waiters, json.dumps(report_waits(context.gateway))
+            columns = [Column("has_waiters", "BOOLEAN"), Column("sessions", "VARCHAR")]
+            return Result(columns, "SELECT", rows=[row], rowcount=1)
         statement = fragments.classify_fragment(context, statement)
     return proceed(context, statement, parameters)
 

@@ -21,11 +21,11 @@ from .. import interruption
 from ..catalog.model import Catalog
 from ..catalog.uncommitted import Key, closed_names, locked_names
 from ..errors import (
-    DeadlockError,
     Error,
     LockTimeoutError,
     OperationalError,
     ProgrammingError,
+    Reason,
     SerializationError,
 )
 from ..gateway.connections.referenced_names import name_matcher, reachable_tables
@@ -36,15 +36,15 @@ from ..gateway.results.result import Result
 from ..lazy import regex
 from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.statement import Statement
-from ..storage.rows import INPUT_ROWS
 from ..transactions.transaction import State, Transaction
-from ..transactions.transactions import is_table_lock
 from ..types import Parameters, fold
 from .context import Context, Handler
 from .layout_changes import MovedError
 from .used_tables import uses_of, with_external_definitions
 
 _STEP_S = 0.005
+_READER_WAIT_S = 1.0
+"""A read for another node then gives up its locks and is planned again, since no deadlock detector sees its wait."""
 _READ_NOTHING = frozenset(
     {
         *(StatementKind.TRANSACTION, StatementKind.EMPTY, StatementKind.SHOW_CATALOG),
@@ -72,10 +72,6 @@ def wait_for_ddl(proceed: Handler, context: Context, statement: Statement, param
     _check_not_redefined(context, statement)
     try:
         result = proceed(context, statement, parameters)
-    except DeadlockError:
-        if own.current is None and _lost_deadlock_to_ddl(context, statement):
-            raise MovedError from None
-        raise
     except ProgrammingError:
         # An object may be missing because it was being rolled back, or is newer than the snapshot.
         _check_not_redefined(context, statement)
@@ -141,20 +137,6 @@ def _check_not_redefined(context: Context, statement: Statement) -> None:
     # At READ COMMITTED, a write ends the snapshot that HOLD SNAPSHOT has taken.
     if transaction.state is State.ACTIVE and (transaction.snapshot is not None or _only_reads(statement)):
         check_not_redefined(transaction, partial(uses_of, context, statement))
-
-
-def _lost_deadlock_to_ddl(context: Context, statement: Statement) -> bool:
-    """Return whether an autocommit write was a deadlock victim only because of its table lock, and can be retried.
-
-    It waited for rows of a transaction that then ran DDL, which waited for the table's writers.
-    """
-    if statement.kind not in ROW_WRITES or INPUT_ROWS in statement.written:
-        return False
-    last = context.connections.transactions.shared.locks.deadlocks()
-    return any(
-        one.at >= context.execution.started_at and any(is_table_lock(wait.resource) for wait in one.waits)
-        for one in last
-    )
 
 
 def _with_cascade_sources(catalog: Catalog, tables: Set[Key]) -> set[Key]:
@@ -227,7 +209,13 @@ def _wait_for_ddl_end(context: Context, catalog: Catalog, began_at: float) -> No
                 detail="The statement was waiting for a transaction with uncommitted DDL on the primary.",
                 hint="Retry the statement, or increase lock_timeout.",
             )
+        if context.client.is_reader and time.monotonic() - began_at > _READER_WAIT_S:
+            raise SerializationError(
+                "could not serialize access due to concurrent DDL", hint="Retry the statement."
+            ).because(Reason.CONCURRENT_DDL)
         interruption.check()
+        if catalog.uncommitted is not None and (running := interruption.current()) is not None:
+            running.awaited_ddl = catalog.uncommitted.transaction
         time.sleep(_STEP_S)
     own.definitions.wait()
     if gateway.catalog is catalog:

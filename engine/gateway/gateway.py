@@ -42,6 +42,7 @@ from .home import HOME
 from .instance import open_instance, restore_settings
 from .sequence_blocks import SequenceBlocks
 from .services.databases import MAIN, Databases
+from .services.jobs import JobBoard
 from .services.sessions import Client, Sessions
 from .shard_files import ShardFiles
 from .statistics import ShardStatistics
@@ -60,7 +61,6 @@ if TYPE_CHECKING:
     from .services.backups import Backups
     from .services.cluster import Cluster, PrimarySession
     from .services.groups import Groups
-    from .services.jobs import JobStatus
     from .services.merged_logs import MergedLogs
     from .services.server import ServerControl
     from .services.standby import StandbyControl
@@ -98,6 +98,7 @@ class Gateway:
         """These replication groups store the shards that are outside this process."""
         memory = MemoryBudget(self.sessions.statements)
         self.transactions = Transactions(self.versions.changing, self.sessions.statement_of, memory)
+        self.transactions.locks.retry_cost = self.sessions.retry_cost
         self.monitor = Monitor(None if directory is None else directory.path, self.node_of)
         self.write_lock = WriteLock(self.versions)
         self.system_lock = threading.Lock()
@@ -123,7 +124,7 @@ class Gateway:
         """These certificates are in use for `clients` and for other `nodes`. The code that loads them sets this."""
         self.close_tasks: Callable[[], None] = lambda: None
         """This stops the resharding threads. Their owner sets it."""
-        self.job_statuses: dict[tuple[str, str], JobStatus] = {}
+        self.job_board = JobBoard()
         """The job runner records the status for each table here, while this node is the primary."""
         self.standby: StandbyControl | None = None
         """This service follows the source database, if this one was a standby when it was opened."""

@@ -15,7 +15,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
-from ..interruption import CancellableLock
+from ..interruption import CancellableLock, Running, current
 
 
 class _ThreadCounter(threading.local):
@@ -120,6 +120,9 @@ class WriteLock(CancellableLock):
         super().__init__()
         self.turns = ChangeCounter()
         """This counts how often the lock has been held."""
+        self.owner: Running | None = None
+        self.waiters: set[Running | None] = set()
+        """These statements hold and await the lock, for deadlock detection. None stands for background threads."""
         self._versions = versions
         self._depth = 0
         self._declared_writes = 0
@@ -131,16 +134,21 @@ class WriteLock(CancellableLock):
         return self._holder == threading.get_ident()
 
     def __enter__(self) -> None:
-        super().__enter__()
+        self.waiters.add(running := current())
+        try:
+            super().__enter__()
+        finally:
+            self.waiters.discard(running)
         self.turns.__enter__()
         self._depth += 1
         if self._depth == 1:
+            self.owner = running
             self._declared_writes, self._holder = self._versions.declared_writes, threading.get_ident()
 
     def __exit__(self, *exception: object) -> None:
         self._depth -= 1
         if self._depth == 0:
-            self._holder = 0
+            self._holder, self.owner = 0, None
             if self._versions.declared_writes == self._declared_writes:
                 self._versions.all_changed()
         self.turns.__exit__()

@@ -3,9 +3,9 @@
 An edge leads from a waiting request to every session that currently blocks it. A cycle can form only when a request
 starts to wait, so searching from each new request finds all cycles.
 
-A request is chosen as the victim only while every edge of its cycle exists. The victim is the cycle's youngest
-transaction, by globally unique ID. `lock_manager.py` raises the victim's error, and the transaction's owner rolls it
-back.
+A request is chosen as the victim only while every edge of its cycle exists. The victim is the youngest transaction,
+by globally unique ID, among those that are cheapest to retry. `lock_manager.py` raises the victim's error, and the
+transaction's owner rolls it back.
 """
 
 from __future__ import annotations
@@ -76,11 +76,17 @@ def still_exists(table: LockTable, cycle: list[Request]) -> bool:
 
 
 def youngest(cycle: list[Request]) -> Request:
-    """Return the request of the youngest transaction, which is the victim."""
+    """Return the request of the youngest transaction."""
     return max(cycle, key=lambda request: request.transaction)
 
 
-def record(cycle: list[Request], statement: Callable[[str], str], at: float) -> Deadlock:
+def victim_of(cycle: list[Request], retry_cost: Callable[[str], int]) -> Request:
+    """Return the request to fail. `retry_cost` ranks sessions by name."""
+    costs = {request: retry_cost(request.session) for request in cycle}
+    return youngest([request for request in cycle if costs[request] == min(costs.values())])
+
+
+def record(cycle: list[Request], victim: Request, statement: Callable[[str], str], at: float) -> Deadlock:
     """Build the record of a deadlock at Unix time `at`. `statement` maps a transaction ID to its running SQL."""
     waits = tuple(
         Wait(
@@ -92,4 +98,4 @@ def record(cycle: list[Request], statement: Callable[[str], str], at: float) -> 
         )
         for request, next_ in pairwise([*cycle, cycle[0]])
     )
-    return Deadlock(at, youngest(cycle).transaction, waits)
+    return Deadlock(at, victim.transaction, waits)

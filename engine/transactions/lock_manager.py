@@ -65,6 +65,8 @@ class Locks:
         self._revocable: dict[str, _Revocable] = {}
         self._deadlocks: deque[Deadlock] = deque(maxlen=_DEADLOCK_HISTORY)
         self._statement = statement
+        self.retry_cost: Callable[[str], int] = lambda _session: 0
+        """This ranks sessions as deadlock victims, lowest first."""
 
     def enlist(self, transaction: str, session: str) -> None:
         """Register a session's transaction before it locks anything. `release_all(transaction)` unregisters it.
@@ -300,6 +302,11 @@ class Locks:
         with self._mutex:
             return list(self._deadlocks)
 
+    def record_deadlock(self, found: Deadlock) -> None:
+        """Add a deadlock that spans processes to the history."""
+        with self._mutex:
+            self._deadlocks.append(found)
+
     def _wait(self, request: Request, timeout_s: float | None) -> Task[None]:
         """Wait until a queued lock request is granted, resolving deadlocks meanwhile.
 
@@ -336,15 +343,16 @@ class Locks:
                 self._wakers.pop(request, None)
 
     def _resolve_deadlocks(self, request: Request) -> None:
-        """Break each deadlock of a waiting request, by granting out of turn or failing the youngest transaction."""
+        """Break each deadlock of a waiting request, by granting out of turn or failing a victim."""
         while True:
             with self._mutex:
                 waits = self._table.is_waiting(request) and self._table.is_waited_for(request.session)
                 cycle = deadlock.find_cycle(self._table, request) if waits else None
             if cycle is None:
                 return
-            # This runs outside the mutex, because the statement callback may need it, or be slow.
-            found = deadlock.record(cycle, self._statement, time.time())
+            # This runs outside the mutex, because the callbacks may need it, or be slow.
+            victim = deadlock.victim_of(cycle, self.retry_cost)
+            found = deadlock.record(cycle, victim, self._statement, time.time())
             with self._mutex:
                 if not deadlock.still_exists(self._table, cycle):
                     continue
@@ -353,7 +361,7 @@ class Locks:
                     self._wake([passed])
                 else:
                     self._deadlocks.append(found)
-                    self._fail_request(deadlock.youngest(cycle), _deadlock_error(found))
+                    self._fail_request(victim, deadlock_error(found))
 
     def _overtake_yielding(self, request: Request) -> None:
         """Grant a lock out of turn if only stalled low-priority (`yields`) requests are blocking it.
@@ -407,6 +415,12 @@ class Locks:
         )
 
 
+def blockers_in(error: Error) -> frozenset[str]:
+    """Return the owners that a lock timeout names, also if another process has raised it."""
+    _, is_named, owners = (error.detail or "").rpartition(", locked by ")
+    return frozenset(owners.removesuffix(".").split(", ") if is_named else ())
+
+
 def resource_text(resource: Resource) -> str:
     """Describe a lock resource for messages, such as "rows of main.t on shard 2"."""
     match resource:
@@ -445,7 +459,7 @@ def mode_text(mode: Mode) -> str:
     return mode.name.replace("_", " ")
 
 
-def _deadlock_error(found: Deadlock) -> DeadlockError:
+def deadlock_error(found: Deadlock) -> DeadlockError:
     """Return the error for a deadlock's victim, which lists each wait of the cycle."""
     lines = (
         f"{wait.transaction} waits for {mode_text(wait.mode)} on {resource_text(wait.resource)};"
@@ -455,6 +469,5 @@ def _deadlock_error(found: Deadlock) -> DeadlockError:
     return DeadlockError(
         "deadlock detected",
         detail="\n".join(lines),
-        hint="This transaction was aborted because it is the youngest in the cycle. Retry the transaction. See "
-        "SHOW DEADLOCKS.",
+        hint="Retry the transaction. See SHOW DEADLOCKS.",
     )

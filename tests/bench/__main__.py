@@ -21,6 +21,7 @@ from . import (
     grow,
     hot,
     ingest,
+    jobs,
     keys,
     large,
     larger,
@@ -82,6 +83,7 @@ main.add_command(ingest.ingest)
 main.add_command(statement_path.path_command)
 main.add_command(planners.planners_command)
 main.add_command(tenants.tenants_command)
+main.add_command(jobs.jobs)
 main.add_command(large.large)
 main.add_command(mirror.mirror)
 main.add_command(retention.retention)

@@ -68,9 +68,9 @@ def load(connection, table, key, start, end):
         connection.execute(f"INSERT INTO {table} {rows_of(key, numbers)}")
 
 
-def connect(cluster):
-    """Open a psycopg connection to the cluster's first node, in autocommit mode."""
-    host, _, port = cluster["n1"].place.postgres.rpartition(":")
+def connect(cluster, name="n1"):
+    """Open a psycopg connection to a node, in autocommit mode."""
+    host, _, port = cluster[name].place.postgres.rpartition(":")
     return psycopg.connect(host=host, port=port, user="test", dbname="duckraft", autocommit=True)
 
 

@@ -47,6 +47,10 @@ def inactive_alert_keys(gateway: Gateway) -> set[str]:
         inactive.update(_STANDBY_ALERTS)
     if not gateway.catalog.subscriptions:
         inactive.update(_SUBSCRIPTION_ALERTS)
+    if not gateway.catalog.options:
+        inactive.update(("job_behind", "job_failing"))
+    if not gateway.catalog.resharding.unfinished:
+        inactive.add("task_stalled")
     groups = gateway.groups
     if groups is None or not groups.names() or (gateway.accepts_writes and groups.are_healthy()):
         inactive.update(

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from ...gateway.services.backups import ArchiveStatus
     from ...gateway.services.cluster import NodeState, ReplicaState
     from ...gateway.services.groups import GroupState
+    from ...gateway.services.jobs import JobStatus
     from ...gateway.services.server import Listener
     from ...gateway.services.standby import StandbyStatus
     from ...gateway.services.subscriptions import SubscriptionStatus
@@ -172,6 +173,27 @@ def _subscription_metric(
         return [((one.name,), value) for one in statuses if (value := value_of(one)) is not None]
 
     return read
+
+
+def _job_metric(value_of: Callable[[JobStatus], float | None]) -> Callable[[Gateway], Readings]:
+    """Return a metric reader for a value of each job, reported only by the node that runs them."""
+
+    def read(gateway: Gateway) -> Readings:
+        jobs = [
+            (options.job_kind, key) for key, options in gateway.catalog.options.items() if options.job_kind
+        ]
+        values = [
+            ((".".join(key), kind), value_of(gateway.job_board.status_of(kind, key))) for kind, key in jobs
+        ]
+        return [(labels, value) for labels, value in values if value is not None and gateway.accepts_writes]
+
+    return read
+
+
+def _task_lags(gateway: Gateway) -> Readings:
+    """Return the lag of each resharding task that is at work, on the node that runs them."""
+    tasks = gateway.catalog.resharding.tasks if gateway.accepts_writes else ()
+    return [((str(task.number),), lag_s) for task in tasks if (lag_s := task.lag_s(time.time())) is not None]
 
 
 def _result_cache_metric(amounts: Callable[[ResultCache], Readings]) -> Callable[[Gateway], Readings]:
@@ -388,6 +410,27 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         "1 while a subscription is retrying, has stopped or cannot copy a table, else 0.",
         _subscription_metric(lambda status: status.state != "disabled" and status.error is not None),
         ("subscription",),
+    ),
+    Metric(
+        "duckraft_job_lag_seconds",
+        MetricKind.GAUGE,
+        "Time for which a TTL, a refresh or the maintenance of a view has been overdue.",
+        _job_metric(lambda status: status.lag_s),
+        ("table", "kind"),
+    ),
+    Metric(
+        "duckraft_job_failing",
+        MetricKind.GAUGE,
+        "1 if a job's last run has failed, else 0.",
+        _job_metric(lambda status: status.error is not None),
+        ("table", "kind"),
+    ),
+    Metric(
+        "duckraft_task_lag_seconds",
+        MetricKind.GAUGE,
+        "Time since a resharding task last advanced.",
+        _task_lags,
+        ("task",),
     ),
     Metric(
         "duckraft_certificate_left_seconds",

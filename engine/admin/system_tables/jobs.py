@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from ...gateway.services.jobs import JobStatus
 from ...types import Row
 from .table import SystemColumn, SystemTable, rounded, time_of
 
@@ -17,13 +16,13 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
     """Return the rows of `duckraft.jobs`: each TTL, refresh or compaction job with its last run."""
     catalog, found = gateway.catalog, list[Row]()
     for key, options in sorted(catalog.options.items()):
-        table, status = catalog.listed_table(*key), gateway.job_statuses.get(key, JobStatus())
-        kind = "ttl" if options.ttl else "compaction" if options.is_incremental else "refresh"
-        if (interval := options.ttl or options.refresh_interval) or options.is_incremental:
+        if kind := options.job_kind:
+            table, status = catalog.listed_table(*key), gateway.job_board.status_of(kind, key)
             ran_at = None if status.ran_at is None else time_of(status.ran_at)
-            amounts = ran_at, rounded(status.took_s), ran_at and status.rows, status.error
+            last_run = ran_at, rounded(status.took_s), ran_at and status.rows, status.error
             name = key if table is None else (table.schema, table.name)
-            found.append((*name, kind, interval or None, *amounts))
+            interval = options.ttl or options.refresh_interval or None
+            found.append((*name, kind, interval, *last_run, rounded(status.lag_s), status.waits_for))
     return found
 
 
@@ -43,6 +42,10 @@ TABLES = (
                 "rows", "BIGINT", "rows of a refresh, or expired rows or deltas that this primary has removed"
             ),
             SystemColumn("error", "VARCHAR", "why the last run failed"),
+            SystemColumn(
+                "lag_s", "DOUBLE", "time since the next run was due, or since the oldest row expired"
+            ),
+            SystemColumn("waits_for", "VARCHAR", "why the job is late"),
         ),
         _rows,
     ),

@@ -2,15 +2,27 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from ...catalog.resharding import Outcome, Stage, TableKey, Task
+from ...catalog.resharding import Outcome, Resharding, Stage, TableKey, Task
 from ...types import Row
-from .table import SystemColumn, SystemTable, time_of
+from .table import SystemColumn, SystemTable, rounded, time_of
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
+
+_NEXT_EVENTS = {
+    "planning": "the creation of the new shards",
+    "copying": "the copy of the existing rows",
+    "following": "the new layout to catch up with recent writes",
+    "reversing": "the old layout to catch up with recent writes",
+    "switching": "all groups to adopt the new layout",
+    "reversible": "CONFIRM TASK, REVERSE TASK or the end of its reversible period",
+    "cleaning": "the removal of the unused shards",
+    "paused": "RESUME TASK",
+}
 
 
 def shown_names(names: Iterable[TableKey]) -> str:
@@ -20,7 +32,20 @@ def shown_names(names: Iterable[TableKey]) -> str:
 
 def _tasks(gateway: Gateway) -> Sequence[Row]:
     """Return the rows of `duckraft.tasks`, one per resharding task in the catalog."""
-    return [_row(task) for task in gateway.catalog.resharding.tasks]
+    resharding, now = gateway.catalog.resharding, time.time()
+    return [
+        (*_row(task), rounded(task.lag_s(now)), _waits_for(resharding, task)) for task in resharding.tasks
+    ]
+
+
+def _waits_for(resharding: Resharding, task: Task) -> str | None:
+    """Return what must happen before an unfinished task enters its next stage."""
+    if task.stage is Stage.ENDED:
+        return None
+    if task.state == Stage.PLANNING and (other := resharding.ahead_of(task)) is not None:
+        return f"task {other.number}"
+    is_catching_up = task.state in (Stage.FOLLOWING, "reversing")
+    return task.trouble.message or (is_catching_up and task.activity) or _NEXT_EVENTS[task.state]
 
 
 def _row(task: Task) -> Row:
@@ -72,6 +97,8 @@ TABLES = (
             SystemColumn("reversible_until", "TIMESTAMPTZ", "time of automatic confirmation"),
             SystemColumn("layout", "VARCHAR", "target layout"),
             SystemColumn("trouble", "VARCHAR", "wait reason or error"),
+            SystemColumn("lag_s", "DOUBLE", "time since it last began a stage or copied existing rows"),
+            SystemColumn("waits_for", "VARCHAR", "what must happen before its next stage"),
         ),
         _tasks,
     ),

@@ -43,6 +43,11 @@ _FAILURES_PER_DOUBLING, _FENCE_MAX_S = 4, 5.0
 _PROPAGATION_S = 0.1
 """The nodes get this long to learn that the tables are closed."""
 _SAVE_S = 1.0
+_ACTIVITIES: dict[type, str] = {
+    steps.Compare: "a comparison of both layouts, to find the rows that were written meanwhile",
+    steps.Write: "the copy of the rows that were written meanwhile",
+    steps.BackOff: "another attempt to switch: the last one met open transactions or too many new writes",
+}
 
 
 class Mover:
@@ -63,6 +68,7 @@ class Mover:
         self._fenced_at = 0.0
         self._failed_fences = 0
         """This counts the failed attempts to fence."""
+        self._reported_s = time.monotonic()
 
     def run_steps(self, rules: steps.Steps[steps.Answered]) -> steps.Answered:
         """Perform the steps that a resharding protocol generator yields, and return its result.
@@ -158,6 +164,7 @@ class Mover:
         ask = self._sites.ask
         if self._fence is None and not isinstance(step, steps.Claim | steps.Unfence):
             self._rest(0.0)
+            self._report(step)
         match step:
             case steps.Claim(site):
                 ask(site, "claim", self._plan.route(site).packed())
@@ -190,6 +197,14 @@ class Mover:
             case _:
                 self._back_off()
         return None
+
+    def _report(self, step: steps.Ask) -> None:
+        """Record in the catalog, now and then, what keeps the task from switching."""
+        activity = _ACTIVITIES.get(type(step))
+        is_due = tasks.is_moving(self.task) and time.monotonic() > self._reported_s + _SAVE_S
+        if is_due and activity not in (None, self.task.activity):
+            self.change(activity=activity)
+            self._reported_s = time.monotonic()
 
     def _try_fence(self, site: str) -> bool:
         """Try to block writes at a site and return whether that worked. Failures lengthen later waits."""

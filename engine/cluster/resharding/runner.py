@@ -125,7 +125,7 @@ class _Runner:
     def _advance(self, task: Task) -> None:
         """Do the work of the task's current stage, or wait briefly if it is queued or paused."""
         match task.stage:
-            case Stage.PLANNING if task.is_paused or self._has_to_queue(task):
+            case Stage.PLANNING if task.is_paused or self._gateway.catalog.resharding.ahead_of(task):
                 self._closing.wait(_POLL_S)
             case Stage.PLANNING:
                 preparation.prepare(self._sites, task)
@@ -138,17 +138,6 @@ class _Runner:
                 tasks.update(self._gateway, task, _expired)
             case _:
                 self._attempt(task)
-
-    def _has_to_queue(self, task: Task) -> bool:
-        """Return whether a task must wait for an older one that is still copying or shares one of its tables."""
-        return any(
-            other.number < task.number
-            and (
-                (other.stage in UNDECIDED and not other.is_paused and not task.wanted.is_bare)
-                or not set(other.names).isdisjoint(task.names)
-            )
-            for other in self._gateway.catalog.resharding.unfinished
-        )
 
     def _attempt(self, task: Task) -> None:
         """Run one resharding attempt: backfill the rows, copy recent writes, and commit the cutover.

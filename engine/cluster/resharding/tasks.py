@@ -93,7 +93,7 @@ def update(gateway: Gateway, task: Task, changed: Callable[[Task], Task]) -> Tas
         now = find(resharding, task.number)
         if now.stage is not task.stage:
             raise SteeredError
-        return resharding.with_task(changed(now))
+        return resharding.with_task(_stamped(now, changed(now)))
 
     with gateway.write_lock:
         update_resharding(gateway, updated)
@@ -101,6 +101,12 @@ def update(gateway: Gateway, task: Task, changed: Callable[[Task], Task]) -> Tas
     if now.stage is not task.stage:
         log.info("task %d is %s", now.number, now.state)
     return now
+
+
+def _stamped(before: Task, after: Task) -> Task:
+    """Return a changed task with the current time as that of its last advance, if the change is one."""
+    marks = [(task.state, task.progress.part, task.progress.rows_done) for task in (before, after)]
+    return after if marks[0] == marks[1] else replace(after, advanced_at=time.time(), activity="")
 
 
 def next_epoch(gateway: Gateway) -> int:
@@ -118,9 +124,12 @@ def control(gateway: Gateway, number: int, verb: Verb) -> None:
 
     Raises errors.Error; OperationalError (55000) at the wrong stage.
     """
-    update_resharding(
-        gateway, lambda resharding: resharding.with_task(_after_command(find(resharding, number), verb))
-    )
+
+    def steered(resharding: Resharding) -> Resharding:
+        task = find(resharding, number)
+        return resharding.with_task(_stamped(task, _after_command(task, verb)))
+
+    update_resharding(gateway, steered)
 
 
 def _after_command(task: Task, verb: Verb) -> Task:

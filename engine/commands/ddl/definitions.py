@@ -24,8 +24,6 @@ from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
 from ...parser.classify import CREATE_OBJECT, StatementKind
 from ...parser.statement import Statement
-from ...transactions.locks import Mode
-from ...transactions.transactions import CATALOG
 from ...types import Parameters, fold
 
 _NOT_TRANSACTIONAL = Notice(
@@ -140,15 +138,9 @@ def locked_for_ddl(
         ):
             yield
         return
-    locks = gateway.transactions.locks
-    was_global = locks.holds(transaction.id, CATALOG, Mode.EXCLUSIVE)
     scope = transactions.definitions.lock(transaction, find_scope, wait)
     with in_transaction(context, transaction, statement), _notifying_snapshots(gateway, scope):
         yield
-    # Other sessions may write while a view's state is built.
-    if statement.object_kind == "TABLE" and not was_global:
-        transactions.definitions.acquire(transaction, DdlScope().locks)
-        locks.release(transaction.id, CATALOG, Mode.EXCLUSIVE)
 
 
 @contextmanager

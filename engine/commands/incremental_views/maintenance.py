@@ -59,11 +59,6 @@ def _compact(gateway: Gateway, session: PrimarySession, storage: CoreStorage) ->
         return _fold(session, storage, storage.state, is_whole=True)
 
 
-def is_built(gateway: Gateway, key: Key) -> bool:
-    """Return whether all tables of a view exist, so that `maintain` needs no DDL."""
-    return gateway.shared(IncrementalViews).get(key).is_built
-
-
 def obsolete_tables(gateway: Gateway) -> list[Table]:
     """Return the state and delta tables that no view needs.
 

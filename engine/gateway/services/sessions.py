@@ -11,11 +11,16 @@ from dataclasses import field
 from typing import Protocol
 
 from ...errors import QueryCanceledError
-from ...interruption import Running
-from ...lazy import dataclass
+from ...interruption import RetryCost, Running
+from ...lazy import dataclass, regex
 from ...parser.dialect import Dialect
 from ...planner.costs import Step
 from ...transactions.transaction import State, Transaction
+
+YIELDING_JOB = "jobs"
+"""A session with this application name is the preferred victim of deadlocks."""
+_YIELDING = regex(rf"(?:\S*s\d+ )?{YIELDING_JOB}")
+"""In a group, the label of the coordinating session comes first."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -162,6 +167,14 @@ class Sessions:
         """Return the current or last statement of the session with this name or transaction id, or ""."""
         member = self.find(identifier)
         return "" if member is None else member.statement
+
+    def retry_cost(self, name: str) -> RetryCost:
+        """Return what it would cost to abort the running statement of the session with this name."""
+        if (member := self.find(name)) is None or (running := member.running) is None:
+            return RetryCost.CLIENT
+        if _YIELDING.fullmatch(member.client.application):
+            return RetryCost.STATEMENT
+        return RetryCost.CLIENT if (cost := running.retry_cost) is None else cost()
 
 
 def session_state(member: SessionHandle, *, waits: bool) -> str:

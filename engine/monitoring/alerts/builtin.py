@@ -269,6 +269,30 @@ COMMON_RULES: tuple[AlertRule, ...] = (
         "a subscription makes its publisher retain {value} MB of WAL",
     ),
     AlertRule(
+        "job_behind",
+        "(SELECT string_agg(table_name || ' (waits for ' || waits_for || ')', ', ' ORDER BY table_name)"
+        " FROM duckraft.jobs WHERE lag_s > 60 AND error IS NULL) IS NOT NULL",
+        1 * _MIN,
+        Level.WARNING,
+        "jobs are more than a minute late: {value}",
+    ),
+    AlertRule(
+        "job_failing",
+        "(SELECT string_agg(table_name || ' (' || error || ')', ', ' ORDER BY table_name) FROM duckraft.jobs)"
+        " IS NOT NULL",
+        30 * _S,
+        Level.ERROR,
+        "jobs are failing: {value}",
+    ),
+    AlertRule(
+        "task_stalled",
+        "(SELECT string_agg(task || ' (' || waits_for || ')', ', ' ORDER BY task) FROM duckraft.tasks"
+        " WHERE lag_s > 60 AND waits_for NOT LIKE 'task %') IS NOT NULL",
+        1 * _MIN,
+        Level.WARNING,
+        "resharding tasks are not advancing: {value}",
+    ),
+    AlertRule(
         "certificate_ending",
         f"(SELECT string_agg({_CERTIFICATE}, ', ' ORDER BY valid_until, node, purpose) FROM duckraft.all_certificates"
         f" WHERE epoch(valid_until) - epoch(now()) < least(30 * 86400, {_LIFETIME_S} / 5)) IS NOT NULL",

@@ -27,7 +27,7 @@ from ..periodic_task import PeriodicTask
 from .condition import Condition, condition_of
 
 INTERVAL_S = 5.0
-DEADLOCKS_S = 1.0
+DEADLOCKS_S = 0.25
 _REPLICA_INTERVAL_S, _PURGE_INTERVAL_S = 20.0, 60.0
 _EAGER_S, _EAGER_INTERVAL_S = 10.0, 0.25
 """After a failure, the primary polls for this long at this shorter interval, because writers may be waiting."""

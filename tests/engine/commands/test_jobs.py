@@ -6,10 +6,11 @@ import threading
 
 import pytest
 
-from duckraft.engine.commands import jobs
+from duckraft.engine.commands import job_pacing, jobs
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.monitoring.alerts.builtin import BUILT_IN
 from tests.engine.executor.support import until
 
 pytestmark = pytest.mark.sql
@@ -22,6 +23,8 @@ TTL = "ALTER TABLE t SET (ttl = '30 days', ttl_column = 'created')"
 @pytest.fixture(autouse=True)
 def _eager(monkeypatch):
     monkeypatch.setattr(jobs, "_WAIT_MAX_S", 0.05)
+    monkeypatch.setattr(jobs, "_IDLE_COMPACTION_S", 0.05)
+    monkeypatch.setattr(jobs, "_COMPACTION_S", 0.05)
     monkeypatch.setattr(jobs, "BATCH_ROWS", 2)
 
 
@@ -49,7 +52,7 @@ def test_expired_rows_are_deleted_and_no_others(session, kind):
 @pytest.mark.internals
 def test_batches_grow_while_a_ttl_is_behind(session, monkeypatch):
     deleted, expire = [], jobs.expire
-    monkeypatch.setattr(jobs, "_QUICK_BATCH_S", 60)
+    monkeypatch.setattr(job_pacing, "QUICK_BATCH_S", 60)
     monkeypatch.setattr(jobs, "expire", lambda *given: deleted.append(expire(*given)) or deleted[-1])
     rows(session, TABLE.format("DATE"), ROWS.replace("range(10)", "range(20)"), TTL)
     until(lambda: sum(deleted) == 15)
@@ -171,3 +174,33 @@ def test_a_job_has_its_owners_privileges_and_resumes_after_reopening(tmp_path):
         assert rows(session, "FROM m") == [(0,)]
         rows(session, "GRANT SELECT ON t TO ada")
         until(lambda: rows(session, "FROM m") == [(11,)])
+
+
+def test_a_blocked_ttl_shows_its_lag_and_its_blocker_and_delays_no_other(database, session, monkeypatch):
+    monkeypatch.setattr(job_pacing, "LOCK_TIMEOUT_S", 0.02)
+    blocker = database.session()
+    rows(session, TABLE.format("TIMESTAMPTZ"), TTL, "CREATE TABLE other (created DATE)")
+    rows(session, "ALTER TABLE other SET (ttl = '1 day', ttl_column = created)")
+    rows(blocker, "BEGIN", "INSERT INTO t (id, created) VALUES (1, now())")
+    rows(session, "INSERT INTO t (id, created) VALUES (2, now() - INTERVAL 40 DAY)")
+    blocked = "SELECT round(lag_s / 86400), error FROM duckraft.jobs WHERE waits_for LIKE 'a lock held by _%'"
+    until(lambda: rows(session, blocked) == [(10, None)])
+    lags = "SELECT round(max(value) / 86400) FROM duckraft.metrics WHERE name = 'duckraft_job_lag_seconds'"
+    assert rows(session, lags) == [(10,)]
+    is_behind = f"SELECT {BUILT_IN['job_behind'].condition}"
+    assert rows(session, is_behind) == [(True,)]
+    await_runs(session, "other")
+    rows(blocker, "COMMIT")
+    until(lambda: rows(session, is_behind) == [(False,)])
+    assert rows(session, "SELECT id FROM t") == [(1,)]
+
+
+def test_a_view_is_rebuilt_beside_an_open_transaction_on_another_table(database, session):
+    rows(session, TABLE.format("DATE"), ROWS, "CREATE TABLE other (id INT)")
+    rows(session, "CREATE INCREMENTAL MATERIALIZED VIEW m AS SELECT count(*) AS n FROM t")
+    writer = database.session()
+    rows(writer, "BEGIN", "INSERT INTO other SELECT 1")
+    rows(session, "ALTER TABLE t ADD COLUMN note TEXT")
+    until(lambda: "incremental views" in str(rows(session, "EXPLAIN FROM m")))
+    rows(writer, "INSERT INTO t (id) VALUES (100)", "COMMIT")
+    assert rows(session, "FROM m") == [(12,)]

@@ -94,7 +94,7 @@ def test_a_record_says_who_waited_for_what_and_ran_what() -> None:
     table = LockTable()
     circle = deadlock.find_cycle(table, _ring(table, ["t1", "t2"])[-1])
     assert circle is not None
-    found = deadlock.record(circle, lambda owner: f"UPDATE of {owner}", at=12.5)
+    found = deadlock.record(circle, deadlock.youngest(circle), lambda owner: f"UPDATE of {owner}", at=12.5)
     assert found == deadlock.Deadlock(
         12.5,
         "t2",

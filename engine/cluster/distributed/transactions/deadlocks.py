@@ -1,130 +1,191 @@
 """This module detects deadlocks that span groups, including the metadata group, so that no group sees the cycle.
 
 Each group reports its wait-for graph. A session there is attributed to its coordinating session by its application name
-(`label`). Only the node that has the youngest transaction of a cycle aborts it.
+(`label`). A node aborts only its own sessions, and only it knows which of them can be retried. So the nodes choose
+no victim, but take turns by the age of the cycle: autocommit statements and jobs yield at once, autocommit DDL next,
+then the youngest transaction, and finally any member. The last turn covers a victim that cannot be aborted.
 
 Each group resolves its internal deadlocks itself. `proxy/node/groups` runs this detector periodically.
 """
 
 from __future__ import annotations
 
+import json
 import re
 import time
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import field
-from datetime import UTC, datetime
+from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from ....errors import Error, QueryCanceledError
 from ....executor.remote.group_sessions import groups_of, sessions_of
 from ....executor.remote.session import label
+from ....gateway.lock_waits import SessionReport, report_waits
+from ....interruption import RetryCost, Running
 from ....lazy import dataclass
 from ....node_requests import HasWaiters
 from ....tasks import complete
+from ....transactions.deadlock import Deadlock, Wait
 from ....transactions.distributed.steps import HOME
+from ....transactions.lock_manager import deadlock_error
+from ....transactions.locks import Mode
+from ....transactions.transactions import DDL_RESOURCE
 
 if TYPE_CHECKING:
     from ....executor.context import Context
     from ....gateway.gateway import Gateway
+    from ....gateway.services.sessions import SessionHandle
 
-_DETECTION_DELAY_S = 1.0
+    _Waiter = tuple[str, SessionHandle, Running]
+    """A waiter is a session's label, the session and its statement."""
+
+_DETECTION_DELAY_S = 0.25
 """Deadlock detection starts only after a statement has run for this long."""
-_NEVER = datetime.min.replace(tzinfo=UTC)
-"""A session without a transaction is never the victim."""
+_TURNS_S = {RetryCost.STATEMENT: 0.0, RetryCost.DDL: 0.35, RetryCost.CLIENT: 0.7}
+_LAST_TURN_S = 2.0
+"""A session is aborted once it has been in a cycle for this long. Every node must look once between two turns."""
 RECOVERY = "duckraft recovery"
-"""The session that finishes interrupted DDL has this application name. It is never the victim either."""
+"""The session that finishes interrupted DDL has this application name. It is never the victim."""
 _LABEL = re.compile(r"\S+/s\d+(?!\S)")
 _WAITS = (
-    "SELECT one.transaction, session, application, begun_at, blocked_by"
+    "SELECT session, coalesce(application, ''), one.transaction, epoch(begun_at), one.statement, waits_for, blocked_by"
     " FROM duckraft.sessions LEFT JOIN duckraft.transactions AS one USING (session)"
     " WHERE NOT contains(session, ': ')"  # Skip the groups' sessions, which HOME also lists.
 )
+"""This query returns the `SessionReport`s of a node of an earlier release."""
 
 
 @dataclass(slots=True)
 class SessionWaits:
     """This is one session's node in the wait-for graph.
 
-    `since` is the start of its oldest transaction, if any. `transactions` holds its (waiter, blocker) pairs.
+    `since` is the start of its oldest transaction, if any. `transactions` has those in all groups.
     """
 
-    since: datetime | None = None
-    transactions: set[tuple[str, str]] = field(default_factory=set)
-    blockers: set[str] = field(default_factory=set)
+    since: float | None = None
+    transactions: set[str] = field(default_factory=set)
+    blockers: dict[str, Wait] = field(default_factory=dict)
+    """This has an edge for each session that it waits for, by label."""
+
+
+def _first_seen_s(_gateway: Gateway) -> dict[Running, float]:
+    """Create a node's record of when each of its statements was first seen in a cycle."""
+    return {}
 
 
 def break_deadlocks(context: Context) -> int:
-    """Break deadlocks across groups by aborting each cycle's youngest session, if it is on this node.
+    """Abort this node's sessions that are in a deadlock and whose turn has come, and return their number.
 
-    Return the number of aborted sessions. Raises errors.Error.
+    Raises errors.Error.
     """
-    gateway, now = context.gateway, time.time()
+    gateway, now_s = context.gateway, time.monotonic()
+    first_seen_s = gateway.shared(_first_seen_s)
+    waiters, waits = _long_statements(gateway), {}
+    is_spread = bool(gateway.catalog.grouped) or any(running.awaited_ddl for _, _, running in waiters)
+    if waiters and is_spread:
+        waits = _wait_for_graph(context, waiters)
+    cycles = {running: cycle for who, _, running in waiters if (cycle := _cycle(waits, who))}
+    for running in first_seen_s.keys() - cycles.keys():
+        del first_seen_s[running]
+    due = [
+        (turn_s, member, running)
+        for _, member, running in waiters
+        if running in cycles
+        and (turn_s := _turn_s(gateway, member, waits, cycles[running]))
+        <= now_s - first_seen_s.setdefault(running, now_s)
+    ]
+    # The groups answered at different times, so only an unchanged cycle is a deadlock.
+    again = _wait_for_graph(context, waiters) if due else {}
+    aborted: set[str] = set()
+    for _, member, running in sorted(due, key=lambda victim: victim[0]):
+        cycle = cycles[running]
+        if aborted.isdisjoint(cycle) and _is_unchanged(cycle, waits, again) and member.running is running:
+            edges = tuple(waits[who].blockers[blocker] for who, blocker in _edges(cycle))
+            _abort(gateway, member, running, Deadlock(time.time(), cycle[0], edges))
+            aborted.add(cycle[0])
+            del first_seen_s[running]
+    return len(aborted)
+
+
+def _long_statements(gateway: Gateway) -> list[_Waiter]:
+    """Return this node's statements that have run long enough to be suspected, and that may be aborted."""
     here = None if gateway.cluster is None else gateway.cluster.node
-    # DDL has a transaction, too.
-    in_transaction = {one.session for one in list(gateway.transactions.active.values())}
-    running = {
-        _session_label(gateway, here, member.name, member.client.application): member
+    return [
+        (_session_label(gateway, here, member.name, member.client.application), member, running)
         for member in gateway.sessions.members()
-        if member.is_running and member.name in in_transaction and now - member.since > _DETECTION_DELAY_S
-    }
-    if not running or not any(_has_waiters(context, group) for group in groups_of(context)):
-        return 0
-    waits = _wait_for_graph(context)
-    found = {victim for who in running if who in waits and (victim := _victim(waits, who)) in running}
-    if not found:
-        return 0
-    again = _wait_for_graph(
-        context
-    )  # The groups answered at different times, so only an unchanged cycle is a deadlock.
-    count = 0
-    for who in found:
-        if who in again and again[who] == waits[who] and _victim(again, who) == who:
-            running[who].give_up(
-                QueryCanceledError(
-                    "deadlock detected across replication groups",
-                    sqlstate="40P01",
-                    hint="Retry the transaction.",
-                    retryable=True,
-                )
-            )
-            count += 1
-    return count
+        if (running := member.running) is not None
+        and time.time() - member.since > _DETECTION_DELAY_S
+        and running.error is None
+        and not member.client.application.endswith(RECOVERY)
+    ]
 
 
-def _has_waiters(context: Context, group: str) -> bool:
-    """Return whether any session waits in a group.
+def _turn_s(
+    gateway: Gateway, member: SessionHandle, waits: Mapping[str, SessionWaits], cycle: list[str]
+) -> float:
+    """Return the age of a cycle at which its first session is aborted."""
+    cost = gateway.sessions.retry_cost(member.name)
+    is_youngest = cycle[0] == max(cycle, key=lambda who: (waits[who].since or 0.0, who))
+    return _TURNS_S[cost] if cost is not RetryCost.CLIENT or is_youngest else _LAST_TURN_S
 
-    This is far cheaper than `_wait_for_graph`, which would otherwise query each group once a second during every long
-    statement.
-    """
+
+def _abort(gateway: Gateway, member: SessionHandle, running: Running, found: Deadlock) -> None:
+    """Cancel a victim's statement, and end its transaction unless it does so itself in order to retry."""
+    local = deadlock_error(found)
+    error = QueryCanceledError(
+        "deadlock detected across replication groups",
+        sqlstate=local.sqlstate,
+        detail=local.detail,
+        hint=local.hint,
+        retryable=True,
+    )
+    gateway.transactions.locks.record_deadlock(found)
+    if gateway.sessions.retry_cost(member.name) is RetryCost.CLIENT:
+        member.give_up(error)
+    else:
+        running.stop(error)
+
+
+def _reports(context: Context, group: str) -> list[SessionReport]:
+    """Return a group's part of the wait-for graph, or nothing if it is unreachable."""
+    if group == HOME and context.gateway.accepts_writes:
+        return report_waits(context.gateway)
+    sessions = sessions_of(context)
     with suppress(Error):
-        return bool(complete(sessions_of(context).value(group, HasWaiters())))
-    return False
+        ((has_waiters, *reports),) = complete(sessions.submit(group, HasWaiters())).fetchall()
+        if reports or has_waiters:
+            rows = json.loads(reports[0]) if reports else sessions.execute(group, _WAITS).fetchall()
+            return [SessionReport(*row) for row in rows]
+    return []
 
 
-def _wait_for_graph(context: Context) -> dict[str, SessionWaits]:
-    """Return the wait-for graph of all nodes' sessions, by label. Unreachable groups are left out."""
+def _wait_for_graph(context: Context, waiters: Sequence[_Waiter]) -> dict[str, SessionWaits]:
+    """Return the wait-for graph of all nodes' sessions, by label."""
     found: dict[str, SessionWaits] = {}
+    primary = _primary(context.gateway)
     for group in (HOME, *groups_of(context)):
-        with suppress(Error):
-            rows = sessions_of(context).execute(group, _WAITS).fetchall()
-            primary = _primary(context.gateway)
-            who = {  # An advisory lock is owned by a session, all others by a transaction.
-                str(owner): _session_label(context.gateway, primary, session, application or "")
-                if group == HOME
-                else str(application).split(" ", 1)[0]
-                for transaction, session, application, *_ in rows
-                for owner in (session, transaction or session)
-            }
-            for transaction, session, application, begun_at, blockers in rows:
-                one = found.setdefault(who[session], SessionWaits())
-                if transaction is not None and not str(application).endswith(RECOVERY):
-                    one.since = min(one.since or begun_at, begun_at)
-                for blocker in blockers or ():
-                    if blocker in who:
-                        one.transactions.add((transaction or session, blocker))
-                        one.blockers.add(who[blocker])
+        reports = _reports(context, group)
+        labels = {  # An advisory lock is owned by a session, all others by a transaction.
+            owner: _session_label(context.gateway, primary, report.session, report.application)
+            if group == HOME
+            else report.application.split(" ", 1)[0]
+            for report in reports
+            for owner in (report.session, report.transaction or report.session)
+        }
+        for report in reports:
+            waits = found.setdefault(who := labels[report.session], SessionWaits())
+            if report.transaction and report.began_at and not report.application.endswith(RECOVERY):
+                waits.transactions.add(report.transaction)
+                waits.since = min(waits.since or report.began_at, report.began_at)
+            for blocker in (labels[owner] for owner in report.blockers or () if owner in labels):
+                resource = (f"{report.resource} in group {group}",)
+                waits.blockers[blocker] = Wait(who, report.statement, resource, Mode(report.mode), blocker)
+        for who, member, running in waiters if group == HOME else ():
+            if author := labels.get(running.awaited_ddl):
+                wait = Wait(who, member.statement, DDL_RESOURCE, Mode.SHARED, author)
+                found.setdefault(who, SessionWaits()).blockers[author] = wait
     return found
 
 
@@ -140,18 +201,30 @@ def _session_label(gateway: Gateway, node: str | None, session: str, application
     return label(node, session) if given is None else given[0]
 
 
-def _victim(waits: Mapping[str, SessionWaits], start: str) -> str | None:
-    """Return the youngest session in a shortest cycle through `start`, or None if there is no cycle."""
-    came_from: dict[str, str] = {}
-    reached = [start]
-    for who in reached:
-        for blocker in sorted(waits[who].blockers):
-            if blocker == start:
-                cycle = [who]
-                while cycle[-1] != start:
-                    cycle.append(came_from[cycle[-1]])
-                return max(cycle, key=lambda one: (waits[one].since or _NEVER, one))
-            if blocker not in came_from:
-                came_from[blocker] = who
-                reached.append(blocker)
-    return None
+def _cycle(waits: Mapping[str, SessionWaits], start: str) -> list[str]:
+    """Return a shortest cycle that begins with `start` and in which each session waits for the next, or []."""
+    paths, seen = [[start]] if start in waits else [], {start}
+    for path in paths:  # The list grows.
+        blockers = waits[path[-1]].blockers
+        if start in blockers:
+            return path
+        paths += [[*path, blocker] for blocker in sorted(blockers.keys() - seen)]
+        seen.update(blockers)
+    return []
+
+
+def _edges(cycle: list[str]) -> Iterator[tuple[str, str]]:
+    """Yield the (waiter, blocker) pairs of a cycle."""
+    return pairwise([*cycle, cycle[0]])
+
+
+def _is_unchanged(
+    cycle: list[str], before: Mapping[str, SessionWaits], after: Mapping[str, SessionWaits]
+) -> bool:
+    """Return whether the sessions of a cycle have the same transactions and the same waits in two graphs."""
+    return all(
+        who in after
+        and after[who].transactions == before[who].transactions
+        and after[who].blockers.get(blocker) == before[who].blockers[blocker]
+        for who, blocker in _edges(cycle)
+    )

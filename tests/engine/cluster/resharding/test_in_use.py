@@ -13,6 +13,7 @@ from duckraft.engine.cluster.resharding.sites import Sites
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.executor.queries import queries
+from duckraft.engine.monitoring.alerts.builtin import BUILT_IN
 from tests.engine.cluster.resharding.support import (
     RANGES,
     check_row_placement,
@@ -300,6 +301,9 @@ def test_an_open_transaction_delays_the_switch_and_nobody_else(database, monkeyp
     session.execute("ALTER TABLE t SHARDS 3 NOWAIT")
     until(lambda: rows(session, "SELECT trouble FROM duckraft.tasks")[0][0])
     assert other.transaction.id in rows(session, "SELECT trouble FROM duckraft.tasks")[0][0]
+    assert rows(session, "SELECT waits_for = trouble, lag_s > 0 FROM duckraft.tasks") == [(True, True)]
+    assert rows(session, "SELECT value > 0 FROM duckraft.metrics WHERE name LIKE '%task_lag%'") == [(True,)]
+    assert rows(session, f"SELECT {BUILT_IN['task_stalled'].condition.replace('> 60', '> 0')}") == [(True,)]
     session.execute("UPDATE t SET s = 'early' WHERE id = 2")
 
     other.execute("COMMIT")

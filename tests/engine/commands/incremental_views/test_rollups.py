@@ -26,7 +26,7 @@ TTL = "ALTER TABLE t SET (ttl = '1 day', ttl_column = 'ts')"
 @pytest.fixture(autouse=True)
 def _small_batches(monkeypatch):
     monkeypatch.setattr(jobs, "_WAIT_MAX_S", 0.2)
-    monkeypatch.setattr(jobs, "_TTL_SLEEP_FACTOR", 0)
+    monkeypatch.setattr(jobs, "_MAX_REST_S", 0)
     monkeypatch.setattr(jobs, "BATCH_ROWS", 4)
     monkeypatch.setattr(ttl, "_MIN_UNMERGED_ROWS", 0)
 

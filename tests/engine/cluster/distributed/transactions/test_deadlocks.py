@@ -11,8 +11,11 @@ import pytest
 from duckraft.engine.cluster.distributed.transactions.deadlocks import break_deadlocks
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
+from duckraft.engine.executor.remote.group_sessions import sessions_of
 from tests.engine.cluster.distributed.bank import add, balances
 from tests.engine.cluster.distributed.in_process import InProcess
+from tests.engine.executor.support import until
+from tests.engine.gateway.support import rows
 
 GROUPS = ("east", "north", "west")
 WAIT_S = 60.0
@@ -70,3 +73,70 @@ def test_a_circle_through_a_table_that_is_not_over_groups_is_found(bank: Databas
         assert gives_way.exception(WAIT_S).sqlstate == "40P01"
     older.execute("COMMIT")
     assert balances(older) == (101, 102, 100)
+
+
+def resolve(database, *statements):
+    """Run the detector until these futures are done, and return the statements of its victims."""
+    with database.session() as detector:
+        while wait(statements, 0.05).not_done:
+            break_deadlocks(detector.context)
+        return [row[0] for row in rows(detector, "SELECT statement FROM duckraft.deadlocks WHERE victim")]
+
+
+def await_waiters(session, count):
+    until(lambda: rows(session, "SELECT count(*) FROM duckraft.locks WHERE NOT granted") == [(count,)])
+
+
+def test_an_autocommit_write_yields_to_a_younger_transaction_and_takes_effect_once(bank):
+    single, gate, younger, watching = (bank.session() for _ in range(4))
+    gate.execute("BEGIN")
+    add(gate, "e", 0)
+    with ThreadPoolExecutor() as pool:
+        update = pool.submit(single.execute, "UPDATE accounts SET balance = balance + 1")
+        await_waiters(watching, 1)
+        younger.execute("BEGIN")
+        add(younger, "w", 10)
+        gate.execute("COMMIT")
+        transfer = pool.submit(lambda: (add(younger, "e", -10), younger.execute("COMMIT")))
+        assert len(resolve(bank, update, transfer)) == 1
+    assert (update.result().rowcount, transfer.exception()) == (2, None)
+    assert balances(watching) == (100, 91, 111)
+
+
+def test_a_query_in_a_deadlock_with_ddl_is_retried(bank):
+    altering, reader, watching = (bank.session() for _ in range(3))
+    assert rows(reader, "SELECT sum(balance) FROM accounts") == [(200,)]
+    gate = bank.gateway.groups.databases["east"].session()
+    gate.execute("BEGIN")
+    gate.execute("UPDATE accounts SET id = id")
+    with ThreadPoolExecutor() as pool:
+        ddl = pool.submit(altering.execute, "ALTER TABLE accounts ALTER id TYPE BIGINT")
+        await_waiters(watching, 1)
+        query = pool.submit(rows, reader, "SELECT sum(balance) FROM accounts")
+        await_waiters(watching, 2)
+        until(
+            lambda: rows(
+                watching, "FROM duckraft.locks WHERE session LIKE 'west%' AND table_name = 'accounts'"
+            )
+        )
+        gate.execute("ROLLBACK")
+        assert resolve(bank, ddl, query)[0].startswith("SELECT")
+    assert (query.result(), ddl.exception()) == ([(200,)], None)
+
+
+def test_a_wait_for_the_write_lock_is_part_of_the_graph(bank):
+    holder, other = bank.session(), bank.session()
+    holder.execute("BEGIN")
+    add(holder, "w", 1)
+
+    def wait_in_a_group(*_):  # DDL does this if a writer slips in after it has waited for the table's users.
+        with bank.gateway.write_lock:
+            return sessions_of(other.context).execute("west", "UPDATE accounts SET id = id")
+
+    other._run_resolved = wait_in_a_group
+    with ThreadPoolExecutor() as pool:
+        ddl = pool.submit(other.execute, "SELECT 1")
+        until(lambda: bank.gateway.groups.databases["west"].gateway.transactions.locks.has_waiters)
+        temporary = pool.submit(holder.execute, "CREATE TEMP TABLE scratch (i INT)")
+        assert len(resolve(bank, ddl, temporary)) == 1
+    assert (ddl.exception().sqlstate, temporary.exception()) == ("40P01", None)
