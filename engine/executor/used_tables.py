@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ..catalog.capture import SCHEMA, is_delta_of
 from ..catalog.model import Catalog, Definition
 from ..catalog.triggers import triggers_of
 from ..catalog.uncommitted import Key
@@ -197,7 +198,11 @@ def _reach(objects: _Objects, first: Key) -> Reach:
         has_steps |= bool(bodies) or any(
             "SET DEFAULT" in (one.on_delete, one.on_update) for _, one in children
         )
-    return Reach(_union([Uses(checked, set(written)), *fired]), has_steps)
+    # A snapshot from before one of these was created could not append to it.
+    deltas = {
+        name for name in tables if name[0] == SCHEMA and any(is_delta_of(name[1], key) for key in written)
+    }
+    return Reach(_union([Uses(checked, set(written), deltas), *fired]), has_steps)
 
 
 def _uses_in_sql(

@@ -100,7 +100,7 @@ def _relation_scope(context: Context, statement: Statement, name: Name) -> DdlSc
         frozen |= read_by(context, text).read  # Its query runs outside the snapshot, and takes no row locks.
     # Creating or dropping a delta table changes what the writers of another table capture.
     for delta in [name for schema, name in changed if schema == capture.SCHEMA]:
-        changed |= {
+        frozen |= {
             table.key for table in gateway.catalog.listed_tables() if capture.is_delta_of(delta, table.key)
         }
     return DdlScope(changed, {key for key in frozen if gateway.catalog.listed_table(*key)})

@@ -29,7 +29,7 @@ Lock = tuple[Resource, Mode]
 class Uses:
     """This lists the tables and views that a statement may read or write, and the other objects that it may call.
 
-    `called` has macros, types and sequences.
+    `called` has macros, types, sequences and delta tables, which are not locked.
     """
 
     read: Set[Key] = frozenset()

@@ -12,6 +12,7 @@ from duckraft.engine.errors import Error
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.monitoring.alerts.builtin import BUILT_IN
 from tests.engine.executor.support import until
+from tests.engine.gateway.support import error_of
 
 pytestmark = pytest.mark.sql
 
@@ -204,3 +205,13 @@ def test_a_view_is_rebuilt_beside_an_open_transaction_on_another_table(database,
     until(lambda: "incremental views" in str(rows(session, "EXPLAIN FROM m")))
     rows(writer, "INSERT INTO t (id) VALUES (100)", "COMMIT")
     assert rows(session, "FROM m") == [(12,)]
+
+
+def test_a_snapshot_from_before_a_view_can_read_its_table_but_not_write_it(database, session):
+    rows(session, TABLE.format("DATE"), ROWS)
+    older = database.session()
+    rows(older, "CREATE TABLE other (id INT)", "BEGIN ISOLATION LEVEL REPEATABLE READ", "FROM other")
+    rows(session, "CREATE INCREMENTAL MATERIALIZED VIEW m AS SELECT count(*) AS n FROM t")
+    assert rows(older, "SELECT count(*) FROM t") == [(11,)]
+    assert error_of(older, "INSERT INTO t (id) VALUES (100)").sqlstate == "40001"
+    assert rows(session, "FROM m") == [(11,)]

@@ -21,6 +21,7 @@ from ....catalog.model import DistributedDdl, DistributedTable, Table
 from ....commands.ddl.alter import keeps_type
 from ....errors import Error, OperationalError, SerializationError
 from ....executor.context import Context
+from ....executor.layout_changes import MovedError
 from ....executor.remote.group_sessions import GroupSessions, sessions_of
 from ....gateway.connections.table_locks import DdlScope
 from ....gateway.shards.names import user_table
@@ -107,7 +108,10 @@ def wait_until_applied(context: Context, tables: list[DistributedTable]) -> list
     while unsettled := _first_pending(gateway, tables, has_locks=has_locks):
         if unsettled.change is not None and context.connections.transactions.explicit is None:
             finish(context)
-        tables = [gateway.catalog.grouped.get(one.table.key, one) for one in tables]
+        grouped = gateway.catalog.grouped
+        if any(entry.change and entry.table.key not in grouped for entry in tables):
+            raise MovedError  # The change was a rename, or the table is gone.
+        tables = [grouped.get(entry.table.key, entry) for entry in tables]
         if unsettled := _first_pending(gateway, tables, has_locks=has_locks):
             if retry.is_over:
                 raise _blocks_ddl_error(unsettled) if has_locks else _pending_change_error(unsettled)

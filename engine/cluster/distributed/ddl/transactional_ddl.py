@@ -36,7 +36,9 @@ def ddl_in_groups(context: Context, statement: Statement, groups: Iterable[str])
 def wait_in_groups(context: Context, groups: Iterable[str], scope: DdlScope) -> None:
     """Wait for the transactions in `groups` that use the tables in `scope`, before the DDL is decided."""
     sessions, grouped = sessions_of(context), context.gateway.catalog.grouped
-    tables = [one for key, one in sorted(grouped.items()) if scope.is_global or key in scope.changed]
+    # A transaction block would keep these locks, which are stronger than a frozen table needs.
+    keys = scope.changed if context.connections.transactions.explicit else {*scope.changed, *scope.frozen}
+    tables = [entry for key, entry in sorted(grouped.items()) if scope.is_global or key in keys]
     for group in groups:
         if names := ", ".join(user_table(one.table) for one in tables if group in one.groups):
             try:
