@@ -15,9 +15,14 @@ T = TypeVar("T")
 
 
 class Channel(Generic[T]):
-    """A `Channel` passes items between threads. It ends after `senders` producers have called `done`."""
+    """A `Channel` passes items between threads. It ends after `senders` producers have called `done`.
 
-    def __init__(self, capacity: int, senders: int) -> None:
+    With `waits_for_all`, it delivers nothing until each of these threads has offered an item or has finished.
+    """
+
+    def __init__(self, capacity: int, senders: int, *, waits_for_all: bool = False) -> None:
+        self._awaited = senders if waits_for_all else 0
+        self._started: set[threading.Thread] = set()
         self._capacity = capacity
         self._senders = senders
         self._items: deque[T] = deque()
@@ -27,6 +32,7 @@ class Channel(Generic[T]):
     def put(self, item: T) -> bool:
         """Add an item, waiting while the channel is full. Return False if the channel is closed."""
         with self._changed:
+            self._record_start()
             self._changed.wait_for(lambda: self._closed or len(self._items) < self._capacity)
             if self._closed:
                 return False
@@ -37,8 +43,19 @@ class Channel(Generic[T]):
     def done(self) -> None:
         """Record that one sender has finished."""
         with self._changed:
+            self._record_start()
             self._senders -= 1
             self._changed.notify_all()
+
+    def _record_start(self) -> None:
+        """Record that the calling thread has offered an item or has finished."""
+        if len(self._started) < self._awaited:
+            self._started.add(threading.current_thread())
+            self._changed.notify_all()
+
+    def _can_deliver(self) -> bool:
+        """Return whether `take` may return an item now."""
+        return bool(self._items) and len(self._started) == self._awaited
 
     def close(self) -> None:
         """Close the channel immediately, and discard its queued items."""
@@ -56,8 +73,10 @@ class Channel(Generic[T]):
     def take(self, timeout_s: float | None = None) -> T | None:
         """Return the next item, or None on a timeout or at the end of the channel."""
         with self._changed:
-            self._changed.wait_for(lambda: self._closed or self._items or not self._senders, timeout_s)
-            if not self._items:
+            self._changed.wait_for(
+                lambda: self._closed or self._can_deliver() or not self._senders, timeout_s
+            )
+            if not self._can_deliver():
                 return None
             item = self._items.popleft()
             self._changed.notify_all()

@@ -369,7 +369,9 @@ class Streams:
             expect, fragment.name, {shard: self._node(fragment, shard) for shard in fragment.shards}
         )
         counts = [min(MAX_CONCURRENT_SHARDS, len(lane)) for lane in lanes]
-        channel: Channel[pa.RecordBatch] = Channel(QUEUED_BATCHES, sum(counts))
+        # A group that waits for DDL will refuse the query, which can be retried only if it has returned no rows.
+        are_groups = self._remote is not None and self._remote.are_groups
+        channel: Channel[pa.RecordBatch] = Channel(QUEUED_BATCHES, sum(counts), waits_for_all=are_groups)
 
         def read(waiting: queue.SimpleQueue[int]) -> None:
             try:

@@ -12,6 +12,8 @@ from duckraft.engine.cluster.distributed.transactions.deadlocks import break_dea
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.executor.remote.group_sessions import sessions_of
+from duckraft.engine.node_requests import Execute, Hint
+from duckraft.engine.tasks import complete
 from tests.engine.cluster.distributed.bank import add, balances
 from tests.engine.cluster.distributed.in_process import InProcess
 from tests.engine.executor.support import until
@@ -140,3 +142,18 @@ def test_a_wait_for_the_write_lock_is_part_of_the_graph(bank):
         temporary = pool.submit(holder.execute, "CREATE TEMP TABLE scratch (i INT)")
         assert len(resolve(bank, ddl, temporary)) == 1
     assert (ddl.exception().sqlstate, temporary.exception()) == ("40P01", None)
+
+
+def test_a_query_returns_no_row_while_a_group_may_still_have_it_retried(bank):
+    reader, watching = bank.session(), bank.session()
+    reader.execute("INSERT INTO accounts SELECT 'e', range, 0 FROM range(300000)")
+    rows(reader, "SELECT id FROM accounts")
+    west = bank.gateway.groups.databases["west"].session()
+    west.execute("BEGIN")
+    complete(west.submit([Execute("LOCK TABLE accounts", hints=Hint.FOR_DDL)]))
+    with ThreadPoolExecutor() as pool:
+        query = pool.submit(reader.execute, "SELECT id FROM accounts")
+        await_waiters(watching, 1)
+        west.execute("COMMENT ON TABLE accounts IS 'changed'")
+        west.execute("COMMIT")
+    assert len(query.result().fetchall()) == 300_002
