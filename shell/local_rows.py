@@ -24,14 +24,15 @@ class LocalFile:
         self._options = options
         self.notices: list[Notice] = []
 
-    def columns(self, skip: int | None = None) -> list[Column]:
+    def columns(self, skip: int | None = None, delimiter: str | None = None) -> list[Column]:
         """Return the column names and types detected in the file. Raises errors.Error.
 
         `skip` is the number of lines before the header of a CSV file. With None, the file's extension selects the
         format.
         """
-        title = f", skip = {skip}, header = true" if skip else ""
-        source = self._path if skip is None else f"read_csv({self._path}, skip_blank_lines = true{title})"
+        options = f", skip = {skip}, header = true" if skip else ""
+        options += f", delim = {quote_string(delimiter)}" if delimiter else ""
+        source = self._path if skip is None else f"read_csv({self._path}, skip_blank_lines = true{options})"
         with self._session() as session:
             return list(session.execute(f"FROM {source} LIMIT 0").columns)
 

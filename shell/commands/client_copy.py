@@ -214,7 +214,7 @@ def _insert_values(
 
 def _import(shell: Interpreter, words: list[str]) -> None:
     """Run `.import`: load a local file into a table, first creating a missing table from the file's columns."""
-    from duckraft.engine.storage.text_files.header import lines_above_header
+    from duckraft.engine.storage.text_files.header import lines_above_header, spaced_delimiter
     from duckraft.engine.storage.text_files.sample import take_sample
 
     from ..local_rows import LocalFile
@@ -223,6 +223,9 @@ def _import(shell: Interpreter, words: list[str]) -> None:
     path = Path(file).expanduser()
     is_csv = kind_of_file(file) != "json" and not file.startswith("|") and path.suffix.lower() != ".parquet"
     sample = take_sample(path) if is_csv else None
+    delimiter = None if sample is None else spaced_delimiter(sample)
+    if sample is not None and delimiter is not None:  # The header is found as in any other file.
+        sample = sample.replaced(delimiter, delimiter[0])
     try:
         with closing(shell.session.execute(f"FROM {table} LIMIT 0")) as result:
             columns: Sequence[Column] = result.columns
@@ -230,26 +233,31 @@ def _import(shell: Interpreter, words: list[str]) -> None:
         if error.sqlstate != _NO_TABLE or file.startswith("|"):
             raise
         skip = 0 if sample is None else lines_above_header(sample)
-        columns = LocalFile(str(path)).columns(None if sample is None else skip)
+        columns = LocalFile(str(path)).columns(None if sample is None else skip, delimiter)
         defined = ", ".join(f"{quote_identifier(column.name)} {column.type}" for column in columns)
         shell.execute(f"CREATE TABLE {table} ({defined})")
     listed, options = (
-        ("", "") if sample is None else _clauses_from_header(shell, sample, [one.name for one in columns])
+        ("", "")
+        if sample is None
+        else _clauses_from_header(shell, sample, [one.name for one in columns], delimiter)
     )
     _copy(shell, [f"{table}{listed} FROM {quote_string(file)}{options}"])
 
 
-def _clauses_from_header(shell: Interpreter, sample: Sample, columns: Sequence[str]) -> tuple[str, str]:
+def _clauses_from_header(
+    shell: Interpreter, sample: Sample, columns: Sequence[str], delimiter: str | None
+) -> tuple[str, str]:
     """Return the SQL column list and options that make COPY load a CSV file by the names in its header.
 
-    Raises CommandError for an unknown or repeated column name.
+    `delimiter` is None if DuckDB can detect it. Raises CommandError for an unknown or repeated column name.
     """
     from duckraft.engine.storage.text_files.header import find_header, manual_format_options
 
     name, listed, options = Path(sample.path).name, "", ["SKIP_BLANK_LINES"]
+    options += [f"DELIMITER {quote_string(delimiter)}"] if delimiter and len(columns) > 1 else []
     if (header := find_header(sample, columns)) is not None:
         options += ["HEADER", *([f"SKIP {header.skip}"] if header.skip else [])]
-        options += [manual_format_options(sample)] if header.padding else []
+        options += [manual_format_options(sample, delimiter and delimiter[0])] if header.padding else []
         if header.skip:
             shell.output.warn(Notice(f"{name}: skipped the lines above the header in line {header.skip + 1}"))
         if not header.is_in_order(columns):

@@ -2,7 +2,8 @@
 
 A file with a byte order mark, a trailing Ctrl-Z or another declared encoding is replaced by a clean copy, which lasts
 at most until the next copy is made or the session ends. An undeclared encoding other than UTF-8 is refused. Guesses are
-reported as notices. COPY … FROM skips blank lines, and matches columns by header name on request.
+reported as notices. COPY … FROM skips blank lines, honours AM and PM, and matches columns by header name on
+request.
 
 `storage/text_files` detects the irregularities, and `parser/files.py` finds the files in a statement.
 """
@@ -13,9 +14,10 @@ import os
 import re
 import shutil
 import tempfile
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from ...errors import DataError, Error, OperationalError, ProgrammingError
@@ -28,16 +30,21 @@ from ...parser.fingerprint import number_parameters
 from ...parser.insert import CopyParts, parse_copy
 from ...parser.parameters import parameters_in
 from ...parser.statement import Statement
+from ...storage import duck
 from ...storage.directory import file_error
-from ...storage.text_files import blank_lines, load_errors
+from ...storage.text_files import blank_lines, load_errors, meridiems
 from ...storage.text_files.clean_copy import check_is_text, mixes_line_ends, needs_copy, write_copy
 from ...storage.text_files.encoding import FALLBACK_ENCODING, UTF_8, codec_of, detect_encoding, not_utf8_error
 from ...storage.text_files.grid import parse_csv_grid
 from ...storage.text_files.sample import Sample, local_name, matching_files, take_sample
-from ...types import Parameters, fold, quote_identifier, quote_string
+from ...types import Column, Parameters, fold, quote_identifier, quote_string
 from .file_notices import add_notices, delimiter_of, file_name_of
 
 _WRONG_ENCODING = re.compile(r"not utf-8|invalid unicode|invalid utf-8", re.IGNORECASE)
+_FORMAT_OPTIONS = {
+    **dict.fromkeys(("delim", "delimiter", "sep", "separator"), "delim"),
+    **{name: name for name in ("quote", "escape", "skip", "compression", "encoding", "null_padding")},
+}
 
 
 @contextmanager
@@ -148,18 +155,63 @@ class _Files:
         columns = parts.columns
         if (by_name or matches) and kind != "json":
             columns = self._columns(parts, file, options, by_name=by_name)
-        if kind == "csv":
+        filled: Sequence[Column] = ()
+        if kind != "parquet":
             with suppress(Error):  # The statement reports it.
                 filled = filled_columns(
                     self._context.gateway, self._context.connections.gateway, replace(parts, columns=columns)
                 )
-                self._load = load_errors.Load(filled, delimiter_of(options), options)
-        if options == dict(parts.options) and copy is None:
+        if filled and kind == "csv":
+            self._load = load_errors.Load(filled, delimiter_of(options), options)
+        file = self._with_24_hour_times(file, filled, options, is_json=kind == "json")
+        if options == dict(parts.options) and not self._renamed:
             return sql, parameters
         listed = "" if columns is None else f" ({', '.join(map(quote_identifier, columns))})"
         given = ", ".join(f"{name} {value}" for name, value in options.items())
         text = f"{text[: parts.name_end]}{listed} FROM {file}{f' ({given})' if given else ''}"
         return text, parameters_in(text, parameters) or None
+
+    def _with_24_hour_times(
+        self, file: str, columns: Sequence[Column], options: Mapping[str, str], *, is_json: bool
+    ) -> str:
+        """Convert the times with AM or PM in copies of a COPY's files, and return the SQL for the name to read."""
+        has_format = not options.keys().isdisjoint({"timestampformat", "timestamp_format"})
+        fields = meridiems.TimeFields.of(columns, has_format=has_format)
+        found = {name for path, name in self._paths.items() if fields.names and _has_meridiem(Path(path))}
+        try:
+            if found and not self._renamed:
+                root = self._create_root(self._files)
+                file = quote_string(_copy_path(root, local_name(file_name_of(file, None))))
+                for path, name in self._paths.items():
+                    Path(path).parent.mkdir(parents=True, exist_ok=True)
+                    Path(path).symlink_to(Path(name).absolute())
+            for path in (path for path, name in self._paths.items() if name in found):
+                find = fields.in_json if is_json else partial(fields.in_csv, *self._csv_format(path, options))
+                meridiems.convert(Path(path), find)
+        except OSError as error:
+            raise file_error(error, f"could not create a copy of {min(found)} with 24-hour times") from None
+        return file
+
+    def _csv_format(self, path: str, options: Mapping[str, str]) -> tuple[str, str, str]:
+        """Return the delimiter, quote and escape with which DuckDB reads a CSV file. Raises errors.Error."""
+        given = "".join(
+            f", {known} = {options[name]}" for name, known in _FORMAT_OPTIONS.items() if name in options
+        )
+        query = f"SELECT delimiter, quote, escape FROM system.main.sniff_csv(?, ignore_errors = true{given})"
+        with self._context.gateway.internal_connection(about_rows=False) as connection:
+            delimiter, quote, escape = (
+                mark.replace("(empty)", "") for mark in duck.rows(connection, query, [path])[0]
+            )
+        return delimiter, quote or '"', escape or quote or '"'
+
+    def _create_root(self, files: Iterable[Path]) -> Path:
+        """Create the directory for the copies of these files, and record the paths that they will have."""
+        root = Path(tempfile.mkdtemp(dir=self._context.gateway.scratch.path))
+        self._context.file_copies.append(root)
+        # Mirror the directory structure, since paths may encode partitions and patterns must match the same files.
+        self._renamed += [(f"{root}/here/", ""), (f"{root}/top/", "/")]
+        self._paths = {_copy_path(root, str(file)): str(file) for file in files}
+        return root
 
     def _with_names(self, source: FileSource) -> list[tuple[int, int, str]]:
         """Return the edits that make a source's `filename` column show the original names instead of the copies'."""
@@ -249,11 +301,7 @@ class _Files:
         self._paths = {str(file): str(file) for file in flawed}
         if None in flawed.values() or not any(flawed.values()):
             return None
-        root = Path(tempfile.mkdtemp(dir=self._context.gateway.scratch.path))
-        self._context.file_copies.append(root)
-        # Mirror the directory structure, since paths may encode partitions and patterns must match the same files.
-        self._renamed += [(f"{root}/here/", ""), (f"{root}/top/", "/")]
-        self._paths = {_copy_path(root, str(file)): str(file) for file in flawed}
+        root = self._create_root(flawed)
         for file, is_flawed in flawed.items():
             copy = Path(_copy_path(root, str(file)))
             try:
@@ -270,6 +318,13 @@ class _Files:
             except OSError as error:
                 raise file_error(error, f"could not create a UTF-8 copy of {file.name}") from None
         return [_copy_path(root, local_name(name)) for name in names]
+
+
+def _has_meridiem(path: Path) -> bool:
+    """Return whether a regular local file has a time with AM or PM."""
+    with suppress(OSError):  # The load reports it.
+        return path.is_file() and meridiems.has_meridiem(path)
+    return False
 
 
 def _needs_cleaning(

@@ -229,10 +229,7 @@ def _file_query(file: str, kind: str, options: dict[str, str], columns: Sequence
     """Return a query that reads a file as COPY would: by position for CSV and Parquet, by name for JSON."""
     options.pop("format", None)
     names = ", ".join(quote_identifier(column.name) for column in columns)
-    casts = ", ".join(
-        f"CAST({quote_identifier(column.name)} AS {column.type}) AS {quote_identifier(column.name)}"
-        for column in columns
-    )
+    casts = ", ".join(f"{_cast(column, kind)} AS {quote_identifier(column.name)}" for column in columns)
     if kind == "json" and "array" in options:
         is_array = options.pop("array")
         options["format"] = f"CASE WHEN ({is_array})::BOOLEAN THEN 'array' ELSE 'newline_delimited' END"
@@ -245,6 +242,20 @@ def _file_query(file: str, kind: str, options: dict[str, str], columns: Sequence
         types = ", ".join(f"{quote_string(column.name)}: {quote_string(column.type)}" for column in columns)
         settings = f", columns = {{{types}}}{settings}"
     return f"SELECT {casts} FROM read_{kind}({file}{settings}) AS source({names})"
+
+
+def _cast(column: Column, kind: str) -> str:
+    """Return SQL that casts a file's column. A Parquet string may end in AM or PM, which DuckDB's cast ignores."""
+    name = quote_identifier(column.name)
+    cast = f"CAST({name} AS {column.type})"
+    if kind != "parquet" or not column.type.startswith("TIMESTAMP") or column.type.endswith("]"):
+        return cast
+    text = f"CAST({name} AS VARCHAR)"
+    has_meridiem = (
+        f"system.main.typeof({name}) = 'VARCHAR' AND system.main.regexp_matches({text}, '(?i) [ap]m *$')"
+    )
+    parsed = f"system.main.strptime({text}, {[f'%Y-%m-%d %I:%M{rest} %p' for rest in (':%S', '', ':%S.%f')]})"
+    return f"CASE WHEN {has_meridiem} THEN CAST({parsed} AS {column.type}) ELSE {cast} END"
 
 
 def _settings(options: Mapping[str, str]) -> str:

@@ -7,15 +7,13 @@ so errors give the line numbers of the original.
 
 from __future__ import annotations
 
-import mmap
 import re
 from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 from ...errors import Notice
 from ...lazy import dataclass
-from .sample import HEAD_BYTES
+from .sample import HEAD_BYTES, FileBytes, mapped
 
 OPTION = "skip_blank_lines"
 
@@ -23,7 +21,6 @@ _PIECE_BYTES = 1 << 18
 _MAX_SEARCH_BYTES = 1 << 30
 """A larger file may not fit into the page cache, so only its beginning and end are searched unless the user asks."""
 
-_Bytes = bytes | mmap.mmap
 _Span = tuple[int, int]
 
 
@@ -46,7 +43,7 @@ class BlankLines:
 
     def found_in(self, path: Path) -> bool:
         """Return whether a file has blank lines. Raises OSError."""
-        with _mapped(path) as data:
+        with mapped(path) as data:
             return bool(self._spans(data))
 
     def remove(self, path: Path, name: str) -> Notice | None:
@@ -55,7 +52,7 @@ class BlankLines:
         `name` is the original file's name. Raises OSError.
         """
         cleaned, line, position = path.with_name(f"{path.name}.cleaned"), 1, 0
-        with _mapped(path) as data:
+        with mapped(path) as data:
             if not (spans := self._spans(data)):
                 return None
             with cleaned.open("wb") as target:
@@ -68,7 +65,7 @@ class BlankLines:
         cleaned.replace(path)
         return skipped_lines_notice(name, len(spans), line)
 
-    def _spans(self, data: _Bytes) -> list[_Span]:
+    def _spans(self, data: FileBytes) -> list[_Span]:
         """Return the (start, end) byte offsets of the blank lines outside quoted values, in order."""
         trailing = self._trailing(data)
         end = trailing[0][0] if trailing else len(data)
@@ -85,7 +82,7 @@ class BlankLines:
             spans += [span] if position == span[0] else []
         return spans + trailing
 
-    def _candidates(self, data: _Bytes, end: int) -> Iterator[_Span]:
+    def _candidates(self, data: FileBytes, end: int) -> Iterator[_Span]:
         """Yield the byte ranges of the blank-looking lines before `end`, which may be inside quoted values."""
         newline, spaces = _newline(data), b" \t".replace(self.delimiter, b"")
         blank = self.separators if self.is_everywhere else b"[" + spaces + b"]++"
@@ -96,7 +93,7 @@ class BlankLines:
                 found = pattern.finditer(data, start, min(stop + HEAD_BYTES, end))
                 yield from (one.span(1) for one in found if one.start() < stop)
 
-    def _trailing(self, data: _Bytes) -> list[_Span]:
+    def _trailing(self, data: FileBytes) -> list[_Span]:
         """Return the byte ranges of the lines at the file's end that have only spaces or separators."""
         newline, pattern = _newline(data), re.compile(b"(" + self.separators + rb")?\r?")
         spans, end = [], len(data)
@@ -117,7 +114,7 @@ def skipped_lines_notice(name: str, count: int, first_line: int) -> Notice:
     )
 
 
-def _has_indented_line(data: _Bytes, start: int, stop: int, newline: bytes) -> bool:
+def _has_indented_line(data: FileBytes, start: int, stop: int, newline: bytes) -> bool:
     """Return whether a line may begin with a space or tab. This is much faster than searching for the pattern."""
     import numpy as np
 
@@ -125,16 +122,6 @@ def _has_indented_line(data: _Bytes, start: int, stop: int, newline: bytes) -> b
     return bool(((piece[:-1] == newline[0]) & (piece[1:] <= ord(" "))).any())
 
 
-def _newline(data: _Bytes) -> bytes:
+def _newline(data: FileBytes) -> bytes:
     """Return the file's line terminator: CR if its beginning has only those, and otherwise LF."""
     return b"\r" if data.find(b"\n", 0, HEAD_BYTES) < 0 <= data.find(b"\r", 0, HEAD_BYTES) else b"\n"
-
-
-@contextmanager
-def _mapped(path: Path) -> Iterator[_Bytes]:
-    """Yield a file's content, memory-mapped if it is large."""
-    if path.stat().st_size <= _PIECE_BYTES:
-        yield path.read_bytes()
-        return
-    with path.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
-        yield data

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from contextlib import nullcontext
 from io import StringIO
+from pathlib import Path
 
 from ...lazy import dataclass
 from ...types import quote_string
 from .grid import NUMBER, numbered_rows, parse_csv_grid
-from .sample import Sample
+from .sample import Sample, mapped
 
 _ROWS_TO_SEARCH = 30
 _NO_LETTERS = re.compile(r"[\W_]+")
@@ -59,6 +61,18 @@ def manual_format_options(sample: Sample, delimiter: str | None = None) -> str:
     if grid is None or grid.delimiter in (",", delimiter):
         return "AUTO_DETECT false"
     return f"AUTO_DETECT false, DELIMITER {quote_string(grid.delimiter)}"
+
+
+def spaced_delimiter(sample: Sample) -> str | None:
+    """Return the delimiter and a space, if one follows every delimiter outside quotes. Raises OSError."""
+    if (grid := parse_csv_grid(sample)) is None or grid.width == 1:
+        return None
+    mark = re.escape(grid.delimiter)
+    pattern = rf'(?>[^"{mark}]++|{mark} |"[^"]*+"?)*+'.encode()
+    with (
+        nullcontext(next(sample.whole_lines())) if sample.is_compressed else mapped(Path(sample.path)) as data
+    ):
+        return f"{grid.delimiter} " if re.fullmatch(pattern, data) else None
 
 
 def lines_above_header(sample: Sample) -> int:

@@ -1,16 +1,20 @@
 """This module samples a bounded number of bytes from the start, middle and end of a file.
 
-It never reads a large file in full, and never reads a source that can be read only once, such as a pipe.
+A sample never reads a large file in full, nor a source that can be read only once, such as a pipe. `mapped` and
+`open_decompressed` serve the few checks that need a whole file.
 """
 
 from __future__ import annotations
 
 import gzip
+import mmap
 import zlib
 from collections.abc import Iterator
+from contextlib import contextmanager
 from glob import glob, has_magic
 from pathlib import Path
 from stat import S_ISREG
+from typing import BinaryIO, cast
 
 from ...lazy import dataclass
 
@@ -18,7 +22,10 @@ HEAD_BYTES = 1 << 16
 _BLOCK_BYTES = 1 << 13
 _BLOCKS = 8
 _GZIP = b"\x1f\x8b"
-_COMPRESSED = (_GZIP, b"\x28\xb5\x2f\xfd")
+_CODECS = {_GZIP: "gzip", b"\x28\xb5\x2f\xfd": "zstd"}
+_MAX_UNMAPPED_BYTES = 1 << 18
+
+FileBytes = bytes | mmap.mmap
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +47,13 @@ class Sample:
         """Yield the sampled blocks of the file's bytes, in order, each trimmed to complete lines."""
         yield self.head if self.is_whole else self.head[: self.head.rfind(b"\n") + 1]
         yield from self.later
+
+    def replaced(self, old: str, new: str) -> Sample:
+        """Return the sample of a file in which one text is replaced by another."""
+        head, *later = (block.replace(old.encode(), new.encode()) for block in (self.head, *self.later))
+        return Sample(
+            self.path, self.size - len(self.head) + len(head), head, tuple(later), self.is_compressed
+        )
 
 
 def local_name(name: str) -> str:
@@ -74,7 +88,7 @@ def take_sample(path: Path) -> Sample | None:
             return None
         with path.open("rb") as file:
             head = file.read(HEAD_BYTES)
-            if head.startswith(_COMPRESSED):
+            if head.startswith(tuple(_CODECS)):
                 return _sample_gzip(path) if head.startswith(_GZIP) else None
             later: list[bytes] = []
             remaining = status.st_size - len(head)
@@ -97,3 +111,29 @@ def _sample_gzip(path: Path) -> Sample | None:
             return Sample(str(path), len(head) + len(file.read(1)), head, is_compressed=True)
     except (EOFError, zlib.error):
         return None
+
+
+@contextmanager
+def mapped(path: Path) -> Iterator[FileBytes]:
+    """Yield a file's content, memory-mapped if it is large."""
+    if path.stat().st_size <= _MAX_UNMAPPED_BYTES:
+        yield path.read_bytes()
+        return
+    with path.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
+        yield data
+
+
+def compression_of(path: Path) -> str | None:
+    """Return `gzip`, `zstd`, or None for a file that is not compressed. Raises OSError."""
+    with path.open("rb") as file:
+        head = file.read(4)
+    return next((codec for magic, codec in _CODECS.items() if head.startswith(magic)), None)
+
+
+def open_decompressed(path: Path) -> BinaryIO:
+    """Open a file, which may be compressed, for reading its content. Raises OSError."""
+    if (codec := compression_of(path)) is None:
+        return path.open("rb")
+    import pyarrow as pa
+
+    return cast("BinaryIO", pa.input_stream(path, codec))

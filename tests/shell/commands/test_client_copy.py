@@ -175,3 +175,24 @@ def test_a_quoted_name_may_contain_parentheses(shell: Interpreter, tmp_path: Pat
     run_command(shell, f'\\copy "a(b" to {tmp_path}/a.csv')
     run_command(shell, f'\\copy "a(b" ("c)") from {tmp_path}/a.csv')
     assert shell.query('FROM "a(b"') == [(1,), (1,)]
+
+
+@pytest.mark.quick_cases(1)
+@pytest.mark.parametrize(
+    ("ddl", "text", "row"),
+    [
+        (
+            "(name text, t timestamp)",
+            't, name\n2026-01-01 11:00:00 PM, "a,b, c"\n',
+            ("a,b, c", "2026-01-01 23:00:00"),
+        ),
+        ("", "t; name\n1; Ada\n", ("Ada", "1")),
+        ("", "t,name\n1, Ada\n", (" Ada", "1")),
+    ],
+)
+def test_import_keeps_pm_and_drops_a_space_that_follows_every_separator(
+    shell: Interpreter, tmp_path: Path, ddl: str, text: str, row: tuple[str, str]
+) -> None:
+    (tmp_path / "t.csv").write_text(text)
+    shell.run_text(f"{ddl and f'CREATE TABLE spaced {ddl};'}\n.import {tmp_path}/t.csv spaced")
+    assert shell.query("SELECT name, t::text FROM spaced") == [row]

@@ -280,3 +280,44 @@ def test_a_node_reads_its_files_in_the_same_way() -> None:
         assert error_of(session, "COPY t FROM 't.csv'").sqlstate == "22021"
         session.execute("COPY t FROM 't.csv' (BY NAME, ENCODING 'utf-16')")
         assert rows(session, "SELECT * FROM t WHERE id > 3 ORDER BY id") == [(4, "x"), (5, "y")]
+
+
+_PM = "2026-01-01 11:00:00 PM"
+
+
+@pytest.mark.quick_cases(2)
+@pytest.mark.parametrize("file", ["t.csv", "t.json", "t.csv.gz", "t.csv.zst", "t.parquet"])
+def test_copy_keeps_pm_in_the_last_row_and_leaves_text_alone(session: Session, file: str) -> None:
+    note = f'a", {{\n{_PM},'
+    times = f"if(range < 9000, '2026-01-01 00:30:00', '{_PM}')"
+    session.execute(
+        f"COPY (SELECT if(range = 9000, '{note}', 'x') AS note, {times} AS t FROM range(9001)) TO '{file}'"
+    )
+    session.execute("CREATE TABLE t (note VARCHAR, t TIMESTAMP)")
+    session.execute(f"COPY t FROM '{file}'")
+    assert rows(session, "SELECT note, hour(t) FROM t WHERE hour(t) > 0") == [(note, 23)]
+
+
+@pytest.mark.quick_cases(2)
+@pytest.mark.parametrize(
+    ("text", "options", "value"),
+    [
+        ("2026-01-02 12:30 am", "", "2026-01-02 00:30:00"),
+        ("01-02-2026 11:00:00 PM", "", "2026-01-02 23:00:00"),
+        (_PM, ", TIMESTAMPFORMAT '%Y-%m-%d %I:%M:%S %p'", "2026-01-01 23:00:00"),
+        (_PM, ", TIMESTAMPFORMAT '%d.%m.%Y'", None),
+        ("12/11/25 11:00 PM", "", None),
+        ("2026-01-02 13:00:00 AM", "", None),
+    ],
+)
+def test_a_12_hour_time_is_read_or_refused(
+    session: Session, text: str, options: str, value: str | None
+) -> None:
+    Path("t.csv").write_text(f"id;t\n1;{text}\n")
+    session.execute("CREATE TABLE t (id INTEGER, t TIMESTAMP)")
+    copy = f"COPY t FROM 't.csv' (HEADER{options})"
+    if value is None:
+        assert error_of(session, copy).message.startswith("t.csv, line 2")
+    else:
+        session.execute(copy)
+        assert rows(session, "SELECT t::VARCHAR FROM t") == [(value,)]
