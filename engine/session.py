@@ -12,7 +12,7 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
@@ -194,12 +194,12 @@ class Session(StatementLifecycle, DeprecatedLookups):
         self.context.limits.enter(running, waits=True)
         try:  # A concurrent `close` waits for this block, so it finds the result and stops its reader.
             self._begin(running, shown, parameters)
-            final, result = self._run_cancelable(running, sql, parameters, rows, arrow, is_translated)
+            final, values, result = self._run_cancelable(running, sql, parameters, rows, arrow, is_translated)
             if is_final and final is sql:
                 self.cached_plans.learn(sql, self.statement, epoch, parameters, result)
             if result.tag == "PREPARE":
                 prepared_statements.record_source(self.context, written, epoch.catalog)
-            self._track(result, running, final, parameters, written)
+            self._track(result, running, final, values, written)
         finally:
             self.context.limits.leave()
         return result
@@ -212,8 +212,8 @@ class Session(StatementLifecycle, DeprecatedLookups):
         rows: pa.RecordBatchReader | None,
         arrow: WantsArrow | None,
         is_translated: bool,
-    ) -> tuple[str, Result]:
-        """Translate and run a statement, and return its final text and its result."""
+    ) -> tuple[str, Parameters, Result]:
+        """Translate and run a statement, and return its final text and parameters, and its result."""
         execution, was_autocommit = self.context.execution, not self.in_transaction
         try:
             if self._closed:
@@ -225,11 +225,10 @@ class Session(StatementLifecycle, DeprecatedLookups):
                 if running.error is not None:
                     raise running.error  # The cancel was meant for the new statement.
             translation = None if is_translated else self.translation(sql, parameters)
-            if translation is None:
+            if translation is not None:
+                sql, parameters = translation.text, translation.parameters or parameters
+            with nullcontext() if translation is None else translation.positions():
                 sql, result = self._run(sql, parameters, rows)
-            else:
-                with translation.positions():
-                    sql, result = self._run(translation.text, parameters, rows)
             if self._reconnection.is_due() and result.columns and not running.was_decided:
                 result.close()  # The query may have seen part of the failed commit.
                 raise self.context.gateway.transactions.supervisor.error()
@@ -246,7 +245,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         finally:
             self.context.wants_arrow = None
             running.leave()
-        return sql, result
+        return sql, parameters, result
 
     def _track(
         self, result: Result, running: Running, sql: str, parameters: Parameters, written: str

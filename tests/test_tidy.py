@@ -93,6 +93,7 @@ SUPPORT = (
     "tests/isolation/",
     "tests/like_duckdb/",
     "tests/operators/",
+    "tests/values/",
     "tests/generated_docs/",
     "tests/released/",
     "tests/keys/",

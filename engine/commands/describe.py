@@ -155,17 +155,33 @@ def binder_errors(context: Context, sql: str) -> Iterator[str]:
 
     Raises errors.Error.
     """
-    for one in find_writable_ctes(sql):
-        if one.is_at_top:
-            yield from binder_errors(context, prepend_ctes(one.before, sql[one.start : one.end]))
-    kind = Statement(sql).kind
-    if kind in QUERIES | ROW_WRITES:
-        asked = _bindable(context, sql, kind)
+    for asked, kind in _bindable_parts(context, sql):
         with binding_connection(context, asked, kind) as connection:
             serialized = duck.rows(
                 connection, "SELECT system.main.json_serialize_plan(?::VARCHAR) ->> 'error_message'", [asked]
             )
         yield serialized[0][0] or ""
+
+
+def bound_plans(context: Context, sql: str) -> Iterator[dict[str, Any] | None]:
+    """Yield DuckDB's plan, or None if it has none, for each DML in a WITH clause and then the statement.
+
+    Raises errors.Error.
+    """
+    for asked, kind in _bindable_parts(context, sql):
+        with binding_connection(context, asked, kind) as connection:
+            plan = _plan(connection, asked)
+        yield plan
+
+
+def _bindable_parts(context: Context, sql: str) -> Iterator[tuple[str, StatementKind]]:
+    """Yield bindable SQL and its kind for each DML in a WITH clause, and then for the query or DML itself."""
+    for cte in find_writable_ctes(sql):
+        if cte.is_at_top:
+            yield from _bindable_parts(context, prepend_ctes(cte.before, sql[cte.start : cte.end]))
+    kind = Statement(sql).kind
+    if kind in QUERIES | ROW_WRITES:
+        yield _bindable(context, sql, kind), kind
 
 
 def _bindable(context: Context, sql: str, kind: StatementKind) -> str:

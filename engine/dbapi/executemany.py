@@ -14,9 +14,10 @@ import decimal
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from ..errors import ProgrammingError
+from ..errors import DataError, ProgrammingError
 from ..executor.dml.insert_batches import from_arrow, has_statement_trigger, multirow_inserts
 from ..lazy import dataclass
+from ..parser.dialect import Dialect
 from ..parser.edits import without_comments
 from ..parser.value_rows import parse_value_rows
 from ..session import Session
@@ -93,6 +94,8 @@ def _statements(session: Any, sql: str, sets: Sequence[Parameters]) -> list[_Sta
         return [_Statement(sql, parameters) for parameters in sets]
     is_short = len(rows) <= _SMALL_BATCH_ROWS and len(rows) * 3 * width < _SMALL_BATCH_CHARS
     reader = _as_arrow(rows) if isinstance(session, Session) and not is_short else None
+    if reader is not None and session.dialect is Dialect.POSTGRESQL:
+        reader = _normalized(session, sql, reader.read_all())
     if reader is not None:
         return [_Statement(from_arrow(insert.into), None, reader)]
     return [_Statement(*one) for one in multirow_inserts(insert.into, rows, _ROWS_PER_VALUES_LIST)]
@@ -135,3 +138,26 @@ def _as_arrow(rows: Sequence[Sequence[Any]]) -> pa.RecordBatchReader | None:
     except (pa.ArrowException, ValueError, OverflowError):
         return None
     return pa.table(columns, names=[f"c{at}" for at in range(len(columns))]).to_reader()
+
+
+def _normalized(session: Session, sql: str, rows: pa.Table) -> pa.RecordBatchReader | None:
+    """Return an INSERT's rows with their strings normalized as in PostgreSQL, or None if they must be parameters."""
+    from ..postgres.dialect.additions.literals import is_binary_or_nested
+    from ..postgres.dialect.additions.target_types import inserted_types
+    from ..postgres.values.columns import normalized_column
+    from ..postgres.values.options import options_of
+
+    _, kinds = inserted_types(session.context, without_comments(sql))
+    if len(kinds) != rows.num_columns:
+        return None
+    for at, kind in enumerate(kinds):
+        if rows[at].type != "string":
+            continue
+        if is_binary_or_nested(kind):
+            return None
+        try:
+            texts = normalized_column(rows[at].combine_chunks(), kind, options_of(session.context))
+        except DataError:
+            return None  # The statement reports the error, and aborts its transaction.
+        rows = rows.set_column(at, rows.field(at), texts)
+    return rows.to_reader()

@@ -172,6 +172,8 @@ class Context:
         self.statement_timeout_s: float | None = None
         self.default_isolation = Isolation.READ_COMMITTED
         self.dialect = Dialect.DUCKDB
+        self.date_order: Callable[[], str] = lambda: "MDY"
+        """This returns the order of a date's fields. PostgreSQL's protocol takes it from `DateStyle`."""
         self.search_path: SearchPath | None = None
         self.emulated_settings: dict[str, Value] = {}
         self.has_changed_names = False

@@ -19,9 +19,8 @@ from ..parser.insert import parse_insert
 from ..parser.value_rows import Rows
 from .client import ClientSession
 from .column_bounds import bound_of
+from .values.inputs import PLAIN_DATE, PLAIN_OFFSET, PLAIN_TIME, PLAIN_UUID
 
-_DAY = r"[0-9]{4}-[0-9]{2}-[0-9]{2}"
-_TIME = r"[0-9]{2}:[0-9]{2}:[0-9]{2}(?:\.[0-9]{1,6})?"
 _NUMBER = r"-?[0-9]+(?:\.[0-9]+)?"
 
 
@@ -49,16 +48,16 @@ _ACCEPTED_VALUES = {
     "DECIMAL": AcceptedValues((), (Decimal, int), _NUMBER, is_quoted=False),
     "BOOLEAN": AcceptedValues(("boolean", "bool"), (bool,), "(?i:true|false)", is_quoted=False),
     "VARCHAR": AcceptedValues(("varchar", "text"), (str,), "(?s:.*)"),
-    "UUID": AcceptedValues(("uuid",), (UUID,), "[-0-9a-f]{36}"),
-    "DATE": AcceptedValues(("date",), (date,), _DAY),
-    "TIME": AcceptedValues(("time", "time without time zone"), (time,), _TIME),
+    "UUID": AcceptedValues(("uuid",), (UUID,), PLAIN_UUID),
+    "DATE": AcceptedValues(("date",), (date,), PLAIN_DATE),
+    "TIME": AcceptedValues(("time", "time without time zone"), (time,), PLAIN_TIME),
     "TIMESTAMP": AcceptedValues(
-        ("timestamp", "timestamp without time zone"), (datetime,), f"{_DAY}[ T]{_TIME}"
+        ("timestamp", "timestamp without time zone"), (datetime,), f"{PLAIN_DATE}[ T]{PLAIN_TIME}"
     ),
     "TIMESTAMP WITH TIME ZONE": AcceptedValues(
         ("timestamptz", "timestamp with time zone"),
         (datetime,),
-        f"{_DAY}[ T]{_TIME}[-+][0-9]{{2}}:[0-9]{{2}}",
+        f"{PLAIN_DATE}[ T]{PLAIN_TIME}{PLAIN_OFFSET}",
     ),
 }
 

@@ -31,8 +31,8 @@ from .client import PostgresClient
 from .column_bounds import translate_guard_error
 from .ddl.recognition import without_noise_words
 from .dialect.additions import depends_on_values, translated, uses_pg_catalog
-from .dialect.additions.time_offsets import ZONED
-from .dialect.additions.untyped import complex_parameter_types
+from .dialect.additions.literals import has_plain_rows
+from .dialect.additions.parameters import complex_parameter_types
 from .long_inserts import find_long_insert
 from .pg_catalog.population import refresh
 from .pg_catalog.types import (
@@ -265,7 +265,7 @@ class Preparer(Generic[_P]):
             listed = find_long_insert(self._state, sql, declared, self.in_duckdb)
             if listed is not None:
                 return self._make(sql, sql, listed.kind, listed.types, listed)
-        if short is not None and ZONED.search(sql) is None:
+        if short is not None and has_plain_rows(self._state.session.context, sql):
             # Prepare only the first row, and check the whole text just for what further literals can affect.
             one = self._prepare(short, declared)
             is_as_written = one.text is short and not (one.own or one.described or one.translation)
@@ -427,13 +427,18 @@ class Preparer(Generic[_P]):
 
 
 def _session_state(state: PostgresClient, sql: str) -> tuple[object, ...]:
-    """Return the session state on which a translation depends: role, `round_numeric` and temporary tables.
+    """Return the session state on which a translation depends: role, settings and temporary tables.
 
     Temporary tables count because they are not in the catalog.
     """
     context = state.session.context
     role = context.client.role if context.client.role and _NAMES_ROLE.search(sql) else ""
-    return role, state.rounds_numeric, context.temporaries and context.gateway.names_epoch
+    return (
+        role,
+        state.rounds_numeric,
+        context.date_order(),
+        context.temporaries and context.gateway.names_epoch,
+    )
 
 
 def returns_no_rows(prepared: Prepared) -> bool:

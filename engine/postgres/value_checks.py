@@ -25,19 +25,17 @@ from ..parser.classify import StatementKind, classify
 from ..parser.declared_types import DEFAULT_SCALE, MAX_PRECISION, NUMERIC, digits_of, numeric_for
 from ..parser.dml import parse_dml
 from ..parser.edits import Edit, edited
-from ..parser.explain import parse_explain
 from ..parser.insert import InsertParts, parse_insert
 from ..parser.lexer import Kind, Lexeme, significant
 from ..parser.names import name_at
-from ..parser.reader import Piece, Reader, assignments
-from ..parser.writable_ctes import find_writable_ctes
+from ..parser.reader import Piece
 from ..storage import duck
 from ..types import Column, fold, quote_identifier, quote_string
+from .assigned_values import WRITES, assigned_values, nested_writes, query_start
 from .client import ClientSession, PostgresClient
 from .column_bounds import Bound, bound_of, translate_guard_error
 
 _CACHE_SIZE, _LONG = 256, 16_384
-_WRITES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.MERGE})
 _NAME = r'(?:"(?:[^"]|"")+"|\w+)'
 _TARGET = re.compile(
     rf"\s*(?:insert\s+into|update|merge\s+into)\s+({_NAME}(?:\s*\.\s*{_NAME})*)", re.IGNORECASE
@@ -103,7 +101,7 @@ class ValueCheckCache:
 
         The checks are cached until DDL or a change of `round_numeric`.
         """
-        if kind not in _WRITES and not _nested_writes(sql, kind):
+        if kind not in WRITES and not nested_writes(sql, kind):
             return None
         session, rounds = state.session, state.rounds_numeric
         if guards_all:
@@ -130,31 +128,18 @@ def value_checks_for(
     """
     guards_all = guards_all or kind is StatementKind.PREPARED  # Its values come with EXECUTE.
     text, parameters = sql, []
-    for start, end in reversed(_nested_writes(sql, kind)):
+    for start, end in reversed(nested_writes(sql, kind)):
         inner = sql[start:end]
         if found := value_checks_for(
             session, inner, classify(inner).kind, rounds=rounds, guards_all=guards_all
         ):
             text = text[:start] + found.text + text[end:]
             parameters += found.parameters
-    if kind in _WRITES and (
+    if kind in WRITES and (
         found := _checks_for_write(session, text, kind, rounds=rounds, guards_all=guards_all)
     ):
         return ValueChecks(found.text, found.text != sql, parameters + found.parameters)
     return ValueChecks(text, text != sql, parameters) if parameters or text != sql else None
-
-
-def _nested_writes(sql: str, kind: StatementKind) -> list[tuple[int, int]]:
-    """Return the spans of the statements that may write inside a PREPARE, an EXPLAIN ANALYZE or a WITH."""
-    if kind is StatementKind.PREPARED:
-        reader = Reader(sql)
-        body = reader.piece(3, reader.end) if reader.word(0) == "PREPARE" else None
-        return [] if body is None or body.offset is None else [(body.offset, len(sql))]
-    if kind is StatementKind.EXPLAIN:
-        explain = parse_explain(sql)
-        return [(explain.body_start, len(sql))] if explain.analyze else []
-    may_have_with = kind in _WRITES or kind in (StatementKind.ROW_LOCKS, StatementKind.DELETE)
-    return [(one.start, one.end) for one in find_writable_ctes(sql) if one.is_at_top] if may_have_with else []
 
 
 def _checks_for_write(
@@ -264,40 +249,17 @@ class _CheckBuilder:
 
     def result(self, kind: StatementKind) -> ValueChecks:
         """Check a write's literals against column limits. Return its SQL with run-time checks, and parameter limits."""
-        if kind is StatementKind.INSERT:
-            parts = parse_insert(self._sql)
-            if parts is not None:
-                self._insert(parts)
-        elif (change := parse_dml(self._sql)) is not None:
-            if change.source is None:
+        parts = parse_insert(self._sql) if kind is StatementKind.INSERT else None
+        if parts is not None and (start := query_start(parts)) is not None:
+            self._select(parts, start)
+        for columns, values, offset, reads_target in assigned_values(self._sql, parts):
+            if reads_target:
                 self._use_target_scope()
-            for clause in change.clauses:
-                self._assign(clause.columns or self._all_columns(len(clause.values)), clause.values)
+            self._assign(columns or self._all_columns(len(values)), values, offset)
         is_guarded = bool(self._edits)
         return ValueChecks(
             edited(self._sql, self._edits) if is_guarded else self._sql, is_guarded, self._parameters
         )
-
-    def _insert(self, parts: InsertParts) -> None:
-        """Collect the length and scale checks for an INSERT's VALUES or SELECT, and its ON CONFLICT DO UPDATE."""
-        body = Reader(parts.body)
-        start = 2 if parts.by_name or body.word(0) == "BY" else 0
-        if parts.columns is not None:
-            start = (body.closing(start) or 0) + 1
-        if body.word(start) == "VALUES":
-            for first, last in body.listed(start + 1, body.end):
-                values = [body.value(*span) for span in body.listed(first + 1, last - 1)]
-                self._assign(parts.columns or self._all_columns(len(values)), values, parts.body_start)
-        elif not parts.is_values:
-            self._select(parts, body.lexemes[start].start)
-        self._use_target_scope()
-        tail = Reader(parts.tail)
-        do = tail.find(0, "DO")
-        if do is not None and tail.word(do + 1) == "UPDATE":
-            end = tail.find(do, "WHERE", "RETURNING")
-            assigned = assignments(tail, do + 3, tail.end if end is None else end)
-            if assigned is not None:
-                self._assign(*assigned, self._sql.rindex(parts.tail))
 
     def _select(self, parts: InsertParts, start: int) -> None:
         """Wrap the query of an INSERT … SELECT in run-time checks for values that may exceed a length or scale."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -12,20 +11,6 @@ import pyarrow.compute
 
 from ..types import Column
 
-_DAY = r"[1-9]\d{3}-\d\d-\d\d"
-_TIMESTAMP = rf"{_DAY}[ T]\d\d:\d\d:\d\d(\.\d{{1,6}})?"
-_UNAMBIGUOUS_FORMATS = {
-    "DOUBLE": r"-?\d{1,20}(\.\d{1,20})?",
-    "DATE": _DAY,
-    "TIMESTAMP": _TIMESTAMP,
-    "TIMESTAMP WITH TIME ZONE": rf"{_TIMESTAMP}(Z|[-+](0\d|1[0-4])(:[0-5]\d)?)",
-    "BOOLEAN": "t|f|true|false",
-}
-"""Strings that match these patterns mean the same to Arrow and to DuckDB, in any session.
-
-Integers and UUIDs are checked without a pattern, since compiling one takes as long as parsing a small batch.
-"""
-_ONLY_ONES = bytes.maketrans(b"0123456789", b"1" * 10)
 _HYPHENS = (8, 13, 18, 23)
 _TYPES: Mapping[str, pa.DataType] = {
     "SMALLINT": pa.int16(),
@@ -48,7 +33,10 @@ def has_types(schema: pa.Schema, columns: Sequence[Column]) -> bool:
 
 
 def parse_string_columns(texts: Sequence[pa.Array], columns: Sequence[Column]) -> pa.RecordBatch | None:
-    """Parse string arrays as the types of these columns, or return None if any value needs DuckDB's parser."""
+    """Parse string arrays as the types of these columns, or return None if any value needs DuckDB's parser.
+
+    The strings must be normalized (`engine/postgres/values/columns.py`), since Arrow accepts other spellings too.
+    """
     if not all(
         column.type in _TYPES and one.type == pa.string() for column, one in zip(columns, texts, strict=True)
     ):
@@ -61,39 +49,18 @@ def parse_string_columns(texts: Sequence[pa.Array], columns: Sequence[Column]) -
 
 
 def _parsed(texts: pa.Array, kind: str) -> pa.Array:
-    """Parse an Arrow string array as one DuckDB type. Raises ValueError if DuckDB might read a value differently."""
+    """Parse an Arrow string array as one DuckDB type. Raises ValueError for a value that Arrow cannot read."""
     if kind == "VARCHAR":
         return texts
     if kind == "UUID":
-        return _uuids(texts)
-    if kind in _UNAMBIGUOUS_FORMATS:
-        is_doubtful = not _are_unambiguous(texts, kind)
-    else:  # Arrow would also read hexadecimal numbers.
-        is_doubtful = bool(_joined(texts)[0].translate(None, b"-0123456789"))
-    if is_doubtful:
-        raise ValueError(kind)
+        return parse_uuids(texts)
     return compute.starts_with(texts, "t") if kind == "BOOLEAN" else texts.cast(_TYPES[kind])
 
 
-def _are_unambiguous(texts: pa.Array, kind: str) -> bool:
-    """Return whether all strings are in a format that Arrow and DuckDB parse to the same value of type `kind`.
-
-    If dates or timestamps differ only in digits, the first one decides.
-    """
-    if kind in ("DATE", "TIMESTAMP") and len(texts) and not texts.null_count:
-        data, lengths = _joined(texts)
-        width, shapes = int(lengths[0]), data.translate(_ONLY_ONES)
-        if width and (lengths == width).all() and shapes == shapes[:width] * len(texts):
-            return b"0" not in data[::width] and bool(
-                re.fullmatch(_UNAMBIGUOUS_FORMATS[kind].encode(), data[:width])
-            )
-    return not compute.match_substring_regex(texts, f"^({_UNAMBIGUOUS_FORMATS[kind]})$").false_count
-
-
-def _uuids(texts: pa.Array) -> pa.Array:
+def parse_uuids(texts: pa.Array) -> pa.Array:
     """Parse strings of 32 hexadecimal digits, all or none with hyphens, into Arrow UUIDs. Raises ValueError."""
     present = texts.drop_null() if texts.null_count else texts
-    (data, lengths), count = _joined(present), len(present)
+    (data, lengths), count = joined(present), len(present)
     has_hyphens = (lengths == 36).all() and all(data[at::36] == b"-" * count for at in _HYPHENS)
     values = bytes.fromhex((data.replace(b"-", b"") if has_hyphens else data).decode())
     if len(values) != 16 * count or not (has_hyphens or (lengths == 32).all()):
@@ -104,7 +71,7 @@ def _uuids(texts: pa.Array) -> pa.Array:
     return pa.ExtensionArray.from_storage(_TYPES["UUID"], storage)
 
 
-def _joined(texts: pa.Array) -> tuple[bytes, Any]:
+def joined(texts: pa.Array) -> tuple[bytes, Any]:
     """Return the concatenated bytes of an Arrow string array, and the length of each string."""
     if not len(texts):
         return b"", np.empty(0)

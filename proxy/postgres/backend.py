@@ -210,9 +210,7 @@ class Backend:
                 sqlstate="08P01",
             )
         self._close_portal(message.portal)
-        values = (
-            decode_parameters(message.values, prepared.types, message.formats) if message.values else None
-        )
+        values = decode_parameters(self._state, prepared, message) if message.values else None
         self._portals[message.portal] = Portal(prepared, values, message.result_formats)
         self._link.send(writer.bind_complete())
 

@@ -124,7 +124,7 @@ def find(data: bytes, state: ClientState, portals: dict[str, Portal]) -> CachedS
     if plan.columns and (shape is None or shape.encoder.wants_arrow):
         return None
     try:
-        values = decode_parameters(bind.values, prepared.types, bind.formats) if bind.values else None
+        values = decode_parameters(state, prepared, bind, may_block=False) if bind.values else None
         if prepared.written is not None and not prepared.written.fits(values or ()):
             return None
     except Error:

@@ -2,15 +2,37 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Collection
 from dataclasses import field
-from typing import TYPE_CHECKING, Any
+from functools import partial
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.lazy import dataclass
+from duckraft.engine.parser.dialect import Dialect
 from duckraft.engine.postgres import preparation
+from duckraft.engine.postgres.dialect.additions.parameters import (
+    Targets,
+    normalized_parameters,
+    parameter_targets,
+)
+from duckraft.engine.postgres.pg_catalog.types import (
+    BPCHAR,
+    TEXT,
+    TIME,
+    TIMESTAMP,
+    TIMESTAMPTZ,
+    VARCHAR,
+    by_oid,
+    duckdb_type,
+)
 from duckraft.engine.postgres.preparation import Preparer, types_of
+from duckraft.engine.postgres.values.inputs import normalized
+from duckraft.engine.postgres.values.options import InputOptions
+from duckraft.engine.storage.duck import typed_value
 
+from .messages import Bind
 from .shapes import Shape, shape_of
 from .state import ClientState
 from .values import decode
@@ -19,6 +41,11 @@ if TYPE_CHECKING:
     from duckraft.engine.dispatch.cached_plans import CachedPlan
 
 
+_TEXTS, _TIMES = (
+    frozenset((*oids, *(known.array_oid for oid in oids if (known := by_oid(oid)))))
+    for oids in ((TEXT, VARCHAR, BPCHAR), (TIME, TIMESTAMP, TIMESTAMPTZ))
+)
+_NANOSECONDS = re.compile(rb"\.\d{7}")
 _MIN_RUNS_TO_CACHE = 2
 """After this many executions, it pays to prepare a statement for `cached_series.py`."""
 
@@ -36,6 +63,8 @@ class Prepared(preparation.Prepared):
     """This is the session's cached plan as of the last execution."""
     may_repeat: bool = True
     """This becomes False once it is known that executions cannot be batched (`repeated_inserts.py`)."""
+    targets: dict[str, frozenset[str]] = field(default_factory=dict)
+    """This caches the types to which the statement casts its parameters, by their numbers."""
 
     def forget_columns(self) -> None:
         """Discard the cached result columns, so that the statement is described again."""
@@ -74,9 +103,12 @@ def record_execution(
 
 
 def decode_parameters(
-    values: Sequence[bytes | None], types: Sequence[int], formats: Sequence[int]
+    state: ClientState, prepared: Prepared, bind: Bind, *, may_block: bool = True
 ) -> list[Any]:
-    """Decode parameter values. `formats` has no entry (all text), one for all values, or one per value."""
+    """Decode the parameter values of a Bind. Raises errors.Error, also if DuckDB is needed but `may_block` is false."""
+    values, formats, options = bind.values, bind.formats, state.input_options
+    if not may_block:
+        options = InputOptions(options.date_order, _decline, options.limits_dates)
     if not formats:
         formats = (0,) * len(values)
     elif len(formats) == 1:
@@ -86,7 +118,35 @@ def decode_parameters(
             f"bind message has {len(formats)} parameter formats but {len(values)} parameters",
             sqlstate="08P01",
         )
-    return [
-        None if value is None else decode(value, oid, shape)
-        for value, oid, shape in zip(values, types, formats, strict=True)
-    ]
+    find = partial(_targets, state if may_block else None, prepared)
+    decoded: list[Any] = []
+    texts: dict[str, Any] = {}
+    for value, oid, code in zip(values, prepared.types, formats, strict=True):
+        decoded.append(None if value is None else decode(value, oid, code, options))
+        if oid in _TEXTS and prepared.dialect is Dialect.POSTGRESQL:
+            texts[str(len(decoded))] = decoded[-1]
+        elif oid in _TIMES and value and not code and _NANOSECONDS.search(value):
+            # DuckDB's types with nanoseconds have the same OIDs as those that round them.
+            for kind in find([name := str(len(decoded))])[name]:
+                if "_NS" in kind:
+                    decoded[-1] = typed_value(normalized(value.decode(), kind, options), kind)
+    for name, text in normalized_parameters(texts, find, options).items() if texts else ():
+        decoded[int(name) - 1] = text
+    return decoded
+
+
+def _targets(state: ClientState | None, prepared: Prepared, names: Collection[str]) -> Targets:
+    """Return the target types of a statement's parameters. Without `state`, they must be cached already."""
+    if missing := [name for name in names if name not in prepared.targets]:
+        if state is None:
+            _decline()
+        if prepared.own is not None or prepared.is_catalog:  # An emulated statement translates its own SQL.
+            return dict.fromkeys(names, frozenset())
+        known = {str(number): duckdb_type(oid) or "" for number, oid in enumerate(prepared.types, start=1)}
+        prepared.targets.update(parameter_targets(state.session.context, prepared.text, known, missing))
+    return prepared.targets
+
+
+def _decline() -> NoReturn:
+    """Raise the error that hands a Bind from the event loop to a worker thread."""
+    raise OperationalError("a parameter cannot be decoded without blocking", sqlstate="55000")

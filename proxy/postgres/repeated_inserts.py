@@ -106,7 +106,7 @@ def _queued_executions(
         if not isinstance(execute, messages.Execute) or execute.portal:
             return
         try:
-            values = decode_parameters(bind.values, other.types, bind.formats)
+            values = decode_parameters(state, other, bind)
         except Error:
             return  # The error is reported when that Bind is handled.
         if not _row_fits(into, values):

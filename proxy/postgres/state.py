@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.errors import Error, Notice
@@ -21,6 +22,7 @@ from duckraft.engine.postgres.dialect.additions import translated, uses_pg_catal
 from duckraft.engine.postgres.pg_catalog.types import with_catalog_types
 from duckraft.engine.postgres.settings.parameters import ROUND_NUMERIC
 from duckraft.engine.postgres.settings.session_values import SessionSettings, SettingsSnapshot
+from duckraft.engine.postgres.values.options import InputOptions, options_of
 from duckraft.engine.transactions.transaction import State
 from duckraft.engine.types import Column, Parameters
 
@@ -72,6 +74,7 @@ class ClientState:
             self._session = self._open_session()
             self.settings.apply_to_session(self._session)
             self._session.context.wants_exact = wants_arrow
+            self._session.context.date_order = lambda: (self.settings.plain("datestyle") or "")[-3:]
         return self._session
 
     @property
@@ -83,6 +86,11 @@ class ClientState:
     def rounds_numeric(self) -> bool:
         """Return whether the session rounds, rather than rejects, excess decimals in an unconstrained `numeric`."""
         return self.settings.plain(ROUND_NUMERIC) == "on"
+
+    @cached_property
+    def input_options(self) -> InputOptions:
+        """Return the options with which the client's text is read as values."""
+        return options_of(self.session.context)
 
     @property
     def has_iso_intervals(self) -> bool:

@@ -13,6 +13,7 @@ from ...errors import Error
 from ...lazy import dataclass
 from ...parser.dialect import Dialect
 from ...parser.edits import Edit, in_order
+from ...types import Parameters
 from . import differences
 
 _CACHE_SIZE = 1024
@@ -30,6 +31,8 @@ class Translation:
     pieces: tuple[tuple[int, int, bool], ...]
     before: Translation | None = None
     """This is the earlier translation that this one was applied to, if any."""
+    parameters: Parameters = None
+    """If set, these values replace the statement's parameters."""
 
     def user_position(self, position: int) -> int:
         """Map a 1-based position in `text` to the user's statement. Inserted text maps to its insertion point."""

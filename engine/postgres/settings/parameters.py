@@ -50,7 +50,7 @@ def _client_encoding(value: str, _name: str) -> str:
 
 
 def _date_style(value: str, _name: str) -> str:
-    """Normalize a style such as `ISO, MDY`. The field order is stored, but dates always use ISO 8601."""
+    """Normalize a style such as `ISO, MDY`. The field order applies to input, and output is always ISO 8601."""
     order = "MDY"
     for word in re.split(r"[,\s]+", value.strip().lower()):
         match word:

@@ -160,6 +160,8 @@ class SessionSettings:
         """Run SET or SET LOCAL. The latter has no effect outside a transaction. Raises errors.Error."""
         if is_security_setting(name.lower()):
             value = self._session().context.security.checked(name.lower(), value)
+        if name.lower() == "datestyle":  # The order of the fields stays unless the value names one.
+            value = f"{self.plain('datestyle')}, {value}"
         self._put_in_transaction(name.lower(), self._checked(name, value), local=local)
 
     def reset(self, name: str, *, local: bool = False) -> None:

@@ -24,6 +24,7 @@ from duckraft.engine.postgres.pg_catalog.types import (
     VARCHAR,
     pg_type_and_modifier,
 )
+from duckraft.engine.postgres.values.scalars import blob_text
 from duckraft.engine.storage.duck import Value
 from duckraft.engine.types import Column
 
@@ -217,7 +218,7 @@ def text_of(value: Any) -> str:
         case bool():
             return "true" if value else "false"
         case bytes():
-            return value.hex()  # Bytes occur only inside arrays; see `copy_columns.py`.
+            return blob_text(value)  # Bytes occur only inside arrays.
         case Decimal():
             return f"{value:f}"
         case datetime():

@@ -8,14 +8,17 @@ Memory is bounded in both directions, and errors in the data name their line.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from contextlib import closing
 from datetime import MAXYEAR, MINYEAR, date
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import DataError, Error, IntegrityError, ProgrammingError
+from duckraft.engine.executor.dml.input_rows import with_defaults
 from duckraft.engine.executor.dml.point.plans import PointPlans
-from duckraft.engine.gateway.columns import insertable_columns
+from duckraft.engine.gateway.columns import Insertable, insertable_columns
 from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.parser.lexer import significant
 from duckraft.engine.postgres.client import engine_name_of
 from duckraft.engine.postgres.column_bounds import bound_of
 from duckraft.engine.postgres.dialect.additions import translated
@@ -70,7 +73,7 @@ class CopyIn(Statement):
         self._state.check_usable()
         self.columns = _target_columns(self._state, self._text)
         name = self._text.name[-1]
-        self._targets = [Target(name, column) for column in self.columns]
+        self._targets = [Target(name, column, self._state.input_options) for column in self.columns]
         options = self._text.options
         for wanted in (*options.force_null, *options.force_not_null):
             if wanted != "*" and fold(wanted) not in {fold(column.name) for column in self.columns}:
@@ -105,7 +108,11 @@ class CopyIn(Statement):
             self.abort()
             return 0
         try:
-            count = self._insert_as_values(spool) if spool.count <= _FEW_ROWS else None
+            count = None
+            if self._text.condition is not None:
+                count = self._insert_where(spool, self._text.condition)
+            elif spool.count <= _FEW_ROWS:
+                count = self._insert_as_values(spool)
             if count is None:
                 query, rows = self._cast_in_arrow(spool) or (self._query(), spool.reader())
                 count = self._state.session.execute(self._insert_sql(query), rows=rows).rowcount
@@ -165,14 +172,21 @@ class CopyIn(Statement):
     def _insert_as_values(self, spool: Spool) -> int | None:
         """Insert a small COPY's rows with one INSERT … VALUES, and return their count.
 
-        Return None, inserting nothing, if the COPY has a WHERE, a date may be infinite, or the INSERT has no fast path.
+        Return None, inserting nothing, if a date may be infinite or the INSERT has no fast path.
         """
         gateway, row = self._state.session.context.gateway, f"({', '.join('?' * len(self.columns))})"
         plans, shape = gateway.shared(PointPlans), self._insert_sql(f"VALUES {row}")
         plans.accept(shape)
-        if plans.find(shape, ()) is None or self._text.condition is not None:
+        if plans.find(shape, ()) is None:
             return None
-        with gateway.internal_connection(about_rows=False) as connection:
+        # Applying the session's settings to a connection takes time, and only the time zone matters.
+        is_zoned = any("ZONE" in column.type for column in self.columns)
+        connections = self._state.session.context.connections
+        with (
+            connections.reader(None)
+            if is_zoned
+            else gateway.internal_connection(about_rows=False) as connection
+        ):
             duck.register(connection, INPUT_ROWS, spool.reader())
             rows = duck.rows(connection, self._query())
         if any(_may_be_infinite(value) for values in rows for value in values):
@@ -183,13 +197,13 @@ class CopyIn(Statement):
     def _cast_in_arrow(self, spool: Spool) -> tuple[str, pa.RecordBatchReader] | None:
         """Convert the buffered COPY rows to their column types in Arrow, and return a SELECT and a reader of them.
 
-        Return None if the rows have spilled to disk, or need DuckDB to cast or filter them.
+        Return None if the rows have spilled to disk, or need DuckDB to cast them.
         """
         import pyarrow as pa
 
         from duckraft.engine.storage.arrow_types import parse_string_columns
 
-        if not spool.is_in_memory or self._text.condition is not None or any(map(bound_of, self.columns)):
+        if not spool.is_in_memory or any(map(bound_of, self.columns)):
             return None
         batch = parse_string_columns(pa.concat_batches(spool.reader()).columns[:-1], self.columns)
         if batch is None:
@@ -198,9 +212,28 @@ class CopyIn(Statement):
         rows = pa.RecordBatchReader.from_batches(batch.schema, [batch])
         return f"SELECT {names} FROM {quote_identifier(INPUT_ROWS)}", rows
 
-    def _insert_sql(self, rows: str) -> str:
-        """Return the SQL that inserts `rows`, a query or VALUES list, into the COPY's table and columns."""
-        names = ", ".join(quote_identifier(column.name) for column in self.columns)
+    def _insert_where(self, spool: Spool, condition: str) -> int:
+        """Insert the rows that satisfy the COPY's WHERE, and return their count.
+
+        The defaults that it reads are evaluated first, so a row is stored with the values that were tested.
+        """
+        context, name = self._state.session.context, engine_name_of(self._state, self._text.name)
+        named = {fold(lexeme.identifier) for lexeme in significant(condition)}
+        named -= {fold(column.name) for column in self.columns}
+        insertable = _insertable(self._state, name, needs_defaults=True)
+        others = [known.column for known in insertable if fold(known.column.name) in named]
+        rows = with_defaults([*self.columns, *others], len(self.columns), insertable, self._query())
+        # Defaults are stored in DuckDB's dialect, so only the condition is translated.
+        query = context.in_duckdb(f"SELECT * FROM {'.'.join(map(quote_identifier, name))} WHERE {condition}")
+        where = next(lexeme.start for lexeme in significant(query) if lexeme.upper == "WHERE")
+        text = self._insert_sql(
+            f"SELECT * FROM ({rows}) AS {quote_identifier(name[-1])} {query[where:]}", others
+        )
+        return self._state.session.execute(text, rows=spool.reader(), written=text).rowcount
+
+    def _insert_sql(self, rows: str, others: Sequence[Column] = ()) -> str:
+        """Return the SQL that inserts `rows`, a query or VALUES list, into the COPY's columns and `others`."""
+        names = ", ".join(quote_identifier(column.name) for column in (*self.columns, *others))
         table = ".".join(map(quote_identifier, engine_name_of(self._state, self._text.name)))
         return f"INSERT INTO {table} ({names}) {rows}"
 
@@ -211,10 +244,7 @@ class CopyIn(Statement):
             f"{target.sql(index)} AS {name}"
             for index, (target, name) in enumerate(zip(self._targets, names, strict=True))
         )
-        query = f"SELECT {values} FROM {quote_identifier(INPUT_ROWS)}"
-        if self._text.condition is not None:
-            query = f"SELECT * FROM ({query}) WHERE {self._text.condition}"
-        return query
+        return f"SELECT {values} FROM {quote_identifier(INPUT_ROWS)}"
 
     def _locate_cast_error(self, spool: Spool, error: DataError) -> Error:
         """Return an error with the line of the first value that DuckDB cannot cast, or `error` if there is none."""
@@ -309,16 +339,7 @@ def find_copy(state: ClientState, sql: str) -> CopyIn | CopyOut | None:
 def _target_columns(state: ClientState, text: ParsedCopy) -> tuple[Column, ...]:
     """Return the columns that a COPY lists, or else all insertable columns. Raises errors.Error."""
     name = engine_name_of(state, text.name)
-    context = state.session.context
-    is_temporary = len(name) == 1 and fold(name[0]) in context.temporaries
-    table = None if is_temporary else context.gateway.find_placed(name)
-    if table is not None:
-        columns = tuple(one.column for one in insertable_columns(context.gateway, table))
-    else:
-        listed = ".".join(map(quote_identifier, name))
-        result = state.session.execute(f"SELECT * FROM {listed} LIMIT 0")
-        columns = result.columns
-        result.close()
+    columns = tuple(known.column for known in _insertable(state, name))
     if text.columns is None:
         return columns
     known = {fold(column.name): column for column in columns}
@@ -330,6 +351,23 @@ def _target_columns(state: ClientState, text: ParsedCopy) -> tuple[Column, ...]:
     if len({fold(column) for column in text.columns}) != len(text.columns):
         raise ProgrammingError("a column is specified more than once", sqlstate="42701")
     return tuple(known[fold(column)] for column in text.columns)
+
+
+def _insertable(
+    state: ClientState, name: tuple[str, ...], *, needs_defaults: bool = False
+) -> Sequence[Insertable]:
+    """Return the columns of a relation that COPY can fill, with their defaults. Raises errors.Error."""
+    context = state.session.context
+    is_temporary = len(name) == 1 and fold(name[0]) in context.temporaries
+    table = None if is_temporary else context.gateway.find_placed(name)
+    if table is not None:
+        return insertable_columns(context.gateway, table)
+    listed = ".".join(map(quote_identifier, name))
+    with closing(state.session.execute(f"SELECT * FROM {listed} LIMIT 0")) as result:
+        columns = result.columns
+    described = state.session.execute(f"DESCRIBE {listed}").fetchall() if needs_defaults else []
+    defaults = {row[0]: row[4] for row in described}
+    return [Insertable(column, defaults.get(column.name)) for column in columns]
 
 
 def _may_be_infinite(value: object) -> bool:

@@ -1,4 +1,4 @@
-"""This module encodes and parses PostgreSQL arrays in text and binary format.
+"""This module encodes PostgreSQL arrays in text and binary format, and parses the binary one.
 
 Arrays round-trip with any values and dimensions. Input is validated before memory is allocated for it. The caller
 encodes and decodes the elements.
@@ -12,15 +12,12 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from duckraft.engine.errors import DataError
+from duckraft.engine.postgres.values.arrays import MAX_DIMENSIONS
 
-_MAX_DIMENSIONS = 6
 _NULL = b"\xff\xff\xff\xff"
 _length = struct.Struct("!i").pack
 _PLAIN = re.compile(rb'[^\s{}",\\]+')
 _SPECIAL = re.compile(rb'(["\\])')
-_DIMENSIONS = re.compile(rb"\s*(?:\[[+-]?\d+(?::[+-]?\d+)?\])+\s*=\s*")
-_ITEM = re.compile(rb'\s*(?:"((?:[^"\\]|\\.)*)"|((?:[^"\\{},]|\\.)*))\s*', re.DOTALL)
-_ESCAPED = re.compile(rb"\\(.)", re.DOTALL)
 
 
 def array_text(value: Sequence[Any], element: Callable[[Any], bytes], dimensions: int = 1) -> bytes:
@@ -66,56 +63,10 @@ def shape(value: Sequence[Any], dimensions: int) -> tuple[int, ...]:
     return tuple(lengths)
 
 
-def parse_array_text(data: bytes) -> list[Any]:
-    """Parse an array literal into nested lists of bytes and None. Raises ValueError."""
-    found = _DIMENSIONS.match(data)
-    at = found.end() if found else 0
-    data = data.strip()[at:] if not found else data[at:].strip()
-    if not data.startswith(b"{"):
-        raise ValueError("array must begin with {")
-    root: list[Any] = []
-    open_lists, at = [root], 1
-    wants_item = True
-    while open_lists:
-        while data[at : at + 1].isspace():
-            at += 1
-        mark = data[at : at + 1]
-        if not mark:
-            raise ValueError("unterminated array")
-        if mark == b"{":
-            if not wants_item or len(open_lists) == _MAX_DIMENSIONS:
-                raise ValueError("unexpected subarray")
-            inner: list[Any] = []
-            open_lists[-1].append(inner)
-            open_lists.append(inner)
-            at += 1
-        elif mark == b"}":
-            if wants_item and open_lists[-1]:
-                raise ValueError("a value is missing")
-            open_lists.pop()
-            wants_item = False
-            at += 1
-        elif mark == b",":
-            if wants_item:
-                raise ValueError("a value is missing")
-            wants_item = True
-            at += 1
-        elif not wants_item:
-            raise ValueError("a comma is missing")
-        else:
-            item, at = _item(data, at)
-            open_lists[-1].append(item)
-            wants_item = False
-    if data[at:].strip():
-        raise ValueError("unexpected data after the array")
-    _check_rectangular(root)
-    return root
-
-
 def parse_array_binary(data: bytes) -> tuple[int, list[Any]]:
     """Parse a binary array into its element OID and nested lists of values. Raises ValueError, struct.error."""
     count, has_nulls, element_oid = struct.unpack_from("!iiI", data)
-    if not 0 <= count <= _MAX_DIMENSIONS or has_nulls not in (0, 1):
+    if not 0 <= count <= MAX_DIMENSIONS or has_nulls not in (0, 1):
         raise ValueError("invalid array header")
     lengths = [struct.unpack_from("!ii", data, 12 + 8 * at)[0] for at in range(count)]
     at, total = 12 + 8 * count, 1 if count else 0
@@ -159,32 +110,3 @@ def _flat(value: Sequence[Any], dimensions: int) -> Iterator[Any]:
     else:
         for row in value:
             yield from _flat(row, dimensions - 1)
-
-
-def _item(data: bytes, at: int) -> tuple[bytes | None, int]:
-    """Parse the array element at offset `at`. Return it unescaped, or None for NULL, and the offset after it."""
-    found = _ITEM.match(data, at)
-    if found is None:
-        raise ValueError("unterminated quoted string")
-    if found[1] is not None:
-        return _ESCAPED.sub(rb"\1", found[1]), found.end()
-    plain = found[2].rstrip()
-    if (len(plain) - len(plain.rstrip(b"\\"))) % 2:
-        plain = found[2][: len(plain) + 1]  # Restore the escaped blank that was stripped.
-    return None if plain.upper() == b"NULL" else _ESCAPED.sub(rb"\1", plain), found.end()
-
-
-def _check_rectangular(value: list[Any]) -> None:
-    """Raise ValueError unless sibling subarrays all have the same length and depth."""
-    rows = [item for item in value if isinstance(item, list)]
-    if rows and (len(rows) != len(value) or len({len(row) for row in rows}) > 1):
-        raise ValueError("subarrays have different lengths")
-    for row in rows:
-        _check_rectangular(row)
-    if len({_depth(row) for row in rows}) > 1:
-        raise ValueError("subarrays have different depths")
-
-
-def _depth(value: Any) -> int:
-    """Return how deeply lists nest along their first elements: 0 for a scalar or an empty list."""
-    return 1 + _depth(value[0]) if isinstance(value, list) and value else 0

@@ -1,14 +1,13 @@
 """This module decodes text and binary parameters into values that DuckDB's client binds with the same meaning.
 
-Every type that can occur in a result is accepted in both formats. Invalid input raises DataError 22P02 (text), 22P03
-(binary), 22003 or 22007, and is never silently reinterpreted. Intervals, and dates and times that Python cannot
-represent, become typed DuckDB values. `backend.py` supplies each parameter's type.
+Every type that can occur in a result is accepted in both formats. `duckraft.engine.postgres.values` parses text, and
+invalid binary input raises DataError (22P03). Intervals, and dates and times that Python cannot represent, become typed
+DuckDB values. `backend.py` supplies each parameter's type.
 """
 
 from __future__ import annotations
 
 import json
-import math
 import re
 import struct
 import uuid
@@ -16,17 +15,21 @@ from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 from duckraft.engine.errors import DataError, NotSupportedError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.postgres.dialect.additions import bytea
 from duckraft.engine.postgres.pg_catalog import types
 from duckraft.engine.postgres.pg_catalog.types import by_oid
+from duckraft.engine.postgres.values import scalars, temporal
+from duckraft.engine.postgres.values.arrays import map_elements, parse_array
+from duckraft.engine.postgres.values.datetimes import parse_time, parse_timestamp
+from duckraft.engine.postgres.values.inputs import PLAIN_TIMESTAMP, input_of
+from duckraft.engine.postgres.values.intervals import parse_interval
+from duckraft.engine.postgres.values.options import DEFAULT_OPTIONS, InputOptions
 from duckraft.engine.storage.duck import typed_value
 
-from . import temporal
-from .arrays import parse_array_binary, parse_array_text
+from .arrays import parse_array_binary
 from .numbers import parse_numeric_binary
 
 _POSTGRES_EPOCH_DAYS = 10_957
@@ -36,29 +39,21 @@ _MAX_DIGITS_OF_INTEGERS = 1000
 _LARGE_INTEGERS = {"HUGEINT": range(-(2**127), 2**127), "UHUGEINT": range(2**128)}
 """These types hold integers too large for DECIMAL. Still larger integers become BIGNUM."""
 
-_T = TypeVar("_T")
-
-_TRUE, _FALSE = ("true", "yes", "on", "1"), ("false", "no", "off", "0")
-_FLAGS = re.ASCII | re.IGNORECASE
-"""Only the ASCII digits count as digits."""
-_INTEGER = re.compile(r"[+-]?\d{1,40}", re.ASCII)
+_PLAIN_TIMESTAMP = re.compile(PLAIN_TIMESTAMP.encode()).fullmatch
 _PLAIN_INTEGER = re.compile(rb"-?\d{1,19}").fullmatch
-_FLOAT = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?|[+-]?inf(?:inity)?|nan", _FLAGS)
-_NUMERIC = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d{1,5})?|nan|[+-]?inf(?:inity)?", _FLAGS)
-_BITS = re.compile(r"[01]*")
-_SUB_MICROSECOND = re.compile(r":\d{2}\.\d{6}\d*[1-9]")
-"""This matches a time with sub-microsecond precision."""
 
 
-def decode(value: bytes, oid: int, code: int) -> Any:
+def decode(value: bytes, oid: int, code: int, options: InputOptions = DEFAULT_OPTIONS) -> Any:
     """Decode the bytes of a non-NULL Bind parameter to a value that DuckDB can bind. Raises errors.Error.
 
     `oid` is its type, or 0 if unknown. `code` is 0 for text and 1 for binary.
     """
     if not code and oid in _RANGES and _PLAIN_INTEGER(value):  # This is the most common case.
-        low, high = _RANGES[oid]
-        if low <= (number := int(value)) <= high:
+        number = int(value)
+        if number in _RANGES[oid]:
             return number
+    if not code and oid in (types.TIMESTAMP, types.TIMESTAMPTZ) and (moment := _iso_timestamp(value, oid)):
+        return moment
     known = by_oid(oid)
     if known is None and code:
         raise NotSupportedError(
@@ -68,8 +63,8 @@ def decode(value: bytes, oid: int, code: int) -> Any:
         raise DataError(f"unsupported format code: {code}", sqlstate="22023")
     try:
         if known is not None and known.element:
-            return _to_bindable(_array(value, known.element, code))
-        return _to_bindable(_scalar(value, oid, code))
+            return _to_bindable(_array(value, known.element, code, options))
+        return _to_bindable(_scalar(value, oid, code, options))
     except (ValueError, struct.error, OverflowError) as error:
         if code:
             raise DataError(
@@ -81,34 +76,42 @@ def decode(value: bytes, oid: int, code: int) -> Any:
         raise DataError(f'invalid input syntax for type {_name(oid)}: "{shown}"', sqlstate="22P02") from None
 
 
-def _scalar(value: bytes, oid: int, code: int) -> Any:
+def _iso_timestamp(value: bytes, oid: int) -> datetime | None:
+    """Decode a plain timestamp with Python's much faster parser, or return None."""
+    try:
+        moment = datetime.fromisoformat(value.decode()) if _PLAIN_TIMESTAMP(value) else None
+        if moment is None or moment.tzinfo is None:
+            return moment
+        return moment.astimezone(UTC) if oid == types.TIMESTAMPTZ else moment.replace(tzinfo=None)
+    except (ValueError, OverflowError):
+        return None
+
+
+def _scalar(value: bytes, oid: int, code: int, options: InputOptions) -> Any:
     """Decode a non-array parameter by its type OID and format. A type without a decoder gives a string."""
-    if code:
-        return _BINARY.get(oid, _text)(value)
-    reader = _TEXT.get(oid)
-    text = _text(value)
-    return text if reader is None else reader(text)
+    return _BINARY.get(oid, _text)(value) if code else _parsed(_text(value), oid, options)
 
 
-def _array(value: bytes, element: int, code: int) -> Any:
+def _parsed(text: str, oid: int, options: InputOptions) -> Any:
+    """Parse the text of a non-array value. Raises DataError."""
+    try:
+        return _DATETIMES[oid](text, options) if oid in _DATETIMES else _TEXT.get(oid, str)(text)
+    except (ValueError, OverflowError) as cause:
+        if (reader := input_of(types.duckdb_type(oid) or "")) is None:
+            raise
+        raise reader.error(text, cause) from None
+
+
+def _array(value: bytes, element: int, code: int, options: InputOptions) -> Any:
     """Decode a text or binary array parameter to nested lists of decoded elements."""
-    if code:
-        inner, items = parse_array_binary(value)
-        # An unknown OID is an enum, with text labels.
-        is_enum = element == types.TEXT and by_oid(inner) is None
-        if items and inner != element and not is_enum:
-            raise ValueError(f"unexpected element type OID {inner}")
-    else:
-        items = parse_array_text(value)
-    return _map_nested(items, lambda item: _scalar(item, element, code))
-
-
-def _map_nested(items: list[Any], read: Callable[[bytes], Any]) -> list[Any]:
-    """Return nested lists with `read` applied to every non-NULL element."""
-    return [
-        None if item is None else _map_nested(item, read) if isinstance(item, list) else read(item)
-        for item in items
-    ]
+    if not code:
+        return map_elements(parse_array(_text(value)), lambda item: _parsed(item, element, options))
+    inner, items = parse_array_binary(value)
+    # An unknown OID is an enum, with text labels.
+    is_enum = element == types.TEXT and by_oid(inner) is None
+    if items and inner != element and not is_enum:
+        raise ValueError(f"unexpected element type OID {inner}")
+    return map_elements(items, _BINARY.get(element, _text))
 
 
 @dataclass(frozen=True, slots=True)
@@ -162,15 +165,6 @@ def _depth(items: list[Any]) -> int:
 # Helpers for both formats.
 
 
-def _integer(value: int, oid: int) -> int:
-    """Return `value` if it is in the range of the integer type `oid`. Raises DataError (22003) otherwise."""
-    low, high = _RANGES[oid]
-    if not low <= value <= high:
-        name = _name(oid)
-        raise DataError(f'value "{value}" is out of range for type {name}', sqlstate="22003")
-    return value
-
-
 def _numeric(value: Decimal) -> Decimal | float | _Typed:
     """Convert a numeric to a value that DuckDB can bind. Raises DataError (22003) for too many digits.
 
@@ -196,7 +190,7 @@ def _json(text: str) -> str | _Typed:
 
     Other text is returned unchanged, since it may be a literal in DuckDB's own syntax.
     """
-    if text[:1] not in ("{", "["):
+    if scalars.checked_json(text)[:1] not in ("{", "["):
         return text
     try:
         json.loads(text)
@@ -208,20 +202,24 @@ def _json(text: str) -> str | _Typed:
 def _date(days: int) -> Any:
     """Convert days since 1970 to a date, or to typed DuckDB text if it is out of Python's range."""
     known = temporal.date_of(days)
-    return _Typed(_to_duckdb_era(temporal.date_text(days)), "DATE") if known is None else known
+    return _Typed(temporal.with_duckdb_era(temporal.date_text(days)), "DATE") if known is None else known
 
 
 def _timestamp(micros: int) -> Any:
     """Convert microseconds since 1970 to a naive datetime, or to typed text if out of Python's range."""
     known = temporal.datetime_of(micros)
-    return _Typed(_to_duckdb_era(temporal.timestamp_text(micros)), "TIMESTAMP") if known is None else known
+    return (
+        _Typed(temporal.with_duckdb_era(temporal.timestamp_text(micros)), "TIMESTAMP")
+        if known is None
+        else known
+    )
 
 
 def _timestamptz(micros: int) -> Any:
     """Convert microseconds since 1970 to a UTC datetime, or to typed text if out of Python's range."""
     known = temporal.datetime_of(micros, UTC)
     text = temporal.timestamp_text(micros, "+00")
-    return _Typed(_to_duckdb_era(text), "TIMESTAMP WITH TIME ZONE") if known is None else known
+    return _Typed(temporal.with_duckdb_era(text), "TIMESTAMP WITH TIME ZONE") if known is None else known
 
 
 def _time(micros: int) -> Any:
@@ -243,16 +241,7 @@ def _timetz(micros: int, offset: int) -> Any:
 def _interval(value: temporal.Interval) -> Any:
     """Convert (months, days, microseconds) to DuckDB text typed as INTERVAL."""
     # A Python timedelta would lose the months and change the number of days.
-    months, days, micros = value
-    return _Typed(f"{months} months {days} days {micros} microseconds", "INTERVAL")
-
-
-def _to_duckdb_era(text: str) -> str:
-    """Convert the BC notation of a date or timestamp from PostgreSQL's to DuckDB's."""
-    if not text.endswith(" BC"):
-        return text
-    day, space, clock = text.removesuffix(" BC").partition(" ")
-    return f"{day} (BC){space}{clock}"
+    return _Typed(temporal.duckdb_interval_text(value), "INTERVAL")
 
 
 # Text.
@@ -270,106 +259,17 @@ def _text(value: bytes) -> str:
         ) from None
 
 
-def _text_bool(text: str) -> bool:
-    """Parse a boolean: true, yes, on, 1, their opposites, or a unique prefix. Raises ValueError."""
-    word = text.strip().lower()
-    if word and word not in ("o",):
-        if any(full.startswith(word) for full in _TRUE):
-            return True
-        if any(full.startswith(word) for full in _FALSE):
-            return False
-    raise ValueError
+def _text_timestamptz(text: str, options: InputOptions) -> Any:
+    """Parse a timestamptz parameter to a UTC datetime, or to a naive one for DuckDB to read in the session's zone."""
+    value = parse_timestamp(text, options)
+    return _timestamp(value.local_us) if value.offset_s is None else _timestamptz(value.utc_us)
 
 
-def _text_integer(text: str, oid: int) -> int:
-    """Parse a decimal integer and check the range of its type. Raises ValueError, DataError (22003)."""
-    text = text.strip()
-    if not _INTEGER.fullmatch(text):
-        raise ValueError
-    return _integer(int(text), oid)
-
-
-def _text_float(text: str) -> float:
-    """Parse a float, which may be NaN or infinite. Raises ValueError, or DataError (22003) on overflow."""
-    text = text.strip()
-    if not _FLOAT.fullmatch(text):
-        raise ValueError
-    value = float(text)
-    if math.isinf(value) and "inf" not in text.lower():
-        raise DataError(f'"{text}" is out of range for type double precision', sqlstate="22003")
-    return value
-
-
-def _text_numeric(text: str) -> Decimal | float | _Typed:
-    """Parse the text of a numeric parameter to a value that DuckDB can bind, normally a Decimal."""
-    text = text.strip()
-    if not _NUMERIC.fullmatch(text):
-        raise ValueError
-    return _numeric(Decimal(text))
-
-
-def _text_date(text: str) -> Any:
-    """Parse the text of a date parameter. A timestamp is accepted, and its time is dropped."""
-    days = temporal.parse_date(text)
-    if days is None:
-        found = _require_parsed(temporal.parse_timestamp(text), "date", text)
-        days = found[0] // temporal.DAY_US
-    return _date(days)
-
-
-def _text_timestamp(text: str) -> Any:
-    """Parse a timestamp parameter, ignoring any UTC offset. Sub-microsecond digits make it TIMESTAMP_NS."""
-    if _SUB_MICROSECOND.search(text):
-        return _Typed(text, "TIMESTAMP_NS")
-    # The offset is ignored, as in PostgreSQL.
-    return _timestamp(_require_parsed(temporal.parse_timestamp(text), "timestamp", text)[0])
-
-
-def _text_timestamptz(text: str) -> Any:
-    """Parse a timestamptz parameter to a UTC datetime, or to a naive one if it has no offset."""
-    clock, offset = _require_parsed(temporal.parse_timestamp(text), "timestamp with time zone", text)
-    if offset is None:
-        return _timestamp(clock)  # DuckDB interprets it in the session's time zone.
-    return _timestamptz(clock - offset * temporal.SECOND_US)
-
-
-def _text_time(text: str) -> Any:
-    """Parse a time parameter, ignoring any UTC offset. Sub-microsecond digits make it TIME_NS."""
-    if _SUB_MICROSECOND.search(text):
-        return _Typed(text, "TIME_NS")
-    return _time(_require_parsed(temporal.parse_time(text), "time", text)[0])
-
-
-def _text_timetz(text: str) -> Any:
-    """Parse a timetz parameter. Text without a UTC offset gives a plain time."""
-    micros, offset = _require_parsed(temporal.parse_time(text), "time with time zone", text)
-    return _time(micros) if offset is None else _timetz(micros, offset)
-
-
-def _text_interval(text: str) -> Any:
-    """Parse an interval parameter in PostgreSQL's or ISO 8601 style to a typed DuckDB value."""
-    return _interval(_require_parsed(temporal.parse_interval(text), "interval", text))
-
-
-def _require_parsed(found: _T | None, name: str, text: str) -> _T:
-    """Return the result of a date or time parser, or raise DataError (22007) if it is None."""
-    if found is None:
-        raise DataError(f'invalid input syntax for type {name}: "{text}"', sqlstate="22007")
-    return found
-
-
-def _text_bit(text: str) -> Any:
-    """Parse a string of 0s and 1s to a DuckDB BIT value. Raises ValueError for other characters."""
-    if not _BITS.fullmatch(text):
-        raise ValueError
-    return _bits(text)
-
-
-def _bits(text: str) -> Any:
-    """Tag a string of 0s and 1s as a DuckDB BIT value. Raises DataError (22026) if it is empty."""
-    if not text:
-        raise DataError("empty bit strings are not supported", sqlstate="22026", hint="Use NULL instead.")
-    return _Typed(text, "BIT")
+def _text_timetz(text: str, options: InputOptions) -> Any:
+    """Parse a timetz parameter. Without a zone, it gets the session's current offset."""
+    value = parse_time(text, options)
+    offset_s = parse_time("now", options).offset_s if value.offset_s is None else value.offset_s
+    return _timetz(value.time_us, offset_s or 0)
 
 
 # Binary.
@@ -421,7 +321,7 @@ def _binary_bit(data: bytes) -> Any:
     (count,) = struct.unpack_from("!i", data)
     if count < 0 or len(data) != 4 + (count + 7) // 8:
         raise ValueError("invalid bit string length")
-    return _bits("".join(f"{byte:08b}" for byte in data[4:])[:count])
+    return _Typed(scalars.checked_bits("".join(f"{byte:08b}" for byte in data[4:])[:count]), "BIT")
 
 
 def _binary_jsonb(data: bytes) -> str:
@@ -432,28 +332,29 @@ def _binary_jsonb(data: bytes) -> str:
 
 
 _RANGES = {
-    types.INT2: (-(1 << 15), (1 << 15) - 1),
-    types.INT4: (-(1 << 31), (1 << 31) - 1),
-    types.INT8: (-(1 << 63), (1 << 63) - 1),
-    types.OID: (0, (1 << 32) - 1),
+    types.INT2: range(-(1 << 15), 1 << 15),
+    types.INT4: range(-(1 << 31), 1 << 31),
+    types.INT8: range(-(1 << 63), 1 << 63),
+    types.OID: range(1 << 32),
 }
 
-_TEXT: dict[int, Callable[[str], Any]] = {
-    types.BOOL: _text_bool,
-    types.BYTEA: bytea.read,
-    **{oid: partial(_text_integer, oid=oid) for oid in _RANGES},
-    types.FLOAT4: _text_float,
-    types.FLOAT8: _text_float,
-    types.NUMERIC: _text_numeric,
-    types.DATE: _text_date,
-    types.TIME: _text_time,
-    types.TIMESTAMP: _text_timestamp,
+_DATETIMES: dict[int, Callable[[str, InputOptions], Any]] = {
+    types.DATE: lambda text, options: _date(parse_timestamp(text, options).days),
+    types.TIME: lambda text, options: _time(parse_time(text, options).time_us),
+    types.TIMESTAMP: lambda text, options: _timestamp(parse_timestamp(text, options).local_us),
     types.TIMESTAMPTZ: _text_timestamptz,
-    types.INTERVAL: _text_interval,
     types.TIMETZ: _text_timetz,
-    types.BIT: _text_bit,
-    types.VARBIT: _text_bit,
-    types.UUID: uuid.UUID,
+}
+_TEXT: dict[int, Callable[[str], Any]] = {
+    types.BOOL: scalars.parse_boolean,
+    types.BYTEA: scalars.parse_bytea,
+    **{oid: partial(scalars.parse_integer, valid=valid) for oid, valid in _RANGES.items()},
+    types.FLOAT4: partial(scalars.parse_float, is_single=True),
+    types.FLOAT8: scalars.parse_float,
+    types.NUMERIC: lambda text: _numeric(scalars.parse_numeric(text)),
+    types.INTERVAL: lambda text: _interval(parse_interval(text)),
+    **dict.fromkeys((types.BIT, types.VARBIT), lambda text: _Typed(scalars.parse_bits(text), "BIT")),
+    types.UUID: scalars.parse_uuid,
     types.JSON: _json,
     types.JSONB: _json,
 }

@@ -1,8 +1,8 @@
 """This module encodes single values in PostgreSQL's text and binary formats, one function per type and format.
 
 A value comes from DuckDB's client or from Arrow through `columns.py`. In the latter case dates and times are integers
-and intervals are tuples, as in `temporal.py`. DuckDB's client returns text for values outside Python's range, and that
-text is parsed here.
+and intervals are tuples, as in `engine/postgres/values/temporal.py`. DuckDB's client returns text for values outside
+Python's range, and that text is parsed here.
 
 A value that a format cannot represent raises DataError 22008 or 22003; none is changed silently.
 """
@@ -15,12 +15,14 @@ from collections.abc import Callable
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from functools import partial
-from typing import Any
+from typing import Any, TypeVar
 
 from duckraft.engine.errors import DataError
 from duckraft.engine.postgres.pg_catalog import types
+from duckraft.engine.postgres.values import temporal
+from duckraft.engine.postgres.values.datetimes import parse_time, parse_timestamp
+from duckraft.engine.postgres.values.intervals import parse_interval
 
-from . import temporal
 from .arrays import array_binary
 from .numbers import double_text, float_text, numeric_binary, numeric_text
 
@@ -28,6 +30,7 @@ Encoder = Callable[[Any], bytes]
 
 _POSTGRES_EPOCH_DAYS = 10_957
 _POSTGRES_EPOCH_US = _POSTGRES_EPOCH_DAYS * temporal.DAY_US
+_T = TypeVar("_T")
 _MICROSECOND = timedelta(microseconds=1)
 _oid = struct.Struct("!I").pack
 
@@ -79,16 +82,21 @@ def _numeric_text(value: Any) -> bytes:
     return numeric_text(value).encode()
 
 
+def _parsed(parse: Callable[[str], _T], text: str) -> _T:
+    """Parse DuckDB's text for a date, time or interval. Raises DataError (22008)."""
+    try:
+        return parse(text)
+    except (ValueError, OverflowError):
+        raise DataError(f'"{text}" cannot be represented in PostgreSQL format', sqlstate="22008") from None
+
+
 def _days(value: Any) -> int:
     """Convert a date, given as a number, a `date` or text, to days since 1970. Raises DataError (22008)."""
     if isinstance(value, int):
         return value
     if isinstance(value, date):
         return temporal.days_of(value)
-    days = temporal.parse_date(value)
-    if days is None:
-        raise DataError(f'date "{value}" cannot be represented in PostgreSQL format', sqlstate="22008")
-    return days
+    return _parsed(parse_timestamp, value).days
 
 
 def _micros(value: Any) -> int:
@@ -97,10 +105,7 @@ def _micros(value: Any) -> int:
         return value
     if isinstance(value, datetime):
         return temporal.micros_of(value)
-    found = temporal.parse_timestamp(value)
-    if found is None:
-        raise DataError(f'timestamp "{value}" cannot be represented in PostgreSQL format', sqlstate="22008")
-    return found[0] - (found[1] or 0) * temporal.SECOND_US
+    return _parsed(parse_timestamp, value).truncated().utc_us
 
 
 def _date_text(value: Any) -> bytes:
@@ -142,10 +147,7 @@ def _time_us(value: Any) -> int:
         return value
     if isinstance(value, time):
         return temporal.time_micros(value)
-    found = temporal.parse_time(value)
-    if found is None:
-        raise DataError(f'time "{value}" cannot be represented in PostgreSQL format', sqlstate="22008")
-    return found[0]
+    return _parsed(parse_time, value).truncated().time_us
 
 
 def _time_text(value: Any) -> bytes:
@@ -160,10 +162,8 @@ def _timetz_parts(value: Any) -> tuple[int, int]:
     if isinstance(value, time):
         offset = value.utcoffset() or timedelta()
         return temporal.time_micros(value), int(offset.total_seconds())
-    found = temporal.parse_time(value)
-    if found is None:
-        raise DataError(f'time "{value}" cannot be represented in PostgreSQL format', sqlstate="22008")
-    return found[0], found[1] or 0
+    found = _parsed(parse_time, value)
+    return found.time_us, found.offset_s or 0
 
 
 def _timetz_text(value: Any) -> bytes:
@@ -173,13 +173,10 @@ def _timetz_text(value: Any) -> bytes:
 
 
 def _interval_parts(value: Any) -> temporal.Interval:
-    """Convert a timedelta, text or tuple to (months, days, microseconds). Raises DataError (22007)."""
+    """Convert a timedelta, text or tuple to (months, days, microseconds). Raises DataError (22008)."""
     if isinstance(value, timedelta):
         return 0, value.days, (value - timedelta(days=value.days)) // _MICROSECOND
-    found = temporal.parse_interval(value) if isinstance(value, str) else value
-    if found is None:
-        raise DataError(f'interval "{value}" cannot be represented in PostgreSQL format', sqlstate="22007")
-    months, days, micros = found
+    months, days, micros = _parsed(parse_interval, value) if isinstance(value, str) else value
     return months, days, micros
 
 

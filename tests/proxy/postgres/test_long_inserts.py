@@ -8,6 +8,7 @@ import pytest
 
 from duckraft.engine.parser import value_rows
 from duckraft.engine.postgres import preparation
+from duckraft.engine.postgres.dialect.additions.literals import has_plain_rows
 from duckraft.engine.postgres.long_inserts import LongInsert
 from duckraft.proxy.postgres import backend, messages
 from tests.proxy.postgres.wire_client import Client
@@ -106,3 +107,11 @@ def test_a_column_of_now_has_one_time(client: Client, last: str, count: int) -> 
     assert client.session.execute("SELECT count(made), count(DISTINCT made) FROM u").fetchall() == [
         (count, 1)
     ]
+
+
+def test_a_late_row_is_read_as_in_postgresql(client: Client) -> None:
+    client.say(messages.Query("SET dialect = 'postgresql'; CREATE TABLE u (n text, t timestamp)"))
+    rows = "('1/2/26', '2026-01-01 10:00:00'), " * 300
+    assert has_plain_rows(client.session.context, f"{_INTO}{rows}(NULL, NULL)")
+    client.say(messages.Query(f"{_INTO}{rows}('1/2/26', '2026-01-01 11:00:00 PM')"))
+    assert client.session.execute("SELECT max(n), max(hour(t)) FROM u").fetchall() == [("1/2/26", 23)]

@@ -209,3 +209,19 @@ def test_sql_prepare_follows_ddl_in_an_embedded_session(database: Database) -> N
     ):
         session.execute(sql)
     assert session.execute("EXECUTE p(1)").fetchall() == [(1, 7)]
+
+
+@pytest.mark.quick_cases(2)
+@pytest.mark.parametrize(("kind", "time"), [("timestamp", "23:00:01"), ("timestamp(9)", "23:00:00.9999999")])
+@pytest.mark.parametrize("oid", [0, 25, 1114])
+def test_a_parameter_is_read_for_its_column_whatever_its_declared_type(
+    database: Database, kind: str, time: str, oid: int
+) -> None:
+    with database.session(Identity(protocol="postgres")) as session:
+        client = Client(session)
+        client.say(m.Query(f"SET dialect = 'postgresql'; SET DateStyle = DMY; CREATE TABLE t (w {kind})"))
+        bind = m.Bind("", "", (), (b"2/1/26 11:00:00.9999999 PM",), ())
+        assert STORED in client.say(
+            m.Parse("", "INSERT INTO t VALUES ($1)", (oid,)), bind, m.Execute("", 0), m.Sync()
+        )
+        assert f"D(2026-01-02 {time})" in client.say(m.Query("SELECT w::text FROM t"))

@@ -18,18 +18,21 @@ from ....gateway.services.databases import MAIN
 from ....parser.declared_types import qualify_postgresql_types
 from ....parser.dialect import Dialect
 from ....parser.lexer import first_word, leading
-from ....storage import duck
+from ....parser.value_rows import LONG_INSERT_LENGTH
 from ....types import fold
 from ...pg_catalog.layout import INFORMATION, SCHEMA
+from ...values.options import time_zone_of
 from ..operators.rewriter import with_operators
+from .assignments import with_assignment_casts, with_using
+from .literals import with_normalized_literals, without_plain_rows
 from .missing_types import STORED_AS_TEXT
 from .reserved_words import WORDS
 from .short_rows import with_column_lists
-from .time_offsets import ZONED
 
 _NOTHING: Mapping[str, str] = MappingProxyType({})
 _NEEDS_REWRITE = re.compile(
-    r"pg_|information_schema|::\s*\"?(?:reg|oid|name|char|int2vector|cstring|xid|jsonb|_)|\bas\s+(?:reg|jsonb)|\bbytea\b|\bpublic\b"
+    r"pg_|information_schema|::\s*\"?(?:reg|oid|name|char|int2vector|cstring|xid|jsonb|varbit|_)|\bas\s+(?:reg|jsonb|varbit)"
+    r"|\bbytea\b|\bpublic\b"
     r"|\b(?:version|to_reg\w+|set_config|current_(?:schemas?|setting|database|catalog|user|role)|session_user|format_type"
     r"|quote_\w+|has_\w+_privilege|(?:sh)?obj_description|col_description|inet_\w+|txid_current|getdatabaseencoding"
     r"|lastval|uuid_generate_v4|array_(?:upper|lower|ndims|remove)|(?:statement|clock)_timestamp|to_(?:char|date|timestamp|jsonb)|btrim|(?:en|de)code|aclexplode|oidvectortypes"
@@ -58,6 +61,7 @@ _HINTS = (
     "::",
     "jsonb",
     "bytea",
+    "varbit",
     "regclass",
     "regtype",
     "regproc",
@@ -123,12 +127,20 @@ def translated(
     sql = _rewrite_schema_dependent(context, sql)
     if context.dialect is Dialect.POSTGRESQL:
         sql = with_column_lists(context, sql, partial(translated, context, types=types))
-    sql = with_operators(context, sql, partial(_rewritten, context), types, values)
-    if "\\" in sql or "'{" in sql or ZONED.search(sql) is not None:
-        from .untyped import with_types
+        sql = with_using(context, sql) if verb == "ALTER" else sql
+    translate = partial(_rewritten, context)
+    text = with_operators(context, sql, translate, types, values)
+    if context.dialect is not Dialect.POSTGRESQL or verb == "SELECT":
+        return translate(with_normalized_literals(context, text, sql, translate, types))
 
-        sql = with_types(context, sql, partial(_rewritten, context))
-    return _rewritten(context, sql)
+    def normalized(text: str, written: str) -> str:
+        text = with_normalized_literals(context, text, written, translate, types)
+        return with_assignment_casts(context, text, translate, types)
+
+    short = (
+        without_plain_rows(context, text) if verb == "INSERT" and len(text) >= LONG_INSERT_LENGTH else None
+    )
+    return translate(text if short and normalized(short, short) is short else normalized(text, sql))
 
 
 def depends_on_values(sql: str) -> bool:
@@ -196,7 +208,7 @@ def _rewritten(context: Context, sql: str) -> str:
             backend_pid(context.connections.transactions.session),
             gateway.has_schema,
             gateway.has_macro,
-            partial(_time_zone, context),
+            partial(time_zone_of, context),
             database,
             context.search_path,
             lambda name: any(
@@ -217,12 +229,6 @@ def _rewritten(context: Context, sql: str) -> str:
 def uses_pg_catalog(text: str) -> bool:
     """Return whether a translated statement reads PostgreSQL's catalog or uses its types."""
     return any(word in text for word in _CATALOG_MARKERS)
-
-
-def _time_zone(context: Context) -> str:
-    """Return the session's time zone."""
-    with context.connections.reader(None) as connection:
-        return str(duck.rows(connection, "SELECT system.main.current_setting('TimeZone')")[0][0])
 
 
 def _may_need_rewrite(folded: str) -> bool:

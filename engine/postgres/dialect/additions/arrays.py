@@ -15,7 +15,7 @@ from collections.abc import Iterator
 
 from ....parser.edits import Edit, commas, folded_at, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis
-from ..array_literals import array_items, list_literal
+from ...values.arrays import array_items, list_literal
 from .forms import is_in_from, multi_unnest_edits
 
 _IN_OPERATORS = {

@@ -6,29 +6,27 @@ r"""This module translates PostgreSQL's `bytea` literals and casts into DuckDB's
 Drivers that interpolate parameters send bytes this way. Casts to BLOB keep DuckDB's escapes. Invalid input causes an
 error (22P02), never different bytes.
 
-`untyped.py` handles strings without a cast, and `duckraft.proxy.postgres.values` handles parameters.
+`literals.py` handles strings without a cast, and `duckraft.proxy.postgres.values` handles parameters.
 """
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator
 
 from ....errors import DataError
 from ....parser.edits import Edit, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis
 from ....types import quote_string
-from ..array_literals import list_literal
+from ...values.arrays import list_literal
+from ...values.inputs import normalized
+from ...values.options import DEFAULT_OPTIONS
 from .arrays import items_of
 from .missing_types import is_cast, opening_of, operand_start
-
-_ESCAPE = re.compile(rb"\\(\\|[0-3][0-7]{2})")
-_AS_DUCKDB = {code: f"\\x{code:02X}" for code in range(256) if not 32 <= code < 127 or chr(code) in "\\'"}
 
 _BEFORE = "list_transform(["
 _AFTER = (
     "], lambda the_value: CASE WHEN typeof(the_value) <> 'VARCHAR' THEN CAST(the_value AS BLOB)"
-    " WHEN starts_with(CAST(the_value AS VARCHAR), '\\x')"
+    " WHEN regexp_full_match(CAST(the_value AS VARCHAR), '\\\\x(\\s|[0-9a-fA-F]{2})*')"
     " THEN unhex(regexp_replace(CAST(the_value AS VARCHAR)[3:], '\\s', '', 'g'))"
     " ELSE unhex(array_to_string(list_transform("
     "regexp_extract_all(CAST(the_value AS VARCHAR), '\\\\\\\\|\\\\[0-3][0-7]{2}|(?s:.)'), lambda the_part:"
@@ -41,17 +39,7 @@ _AFTER = (
 """`_BEFORE` and this suffix wrap a value, so that a string is decoded as PostgreSQL's `bytea` input."""
 
 
-def read(text: str) -> bytes:
-    """Decode PostgreSQL's text format for `bytea`. Raises ValueError."""
-    if text.startswith("\\x"):
-        return bytes.fromhex(text[2:])
-    data = text.encode()
-    if b"\\" in _ESCAPE.sub(b"", data):
-        raise ValueError
-    return _ESCAPE.sub(lambda found: b"\\" if found[1] == b"\\" else bytes([int(found[1], 8)]), data)
-
-
-def literal(lexeme: Lexeme, *, is_array: bool) -> Edit | None:
+def _literal(lexeme: Lexeme, *, is_array: bool) -> Edit | None:
     """Return the edit that converts a literal of `bytea` or `bytea[]` to DuckDB's syntax.
 
     Return None if the lexeme has no string value. Raises DataError.
@@ -67,11 +55,10 @@ def literal(lexeme: Lexeme, *, is_array: bool) -> Edit | None:
 def _to_blob_text(text: str, lexeme: Lexeme) -> str:
     """Convert PostgreSQL's text for a `bytea` value to DuckDB's."""
     try:
-        return read(text).decode("latin-1").translate(_AS_DUCKDB)
-    except ValueError:
-        raise DataError(
-            f'invalid input syntax for type bytea: "{text[:40]}"', sqlstate="22P02", position=lexeme.start + 1
-        ) from None
+        return str(normalized(text, "BLOB", DEFAULT_OPTIONS))
+    except DataError as error:
+        error.position = lexeme.start + 1
+        raise
 
 
 def casts(lexemes: list[Lexeme]) -> Iterator[Edit]:
@@ -110,7 +97,7 @@ def _default(lexemes: list[Lexeme], index: int) -> list[Lexeme]:
 def _literals(lexemes: Iterable[Lexeme], *, is_array: bool) -> Iterator[Edit]:
     """Yield an edit for each string among the lexemes that converts its `bytea` escapes to DuckDB's."""
     for lexeme in lexemes:
-        edit = literal(lexeme, is_array=is_array) if lexeme.kind is Kind.STRING else None
+        edit = _literal(lexeme, is_array=is_array) if lexeme.kind is Kind.STRING else None
         if edit is not None:
             yield edit
 

@@ -42,6 +42,7 @@ _TYPES = {
     "anyarray": "VARCHAR[]",
     "inet": "VARCHAR",
     "jsonb": "JSON",
+    "varbit": "BIT",
     "_text": "VARCHAR[]",
     "_oid": "UINTEGER[]",
     "_name": "VARCHAR[]",

@@ -45,9 +45,46 @@ _CLAUSES = frozenset(
 )
 _SETS = frozenset({"UNION", "EXCEPT", "INTERSECT"})
 _OPERATORS = frozenset(
-    {"AND", "OR", "AS", "ASC", "DESC", "NULLS", "BETWEEN", "IN", "IS", "LIKE", "ILIKE", "ON", "USING"}
+    {
+        "AND",
+        "OR",
+        "AS",
+        "ASC",
+        "DESC",
+        "NULLS",
+        "BETWEEN",
+        "IN",
+        "IS",
+        "LIKE",
+        "ILIKE",
+        "ON",
+        "USING",
+        "THEN",
+        "ELSE",
+        "END",
+        "WHEN",
+        "COLLATE",
+        "ISNULL",
+        "NOTNULL",
+        "RETURNING",
+    }
 )
 _AFTER_NAMES = _SYMBOLS | _CLAUSES | _SETS | _OPERATORS | _JOINS | _BEFORE_JOIN | {"CROSS", "NATURAL"}
+_BEFORE_OPERANDS = ((_SYMBOLS | _CLAUSES | _OPERATORS) - {")", "]", "END"}) | {
+    "(",
+    "[",
+    "+",
+    "-",
+    "*",
+    "SELECT",
+    "DISTINCT",
+    "BY",
+    "NOT",
+    "CASE",
+    "COLUMN",
+    "INTO",
+    "OF",
+}
 
 
 def quote_reserved_names(lexemes: list[Lexeme]) -> Iterator[Edit]:
@@ -57,11 +94,8 @@ def quote_reserved_names(lexemes: list[Lexeme]) -> Iterator[Edit]:
     for index in words:
         lexeme = lexemes[index]
         before, follows = text_at(lexemes, index - 1).upper(), text_at(lexemes, index + 1).upper()
-        if (
-            follows not in _AFTER_NAMES
-            or before in (".", ";")
-            or (lexeme.upper == "BY" and before in _BEFORE_BY)
-        ):
+        is_name = follows in _AFTER_NAMES or (lexeme.upper == "AT" and not _is_keyword_at(lexemes, index))
+        if not is_name or before in (".", ";") or (lexeme.upper == "BY" and before in _BEFORE_BY):
             continue
         if follows in _JOINS and (
             text_at(lexemes, index + 2) == "("
@@ -69,6 +103,18 @@ def quote_reserved_names(lexemes: list[Lexeme]) -> Iterator[Edit]:
         ):
             continue  # A function such as left() follows, or this is one of DuckDB's join types.
         yield Edit(lexeme.start, lexeme.end, as_name(lexeme))
+
+
+def _is_keyword_at(lexemes: list[Lexeme], index: int) -> bool:
+    """Return whether an `at` is the keyword of AT TIME ZONE, of time travel, or of a clause such as SPLIT AT."""
+    after = lexemes[index + 1]
+    if after.upper == "TIME":
+        return text_at(lexemes, index + 2).upper() == "ZONE"
+    if after.text == "(":
+        return lexemes[index - 1].upper not in ("AS", "INTO", "TABLE", "WITH")
+    # The keyword never follows an operator, nor a word that an expression follows.
+    before = lexemes[index - 1]
+    return (before.upper or before.text) not in _BEFORE_OPERANDS
 
 
 def as_name(lexeme: Lexeme) -> str:

@@ -14,7 +14,6 @@ from functools import cache
 from ....commands.describe import describe, parameter_count
 from ....errors import ProgrammingError
 from ....executor.context import Context
-from ....gateway.columns import insertable_columns
 from ....parser.brackets import NESTING
 from ....parser.edits import Edit, edited
 from ....parser.insert import parse_insert
@@ -22,10 +21,9 @@ from ....parser.lexer import Kind, read_lexemes, significant
 from ....parser.names import name_at
 from ....parser.reader import Reader
 from ....parser.target import name_of_target
-from ....storage import duck
-from ....types import fold, quote_identifier
+from ....types import quote_identifier
 from ..column_names import select_items
-from .tables import table_named
+from .tables import table_named, writable_columns
 
 _PART = r'(?>"(?:[^"]|"")+"|\w+)'
 _UNLISTED = re.compile(
@@ -98,10 +96,7 @@ def _ends_query(reader: Reader, at: int) -> bool:
 
 def _columns(context: Context, name: tuple[str, ...], count: int) -> list[str]:
     """Return the columns that an INSERT can fill, or none if the table is unknown or `count` values are enough."""
-    if fold(name[-1]) in context.temporaries and name[:-1] in ((), ("temp",), ("pg_temp",)):
-        described = duck.rows(context.connections.gateway, f"DESCRIBE temp.{quote_identifier(name[-1])}")
-        return [row[0] for row in described]
     table = table_named(context, name)
-    if table is None or len(table.columns) <= count:
+    if table is not None and len(table.columns) <= count:
         return []
-    return [one.column.name for one in insertable_columns(context.gateway, table)]
+    return [column.name for column in writable_columns(context, name)]

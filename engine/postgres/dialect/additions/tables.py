@@ -4,9 +4,13 @@ from __future__ import annotations
 
 from ....catalog.model import Sequence, Table
 from ....executor.context import Context
+from ....gateway.columns import insertable_columns
 from ....gateway.home import HOME as HOME_DATABASE
+from ....parser.lexer import Lexeme
+from ....parser.names import name_at
 from ....parser.search_path import MAIN, SearchPath
-from ....types import fold
+from ....storage import duck
+from ....types import Column, fold, quote_identifier
 from ...pg_catalog.contents import PUBLIC_SCHEMA
 
 
@@ -24,6 +28,28 @@ def table_named(context: Context, name: tuple[str, ...]) -> Table | None:
         if table is not None or any(known.key == ("VIEW", schema, last) for known in catalog.definitions):
             return table
     return None
+
+
+def writable_columns(context: Context, name: tuple[str, ...]) -> list[Column]:
+    """Return the columns that a write can fill, also in a temporary table, or none if the table is unknown."""
+    if fold(name[-1]) in context.temporaries and name[:-1] in ((), ("temp",), ("pg_temp",)):
+        described = duck.rows(context.connections.gateway, f"DESCRIBE temp.{quote_identifier(name[-1])}")
+        return [Column(row[0], row[1]) for row in described]
+    table = table_named(context, name)
+    return [] if table is None else [known.column for known in insertable_columns(context.gateway, table)]
+
+
+def column_types(columns: list[Column], names: tuple[str, ...] | None) -> list[str]:
+    """Return the types of the named columns, or of all for None. That of an unknown column is empty."""
+    types = {fold(column.name): column.type for column in columns}
+    return [types.get(fold(name), "") for name in names or types]
+
+
+def altered_type(context: Context, lexemes: list[Lexeme], column: str) -> str:
+    """Return the type of a column of the table in an ALTER TABLE, which is empty if it is unknown."""
+    start = next(at for at in range(2, len(lexemes)) if lexemes[at].upper not in ("IF", "EXISTS", "ONLY"))
+    name = name_at(lexemes, start)
+    return column_types(writable_columns(context, name[0]), (column,))[0] if name else ""
 
 
 def _schemas(context: Context, name: tuple[str, ...]) -> list[str]:

@@ -94,7 +94,8 @@ def edits(sql: str) -> Iterator[Edit]:
     statement = Statement(sql, kind, _RULES)
     if kind is not StatementKind.ADMIN:  # Yield aliases first, so that they follow other closing edits.
         yield from names(statement)
-        yield from quoted(statement)
+        statement.quoted_names = list(quoted(statement))
+    yield from statement.quoted_names
     yield from statement.edits()
 
 

@@ -23,6 +23,8 @@ class Statement:
         self.kind = kind
         self.lexemes: list[Lexeme] = significant(sql)
         self._rules = rules
+        self.quoted_names: list[Edit] = []
+        """These edits quote reserved words. They also apply to the text that a rule copies."""
 
     def edits(self, first: int = 0, last: int | None = None) -> Iterator[Edit]:
         """Apply the translation rules to a range of lexemes and yield their edits, skipping replaced spans."""
@@ -43,7 +45,7 @@ class Statement:
         start, end = self.lexemes[first].start, self.lexemes[last - 1].end
         inner = [
             Edit(edit.start - start, edit.end - start, edit.text, edit.closes)
-            for edit in self.edits(first, last)
+            for edit in (*self.edits(first, last), *self.quoted_names)
             if start <= edit.start and edit.end <= end
         ]
         return edited(self.sql[start:end], inner)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from ....parser.declared_types import NUMERIC
-from ..array_literals import array_items, list_literal
+from ...values.arrays import array_items, list_literal
 from .calls import UNKNOWN, UNTYPED, Call, Family, Operand
 
 
@@ -16,8 +16,11 @@ def as_array(operand: Operand, kind: str) -> Operand:
     kind = re.sub(
         r"^DECIMAL(?:\(\d+,\d\))?(?=\[)", NUMERIC, kind
     )  # The other side's scale would round the elements.
+    written = kind.replace("BLOB", "bytea")
     items = None if operand.literal is None else array_items(operand.literal)
-    return operand.written(f"CAST({operand.sql if items is None else list_literal(items)} AS {kind})", kind)
+    return operand.written(
+        f"CAST({operand.sql if items is None else list_literal(items)} AS {written})", kind
+    )
 
 
 def _array_type(call: Call) -> str:

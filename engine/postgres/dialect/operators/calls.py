@@ -69,6 +69,7 @@ class Operand:
     - `is_simple` means that evaluating it repeatedly is cheap and has no side effects.
     - `extraction` is set for a value that is read from a JSON document.
     - `protected` is the SQL of a modified document before it is printed (`json_text.py`).
+    - `may_be_text` is false if no probe is needed to know that a cast of it reads no text at run time.
     """
 
     sql: str
@@ -81,6 +82,7 @@ class Operand:
     has_parameter: bool = False
     extraction: Extraction | None = None
     protected: str = ""
+    may_be_text: bool = True
 
     @property
     def family(self) -> Family:
@@ -108,7 +110,8 @@ class Call:
     `operator`, `detail` and `clause` are as in `parser.Node`. `with_operands` returns the user's text with other
     operands substituted. `is_postgresql` gives the session's dialect. `is_stored` marks a call in a table or index
     definition, where DuckDB allows no lambda, and `is_write` one in DML. `has_alias` means that a name follows the
-    call.
+    call. `date_order` is that of the session's `DateStyle`. `is_cast_often` means that the statement casts the
+    same operand more than twice.
     """
 
     operator: str
@@ -121,6 +124,8 @@ class Call:
     is_stored: bool
     is_write: bool
     has_alias: bool
+    date_order: str
+    is_cast_often: bool
 
     def let(self, operands: Sequence[Operand], write: Callable[..., str], name: str = "__operands") -> str:
         """Return the expression that `write` builds from the operands' SQL, evaluating each operand once."""

@@ -4,44 +4,21 @@ from __future__ import annotations
 
 import re
 
+from ...values.casts import abbreviation_sql
+from ...values.inputs import TIMESTAMPTZ
+from ...values.intervals import parse_interval
+from ...values.temporal import DAY_US
+from ...values.zones import OFFSETS
 from .calls import UNTYPED, Call, Operand, regexp_replace_sql
 
-_TIMESTAMPTZ = "TIMESTAMP WITH TIME ZONE"
 _ONE_UNIT = re.compile(r"\s*[-+]?\d+\s*[a-zA-Z]*\s*")
-_ABBREVIATIONS = {
-    "UTC": "+0",
-    "GMT": "+0",
-    "UCT": "+0",
-    "Z": "+0",
-    "ZULU": "+0",
-    "WET": "+0",
-    "BST": "+1",
-    "CET": "+1",
-    "CEST": "+2",
-    "MET": "+1",
-    "EET": "+2",
-    "EEST": "+3",
-    "JST": "+9",
-    "AEST": "+10",
-    "EST": "-5",
-    "EDT": "-4",
-    "CST": "-6",
-    "CDT": "-5",
-    "MST": "-7",
-    "MDT": "-6",
-    "PST": "-8",
-    "PDT": "-7",
-    "AST": "-4",
-    "HST": "-10",
-}
-"""These offsets are hours east of UTC. PostgreSQL treats them as fixed, but DuckDB reads some names as regions."""
 _WITHIN_HOUR = "('hour', 'minute', 'second', 'milliseconds', 'microseconds')"
 
 
 def add(call: Call) -> str:
     """Translate date and time `+`: an untyped literal is an interval, and days are added before hours."""
     left, right = (_typed_addend(one, other) for one, other in (call.operands, call.operands[::-1]))
-    if left.type == "INTERVAL" and right.type == _TIMESTAMPTZ:
+    if left.type == "INTERVAL" and right.type == TIMESTAMPTZ:
         return _shifted(call, right, "+", left) or call.with_operands((left, right))
     return _shifted(call, left, "+", right) or call.with_operands((left, right))
 
@@ -67,9 +44,9 @@ def subtract(call: Call) -> str:
         )
     if kinds == {"TIME"}:
         return f"to_microseconds(epoch_us({left.sql}) - epoch_us({right.sql}))"
-    if _TIMESTAMPTZ in kinds and all(kind and kind.startswith(("TIMESTAMP", "DATE")) for kind in kinds):
+    if TIMESTAMPTZ in kinds and all(kind and kind.startswith(("TIMESTAMP", "DATE")) for kind in kinds):
         # Compute the elapsed time. DuckDB subtracts local days, which are not all 24 hours long.
-        return f"(timezone('UTC', {left.cast(_TIMESTAMPTZ).sql}) - timezone('UTC', {right.cast(_TIMESTAMPTZ).sql}))"
+        return f"(timezone('UTC', {left.cast(TIMESTAMPTZ).sql}) - timezone('UTC', {right.cast(TIMESTAMPTZ).sql}))"
     return _shifted(call, left, "-", right) or call.with_operands((left, right))
 
 
@@ -79,7 +56,7 @@ def _shifted(call: Call, timestamp: Operand, sign: str, interval: Operand) -> st
     That is PostgreSQL's order. DuckDB's reverse order differs across DST changes.
     """
     if (
-        timestamp.type != _TIMESTAMPTZ
+        timestamp.type != TIMESTAMPTZ
         or interval.type != "INTERVAL"
         or _ONE_UNIT.fullmatch(interval.literal or "")
     ):
@@ -107,7 +84,7 @@ def at_time_zone(call: Call) -> str:
     """Translate `AT TIME ZONE`, reading the zone as PostgreSQL does and an untyped value as a timestamptz."""
     timestamp, zone = call.operands
     return call.with_operands(
-        (timestamp.cast(_TIMESTAMPTZ) if timestamp.type == UNTYPED else timestamp, _zone(call, zone))
+        (timestamp.cast(TIMESTAMPTZ) if timestamp.type == UNTYPED else timestamp, _zone(call, zone))
     )
 
 
@@ -121,7 +98,54 @@ def truncate(call: Call) -> str | None:
     # Subtracting keeps the offset in the hour that occurs twice.
     is_short = f"lower({{0}}) IN {_WITHIN_HOUR} AND isfinite({{1}})"
     template = f"if({is_short}, {{1}} - ({local} - {truncated}), timezone({{2}}, {truncated}))"
-    return call.let((field.cast("VARCHAR"), timestamp.cast(_TIMESTAMPTZ), _zone(call, zone)), template.format)
+    return call.let((field.cast("VARCHAR"), timestamp.cast(TIMESTAMPTZ), _zone(call, zone)), template.format)
+
+
+def has_date(call: Call) -> bool:
+    """Return whether the second of two operands is a date."""
+    return [operand.type for operand in call.operands[1:]] == ["DATE"]
+
+
+def truncate_date(call: Call) -> str:
+    """Translate `date_trunc` of a date, which gives a timestamptz."""
+    return f"CAST({call.with_operands(call.operands)} AS {TIMESTAMPTZ})"
+
+
+def date_bin(call: Call) -> str:
+    """Translate `date_bin(stride, time, origin)`. Its bins have a fixed length, whatever the time zone does."""
+    stride, time, origin = call.operands
+    kinds = {time.type or "", origin.type or ""}
+    is_local = TIMESTAMPTZ not in kinds and any(kind.startswith("TIMESTAMP") for kind in kinds)
+    kind = "TIMESTAMP" if is_local else TIMESTAMPTZ
+    if (
+        stride.literal is not None
+        and stride.literal[-1:].isalpha()
+        and (width_us := _stride_us(stride.literal))
+    ):
+        width = f"INTERVAL '{width_us} microseconds'"
+    else:
+        refusal = (
+            "error('the stride of date_bin must be greater than zero, and cannot contain months or years')"
+        )
+        is_invalid = "year({0}) <> 0 OR month({0}) <> 0 OR epoch_us({0}) <= 0"
+        width = call.let(
+            [stride.cast("INTERVAL")], f"to_microseconds(if({is_invalid}, {refusal}, epoch_us({{0}})))".format
+        )
+    return f"time_bucket({width}, {time.cast(kind).sql}, {origin.cast(kind).sql})"
+
+
+def _stride_us(text: str) -> int:
+    """Return the length of an interval, or 0 unless it is valid, positive and without months."""
+    try:
+        months, days, micros = parse_interval(text)
+    except (ValueError, OverflowError):
+        return 0
+    return 0 if months else max(days * DAY_US + micros, 0)
+
+
+def timezone(call: Call) -> str:
+    """Translate `timezone(zone, time)`, reading the zone as PostgreSQL does."""
+    return call.with_operands([_zone(call, call.operands[0])])
 
 
 def _zone(call: Call, zone: Operand) -> Operand:
@@ -131,17 +155,19 @@ def _zone(call: Call, zone: Operand) -> Operand:
     """
     if zone.type == "INTERVAL" or "/" in (zone.literal or "") or (zone.literal or "").upper() == "UTC":
         return zone
-    known = " ".join(f"WHEN '{name}' THEN 'GMT{hours}'" for name, hours in _ABBREVIATIONS.items())
+    if fixed := OFFSETS.get((zone.literal or "").lower()):
+        return Operand(f"'GMT{fixed}'", "VARCHAR", literal=f"GMT{fixed}", is_simple=True)
 
     def write(name: str) -> str:
         offset = f"'GMT' || translate({regexp_replace_sql(name, '^[A-Za-z]*', '')}, '+-', '-+')"
+        known = abbreviation_sql(f"lower({name})")
         refusal = (
             f"""error('time zone "' || {name} || '" is not supported: use a name such as Europe/Berlin')"""
         )
         return (
             f"CASE WHEN regexp_full_match({name}, '[A-Za-z]*[-+][0-9][0-9]?(:[0-9][0-9])?') THEN {offset}"
-            f" WHEN length({name}) > 4 THEN {name}"
-            f" WHEN {name} IS NOT NULL THEN CASE upper({name}) {known} ELSE {refusal} END END"
+            f" WHEN {name} IS NOT NULL THEN coalesce('GMT' || nullif({known}, ''),"
+            f" CASE WHEN length({name}) > 4 THEN {name} ELSE {refusal} END) END"
         )
 
     return zone.written(call.let([zone.cast("VARCHAR")], write))

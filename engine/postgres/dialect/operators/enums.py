@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from ....errors import DataError, NotSupportedError
 from ....parser.lexer import significant
-from ..array_literals import array_items
+from ...values.arrays import array_items
 from .arrays import as_array
 from .calls import Call, Family, Operand
 

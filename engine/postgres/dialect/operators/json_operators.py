@@ -15,7 +15,7 @@ from typing import Any
 
 from ....errors import NotSupportedError
 from ....types import quote_string
-from ..array_literals import array_items
+from ...values.arrays import array_items
 from . import json_values
 from .arrays import as_array
 from .calls import UNKNOWN, UNTYPED, Call, Extraction, Family, Operand, bind, string

@@ -26,11 +26,13 @@ from ....lazy import dataclass
 from ....parser.classify import StatementKind, classify
 from ....parser.clauses import parse_create_table
 from ....parser.declared_types import as_duckdb, column_types
+from ....parser.edits import Edit, edited
 from ....parser.explain import parse_explain
 from ....parser.fingerprint import fingerprint
 from ....parser.lexer import significant
 from ....parser.names import name_at
 from ....parser.reader import Reader
+from ....parser.triggers import TriggerParts, parse_trigger
 from ....types import Column, fold, quote_identifier
 from ...pg_catalog.layout import relations
 from .calls import UNTYPED, Family, Operand, family_of
@@ -70,7 +72,7 @@ def run_type_probe(context: Context, sql: str, translate: Callable[[str], str]) 
     try:
         errors = [
             message
-            for message in binder_errors(context, context.to_bind(translate(_as_query(sql))))
+            for message in binder_errors(context, context.to_bind(translate(as_query(sql))))
             if message
         ]
     except QueryCanceledError:
@@ -83,43 +85,69 @@ def run_type_probe(context: Context, sql: str, translate: Callable[[str], str]) 
     )
 
 
-def _as_query(sql: str) -> str:
+def as_query(sql: str) -> str:
     """Return the query or DML inside a statement such as EXPLAIN or COPY, to be bound for finding operand types.
 
-    For table or index DDL, return a SELECT of its type-probing calls over the table's columns.
+    For table or index DDL, return a SELECT of its expressions over the table's columns.
     """
     reader, kind = Reader(sql), classify(sql).kind
     if kind in (StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE):
-        return _as_query(
+        return as_query(
             sql[
                 parse_explain(sql).body_start if kind is StatementKind.EXPLAIN else classify(sql).body_start :
             ]
         )
     if kind is StatementKind.CREATE_TABLE:
-        return parse_create_table(sql).query or f"{_probes(reader)} FROM ({_columns(sql)})"
+        return parse_create_table(sql).query or f"{_expressions(reader)} FROM ({_columns(sql)})"
     if kind in (StatementKind.ALTER, StatementKind.CREATE_INDEX):
         start = (reader.find(0, "TABLE" if kind is StatementKind.ALTER else "ON") or 0) + 1
         while reader.word(start) in ("IF", "EXISTS", "ONLY"):
             start += 1
         name, _ = name_at(reader.lexemes, start) or ((), 0)
         added = f", ({_columns(sql)})" if reader.find(0, "ADD") else ""
-        return f"{_probes(reader)} FROM {'.'.join(map(quote_identifier, name))}{added}"
+        return f"{_expressions(reader)} FROM {'.'.join(map(quote_identifier, name))}{added}"
+    if (trigger := parse_trigger(sql)) is not None:
+        return _trigger_body(trigger)
     body = None
     if kind is StatementKind.COPY_TO:
         body = reader.piece(2, reader.closing(1) or 0)
+    elif kind is StatementKind.MATERIALIZED:
+        end = reader.find(reader.end - 3, "WITH") if reader.word(reader.end - 1) == "DATA" else None
+        body = reader.piece((reader.find(0, "AS") or reader.end) + 1, end or reader.end)
     elif kind in (StatementKind.CREATE_DEFINITION, StatementKind.PREPARED):
         body = reader.piece((reader.find(0, "AS") or reader.end) + 1, reader.end)
     return sql if body is None else body.text
 
 
-def _probes(reader: Reader) -> str:
-    """Return a SELECT, without FROM, of the calls inserted into a DDL statement to make DuckDB report operand types."""
+def _trigger_body(trigger: TriggerParts) -> str:
+    """Return a trigger's body with its table in place of the transition tables, and of the rows NEW and OLD."""
+    rows = f"FROM {'.'.join(map(quote_identifier, trigger.table))}"
+    body = trigger.body_with_transition_tables(rows, rows)
+    lexemes = significant(body) if trigger.for_each_row else []
+    return edited(
+        body,
+        (
+            Edit(row.start, column.end, f"(SELECT {column.text} {rows})")
+            for row, dot, column in zip(lexemes, lexemes[1:], lexemes[2:], strict=False)
+            if row.upper in ("NEW", "OLD") and dot.text == "."
+        ),
+    )
+
+
+def _expressions(reader: Reader) -> str:
+    """Return a SELECT, without FROM, of the probes in a DDL statement, or else of its conditions and formulas."""
     starts = [
         at
         for at in range(reader.end - 4)
         if reader.lexemes[at + 4].text.startswith(_FIELD) and reader.lexemes[at].text == _FUNCTION
     ]
-    calls = (reader.piece(at, (reader.closing(at + 1) or at) + 1) for at in starts)
+    spans = [(at, (reader.closing(at + 1) or at) + 1) for at in starts] or [
+        (at + 1, (reader.closing(at + 1) or at) + 1)
+        for at in range(reader.end)
+        if reader.word(at) in ("CHECK", "AS", "DEFAULT") and reader.symbol(at + 1) == "("
+    ]
+    tail = None if spans else reader.find(0, "WHERE") or reader.find(0, "USING", "DEFAULT")
+    calls = (reader.piece(*span) for span in (spans if tail is None else [(tail + 1, reader.end)]))
     return f"SELECT {', '.join(call.text for call in calls if call is not None)}"
 
 
@@ -143,6 +171,9 @@ class Shape:
     remember: Callable[[Shape], None]
     types: dict[str, str] = field(default_factory=dict)
     is_plain: bool = False
+    may_assign_text: bool = True
+    targets: dict[int | str, frozenset[str]] = field(default_factory=dict)
+    """These are the types to which strings are cast, by their position among the strings or their parameter name."""
 
     def keep(self, *, is_plain: bool) -> None:
         """Cache these operand types for all statements that differ only in their literals.
@@ -250,6 +281,7 @@ class Names:
             min(declared) if len(declared) == 1 else "",
             any(key for _, key in found),
             is_simple=True,
+            may_be_text=not kinds or any(kind.startswith("VARCHAR") for kind in kinds),
         )
 
     @cached_property

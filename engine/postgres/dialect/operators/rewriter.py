@@ -7,10 +7,11 @@ dialect translation is applied to the result.
 from __future__ import annotations
 
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
-from functools import partial
+from functools import cached_property, partial
+from itertools import pairwise
 
 from .... import interruption
 from ....errors import ProgrammingError
@@ -19,15 +20,16 @@ from ....parser.classify import ROW_WRITES, StatementKind, classify
 from ....parser.dialect import Dialect
 from ....parser.lexer import Kind, significant
 from ....types import fold
+from ...values.casts import type_named
 from ..column_names import implicit_aliases
 from .calls import UNKNOWN, UNTYPED, Call, Operand
 from .json_operators import unformatted
 from .operand_types import Names, Shape, probe, run_type_probe, shape_of
-from .parser import Expressions, Node
-from .rules import RULES, Rule
+from .parser import COMPARISONS, Expressions, Node
+from .rules import IN_INCREMENTAL_VIEWS, RULES, Rule
 
 _ADDITIONS = re.compile(
-    r"@>|<@|#[->]|\?|jsonb|json_(?:each|build|agg|object_agg)|to_char|date_trunc", re.IGNORECASE
+    r"@>|<@|#[->]|\?|jsonb|json_(?:each|build|agg|object_agg)|to_char|date_trunc|date_bin", re.IGNORECASE
 )
 """In DuckDB's dialect, a statement that does not match this pattern needs no rule."""
 _KINDS = ROW_WRITES | {
@@ -41,6 +43,7 @@ _KINDS = ROW_WRITES | {
     StatementKind.ALTER,
     StatementKind.PREPARED,
     StatementKind.COPY_TO,
+    StatementKind.MATERIALIZED,
 }
 _CAST_TYPES = {
     "JSON": ("JSON", "json"),
@@ -53,6 +56,24 @@ _CAST_TYPES = {
 _MAX_PROBED_CHARS = 5_000_000
 """Probing binds at most this many characters per statement, which takes about ten seconds."""
 _RETURNS_JSON = re.compile(r"(?:json_\w+|\w*to_json)\(\)")
+_NEVER_TEXT = COMPARISONS | {
+    *(
+        "SIGN",
+        "+",
+        "-",
+        "*",
+        "/",
+        "%",
+        "AT TIME ZONE",
+        "count()",
+        "sum()",
+        "avg()",
+        "round()",
+        "floor()",
+        "ceil()",
+    ),
+    *("now()", "extract()", "date_part()", "date_trunc()", "length()"),
+}
 _REPEATABLE = frozenset({"()", "SIGN", "CAST", "LITERAL", "ARRAY", "+", "-", "*"})
 
 
@@ -121,6 +142,17 @@ def _find_types(
     return True
 
 
+def _may_be_text(node: Node, operands: Sequence[Operand]) -> bool:
+    """Return whether an expression may compute text or a list of texts, judging by its syntax."""
+    if node.operator in ("CAST", "LITERAL"):
+        return (type_named(node.detail) or "VARCHAR").startswith("VARCHAR")
+    if node.operator == "ARRAY":
+        return any(
+            item.may_be_text and item.type in (None, "VARCHAR") and not item.is_untyped for item in operands
+        )
+    return node.operator not in _NEVER_TEXT
+
+
 class _Statement:
     """This class translates a statement using the types that its shape has so far.
 
@@ -141,8 +173,10 @@ class _Statement:
         self._values = values
         self.names = Names(context, expressions)
         self._is_postgresql = context.dialect is Dialect.POSTGRESQL
+        self._date_order = context.date_order()
         self._has_macro = context.gateway.has_macro
         self._is_stored = expressions.defines_table
+        self._is_incremental_view = ("INCREMENTAL", "MATERIALIZED") in pairwise(expressions.words[:5])
         marks = sorted(
             node.first
             for node in expressions.nodes
@@ -266,6 +300,7 @@ class _Statement:
             and node.operands == node.children
             and all(one.is_simple for one in operands),
             has_parameter=any(self._done[one].has_parameter for one in node.children),
+            may_be_text=_may_be_text(node, operands),
         )
         match node.operator, operands:
             case "()", [inner]:
@@ -319,6 +354,8 @@ class _Statement:
             self._is_stored,
             expressions.word(0) in ("INSERT", "UPDATE", "DELETE", "MERGE"),
             expressions.has_alias(node),
+            self._date_order,
+            node.operator == "CAST" and operands[0].type != UNTYPED and self._is_cast_often(node.operands[0]),
         )
         rules = [rule for rule in RULES[node.operator] if self._may_apply(rule, call)]
         if any(rule.families or rule.needs_types for rule in rules):
@@ -332,16 +369,32 @@ class _Statement:
                 self.probed += to_probe
                 return probe(enumerate(to_probe.values(), start=len(self.probed) - len(to_probe)))
         for rule in rules:
-            if not rule.families or any(one.family in rule.families for one in call.operands):
+            if rule.matches(call):
                 self.has_rules = True
                 if (result := rule.rewrite(call)) is not None:
                     return result
         return None
 
+    def _is_cast_often(self, operand: Node) -> bool:
+        """Return whether an expression is cast more than twice, and always with the same qualifiers."""
+        spellings = self._cast_operands[self._unqualified(operand)]
+        return len(spellings) == 1 and spellings.total() > 2
+
+    @cached_property
+    def _cast_operands(self) -> dict[tuple[str, ...], Counter[tuple[str, ...]]]:
+        """Count the spellings of each expression that is cast."""
+        found: dict[tuple[str, ...], Counter[tuple[str, ...]]] = defaultdict(Counter)
+        for node in self._expressions.nodes:
+            if node.operator == "CAST" and node.operands[0].operator != "VALUE":
+                found[self._unqualified(node.operands[0])][self._words(node.operands[0])] += 1
+        return found
+
     def _may_apply(self, rule: Rule, call: Call) -> bool:
         """Return whether a rule could match a call, judging by the dialect, its condition and the types known so
         far."""
         if not (self._is_postgresql or rule.is_addition) or not rule.when(call):
+            return False
+        if self._is_incremental_view and rule.rewrite not in IN_INCREMENTAL_VIEWS:
             return False
         is_seen = any(one.family in rule.families for one in call.operands)
         is_open = any(one.type is None for one in call.operands)

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 
 from ....lazy import dataclass
-from . import arrays, datetimes, enums, json_conversion, json_operators, number_formats, texts
+from . import arrays, datetimes, enums, json_conversion, json_operators, number_formats, text_casts, texts
 from .calls import UNTYPED, Call, Family, Operand, Rewrite
 from .parser import COMPARISONS
 
@@ -26,6 +26,12 @@ class Rule:
     when: Callable[[Call], bool] = lambda _: True
     needs_types: bool = False
     is_addition: bool = False
+    when_typed: Callable[[Call], bool] = lambda _: True
+
+    def matches(self, call: Call) -> bool:
+        """Return whether the rule applies to a call whose operand types are known."""
+        has_family = not self.families or any(operand.family in self.families for operand in call.operands)
+        return has_family and self.when_typed(call)
 
 
 def _compare_rows(call: Call) -> str:
@@ -166,6 +172,9 @@ _RULES = (
     Rule(("-",), json_operators.delete, _JSON),
     Rule(("[]",), json_operators.subscript, _JSON, lambda call: not call.is_stored),
     Rule(("CAST",), texts.cast, when=lambda call: texts.is_cast_to_text(call.detail), needs_types=True),
+    Rule(
+        ("CAST",), text_casts.cast, when=text_casts.may_apply, needs_types=True, when_typed=text_casts.applies
+    ),
     Rule(("CAST",), _cast_extracted, when=_has_extraction),
     Rule(("json_typeof()", "jsonb_typeof()"), _unformatted, when=_has_extraction),
     Rule(("||",), arrays.concatenate, _ARRAY),
@@ -184,6 +193,19 @@ _RULES = (
     Rule(("+", "-", "*", "/"), _cast_numeric_parameter, (Family.NUMERIC,), _writes_untyped_parameter),
     Rule(("AT TIME ZONE",), datetimes.at_time_zone),
     Rule(("date_trunc()",), datetimes.truncate, when=lambda call: len(call.operands) == 3, is_addition=True),
+    Rule(("date_trunc()",), datetimes.truncate_date, _DATETIME, when_typed=datetimes.has_date),
+    Rule(
+        ("date_bin()",),
+        datetimes.date_bin,
+        when=lambda call: len(call.operands) == 3,
+        needs_types=True,
+        is_addition=True,
+    ),
+    Rule(
+        ("timezone()",),
+        datetimes.timezone,
+        when=lambda call: len(call.operands) == 2 and call.operands[0].type == UNTYPED,
+    ),
     Rule(("to_char()",), number_formats.to_char, is_addition=True),
     Rule(_COMPARING, texts.compare_padded, (Family.CHAR,), _is_declared("bpchar")),
     Rule(_EQUALITIES, texts.compare_extracted, when=_has_extraction),
@@ -191,6 +213,8 @@ _RULES = (
     Rule(("LIKE", "ILIKE", "~~", "~~*", "!~~", "!~~*"), texts.match, (Family.CHAR,)),
     Rule(("length()", "char_length()"), texts.length, (Family.BYTEA, Family.CHAR)),
 )
+IN_INCREMENTAL_VIEWS = (text_casts.cast, datetimes.truncate_date, datetimes.date_bin)
+"""Only these rewrites apply in an incremental view. Others call functions that such a view cannot use."""
 RULES: dict[str, list[Rule]] = defaultdict(list)
 """This maps each operator to its rules. The first rule that returns a result wins."""
 for _rule in _RULES:

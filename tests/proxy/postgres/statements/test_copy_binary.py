@@ -74,4 +74,4 @@ def test_every_type_comes_and_goes_as_postgresql_has_it(
 
 def test_an_empty_bit_string_is_refused_since_duckdb_has_none(client: Client) -> None:
     client.run("CREATE TABLE t (v BIT)")
-    assert client.copy_error("COPY t FROM STDIN", b"101\n\n").sqlstate == "22P02"
+    assert client.copy_error("COPY t FROM STDIN", b"101\n\n").sqlstate == "22026"

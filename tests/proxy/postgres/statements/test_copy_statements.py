@@ -424,3 +424,20 @@ def test_an_array_may_have_explicit_bounds(client: Client) -> None:
     client.run("CREATE TABLE bounded (a INTEGER[])")
     client.copy_in("COPY bounded FROM STDIN", b"[1:2]={1,2}\n[1,2]\n")
     assert client.rows("FROM bounded") == [([1, 2],)] * 2
+
+
+@pytest.mark.parametrize("count", [1, 300])
+def test_the_sessions_zone_and_date_style_apply_to_any_number_of_rows(client: Client, count: int) -> None:
+    client.run("CREATE TABLE visits (id int PRIMARY KEY, t timestamptz)")
+    for setting in ("TimeZone = 'Asia/Tokyo'", "DateStyle = DMY", "DateStyle = ISO"):
+        client.run(f"SET {setting}")
+    client.copy_in("COPY visits FROM STDIN", b"".join(b"%d\t1/7/26 1:00 PM\n" % key for key in range(count)))
+    assert client.value("SELECT DISTINCT t::text FROM visits") == "2026-07-01 13:00:00+09"
+
+
+@pytest.mark.parametrize("kind", ["", "TEMP"])
+def test_where_sees_the_defaults_that_are_stored(client: Client, kind: str) -> None:
+    client.run(f"CREATE {kind} SEQUENCE gusts")
+    client.run(f"CREATE {kind} TABLE air (id int, wind int DEFAULT nextval('gusts'), rain int)")
+    assert client.copy_in("COPY air (id) FROM STDIN WHERE air.wind = 2 AND rain IS NULL", b"7\n8\n9\n") == 1
+    assert client.rows("SELECT id, wind FROM air") == [(8, 2)]

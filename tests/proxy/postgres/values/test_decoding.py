@@ -101,9 +101,9 @@ def test_intervals_keep_their_months_and_days(text: str, shown: str) -> None:
         (types.NUMERIC, 0, b"abc", "22P02"),
         (types.BYTEA, 0, rb"\xabc", "22P02"),
         (types.BYTEA, 0, rb"\9", "22P02"),
-        (types.DATE, 0, b"2020-02-30", "22P02"),
-        (types.DATE, 0, b"yesterday", "22007"),
-        (types.TIME, 0, b"24:00:01", "22P02"),
+        (types.DATE, 0, b"2020-02-30", "22008"),
+        (types.DATE, 0, b"soon", "22007"),
+        (types.TIME, 0, b"24:00:01", "22008"),
         (types.INTERVAL, 0, b"1 fortnight", "22007"),
         (types.UUID, 0, b"1234", "22P02"),
         (types.TEXT, 0, b"\xff", "22021"),
@@ -165,4 +165,4 @@ def test_no_bytes_do_more_than_fail(data: bytes, oid: int, code: int) -> None:
         decode(data, oid, code)
     except Error as error:
         sqlstate = error.sqlstate
-    assert sqlstate in {None, "22P02", "22P03", "22003", "22007", "22021", "22026"}
+    assert sqlstate in {None, "22P02", "22P03", "22003", "22007", "22008", "22009", "22015", "22021", "22026"}

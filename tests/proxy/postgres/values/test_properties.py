@@ -14,13 +14,16 @@ from hypothesis import given
 from hypothesis import strategies as some
 
 from duckraft.engine.postgres.pg_catalog import types
+from duckraft.engine.postgres.values import temporal
+from duckraft.engine.postgres.values.arrays import map_elements, parse_array
+from duckraft.engine.postgres.values.datetimes import parse_time, parse_timestamp
+from duckraft.engine.postgres.values.intervals import parse_interval
 from duckraft.engine.types import Column
-from duckraft.proxy.postgres.values import RowEncoder, decode, temporal
+from duckraft.proxy.postgres.values import RowEncoder, decode
 from duckraft.proxy.postgres.values.arrays import (
     array_binary,
     array_text,
     parse_array_binary,
-    parse_array_text,
 )
 from duckraft.proxy.postgres.values.numbers import (
     double_text,
@@ -37,19 +40,18 @@ _FLOATS = some.floats(width=32, allow_nan=False)
 
 @given(_DAYS)
 def test_dates(days: int) -> None:
-    assert temporal.parse_date(temporal.date_text(days)) == days
+    assert parse_timestamp(temporal.date_text(days)).days == days
 
 
 @given(_MICROS)
 def test_timestamps(micros: int) -> None:
-    assert temporal.parse_timestamp(temporal.timestamp_text(micros)) == (micros, None)
+    assert parse_timestamp(temporal.timestamp_text(micros)).local_us == micros
 
 
 @given(_MICROS, some.integers(-15 * 3600, 15 * 3600))
 def test_timestamps_with_time_zone(micros: int, offset: int) -> None:
-    found = temporal.parse_timestamp(temporal.timestamptz_text(micros, timezone(timedelta(seconds=offset))))
-    assert found is not None
-    assert found[0] - (found[1] or 0) * temporal.SECOND_US == micros
+    found = parse_timestamp(temporal.timestamptz_text(micros, timezone(timedelta(seconds=offset))))
+    assert found.utc_us == micros
 
 
 @given(some.datetimes(), some.integers(-840, 840))
@@ -67,12 +69,12 @@ def test_a_timestamp_of_python_has_the_text_of_its_number(moment: datetime, minu
 
 @given(some.integers(0, temporal.DAY_US))
 def test_times(micros: int) -> None:
-    assert temporal.parse_time(temporal.time_text(micros)) == (micros, None)
+    assert parse_time(temporal.time_text(micros)).time_us == micros
 
 
 @given(some.tuples(some.integers(-200_000, 200_000), some.integers(-(1 << 31), (1 << 31) - 1), _MICROS))
 def test_intervals(interval: temporal.Interval) -> None:
-    assert temporal.parse_interval(temporal.interval_text(interval)) == interval
+    assert parse_interval(temporal.interval_text(interval)) == interval
 
 
 @given(some.floats(allow_nan=False))
@@ -133,7 +135,8 @@ def _rectangular(item: Any) -> Any:
 )
 def test_arrays(found: tuple[int, list[Any]]) -> None:
     dimensions, value = found
-    assert parse_array_text(array_text(value, bytes, dimensions)) == value
+    parsed = parse_array(array_text(value, bytes, dimensions).decode("latin-1"))
+    assert map_elements(parsed, lambda item: item.encode("latin-1")) == value
     assert parse_array_binary(array_binary(value, bytes, 17, dimensions)) == (17, value)
 
 

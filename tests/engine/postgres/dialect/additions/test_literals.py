@@ -2,11 +2,13 @@ r"""A text without a cast is read as what its place asks for, such as `'\x4142'`
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
+
 import pytest
 
 from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.postgres.dialect.additions import translated
-from duckraft.engine.postgres.dialect.additions.untyped import complex_parameter_types
+from duckraft.engine.postgres.dialect.additions.parameters import complex_parameter_types
 from tests.engine.postgres.pg_catalog.support import Asking
 
 pytestmark = pytest.mark.sql("embedded", "distributed")
@@ -90,3 +92,33 @@ def test_a_default_that_is_set_later_is_read_as_its_column_asks(photos: Asking) 
     assert photos("SELECT raw, tags FROM photos") == [(b"AB", [])]
     defaults = "SELECT column_default FROM information_schema.columns WHERE column_name = 'tags'"
     assert ("'{}'::text[]",) in photos(defaults)
+
+
+_TEXT = "2026-01-02 03:04:05.678 +01:00"
+_TIME = datetime(2026, 1, 2, 2, 4, 5, 678_000, tzinfo=UTC)
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        f"INSERT INTO events VALUES (coalesce(NULL, 1), '{_TEXT}', '{_TEXT}'), (2, NULL, NULL)",
+        f"INSERT INTO events (note, happened) SELECT '{_TEXT}', '{_TEXT}'",
+    ],
+)
+def test_a_time_may_have_a_blank_before_its_offset(empty: Asking, sql: str) -> None:
+    empty("CREATE TABLE events (id INTEGER, happened TIMESTAMPTZ, note VARCHAR)")
+    empty(sql)
+    query = f"SELECT happened, note FROM events WHERE happened = '{_TEXT}' AND note = '{_TEXT}'"
+    assert empty(query) == [(_TIME, _TEXT)]
+
+
+def test_casts_take_such_times(empty: Asking) -> None:
+    assert empty(f"SELECT '{_TEXT}'::timestamptz, timestamptz '2026-01-02 02:04:05.678 Z'") == [
+        (_TIME, _TIME)
+    ]
+
+
+def test_a_writing_cte_keeps_the_bytes(photos: Asking) -> None:
+    photos("INSERT INTO photos (id) VALUES (1)")
+    photos(r"WITH changed AS (UPDATE photos SET raw = '\x00ff' RETURNING id) SELECT * FROM changed")
+    assert photos(r"SELECT raw, raw || '\x4142' FROM photos") == [(b"\0\xff", b"\0\xffAB")]

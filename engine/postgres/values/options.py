@@ -1,0 +1,41 @@
+"""`InputOptions` carries the session state on which the meaning of a text depends."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING, NamedTuple
+
+from ...parser.dialect import Dialect
+from ...storage import duck
+
+if TYPE_CHECKING:
+    from ...executor.context import Context
+
+
+class InputOptions(NamedTuple):
+    """These options come from a session. They are functions because few texts need them.
+
+    `date_order` returns MDY, DMY or YMD, and `time_zone` the zone of `now` and `today`. `limits_dates` returns whether
+    to reject the dates that only DuckDB can store.
+    """
+
+    date_order: Callable[[], str] = lambda: "MDY"
+    time_zone: Callable[[], str] = lambda: "UTC"
+    limits_dates: Callable[[], bool] = lambda: False
+
+
+DEFAULT_OPTIONS = InputOptions()
+
+
+def options_of(context: Context) -> InputOptions:
+    """Return options that follow a session's settings."""
+    return InputOptions(
+        context.date_order, partial(time_zone_of, context), lambda: context.dialect is Dialect.POSTGRESQL
+    )
+
+
+def time_zone_of(context: Context) -> str:
+    """Return the session's time zone."""
+    with context.connections.reader(None) as connection:
+        return str(duck.rows(connection, "SELECT system.main.current_setting('TimeZone')")[0][0])

@@ -1,0 +1,20 @@
+"""No text is read as another value than in a real PostgreSQL. `python -m tests.values` tries all spellings."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from .comparison import SESSIONS, WAYS, Report, compare, servers
+from .spellings import spellings
+
+
+@pytest.mark.slow
+def test_a_sample_of_the_spellings_differs_nowhere() -> None:
+    report = Report()
+    with servers() as connections:
+        for session in SESSIONS:
+            compare(connections, random.sample(spellings(seed=1, composed=150), 10), session, report)
+    assert report.details["different"] == {}
+    assert all(report.counts[way, "equal"] for way in WAYS)
