@@ -26,6 +26,7 @@ from .. import interruption
 from ..errors import Error
 from .dependents import with_dependents
 from .model import Catalog
+from .rows_version import with_rows_versions
 from .standby import standby_write_error
 from .store import CatalogStore, MemoryCatalogStore
 
@@ -137,4 +138,5 @@ class Catalogs:
         The result also passes through the hook that `watched` has installed, if any.
         """
         following = with_dependents(catalog, self.active_rules, CREATOR_ROLE.get())
+        following = with_rows_versions(following, self.active_rules)
         return following if self._watch is None else self._watch(following)

@@ -60,6 +60,7 @@ _SPARSE: dict[type, tuple[str, ...]] = {
         "indexes",
         "has_bare_shards",
         "sort_key",
+        "same_rows",
     ),
 }
 """These fields are omitted while they are empty, so that the file stays in an earlier format."""

@@ -145,6 +145,8 @@ class Table:
     has_bare_shards: bool = False
     """Bare shards have no DuckDB keys or indexes, and never get any. Tables of earlier releases may have some."""
     sort_key: SortKey = ()
+    same_rows: tuple[int, ...] = field(default=(), compare=False)
+    """Between these two versions, DDL has changed nothing that incremental views read (`rows_version.py`)."""
     encoded: dict[object, bytes] = field(default_factory=dict, init=False, repr=False, compare=False)
     """This caches the table's JSON by encoder, because each DDL statement saves all tables."""
 
@@ -152,6 +154,11 @@ class Table:
     def key(self) -> tuple[str, str]:
         """Return the catalog key, which is the lowercase (schema, name)."""
         return (fold(self.schema), fold(self.name))
+
+    @property
+    def rows_version(self) -> int:
+        """Return the version since which the table's delta tables have seen every change to their columns."""
+        return self.same_rows[0] if self.same_rows[1:] == (self.version,) else self.version
 
     @property
     def is_reference(self) -> bool:

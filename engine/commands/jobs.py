@@ -296,8 +296,8 @@ class _Worker:
         gateway, catalog = self._gateway, self._gateway.catalog
         if catalog.standby is not None:
             return None
-        if catalog.uncommitted is not None:
-            reason = f"uncommitted DDL of {catalog.uncommitted.transaction}"
+        if (ddl := catalog.uncommitted) is not None or key in gateway.job_board.refreshing:
+            reason = "a client's refresh" if ddl is None else f"uncommitted DDL of {ddl.transaction}"
             self._statuses[key] = replace(self._statuses[key], waits_for=reason)
             return None
         obsolete = [] if options.is_incremental else maintenance.obsolete_tables(gateway)

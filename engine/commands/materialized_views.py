@@ -179,7 +179,11 @@ def _maintain(context: Context, key: Key, *, is_at_primary: bool) -> None:
     with closing(session), interruption.wake_on_cancel(session.cancel):
         if (timeout_s := context.connections.transactions.lock_timeout_s) is not None:
             session.execute(f"SET lock_timeout = '{round(timeout_s * 1000)}ms'")
-        maintain(gateway, session, key)
+        gateway.job_board.refreshing.append(key)
+        try:
+            maintain(gateway, session, key)
+        finally:
+            gateway.job_board.refreshing.remove(key)
 
 
 def _check_reads_all_rows(context: Context, key: Key) -> None:

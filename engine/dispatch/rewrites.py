@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 from functools import partial
 
+from ..catalog.rows_version import running_ddl
 from ..executor import derived_tables
 from ..executor.context import Context, Handler
 from ..executor.queries import fragments
@@ -98,6 +99,8 @@ def rewrite(proceed: Handler, context: Context, statement: Statement, parameters
 
         if (result := replace_online(context, statement)) is not None:
             return result
+    if catalog.options and statement.verb in ("CREATE", "ALTER", "DROP", "COMMENT"):
+        proceed = running_ddl(statement)(proceed)
     result = proceed(context, statement, parameters)
     derived_tables.warn_of_stale_tables(context, statement, catalog)
     return result

@@ -99,7 +99,8 @@ def _relation_scope(context: Context, statement: Statement, name: Name) -> DdlSc
     ):
         frozen |= read_by(context, text).read  # Its query runs outside the snapshot, and takes no row locks.
     # Creating or dropping a delta table changes what the writers of another table capture.
-    for delta in [name for schema, name in changed if schema == capture.SCHEMA]:
+    affected = [key for key in changed if not drops_tables or gateway.catalog.listed_table(*key)]
+    for delta in [name for schema, name in affected if schema == capture.SCHEMA]:
         frozen |= {
             table.key for table in gateway.catalog.listed_tables() if capture.is_delta_of(delta, table.key)
         }

@@ -54,9 +54,9 @@ def _compact(gateway: Gateway, session: PrimarySession, storage: CoreStorage) ->
         return 0
     _apply_settings(gateway, session, storage)
     try:
-        return _fold(session, storage, storage.state, is_whole=False)
+        return _fold(gateway, session, storage, storage.state, is_whole=False)
     except DataError:  # An expression may fail for a row that is gone.
-        return _fold(session, storage, storage.state, is_whole=True)
+        return _fold(gateway, session, storage, storage.state, is_whole=True)
 
 
 def obsolete_tables(gateway: Gateway) -> list[Table]:
@@ -67,7 +67,9 @@ def obsolete_tables(gateway: Gateway) -> list[Table]:
     catalog, needed = gateway.catalog, set[str]()
     for view in gateway.shared(IncrementalViews).all().values():
         for storage in view.cores:
-            needed.update(storage.deltas.values(), [storage.state, storage.unfinished])
+            needed.update(
+                storage.deltas.values(), [storage.unfinished if storage.version is None else storage.state]
+            )
     is_settled = gateway.catalog.version == catalog.version and catalog.uncommitted is None
     return [table for table in stored_tables(catalog) if is_settled and table.name not in needed]
 
@@ -128,7 +130,7 @@ def _build(gateway: Gateway, session: PrimarySession, key: Key, slot: str) -> in
     largest = max(tables, key=lambda table: (table.is_distributed, not table.is_reference))
     columns = _column_definitions([Column("id", "BIGINT"), *storage.core.columns])
     _create(gateway, session, storage.unfinished, columns, largest, storage.sort_key)
-    count = _fold(session, storage, storage.unfinished, is_whole=True)
+    count = _fold(gateway, session, storage, storage.unfinished, is_whole=True)
     session.execute(
         f"ALTER TABLE {full_name(storage.unfinished)} RENAME TO {quote_identifier(storage.state)}"
     )
@@ -161,7 +163,9 @@ def _create(
     )
 
 
-def _fold(session: PrimarySession, storage: CoreStorage, name: str, *, is_whole: bool) -> int:
+def _fold(
+    gateway: Gateway, session: PrimarySession, storage: CoreStorage, name: str, *, is_whole: bool
+) -> int:
     """Fold the deltas of one snapshot into a state table, and return their number.
 
     With `is_whole`, all groups are recomputed from the base tables. One query reads all that is needed. Deltas are then
@@ -169,6 +173,10 @@ def _fold(session: PrimarySession, storage: CoreStorage, name: str, *, is_whole:
     """
     session.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
     try:
+        session.execute(f"LOCK TABLE {full_name(name)}")
+        if name != storage.state and gateway.catalog.listed_table(SCHEMA, storage.state) is not None:
+            # The deltas belong to the state that another session has built in the meantime.
+            raise ProgrammingError(f'table "{storage.state}" already exists', sqlstate="42P07")
         count = _move_deltas(session, storage.merge(name), is_whole=is_whole)
     except (DataError, ProgrammingError):  # The caller may continue after these errors.
         session.execute("ROLLBACK")
@@ -178,9 +186,8 @@ def _fold(session: PrimarySession, storage: CoreStorage, name: str, *, is_whole:
 
 
 def _move_deltas(session: PrimarySession, merge: DeltaMerge, *, is_whole: bool) -> int:
-    """Lock the state table, write its new rows, delete the deltas that they cover, and return their number."""
+    """Write the new rows of a locked state table, delete the deltas that they cover, and return their number."""
     state = merge.state
-    session.execute(f"LOCK TABLE {state}")
     session.execute(
         f"CREATE OR REPLACE TEMP TABLE {_WORK_TABLE} AS {merge.recompute_sql() if is_whole else merge.compacted()}"
     )

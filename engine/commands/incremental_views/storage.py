@@ -43,7 +43,7 @@ class CoreStorage:
         self.settings = self.relevant_settings(settings)
         self.sort_key = sort_key
         self._texts: dict[bool, str] = {}
-        self._versions = {one.table.key: one.table.version for one in core.sources}
+        self._versions = {one.table.key: one.table.rows_version for one in core.sources}
         names = identifiers(full_compute_sql(core))
         types = [one.sql for one in catalog.definitions if one.kind == "TYPE" and one.key[2] in names]
         meaning = core, self._versions, types, self.settings, duck.VERSION * core.has_states
@@ -54,15 +54,15 @@ class CoreStorage:
         self.unfinished = f"{self.state}_new"
         self._versions |= {one.key: one.version for one in deltas if one is not None}
         state = catalog.listed_table(SCHEMA, self.state)
-        self.version = state.version if state is not None and self.is_captured(catalog) else None
-        """This is the version of the catalog that first had the state, or None while it cannot be read."""
+        self.version = None if state is None else state.version
+        """This is the version of the catalog that first had the state, or None until it is built."""
 
     def is_captured(self, catalog: Catalog) -> bool:
-        """Return whether the delta tables still capture every write: no DDL has changed them or a base table."""
+        """Return whether the delta tables still capture every write: no DDL has changed them or what they capture."""
         if any(catalog.grouped[key].change for key in self.deltas.keys() & catalog.grouped.keys()):
             return False
         return all(
-            (table := catalog.listed_table(*key)) is not None and table.version == version
+            (table := catalog.listed_table(*key)) is not None and table.rows_version == version
             for key, version in self._versions.items()
         )
 

@@ -36,6 +36,8 @@ class JobBoard:
     def __init__(self) -> None:
         self.statuses: dict[str, dict[Key, JobStatus]] = {}
         self.running: dict[str, Key] = {}
+        self.refreshing: list[Key] = []
+        """Clients are building or compacting these incremental views, so their jobs would only repeat the work."""
 
     def status_of(self, kind: str, key: Key) -> JobStatus:
         """Return a job's status, which has a reason whenever it has a lag."""

@@ -9,6 +9,7 @@ import pytest
 
 from duckraft.engine.catalog.capture import SCHEMA
 from duckraft.engine.commands import jobs
+from duckraft.engine.commands.incremental_views import maintenance
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.restore import restore
@@ -100,6 +101,15 @@ def test_a_join_equals_its_query_while_both_sides_change(database, session):
     [
         ["ALTER TABLE t ALTER v TYPE INT USING v + 1"],
         ["ALTER TABLE t ALTER v TYPE BIGINT"],
+        ["ALTER TABLE t ADD w INT DEFAULT 3", "ALTER TABLE t RENAME v TO x", "ALTER TABLE t RENAME w TO v"],
+        ["BEGIN", "DELETE FROM t WHERE id < 9", "ALTER TABLE t ADD w INT", "DELETE FROM t", "ROLLBACK"],
+        [
+            "BEGIN",
+            "DELETE FROM t WHERE id > 9",
+            "ALTER TABLE t ADD CHECK (v < 99)",
+            "UPDATE t SET v = 2",
+            "COMMIT",
+        ],
         ["CREATE OR REPLACE TABLE t AS SELECT 1 AS id, 5 AS k, 7 AS v"],
         ["ALTER TABLE t RENAME TO u", "DELETE FROM u WHERE id = 3", "ALTER TABLE u RENAME TO t"],
         ["BEGIN", "DELETE FROM t WHERE id < 9", "CREATE TABLE other (a INT)", "DELETE FROM t", "ROLLBACK"],
@@ -176,3 +186,47 @@ def test_batches_and_loads_reach_all_views_through_the_wal(tmp_path, count):
         with Database.open(tmp_path / folder) as database:
             for name, sql in views.items():
                 assert_current(database.session(), name, sql)
+
+
+@pytest.mark.slow
+@pytest.mark.sql
+def test_the_state_outlives_ddl_that_leaves_its_columns_alone(database, session, monkeypatch):
+    monkeypatch.setattr(jobs, "_WAIT_MAX_S", 60)
+    tables = stored(database)
+    alterations = [
+        *(
+            "ADD w INT DEFAULT 1",
+            "ALTER w TYPE TEXT",
+            "RENAME w TO x",
+            "DROP x",
+            "ADD r DOUBLE DEFAULT random()",
+        ),
+        *(
+            "ALTER v SET DEFAULT 0",
+            "ALTER v SET NOT NULL",
+            "ADD CONSTRAINT c CHECK (v >= 0)",
+            "DROP CONSTRAINT c",
+        ),
+        *("ADD UNIQUE (r)", "SET SORTED BY (k)"),
+    ]
+    others = ["CREATE UNIQUE INDEX i ON t (id, v)", "DROP INDEX i", "COMMENT ON COLUMN t.v IS 'value'"]
+    for sql in [*(f"ALTER TABLE t {text}" for text in alterations), *others]:
+        rows(session, sql, "UPDATE t SET v = v + 1 WHERE id < 3")
+        assert (is_stored(session, "m"), stored(database)) == (True, tables), sql
+        assert rows(session, "FROM m ORDER BY k") == rows(session, f"{TOTALS} ORDER BY k"), sql
+
+
+def test_a_second_builder_leaves_the_deltas_to_the_state_of_the_first(database, monkeypatch):
+    monkeypatch.setattr(jobs, "_COMPACTION_S", 60)
+    session, create_table = fill(database.session()), maintenance._create
+    rows(session, "SET view_rewrite = off", "ALTER TABLE t ALTER v TYPE BIGINT")
+
+    def overtaken(gateway, builder, name, *more):
+        if name.endswith("_new"):
+            monkeypatch.setattr(maintenance, "_create", create_table)
+            rows(session, "REFRESH MATERIALIZED VIEW m", "DELETE FROM t WHERE id < 5")
+        create_table(gateway, builder, name, *more)
+
+    monkeypatch.setattr(maintenance, "_create", overtaken)
+    maintenance.maintain(database.gateway, database.session(), ("main", "m"))
+    assert_current(session, "m", TOTALS)
