@@ -14,11 +14,13 @@ from .admin.measurements.metrics import DATABASE_METRICS
 from .catalog.model import Table, UniqueKey
 from .dispatch.reconnection import connect_when_up
 from .errors import InterfaceError, OperationalError, ProgrammingError
+from .exiting import WAIT_S, delaying_exit, has_program_threads, stop_at_exit
 from .forking import guard_against_fork
 from .gateway.gateway import Gateway
 from .gateway.instance import open_instance
 from .gateway.services.access_control import EMBEDDED
 from .gateway.services.sessions import Client
+from .retry import until
 from .session import Session
 from .startup import open_gateway
 from .storage import duck
@@ -81,6 +83,7 @@ class Database:
             from .backup.standby.standby import Standby  # Imported lazily: few databases are standbys.
 
             gateway.standby = Standby(gateway, self._resume)
+        stop_at_exit(self, Database._stop_for_exit)
 
     @classmethod
     def open(
@@ -109,9 +112,9 @@ class Database:
                 hint="Use duckraft.connect() to connect to a server by URL.",
             )
         directory = None if path is None or str(path) == ":memory:" else Path(path)
-        return cls(
-            open_gateway(directory, shards, instance_of or partial(open_instance, threads, memory_limit))
-        )
+        instance_of = instance_of or partial(open_instance, threads, memory_limit)
+        with delaying_exit():
+            return cls(open_gateway(directory, shards, instance_of))
 
     def open_beside(self, name: str, path: Path | None) -> Database:
         """Open or create another database on this server, with the same roles and limits. Raises like `open`."""
@@ -314,25 +317,50 @@ class Database:
 
     def close(self) -> None:
         """Close the sessions, checkpoint the shard files and release the directory. This is idempotent."""
-        if self.gateway.standby is not None:
-            self.gateway.standby.close()
-        # This precedes the lock, because the alert thread may be opening a session.
-        self.gateway.close_alerts()
-        self.close_tasks()
+        self._close_services()
         if self._main is not None:
             self.gateway.access.stop_following()
         with self._lock:
             if not self._closed:
-                self._closed = True
-                for session in self._sessions:
-                    # Cancel all sessions before closing any, since they may be waiting for each other.
-                    session.cancel()
-                for session in self._sessions:
-                    session.close()
+                self._close_sessions()
                 self.gateway.close_archiver()
                 # No key map is used any more, and a database that is only opened briefly is never compacted.
                 duck.enable_vacuum(self.gateway.instance_in_any_state)
                 self.gateway.close()
+
+    def _stop_for_exit(self) -> None:
+        """Get all other threads out of DuckDB. No checkpoint is needed, because every commit is in the WAL.
+
+        The sessions stay open for the program's finalizers, unless it has daemon threads that could use them too.
+        """
+        self._close_services()
+        with self._lock:
+            if self._closed:
+                return
+            if is_shared := has_program_threads():
+                self._close_sessions()
+            self.gateway.close_archiver()
+            self.gateway.transactions.supervisor.close()
+            if (
+                is_shared
+            ):  # A session also calls DuckDB between its statements, for example to bind a relation.
+                until(partial(duck.try_close, self.gateway.instance_in_any_state), WAIT_S)
+
+    def _close_services(self) -> None:
+        """End the background threads that use sessions. The caller must not hold the lock, which they may need."""
+        if self.gateway.standby is not None:
+            self.gateway.standby.close()
+        self.gateway.close_alerts()
+        self.close_tasks()
+
+    def _close_sessions(self) -> None:
+        """Close all sessions and refuse new ones. The caller holds the lock."""
+        self._closed = True
+        for session in self._sessions:
+            # Cancel all sessions before closing any, since they may be waiting for each other.
+            session.cancel()
+        for session in self._sessions:
+            session.close()
 
     @property
     def closed(self) -> bool:

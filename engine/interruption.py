@@ -23,6 +23,7 @@ from enum import Enum, IntEnum
 from typing import Protocol
 
 from .errors import DeadlockError, OperationalError, QueryCanceledError
+from .exiting import delaying_exit
 from .threads import start_thread
 
 _REPEAT_S = 0.01
@@ -501,8 +502,9 @@ class Watchdog:
     def _run(self) -> None:
         """Call `expire` on each object at its deadline, until the watchdog has been idle for a while."""
         while (expired := self._wait_for_expired()) is not None:
-            for target in expired:
-                target.expire()
+            with delaying_exit():
+                for target in expired:
+                    target.expire()
 
     def _wait_for_expired(self) -> list[Expiring] | None:
         """Wait for the next deadline and return the expired objects, or None after being idle for a while."""

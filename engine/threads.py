@@ -6,10 +6,7 @@ duckraft error, and never holds an unstarted thread that it might later try to j
 
 from __future__ import annotations
 
-import atexit
-import os
 import threading
-import weakref
 from collections.abc import Callable
 from typing import Any, TypeVar
 
@@ -19,9 +16,12 @@ _T = TypeVar("_T")
 
 
 def start_thread(
-    target: Callable[..., object], *args: Any, name: str, daemon: bool = False
+    target: Callable[..., object], *args: Any, name: str, daemon: bool | None = False
 ) -> threading.Thread:
-    """Start and return a thread that runs `target`. Raises OperationalError (53000) if the system refuses."""
+    """Start and return a thread that runs `target`. Raises OperationalError (53000) if the system refuses.
+
+    With `daemon=None`, it is a daemon if the calling thread is, so that a statement's helpers do not delay the exit.
+    """
     thread = threading.Thread(target=target, args=args, name=name, daemon=daemon)
     try:
         thread.start()
@@ -67,19 +67,3 @@ def run_in_background(work: Callable[[], _T], name: str) -> Callable[[], _T]:
     except OperationalError:
         return work
     return outcome
-
-
-_closed_at_exit: weakref.WeakKeyDictionary[Any, int] = weakref.WeakKeyDictionary()
-
-
-def close_at_exit(service: Any) -> None:
-    """Close a service at interpreter exit, since a daemon thread that returns from DuckDB later aborts the process."""
-    _closed_at_exit[service] = os.getpid()
-
-
-@atexit.register
-def _close_services() -> None:
-    """Close the services that this process, and not its parent, registered with `close_at_exit`."""
-    for service, process in list(_closed_at_exit.items()):
-        if process == os.getpid():
-            service.close()

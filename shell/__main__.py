@@ -15,9 +15,10 @@ def main() -> None:
     code: object = None
 
     def leave() -> None:
-        """Flush the standard streams and exit the process at once, if the shell has returned an exit code.
+        """Flush the standard streams and exit the process at once, if the command has returned an exit code.
 
-        This skips interpreter teardown, which is slower than a small statement. The shell has closed its resources.
+        This skips interpreter teardown, which is slower than a small statement, and in which a native thread that asks
+        for the GIL aborts the process. The command has closed its resources.
         """
         if isinstance(code, int):
             with suppress(OSError, ValueError):  # Python's own exit hits the error again and reports it.
@@ -31,8 +32,7 @@ def main() -> None:
     try:
         cli.main()
     except SystemExit as end:
-        if not set(sys.argv[1:2]) & set(cli.SUBCOMMANDS):
-            code = end.code
+        code = end.code
         raise
 
 

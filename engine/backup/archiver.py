@@ -10,7 +10,6 @@ the original's archive, and a database that was rewound starts a new timeline.
 
 from __future__ import annotations
 
-import atexit
 import threading
 import time
 from collections.abc import Callable
@@ -117,8 +116,6 @@ class Archiver:
         self._thread: threading.Thread | None = None
         self._lock = threading.RLock()
         self._backup_lock = CancellableLock()
-        # The lookup is deferred, because a forked child replaces `close`.
-        self._at_exit: Callable[[], None] = lambda: self.close()
         gateway.close_archiver = self.close
 
     def configure(self, **fields: Any) -> None:
@@ -322,14 +319,12 @@ class Archiver:
         timeline, error_tracker = cache(partial(_timeline_of, settings)), ErrorTracker()
         shipper = Shipper(source, spool, timeline, error_tracker)
         self._run = _Run(settings.timeline, timeline, source, shipper, error_tracker, threading.Event())
-        atexit.register(self._at_exit)
         self._thread = start_thread(self._maintain, self._run, name="duckraft-archive", daemon=True)
 
     def _stop_archiving(self, timeout_s: float) -> None:
         """Stop archiving the current timeline, if any, allowing `timeout_s` to upload the remaining WAL."""
         run, self._run = self._run, None
         if run is not None:
-            atexit.unregister(self._at_exit)
             run.ended.set()
             run.shipper.close(timeout_s)
 

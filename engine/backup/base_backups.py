@@ -25,6 +25,7 @@ from typing import BinaryIO, TypeVar
 from .. import interruption
 from ..catalog.store import decode, for_archive
 from ..errors import Error, LogDamagedError, OperationalError
+from ..exiting import delaying_exit
 from ..gateway.gateway import Gateway
 from ..storage.archive.timeline import BLOCKS, BaseBackup, Piece, ShardFile, Timeline, new_name
 from ..storage.directory import CATALOG_NAME, SHARDS_NAME, file_error
@@ -168,7 +169,11 @@ class Backup:
                 if time.monotonic() > next_quiesce_s:
                     quiesce.enter_context(self._gateway.transactions.quiescer.quiesced(QUIESCE_S))
                     next_quiesce_s = time.monotonic() + _QUIESCE_INTERVAL_S
-                with store.backing_up(partial(self._source.position_of, store)) as position:
+                with ExitStack() as backup:
+                    with delaying_exit():
+                        position = backup.enter_context(
+                            store.backing_up(partial(self._source.position_of, store))
+                        )
                     if position is not None:
                         quiesce.close()
                         yield position

@@ -25,7 +25,7 @@ from ..executor.derived_tables import TTL_JOB, owner_of
 from ..gateway.services.jobs import JobStatus
 from ..gateway.services.sessions import YIELDING_JOB, Client
 from ..gateway.shards.names import user_table
-from ..threads import close_at_exit, join_canceling, start_thread
+from ..threads import join_canceling, start_thread
 from ..transactions.lock_manager import blockers_in
 from .ddl.table_options import with_server_zone
 from .job_pacing import Backlog, Contention
@@ -61,7 +61,6 @@ class Jobs:
 
     def __init__(self, gateway: Gateway) -> None:
         self._workers = [_Worker(gateway, kind) for kind in ("ttl", "refresh", "compaction")]
-        close_at_exit(self)
 
     def wake(self) -> None:
         """Have the jobs rescheduled, and start their threads if this is the primary. Raises errors.Error."""

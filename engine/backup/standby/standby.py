@@ -9,7 +9,6 @@ asks to catch up waits for the store.
 
 from __future__ import annotations
 
-import atexit
 import contextvars
 import logging
 import math
@@ -81,10 +80,7 @@ class Standby:
         """A catch-up was last requested at this monotonic time."""
         self._is_closed = False
         self._wake = threading.Event()
-        # The lookup is deferred, because a forked child replaces `close`.
-        self._at_exit: Callable[[], None] = lambda: self.close()
         self._thread = start_thread(self._run, name="duckraft-standby", daemon=True)
-        atexit.register(self._at_exit)
 
     def status(self) -> StandbyStatus | None:
         """Return the replay status, or None after promotion. Only the primary knows of errors and idle time."""
@@ -122,7 +118,6 @@ class Standby:
 
     def close(self) -> None:
         """Stop replay, without waiting for an unresponsive store."""
-        atexit.unregister(self._at_exit)
         self._is_closed = True
         self._wake.set()
         with self._apply_lock:

@@ -19,7 +19,6 @@ from ...catalog.subscriptions import MirroredTable, Subscription
 from ...errors import Error, Notice, OperationalError, ProgrammingError
 from ...gateway.gateway import Gateway
 from ...gateway.services.subscriptions import NewSubscription, SubscriptionStatus, VerifiedTable
-from ...threads import close_at_exit
 from . import continuity, origins, publications, records, schema, source, verification
 from .connection import Connection, SourceError, address_of
 from .copier import drop_staging_tables
@@ -35,7 +34,6 @@ class SubscriptionService:
     """This is the thread-safe implementation of `SubscriptionControl`."""
 
     def __init__(self, gateway: Gateway, open_session: OpenSession) -> None:
-        close_at_exit(self)
         self._gateway, self._open_session = gateway, open_session
         self._statement = interruption.CancellableLock()
         """This lock is held for a whole statement, which may wait for the source."""

@@ -368,7 +368,9 @@ class _Lane:
         """Queue rows for the shard's writer thread, starting it if needed. Wait for room unless the load has failed."""
         if self._thread is None:
             run = contextvars.copy_context().run
-            self._thread = start_thread(run, self._write, piece.schema, name=f"duckraft-load-{self._shard}")
+            self._thread = start_thread(
+                run, self._write, piece.schema, name=f"duckraft-load-{self._shard}", daemon=None
+            )
         while not self._failed.is_set():
             try:
                 self._queue.put(piece, timeout=_POLL_S)

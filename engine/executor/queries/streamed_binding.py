@@ -398,7 +398,9 @@ class Streams:
                 self._channels.append(channel)
                 for waiting in queues:
                     run = self._context.copy().run
-                    self._threads.append(start_thread(run, read, waiting, name=f"duckraft-{fragment.name}"))
+                    self._threads.append(
+                        start_thread(run, read, waiting, name=f"duckraft-{fragment.name}", daemon=None)
+                    )
         except Error as error:  # The statement's thread re-raises it.
             self.fail(error)
         return pa.RecordBatchReader.from_batches(schema, _receive_batches(channel, self))

@@ -16,7 +16,7 @@ from ... import interruption
 from ...errors import Error, OperationalError, as_error
 from ...interruption import CancellableLock
 from ...lazy import dataclass, logger
-from ...threads import close_at_exit, start_thread
+from ...threads import start_thread
 
 if TYPE_CHECKING:
     from ...catalog.model import Catalog
@@ -92,7 +92,6 @@ class Compactor:
         self._changed: set[int] = set()
         self._histories: dict[int, ShardHistory] = {}
         self._survey_s = 0.0
-        close_at_exit(self)
 
     def wake(self, number: int) -> None:
         """Queue a shard for background compaction, starting the thread if needed. This never raises."""
