@@ -298,6 +298,7 @@ def unqualified_catalog(file: File) -> Iterator[str]:
         "reflection",
         "catalog_sync",
         "schema_statements",
+        "show",
         "temporaries",
     }
     shows_users |= file.path.startswith(

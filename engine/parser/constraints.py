@@ -303,6 +303,26 @@ def substitute_columns(expression: str, written: Mapping[str, str]) -> str:
     return expression
 
 
+def without_check_qualifiers(columns_sql: str, table: str) -> str:
+    """Blank out the table's name before the columns in the CHECKs of a column list, as in `CHECK (t.i < 5)`.
+
+    The constraints then also bind in copies of the table that have another name.
+    """
+    lexemes = significant(columns_sql)
+    names = [fold(lexeme.identifier) for lexeme in lexemes]
+    columns = {
+        fold(item[0].identifier) for item in items_of(lexemes) if item and not is_table_constraint(item)
+    }
+    spans = [
+        (lexemes[at].start, lexemes[at + 1].end)
+        for index, lexeme in enumerate(lexemes)
+        if lexeme.upper == "CHECK"
+        for at in range(index + 2, (matching_parenthesis(lexemes, index + 1) or 0) - 2)
+        if names[at - 1] != "." and names[at : at + 2] == [fold(table), "."] and names[at + 2] in columns
+    ]
+    return blanked(columns_sql, spans)
+
+
 def uses_column(sql: str, column: str) -> bool:
     """Return whether an expression, or a list of them, uses the column of this folded name."""
     return substitute_columns(sql, {column: ""}) != sql

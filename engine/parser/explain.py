@@ -1,11 +1,13 @@
-"""This module parses the options of EXPLAIN: `EXPLAIN ANALYZE …` and `EXPLAIN (ANALYZE, FORMAT json) …`."""
+"""This module parses the options of EXPLAIN: `EXPLAIN [ANALYZE] [(ANALYZE, FORMAT json)] …`."""
 
 from __future__ import annotations
 
 from ..errors import ProgrammingError
 from ..lazy import dataclass
 from ..types import fold
+from .edits import text_at
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
+from .references import BEGINS_QUERY
 
 _TRUE = frozenset({"TRUE", "ON", "1"})
 _FALSE = frozenset({"FALSE", "OFF", "0"})
@@ -29,16 +31,16 @@ class ExplainParts:
 def parse_explain(sql: str) -> ExplainParts:
     """Parse a statement that starts with EXPLAIN. Raises ProgrammingError for an invalid option."""
     lexemes = significant(sql)
-    if len(lexemes) > 1 and lexemes[1].upper in _ANALYZE:
-        return ExplainParts(_start(lexemes, 2), analyze=True)
-    closing = matching_parenthesis(lexemes, 1) if len(lexemes) > 2 and lexemes[1].text == "(" else None
-    if closing is None or _is_query(lexemes[2]):
-        return ExplainParts(_start(lexemes, 1))
-    analyze, form = False, "text"
-    for option in _options(lexemes, 2, closing):
+    has_keyword = len(lexemes) > 1 and lexemes[1].upper in _ANALYZE
+    opening = 2 if has_keyword else 1
+    closing = matching_parenthesis(lexemes, opening) if text_at(lexemes, opening) == "(" else None
+    if closing is None or _is_query(lexemes[opening + 1]):
+        return ExplainParts(_start(lexemes, opening), has_keyword)
+    analyze, form = has_keyword, "text"
+    for option in _options(lexemes, opening + 1, closing):
         match option[0].upper:
             case "ANALYZE" | "ANALYSE":
-                analyze = _boolean(option)
+                analyze = _boolean(option) or has_keyword
             case "SQL":
                 form = AS_SQL if _boolean(option) else form
             case "FORMAT":
@@ -55,7 +57,7 @@ def _start(lexemes: list[Lexeme], index: int) -> int:
 
 def _is_query(lexeme: Lexeme) -> bool:
     """Return whether parentheses that start with this lexeme enclose a query."""
-    return lexeme.text == "(" or lexeme.upper in ("SELECT", "WITH", "FROM", "VALUES", "TABLE")
+    return lexeme.text == "(" or lexeme.upper in BEGINS_QUERY
 
 
 def _options(lexemes: list[Lexeme], first: int, closing: int) -> list[list[Lexeme]]:

@@ -12,6 +12,15 @@ from .statement import Statement
 UNRESERVED_LISTS = ("ARCHIVE", "BACKUPS", "CERTIFICATES", "COMMITS", "JOBS", "STANDBY", "SUBSCRIPTIONS")
 """If a table has one of these names, SHOW describes the table instead, for backward compatibility."""
 
+_TABLES_AND_VIEWS = """(
+    FROM memory.duckraft.tables UNION ALL BY NAME
+    SELECT CASE WHEN temporary THEN 'temp' ELSE schema_name END AS table_schema, view_name AS table_name
+    FROM duckdb_views() WHERE database_name IN ('memory', 'temp') AND NOT internal
+    UNION ALL BY NAME SELECT 'temp' AS table_schema, table_name FROM duckdb_tables() WHERE temporary
+    ORDER BY table_schema, table_name
+) AS tables"""
+"""As in DuckDB, SHOW TABLES includes views and the session's temporary objects. They have no sharding to show."""
+
 
 @dataclass(frozen=True, slots=True)
 class SystemTableShow:
@@ -31,7 +40,7 @@ class SystemTableShow:
 def parse_system_table_show(statement: Statement) -> SystemTableShow:
     """Parse `SHOW <system table> …` into the relation to query and the offset of any further clauses, such as WHERE."""
     name, start = LIST_ALIASES.get(statement.object_kind, statement.object_kind), statement.body_start
-    relation = f"memory.duckraft.{name}"
+    relation = _TABLES_AND_VIEWS if name == "tables" else f"memory.duckraft.{name}"
     lexemes = significant(statement.text[start:])
     found = name_at(lexemes, 1) if name == "shards" and lexemes and lexemes[0].upper == "FROM" else None
     if found is None:

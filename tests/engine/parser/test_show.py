@@ -6,6 +6,7 @@ import pytest
 
 from duckraft.engine.parser.show import parse_system_table_show
 from duckraft.engine.parser.statement import Statement
+from tests.engine.executor.row_security.support import run
 
 OF_ORDERS = "(system.main.lower(table_schema), system.main.lower(table_name)) = "
 
@@ -13,7 +14,7 @@ OF_ORDERS = "(system.main.lower(table_schema), system.main.lower(table_name)) = 
 @pytest.mark.parametrize(
     ("sql", "relation", "rest"),
     [
-        ("SHOW TABLES WHERE rows > 0", "memory.duckraft.tables", " WHERE rows > 0"),
+        ("SHOW SHARDS WHERE rows > 0", "memory.duckraft.shards", " WHERE rows > 0"),
         ("SHOW SHARDS", "memory.duckraft.shards", ""),
         (
             "SHOW SHARDS FROM Orders LIMIT 1",
@@ -30,3 +31,11 @@ OF_ORDERS = "(system.main.lower(table_schema), system.main.lower(table_name)) = 
 def test_the_rest_of_the_statement_goes_on_behind_the_relation(sql: str, relation: str, rest: str) -> None:
     shown = parse_system_table_show(Statement(sql))
     assert (shown.relation, sql[shown.rest_start :]) == (relation, rest)
+
+
+@pytest.mark.sql
+def test_show_tables_includes_views_and_temporary_objects(session) -> None:
+    run(session, "CREATE TABLE t (i INTEGER)", "CREATE VIEW v AS FROM t")
+    run(session, "CREATE TEMP VIEW w AS FROM t", "CREATE TEMP TABLE u (i INTEGER)")
+    shown = [(*row[:2], row[-1]) for row in session.execute("SHOW TABLES").fetchall()]
+    assert shown == [("main", "t", 0), ("main", "v", None), ("temp", "u", None), ("temp", "w", None)]

@@ -8,7 +8,7 @@ import pytest
 
 from duckraft.engine.catalog.model import Catalog
 from duckraft.engine.database import Database
-from duckraft.engine.errors import OperationalError
+from duckraft.engine.errors import IntegrityError, OperationalError
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import contents, error_of, rows, tables_on_shards
 
@@ -213,3 +213,15 @@ def test_columns_of_a_query_keep_their_collations(session: Session) -> None:
     assert error_of(session, "CREATE TABLE other SHARD BY HASH (v) AS FROM t").sqlstate == "0A000"
     session.execute("CREATE TABLE other SHARD BY HASH (v) AS SELECT v COLLATE C AS v FROM t")
     assert rows(session, "SELECT v FROM other WHERE v = 'X'") == [("X",)]
+
+
+@pytest.mark.sql
+def test_a_check_may_qualify_its_columns(session: Session) -> None:
+    session.execute(
+        'CREATE TABLE q (i INTEGER PRIMARY KEY CHECK (q.i < 5), s STRUCT(a INTEGER), CHECK ("Q".s.a > 0))'
+    )
+    session.execute("ALTER TABLE q RENAME TO renamed")
+    session.execute("INSERT INTO renamed VALUES (4, {a: 1})")
+    for row in ("5, {a: 1}", "3, {a: 0}"):
+        with pytest.raises(IntegrityError, match="CHECK"):
+            session.execute(f"INSERT INTO renamed VALUES ({row})")
