@@ -176,6 +176,7 @@ class SessionSettings:
         for name in {
             SEARCH_PATH,
             *self._values,
+            *self._session().context.security.values,
             *(name for name in SESSION_SETTINGS if self.get(name) != SESSION_SETTINGS[name].default),
         }:
             if name != ROLE and (name not in KNOWN or not KNOWN[name].is_fixed):

@@ -6,8 +6,9 @@ DuckDB's own settings, and other statements that begin with these words, are lef
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 
-from ...errors import NotSupportedError, ProgrammingError
+from ...errors import Notice, NotSupportedError, ProgrammingError
 from ...gateway.results.result import Result
 from ...parser.lexer import Kind, Lexeme
 from ...parser.setting_values import is_on
@@ -18,6 +19,9 @@ from .session_values import DUCKDB_SETTINGS, SEARCH_PATH, TIME_ZONE, TRANSACTION
 
 _ENGINES_SCOPES = ("GLOBAL", "VARIABLE")
 _SET_USAGE = "SET [SESSION | LOCAL] name = value"
+_NO_TRANSACTION_WARNING = Notice(
+    "SET LOCAL can only be used in transaction blocks", sqlstate="25P01", severity="WARNING"
+)
 
 
 class SettingChange(Statement):
@@ -80,6 +84,19 @@ def find_set(state: ConfiguredClient, sql: str) -> Statement | None:
     if words.take_one(*_ENGINES_SCOPES) or words.take("SESSION", "CHARACTERISTICS"):
         return None
     local = words.take_one("SESSION", "LOCAL") == "LOCAL"
+    change = _find_change(state, words, local=local)
+    return SettingChange("SET", partial(_set_local, state, change)) if local and change else change
+
+
+def _set_local(state: ConfiguredClient, change: Statement) -> None:
+    """Run a SET LOCAL, and warn if it has no effect for lack of a transaction."""
+    if not state.in_transaction:
+        state.add_notice(_NO_TRANSACTION_WARNING)
+    change.run()
+
+
+def _find_change(state: ConfiguredClient, words: Words, *, local: bool) -> Statement | None:
+    """Parse what follows SET [SESSION | LOCAL], or return None if the engine handles it."""
     if words.take("TIME", "ZONE"):
         return _set(state, TIME_ZONE, _zone(words), local=local)
     if words.take("NAMES"):

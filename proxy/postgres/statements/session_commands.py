@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING
 from duckraft.engine.errors import Notice, NotSupportedError, ProgrammingError
 from duckraft.engine.parser.text_cache import cached_by_text
 from duckraft.engine.parser.words import Words
+from duckraft.engine.postgres.settings.discard import discard_all, discard_sequences, discard_temporaries
 from duckraft.engine.postgres.settings.statements import SettingChange
 from duckraft.engine.postgres.statement import NoticeOnly, Statement
-from duckraft.engine.types import fold, fold_sql, quote_identifier
+from duckraft.engine.types import fold, quote_identifier
 
 if TYPE_CHECKING:
     from ..state import ClientState
@@ -69,7 +70,7 @@ def begins_or_ends(sql: str) -> bool:
 def find_discard(state: ClientState, sql: str) -> Statement:
     """Parse DISCARD ALL, PLANS, SEQUENCES or TEMP into an executable statement. Raises ProgrammingError.
 
-    Discarding plans or sequences is a no-op.
+    Discarding plans is a no-op.
     """
     words = Words(sql, "DISCARD ALL | PLANS | SEQUENCES | TEMP | TEMPORARY")
     words.expect("DISCARD")
@@ -79,8 +80,9 @@ def find_discard(state: ClientState, sql: str) -> Statement:
     words.finish()
     do: dict[str, Callable[[], None]] = {
         "ALL": lambda: _discard_all(state),
-        "TEMP": lambda: drop_temporary(state),
-        "TEMPORARY": lambda: drop_temporary(state),
+        "SEQUENCES": lambda: discard_sequences(state),
+        "TEMP": lambda: discard_temporaries(state),
+        "TEMPORARY": lambda: discard_temporaries(state),
     }
     return SettingChange(
         f"DISCARD {'TEMP' if what == 'TEMPORARY' else what}", do.get(what, state.check_usable)
@@ -127,17 +129,6 @@ def deallocate_all(state: ClientState) -> None:
         state.session.execute(f"DEALLOCATE {quote_identifier(name)}").close()
 
 
-def drop_temporary(state: ClientState) -> None:
-    """Drop the session's temporary tables and views. Raises errors.Error."""
-    state.check_usable()
-    for name in sorted(state.session.context.temporaries):
-        found = state.session.execute(
-            f"SELECT 'VIEW' FROM duckdb_views() WHERE temporary AND {fold_sql('view_name')} = $1", [name]
-        ).fetchall()
-        kind = "VIEW" if found else "TABLE"
-        state.session.execute(f"DROP {kind} IF EXISTS temp.{quote_identifier(name)}").close()
-
-
 def _deallocate(state: ClientState, name: str) -> None:
     """Drop one protocol-level prepared statement. Raises OperationalError (25P02) in a failed transaction."""
     state.check_usable()
@@ -145,13 +136,10 @@ def _deallocate(state: ClientState, name: str) -> None:
 
 
 def _discard_all(state: ClientState) -> None:
-    """Run DISCARD ALL: reset cursors, prepared statements, settings, temporary tables and advisory locks."""
+    """Run DISCARD ALL: close the cursors and prepared statements, and discard the session's state."""
     state.check_usable()
     if state.in_transaction:
         raise ProgrammingError("DISCARD ALL cannot run inside a transaction block", sqlstate="25001")
     state.cursors.close_all()
     deallocate_all(state)
-    state.settings.reset("role")
-    state.settings.reset_all()
-    drop_temporary(state)
-    state.session.execute("SELECT pg_advisory_unlock_all()").close()
+    discard_all(state)

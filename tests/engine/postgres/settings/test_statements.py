@@ -334,3 +334,31 @@ def test_pg_settings_agrees_with_show(client: Client) -> None:
     listed = dict(client.rows("SELECT name, setting FROM pg_settings"))
     for name in ("data_checksums", "default_table_access_method", "max_prepared_transactions"):
         assert listed[name] == client.value(f"SHOW {name}")
+
+
+def test_set_local_outside_a_transaction_warns(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    notices = []
+    monkeypatch.setattr(client.state, "add_notice", notices.append)
+    for statement in ("SET LOCAL app.tenant = 1", "SET LOCAL ROLE NONE", "BEGIN", "SET LOCAL app.tenant = 1"):
+        client.run(statement)
+    assert [(notice.severity, notice.sqlstate) for notice in notices] == [("WARNING", "25P01")] * 2
+
+
+def test_discard_all_removes_variables_temporary_definitions_and_lastval(client: Client) -> None:
+    for statement in (
+        "SET VARIABLE \"app.tenant\" = '3'",
+        'SET VARIABLE "Ä" = 1',
+        "SET max_expression_depth = 500",
+        "CREATE TEMP MACRO m() AS 1",
+        "CREATE TEMP SEQUENCE s",
+        "CREATE TEMP TYPE e AS ENUM ('a')",
+        "CREATE TEMP TABLE t (a e, b INTEGER DEFAULT nextval('s'))",
+        "SELECT nextval('s')",
+        "DISCARD ALL",
+    ):
+        client.run(statement).fetchall()
+    assert client.value("SELECT concat(getvariable('app.tenant'), getvariable('Ä'))") == ""
+    assert int(client.value("SELECT current_setting('max_expression_depth')")) == 1000
+    assert client.error("SELECT lastval()").sqlstate == "55000"
+    for expression in ("m()", "nextval('s')", "'a'::e"):
+        assert "does not exist" in client.error(f"SELECT {expression}").message
