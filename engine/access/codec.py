@@ -21,7 +21,10 @@ if TYPE_CHECKING:
 def access_to_json(access: Access) -> dict[str, Any]:
     """Encode a database's roles, grants, owners and row-level security as a JSON object."""
     identity_count = {"made": access.made} if access.made else {}
-    secured = [{"object": list(key), **asdict(one)} for key, one in sorted(access.row_security.items())]
+    secured = [
+        {"object": list(key), **_row_security_to_json(one)}
+        for key, one in sorted(access.row_security.items())
+    ]
     return {
         **identity_count,
         **({"row_security": secured} if secured else {}),
@@ -54,6 +57,11 @@ def access_from_json(value: Any) -> Access:
     return Access({role.name: role for role in roles}, grants, owners, identity_count, secured)
 
 
+def _row_security_to_json(security: RowSecurity) -> dict[str, Any]:
+    """Encode row-level security flags and policies. `is_barrier` is omitted if false, as in earlier formats."""
+    return {name: value for name, value in asdict(security).items() if value or name != "is_barrier"}
+
+
 def _row_security(value: Any) -> RowSecurity:
     """Decode a table's row-level security flags and policies from JSON."""
     policies = tuple(
@@ -68,7 +76,11 @@ def _row_security(value: Any) -> RowSecurity:
         for one in value["policies"]
     )
     return RowSecurity(
-        _boolean(value["is_enabled"]), _boolean(value["is_forced"]), _boolean(value["is_invoker"]), policies
+        _boolean(value["is_enabled"]),
+        _boolean(value["is_forced"]),
+        _boolean(value["is_invoker"]),
+        policies,
+        _boolean(value.get("is_barrier", False)),
     )
 
 

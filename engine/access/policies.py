@@ -37,6 +37,8 @@ class RowSecurity:
     is_invoker: bool = False
     """The view reads its tables as the current role, instead of as its owner."""
     policies: tuple[Policy, ...] = ()
+    is_barrier: bool = False
+    """No expression of the view's reader is evaluated for a row that the view filters out."""
 
     def find(self, name: str) -> Policy | None:
         """Return the policy of this name, ignoring case, or None."""

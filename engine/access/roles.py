@@ -136,6 +136,11 @@ class Access:
             )
         )
 
+    @property
+    def has_barriers(self) -> bool:
+        """Return whether any view has the option `security_barrier`."""
+        return any(security.is_barrier for security in self.row_security.values())
+
     def find(self, name: str) -> Role | None:
         """Return the role of this name, or None. PUBLIC is not a role."""
         return self.roles.get(name.lower())
@@ -265,6 +270,11 @@ class Access:
         ):
             return False
         return security.is_forced or not self.owns(name, table)
+
+    def is_barrier_for(self, name: str, view: Object) -> bool:
+        """Return whether a view is a security barrier for a role. Its owner could remove the option, and is exempt."""
+        is_barrier = view in self.row_security and self.row_security[view].is_barrier
+        return is_barrier and self.find(name) is not None and not self.owns(name, view)
 
     def is_restricted(self, name: str, table: Object) -> bool:
         """Return whether policies or column privileges hide a part of a table from a role."""

@@ -79,7 +79,11 @@ It also marks sort keys, priorities and concurrency limits, which they would for
 
 FORMAT_WITH_CASE_VARIANTS = 16
 """This format marks objects with names such as `Ö` and `ö`, which earlier releases would take for one."""
-NEWEST_FORMAT = FORMAT_WITH_CASE_VARIANTS
+
+FORMAT_WITH_BARRIERS = 17
+"""This format marks views with `security_barrier`, which earlier releases would not enforce."""
+
+NEWEST_FORMAT = FORMAT_WITH_BARRIERS
 
 _AS_STORED = json.JSONEncoder()
 _CANONICAL = json.JSONEncoder(sort_keys=True, separators=(",", ":"))
@@ -221,6 +225,9 @@ def for_archive(data: bytes) -> bytes:
 
 def _format_of(catalog: Catalog) -> int:
     """Return the earliest format that can represent the catalog, so that as many releases as possible can read it."""
+    levels = () if catalog.uncommitted is None else catalog.uncommitted.levels
+    if catalog.access.has_barriers or any(level.before.access.has_barriers for level in levels):
+        return FORMAT_WITH_BARRIERS
     if has_case_variants(catalog):
         return FORMAT_WITH_CASE_VARIANTS
     if _relies_on_bare_shards(catalog) or _has_sort_keys(catalog) or catalog.access.needs_newest_format:

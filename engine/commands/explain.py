@@ -201,6 +201,8 @@ def discard_rows(result: Result) -> int:
     """Read a result to its end, close it, and return the number of its rows."""
     count = 0
     with closing(result):
+        if result.comes_as_arrow:
+            return sum(batch.num_rows for batch in result.batches())
         while batch := result.fetchmany(BATCH_ROWS):
             count += len(batch)
     return count

@@ -19,6 +19,7 @@ from ..node_requests import HasWaiters
 from ..parser.classify import StatementKind
 from ..parser.enums import parse_alter_type
 from ..parser.locks import may_lock_rows
+from ..parser.policies import VIEW_OPTIONS
 from ..parser.statement import Statement
 from ..types import Column, Parameters
 from .handlers import HANDLERS
@@ -53,10 +54,10 @@ def handle_dependents(
     if statement.verb not in ("CREATE", "ALTER", "DROP"):
         return proceed(context, statement, parameters)
     is_view = statement.verb == "CREATE" and statement.object_kind == "VIEW"
-    if statement.object_kind == "POLICY" or (is_view and "SECURITY_INVOKER" in statement.keywords):
+    if statement.object_kind == "POLICY" or (is_view and not statement.keywords.isdisjoint(VIEW_OPTIONS)):
         from ..commands.ddl import policies
 
-        if is_view and (created := policies.create_invoker_view(context, statement)) is not None:
+        if is_view and (created := policies.create_view_with_options(context, statement)) is not None:
             return created
         if not is_view and not context.client.node:
             statement = policies.translated(context, statement)

@@ -21,13 +21,15 @@ class NodeFormats:
         """This returns the formats by node name, with None for a node that has never reported to this process."""
 
 
-def outdated_nodes(gateway: Gateway) -> list[str]:
-    """Return the names of the nodes whose release may be too old to enforce keys without DuckDB's indexes."""
+def outdated_nodes(gateway: Gateway, needed: int = FORMAT_WITH_BARE_SHARDS) -> list[str]:
+    """Return the names of the nodes whose release may be too old to read the catalog format `needed`."""
     formats = gateway.shared(NodeFormats).reported()
-    # Such a table proves that all nodes were upgraded, including those that are down now.
+    # Such a table proves that all nodes have reached its format, including those that are down now.
     if None in formats.values() and any(table.has_bare_shards for table in gateway.catalog.tables.values()):
-        formats = {node: known for node, known in formats.items() if known is not None}
-    return sorted(node for node, known in formats.items() if (known or 0) < FORMAT_WITH_BARE_SHARDS)
+        formats = {
+            node: FORMAT_WITH_BARE_SHARDS if known is None else known for node, known in formats.items()
+        }
+    return sorted(node for node, known in formats.items() if (known or 0) < needed)
 
 
 def allows_bare_shards(gateway: Gateway) -> bool:
@@ -35,9 +37,11 @@ def allows_bare_shards(gateway: Gateway) -> bool:
     return not outdated_nodes(gateway)
 
 
-def check_upgraded(gateway: Gateway, verb: str = "rewrite", objects: str = "tables") -> None:
-    """Raise OperationalError (55000) if a node may be outdated. The other arguments say what was refused."""
-    if nodes := outdated_nodes(gateway):
+def check_upgraded(
+    gateway: Gateway, verb: str = "rewrite", objects: str = "tables", needed: int = FORMAT_WITH_BARE_SHARDS
+) -> None:
+    """Raise OperationalError (55000) if a node may lack the format `needed`. `verb` and `objects` name the action."""
+    if nodes := outdated_nodes(gateway, needed):
         raise OperationalError(
             f"cannot {verb} {objects} until all nodes are upgraded",
             sqlstate="55000",

@@ -285,7 +285,7 @@ def _row_security_kind(lexemes: list[Lexeme]) -> str:
     if lexemes[1:] and lexemes[1].upper == "POLICY":
         return "POLICY"
     words = " ".join(one.upper or one.text[0] for one in lexemes) if lexemes[0].upper == "ALTER" else ""
-    return "ROW SECURITY" if " ROW LEVEL SECURITY" in words or "SET ( SECURITY_INVOKER" in words else ""
+    return "ROW SECURITY" if " ROW LEVEL SECURITY" in words or "SET ( SECURITY_" in words else ""
 
 
 def _is_resharding_command(lexemes: list[Lexeme]) -> bool:

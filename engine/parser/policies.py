@@ -13,6 +13,10 @@ COMMANDS = (ALL, "SELECT", "INSERT", "UPDATE", "DELETE")
 CURRENT_USER, SESSION_USER = "\0current", "\0session"
 """These stand for the keywords in a list of roles."""
 
+VIEW_OPTIONS = {"SECURITY_BARRIER": "is_barrier", "SECURITY_INVOKER": "is_invoker"}
+"""This maps the options of a view to the fields of its `RowSecurity`."""
+
+_OPTIONS_USAGE = "({security_barrier | security_invoker} [= {true | false}] [, …])"
 _KEYWORD_ROLES = {"CURRENT_USER": CURRENT_USER, "CURRENT_ROLE": CURRENT_USER, "SESSION_USER": SESSION_USER}
 _CLAUSES = "[TO role [, …]] [USING (condition)] [WITH CHECK (condition)]"
 _USAGES = {
@@ -22,8 +26,8 @@ _USAGES = {
     "DROP": "DROP POLICY [IF EXISTS] name ON table",
 }
 _SWITCH_USAGE = (
-    "ALTER TABLE name {ENABLE | DISABLE | [NO] FORCE} ROW LEVEL SECURITY, or ALTER VIEW name SET (security_invoker"
-    " = {true | false}). Other actions need a statement of their own."
+    "ALTER TABLE name {ENABLE | DISABLE | [NO] FORCE} ROW LEVEL SECURITY, or ALTER VIEW name SET"
+    f" {_OPTIONS_USAGE}. Other actions need a statement of their own."
 )
 _SWITCHES = {
     ("ENABLE",): ("is_enabled", True),
@@ -91,7 +95,7 @@ def parse_policy(text: str) -> PolicyStatement:
 
 
 def parse_switch(text: str) -> SecuritySwitch:
-    """Parse an ALTER with ROW LEVEL SECURITY or security_invoker."""
+    """Parse an ALTER with ROW LEVEL SECURITY or the options of a view."""
     words = Words(text, _SWITCH_USAGE)
     words.expect("ALTER")
     kind = "MATERIALIZED VIEW" if words.take("MATERIALIZED", "VIEW") else _one_of(words, "TABLE", "VIEW")
@@ -100,7 +104,7 @@ def parse_switch(text: str) -> SecuritySwitch:
     table, fields = words.qualified_name(), dict[str, bool]()
     while not fields or words.take(","):
         if verb := words.take_one("SET", "RESET"):
-            fields["is_invoker"] = _invoker_option(words) and verb == "SET"
+            fields |= {field: is_on and verb == "SET" for field, is_on in _view_options(words).items()}
         elif switch := next((one for keywords, one in _SWITCHES.items() if words.take(*keywords)), None):
             words.expect("ROW", "LEVEL", "SECURITY")
             fields.update([switch])
@@ -110,25 +114,30 @@ def parse_switch(text: str) -> SecuritySwitch:
     return SecuritySwitch(kind, table, if_exists, fields)
 
 
-def extract_invoker_option(text: str) -> tuple[str, bool] | None:
-    """Return a CREATE VIEW without its WITH (security_invoker), and the value; or None if it has no options."""
-    words, reader = Words(text, "CREATE VIEW name WITH (security_invoker = true) AS query"), Reader(text)
+def extract_view_options(text: str) -> tuple[str, str] | None:
+    """Return a CREATE VIEW without its WITH (…), and that parenthesized list; or None if it has no options."""
+    words, reader = Words(text, f"CREATE VIEW name WITH {_OPTIONS_USAGE} AS query"), Reader(text)
     if (at := reader.find(0, "WITH", "AS")) is None or reader.word(at) != "WITH":
         return None
     words.index = at + 1
-    is_invoker = _invoker_option(words)
-    return blanked(text, [(words.lexemes[at].start, words.lexemes[words.index - 1].end)]), is_invoker
+    _view_options(words)
+    keyword, end = words.lexemes[at], words.lexemes[words.index - 1].end
+    return blanked(text, [(keyword.start, end)]), text[keyword.end : end]
 
 
-def _invoker_option(words: Words) -> bool:
-    """Consume `(security_invoker [= value])` and return its Boolean value, which is true if omitted."""
-    words.expect("(", "SECURITY_INVOKER")
-    value = words.value().lower() if words.take("=") else "true"
-    if value not in ("true", "on", "1", "false", "off", "0"):
-        words.index -= 1
-        raise words.error()
+def _view_options(words: Words) -> dict[str, bool]:
+    """Consume `(option [= value], …)` and return the values by field. An omitted value is true."""
+    fields: dict[str, bool] = {}
+    words.expect("(")
+    while not fields or words.take(","):
+        field = VIEW_OPTIONS[_one_of(words, *VIEW_OPTIONS)]
+        value = words.value().lower() if words.take("=") else "true"
+        if value not in ("true", "on", "1", "false", "off", "0"):
+            words.index -= 1
+            raise words.error()
+        fields[field] = value in ("true", "on", "1")
     words.expect(")")
-    return value in ("true", "on", "1")
+    return fields
 
 
 def _one_of(words: Words, *choices: str) -> str:

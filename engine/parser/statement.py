@@ -256,7 +256,7 @@ class Statement:
 
     @cached_property
     def security_switch(self) -> SecuritySwitch:
-        """Return the parsed ALTER with ROW LEVEL SECURITY or security_invoker."""
+        """Return the parsed ALTER with ROW LEVEL SECURITY or the options of a view."""
         from .policies import parse_switch  # Imported lazily: the statement is rare.
 
         return parse_switch(self.text)

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING
 
+from ...access.visibility import POLICY_FILTER, RoleFilter, is_visible_sql
 from ...types import Row
 from .table import SystemColumn, SystemTable
 
@@ -113,6 +114,7 @@ TABLES = (
             SystemColumn("priority", "VARCHAR", "`low`, `normal` or `high`; `NULL`: inherited"),
         ),
         _users,
+        role_filter=RoleFilter(is_visible_sql("user_name")),
     ),
     SystemTable(
         "grants",
@@ -129,6 +131,7 @@ TABLES = (
             SystemColumn("object_name", "VARCHAR", "object; `NULL` for `SYSTEM`"),
         ),
         _grants,
+        role_filter=RoleFilter(f"granted = 'OWNER' OR {is_visible_sql('grantee')}"),
     ),
     SystemTable(
         "policies",
@@ -146,6 +149,7 @@ TABLES = (
             SystemColumn("check_condition", "VARCHAR", "condition on new rows"),
         ),
         _policies,
+        role_filter=POLICY_FILTER,
     ),
     SystemTable(
         "audit",

@@ -104,7 +104,7 @@ def _compute_contents(gateway: Gateway, names: Iterable[str]) -> list[Content]:
                 from .distributed import rows_in_groups  # Imported lazily: few databases have groups.
 
                 rows = [*rows, *rows_in_groups(gateway, table)]
-            found.append((table.definition, name, rows))
+            found.append((table.definition, table.stored_name, rows))
     return found
 
 

@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
+from ...access.visibility import RoleFilter
 from ...lazy import dataclass
 from ...types import Row, quote_identifier
 
@@ -33,6 +34,7 @@ class SystemTable:
     - A view has a `query` instead, which runs in the reading session and uses the system tables in `reads`.
     - With `in_groups`, the rows of the same table in the replication groups are included.
     - `is_remote` means that the rows may be slow to arrive, so other system tables must not wait for them.
+    - With a `role_filter`, sessions read the rows through a view that hides other roles.
     """
 
     name: str
@@ -43,6 +45,12 @@ class SystemTable:
     reads: tuple[str, ...] = ()
     in_groups: bool = False
     is_remote: bool = False
+    role_filter: RoleFilter | None = None
+
+    @property
+    def stored_name(self) -> str:
+        """Return the name of the DuckDB table that holds the rows."""
+        return self.name if self.role_filter is None else f"source_{self.name}"
 
     def contents(self, gateway: Gateway) -> Sequence[Row]:
         """Return the table's current rows. A view has none."""
@@ -51,10 +59,13 @@ class SystemTable:
     @property
     def definition(self) -> str:
         """Return the DDL that creates the empty table or the view."""
+        view = f"CREATE OR REPLACE VIEW memory.duckraft.{self.name} AS"
         if self.query:
-            return f"CREATE OR REPLACE VIEW memory.duckraft.{self.name} AS {self.query}"
+            return f"{view} {self.query}"
         columns = ", ".join(f"{quote_identifier(column.name)} {column.type}" for column in self.columns)
-        return f"CREATE OR REPLACE TABLE memory.duckraft.{self.name} ({columns})"
+        stored = f"memory.duckraft.{self.stored_name}"
+        table = f"CREATE OR REPLACE TABLE {stored} ({columns})"
+        return table if self.role_filter is None else f"{table}; {view} {self.role_filter.query(stored)}"
 
 
 def time_of(seconds: float) -> datetime:

@@ -26,9 +26,10 @@ from ...parser.parameters import parameter_names
 from ...parser.policies import (
     CURRENT_USER,
     SESSION_USER,
+    VIEW_OPTIONS,
     PolicyStatement,
     SecuritySwitch,
-    extract_invoker_option,
+    extract_view_options,
 )
 from ...parser.references import ReferenceKind
 from ...parser.session_functions import SessionValue, with_session_values
@@ -81,15 +82,15 @@ def _in_duckdb(context: Context, table: Object, condition: str) -> str:
     return sql
 
 
-def create_invoker_view(context: Context, statement: Statement) -> Result | None:
-    """Run a CREATE VIEW … WITH (security_invoker), or return None if it has no such option."""
-    if (found := extract_invoker_option(statement.text)) is None:
+def create_view_with_options(context: Context, statement: Statement) -> Result | None:
+    """Run a CREATE VIEW … WITH (…), or return None if it has no options."""
+    if (found := extract_view_options(statement.text)) is None:
         return None
-    (sql, is_invoker), name = found, ".".join(map(quote_identifier, statement.name))
+    (sql, options), name = found, ".".join(map(quote_identifier, statement.name))
     with atomic_block(context):
         result = context.run(sql)
         if not statement.is_temporary:  # A temporary view always runs as the current role.
-            context.run(f"ALTER VIEW {name} SET (security_invoker = {is_invoker})").close()
+            context.run(f"ALTER VIEW {name} SET {options}").close()
     return result
 
 
@@ -106,7 +107,7 @@ def change_row_security(context: Context, statement: Statement) -> Result:
         security = access.row_security.get(table, RowSecurity())
         if isinstance(parsed, SecuritySwitch):
             for field in parsed.fields:
-                _check_kind(context, table, is_for_views=field == "is_invoker")
+                _check_kind(context, table, is_for_views=field in VIEW_OPTIONS.values())
             if (
                 parsed.fields.get("is_forced")
                 and context.gateway.catalog.options.get(table[1:], TableOptions()).query
@@ -152,7 +153,7 @@ def _check_kind(context: Context, relation: Object, *, is_for_views: bool) -> No
         raise ProgrammingError(
             f'"{key[1]}" is not a {"view" if is_for_views else "table or materialized view"}',
             sqlstate="42809",
-            hint="Tables and materialized views have policies, and views have the option security_invoker.",
+            hint="Tables and materialized views have policies; views have security_barrier and security_invoker.",
         )
 
 

@@ -30,6 +30,7 @@ from ...access.statements import (
 )
 from ...access.verifiers import Verifier
 from ...catalog.model import Catalog
+from ...catalog.store import FORMAT_WITH_BARRIERS
 from ...errors import NotSupportedError, ProgrammingError
 from ...executor.context import Context
 from ...executor.uncommitted_ddl import all_committed
@@ -120,9 +121,11 @@ def change_privileges(context: Context, statement: Statement, change: Callable[[
 
 
 def _check_format(context: Context, before: Access, after: Access) -> None:
-    """Refuse the first use of policies, column privileges or new role options until all nodes are upgraded."""
+    """Refuse the first use of policies, column privileges or new role and view options until all nodes are upgraded."""
     if after.needs_newest_format and not before.needs_newest_format:
         check_upgraded(context.gateway, "use", "policies, column privileges or this role option")
+    if after.has_barriers and not before.has_barriers:
+        check_upgraded(context.gateway, "use", "security_barrier", FORMAT_WITH_BARRIERS)
 
 
 def _check_built_in(before: Access, after: Access) -> None:

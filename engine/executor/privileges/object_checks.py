@@ -26,18 +26,20 @@ from ...access.native import NativeNames
 from ...access.principal import Principal, RolePrincipal
 from ...access.privileges import Privilege, TablePrivilege
 from ...access.roles import RELATION, Object
+from ...access.visibility import sees_all_roles
 from ...errors import ProgrammingError
 from ...gateway.participants.markers import NUMBERED
 from ...gateway.setting_macros import READER
 from ...gateway.shards.binding import ROWS_PREFIX
 from ...parser.lexer import significant
 from ...parser.names import name_at
-from ...sharding import DirectoryStrategy, RangeStrategy
 from ...storage import duck
 from ...storage.rows import INPUT_ROWS
 from ...types import fold, fold_sql, quote_identifier
 from .columns import ColumnSearch
 from .refusals import denied, denied_on, missing_table_error
+from .statistics import check_shows_no_values, check_statistics, reads_statistics
+from .target_reads import read_targets
 from .uses import Call, Name, Trace, Uses, query_of_view, uses_of_expressions, uses_of_query
 
 if TYPE_CHECKING:
@@ -49,13 +51,13 @@ _TABLE_SUFFIXES = ("_tables", "_indexes", "_sequences")
 """PostgreSQL's statistics relations with these suffixes only describe tables, as pg_class does."""
 _SESSION_PREFIXES = ("pg_stat_", "pg_locks", "source_sessions", "source_locks")
 """Relations with these prefixes expose other sessions: PostgreSQL's relations, and their sources in duckraft."""
+_UNFILTERED_PREFIXES = ("source_", "look_")
+"""The system relations are derived from tables with these prefixes, which name all roles."""
 _STANDARD_QUALIFIERS = [[schema] for schema in _STANDARD]
 _INTERNAL_SCHEMAS = frozenset({"duckraft", "duckraft_pg", "duckraft_information"})
 _POLICY_PRIVILEGES = frozenset(
     {TablePrivilege.SELECT, TablePrivilege.INSERT, TablePrivilege.UPDATE, TablePrivilege.DELETE}
 )
-_WITH_VALUES = frozenset({"statistics", "advice", "shard_load", "storage_info", "pragma_storage_info"})
-_WITH_BOUNDS = (RangeStrategy, DirectoryStrategy)
 _PLAIN = re.compile(r"\w+")
 _FILE_TYPES = frozenset(
     {"csv", "tsv", "json", "jsonl", "ndjson", "parquet", "db", "duckdb", "gz", "zst"}
@@ -115,7 +117,8 @@ class ObjectChecker:
         ):
             for name in sorted(names):
                 self.check_relation(name, privilege, uses)
-        self.trace.inspected.update(filter(None, (self.target(RELATION, name) for name in uses.inspected)))
+        inspected = (*uses.inspected, *read_targets(self._gateway, uses, self._temporaries))
+        self.trace.inspected.update(filter(None, (self.target(RELATION, name) for name in inspected)))
         self._record_names(uses)
         for shown in uses.shown:
             self._check_shown(shown)
@@ -123,6 +126,7 @@ class ObjectChecker:
             self._check_call(call)
         if self._runs_as_owner:
             self._record_files(uses)
+        check_statistics(self._gateway.catalog, self.trace)
 
     def check_as(self, role: str, uses: Uses) -> None:
         """Raise ProgrammingError unless `role` has the privileges for a view's body. "" stands for a superuser."""
@@ -254,20 +258,6 @@ class ObjectChecker:
             error.detail = f"The role has {privilege} only on these columns: {', '.join(sorted(granted))}."
             raise error
 
-    def check_shows_no_values(self, name: str) -> None:
-        """Refuse statistics that contain values to a role from which some rows or columns are hidden."""
-        catalog = self._gateway.catalog
-        restricted = catalog.access.restricted_tables(self._principal.name)
-        tables = filter(None, (catalog.listed_table(*one[1:]) for one in restricted))
-        has_bounds = name in ("tables", "shards", "definitions") and any(
-            isinstance(one.strategy, _WITH_BOUNDS) for one in tables
-        )
-        if has_bounds or (restricted and name.removeprefix("all_") in _WITH_VALUES):
-            raise denied(
-                f"permission denied for {name}, which could show values that are hidden from this role",
-                hint="Use a role that has BYPASSRLS and no column privileges. information_schema lists the tables.",
-            )
-
     def _has_relation(self, name: Name) -> bool:
         """Return whether DuckDB resolves a name to a relation for this session. Otherwise it looks for a file."""
         *qualifiers, last = map(fold, name)
@@ -295,9 +285,13 @@ class ObjectChecker:
             self._check_temporary(last)
             return True
         is_native = last in self._native.relations
+        if _INTERNAL_SCHEMAS.intersection(qualifiers) and not sees_all_roles(self._principal):
+            self.trace.filtered_sources.add(last)
+            if last.startswith(_UNFILTERED_PREFIXES):
+                self.require(Privilege.MONITOR)
         if qualifiers == ["duckraft"]:
             self._check_read_only(privilege)
-            self.check_shows_no_values(last)
+            check_shows_no_values(self._gateway.catalog, self._principal, last)
             needed = self._monitored(last)
             if needed is not None:
                 self.require(needed)
@@ -332,6 +326,8 @@ class ObjectChecker:
         """If the target is a view, check its body with the privileges of the role that it runs as."""
         catalog = self._gateway.catalog
         view = next((one for one in catalog.definitions if one.key == ("VIEW", *target[1:])), None)
+        if catalog.access.is_barrier_for(self.trace.role, target):
+            self.trace.protected.add(target)
         if view is None or not self._is_first_visit("view", target):
             return
         owner = catalog.access.reader_of(target, self.trace.role)
@@ -382,6 +378,7 @@ class ObjectChecker:
         calls = (call.name for call in uses.calls if fold(call.name[-1]) in FILE_READERS)
         for name in (*names, *calls):
             self._is_first_visit("file", name)
+            self.trace.filtered_sources.add(".".join(name))
 
     def _checker_for(self, owner: str) -> ObjectChecker:
         """Return a checker for the body of a view, with the privileges of its owner."""
@@ -409,13 +406,20 @@ class ObjectChecker:
             raise denied(f'"{name[0]}" is internal to duckraft', hint="Refer to the table by its own name.")
         needed = Privilege.READ_FILES if privilege is TablePrivilege.SELECT else Privilege.WRITE_FILES
         if not self._principal.may(needed):
-            if len(name) == 2 and _PLAIN.fullmatch(name[1]) and self._gateway.has_schema(name[0]):
+            if self._is_missing_table(name):
                 raise missing_table_error(name[1:] if fold(name[0]) == "main" else name)
             raise denied(
                 f'''"{".".join(name)}" is not a table in this database, and reading files requires '''
                 f"privilege {needed}",
                 needed,
             )
+
+    def _is_missing_table(self, name: Name) -> bool:
+        """Return whether an unknown name is meant as a table of this database, whether or not its schema exists."""
+        if len(name) == 2 and _PLAIN.fullmatch(name[1]) and self._gateway.has_schema(name[0]):
+            return True
+        is_path = _may_become_file(name) or any("/" in part for part in name)
+        return not is_path and not self._gateway.is_elsewhere(name)
 
     def _check_shown(self, shown: Name) -> None:
         """Check `SHOW name`, which needs READ_FILES for a file path, and MONITOR for a hidden setting."""
@@ -446,6 +450,8 @@ class ObjectChecker:
         # If a macro has the name of a DuckDB function, the call may resolve to either.
         if (self._check_macro(last) or is_ours) and last not in known and last != READER:
             return
+        if reads_statistics(call) and self._principal.name:
+            self.trace.statistics_calls.add((self._principal.name, last))
         if call.is_table:
             self._check_table_function(last)
         elif last in SUPERUSER_SCALARS or last.startswith("__internal_"):
@@ -487,7 +493,7 @@ class ObjectChecker:
         if name not in self._native.tables and name not in FILE_READERS:
             self._check_extension(name)
             return
-        self.check_shows_no_values(name)
+        check_shows_no_values(self._gateway.catalog, self._principal, name)
         needed = privilege_to_call(name)
         if needed is True:
             raise denied(f"permission denied for function {name}", hint="Only superusers can call it.")

@@ -13,6 +13,7 @@ from ...types import fold
 from ..settings.security_settings import is_security_setting
 from .checker import Checker
 from .refusals import denied
+from .statistics import check_shows_no_values
 from .uses import unanalyzable_error
 
 
@@ -57,7 +58,7 @@ def _pragma(checker: Checker, parsed: Configuration) -> None:
     elif name == "force_checkpoint":
         checker.object_checker.require(Privilege.OPERATE)
     else:
-        checker.object_checker.check_shows_no_values(name)
+        check_shows_no_values(checker.context.gateway.catalog, checker.principal, name)
         needed = privilege_to_call(name)
         if needed is True:
             raise denied(f"permission denied for PRAGMA {name}", hint="Only superusers can run it.")

@@ -62,7 +62,9 @@ class Uses:
     shown: set[Name] = field(default_factory=set)
     calls: set[Call] = field(default_factory=set)
     inspected: set[Name] = field(default_factory=set)
-    """A write reads columns of these targets."""
+    """An INSERT or MERGE reads columns of these targets."""
+    changes: list[tuple[Name, str, Any]] = field(default_factory=list)
+    """Each UPDATE and DELETE is listed with its target, the target's alias, and the clauses that may read it."""
     assigned: set[tuple[Name, TablePrivilege, str | None]] = field(default_factory=set)
     """A write gives values to these columns. None stands for all."""
     ctes: set[str] = field(default_factory=set)
@@ -77,10 +79,14 @@ class Trace:
     relations: set[tuple[str, Object, TablePrivilege]] = field(default_factory=set)
     """Each relation is listed with the role as which it is used, and the privilege needed."""
     protected: set[Object] = field(default_factory=set)
-    """The policies of these tables apply."""
+    """The policies of these tables apply, and these views are security barriers."""
     inspected: set[Object] = field(default_factory=set)
     functions: set[str] = field(default_factory=set)
     ctes: set[str] = field(default_factory=set)
+    statistics_calls: set[tuple[str, str]] = field(default_factory=set)
+    """Each function that reads statistics is listed after the role that calls it."""
+    filtered_sources: set[str] = field(default_factory=set)
+    """The role may see only a part of these files and system relations."""
     locks_rows: bool = False
     returns_rows: bool = False
 
@@ -245,7 +251,7 @@ def _add_update_or_delete(value: dict[str, Any], kind: str, uses: Uses) -> None:
     if changes:
         _assign(uses, name, TablePrivilege.UPDATE, changes.get("columns"))
     if _reads_existing_rows([*read_clauses, changes]):
-        uses.inspected.add(name)
+        uses.changes.append((name, fold(value["table"].get("alias") or name[-1]), [*read_clauses, changes]))
     if any(read_clauses) or _reads_existing_rows(changes):
         uses.reads.add(name)
 

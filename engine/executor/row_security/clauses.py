@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from ...errors import ProgrammingError
 from ...lazy import dataclass
+from ...parser.duckdb_tree import name_in
 from ...parser.lexer import Kind
 from ...parser.locks import without_row_locks
 from ...parser.reader import Reader
@@ -98,3 +99,16 @@ def is_simple(connection: duck.Connection, sql: str, verb: str) -> bool:
         and not any(map(node.get, ("having", "qualify", "sample", "using_clauses")))
         and not any(map(tables[0].get, ("column_name_alias", "sample")))
     )
+
+
+def projected_table(connection: duck.Connection, query: str) -> tuple[str, ...]:
+    """Return the name of the single relation whose columns a query selects unchanged, or else an empty tuple."""
+    uses = uses_of_query(connection, query)
+    node = uses.trees[0]["node"]
+    if uses.ctes or node["type"] != "SELECT_NODE" or node["from_table"]["type"] != "BASE_TABLE":
+        return ()
+    is_plain = all(
+        item["class"] in ("COLUMN_REF", "STAR") and not item.get("replace_list")
+        for item in node["select_list"]
+    )
+    return name_in(node["from_table"]) if is_plain else ()

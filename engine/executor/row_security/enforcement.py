@@ -135,7 +135,7 @@ def _rewrite(
         Statement(with_parameters_replaced(sql, numbers.get)) if is_numbered else None,
         len(own),
         added,
-        frozenset(trace.protected),
+        frozenset(table for table in trace.protected if inspector.access.row_security[table].is_enabled),
         frozenset(rewriter.assumptions),
         guards,
         listed_values(gateway, rewriter, statement, trace) if guards else None,
@@ -158,7 +158,7 @@ def _bind(context: Context, rewrite: _Rewrite, original: Statement, parameters: 
     `row_security` is off.
     """
     session, setting = context.gateway.shared(SessionParameters), context.security.get
-    if setting(ROW_SECURITY) == "off":
+    if rewrite.tables and setting(ROW_SECURITY) == "off":
         raise ProgrammingError(
             f'query would be affected by row-level security policy for table "{min(rewrite.tables)[2]}"',
             sqlstate="42501",

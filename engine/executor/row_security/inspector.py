@@ -15,6 +15,7 @@ from ...access.roles import RELATION, Object
 from ...cache import BoundedCache
 from ...catalog.model import Definition
 from ...errors import NotSupportedError
+from ...gateway.columns import described_columns
 from ...gateway.gateway import Gateway
 from ...parser.bodies import qualified, view_query
 from ...parser.edits import with_parameters_replaced
@@ -163,6 +164,17 @@ class Inspector:
         """Ask DuckDB's parser whether a statement is on one table and filters only by a placeholder for policies."""
         with self._gateway.internal_connection(about_rows=False) as connection:
             return clauses.is_simple(connection, sql, verb)
+
+    def only_filters(self, query: str) -> bool:
+        """Return whether a view's query selects stored columns of a single table. This is cached."""
+        return self.cached(query, self._only_filters, query)
+
+    def _only_filters(self, query: str) -> bool:
+        """Ask DuckDB's parser whether a query selects stored columns of a single table."""
+        with self._gateway.internal_connection(about_rows=False) as connection:
+            name = clauses.projected_table(connection, query)
+        table = self._gateway.find_placed(name) if name else None
+        return table is not None and not described_columns(self._gateway, table).generated
 
     def calls_macro(self, trace: Trace) -> bool:
         """Return whether a text calls a macro of the database."""

@@ -8,6 +8,8 @@ Anywhere else the table becomes a subquery, into which OFFSET keeps DuckDB from 
 
     (SELECT * FROM t WHERE policy AND leakproof conditions OFFSET 0)
 
+A view with `security_barrier` becomes such a subquery too, without a policy.
+
 Views and macros that lead to such a table are expanded first. Each text is then checked once more with the rewritten
 names blanked out. If DuckDB's parser still finds a protected table in that probe, the statement is refused.
 """
@@ -32,6 +34,7 @@ from ...parser.statement import Statement
 from ...parser.writable_ctes import find_writable_ctes
 from ...storage.rows import INPUT_ROWS
 from ...types import fold, quote_identifier
+from ..privileges.statistics import READING_STATISTICS
 from ..privileges.uses import Trace
 from .clauses import MARKER, Clauses, clauses_of, may_be_simple
 from .conditions import Condition, SessionParameters, all_of, applicable_conditions
@@ -42,8 +45,6 @@ BARRIER = "OFFSET 0"
 
 _BLANK_TARGET = quote_identifier(INPUT_ROWS)
 _WITHOUT_ALIAS = frozenset({"DESCRIBE", "DESC", "SUMMARIZE", "SHOW", "TABLE"})
-_READING_STATISTICS = frozenset({"stats", "vector_type", "bitstring_agg"})
-"""These functions can reveal information about rows that a filter has removed."""
 
 
 def unsupported(what: str, table: Object, hint: str) -> NotSupportedError:
@@ -71,7 +72,7 @@ class Rewriter:
     def statement(self, statement: Statement, trace: Trace) -> str:
         """Return the statement's SQL with the policies' conditions added. Its parameters must be numbered."""
         role, table = self._inspector.role, min(trace.protected)
-        if functions := trace.functions & _READING_STATISTICS:
+        if functions := trace.functions & READING_STATISTICS:
             raise unsupported(f"{min(functions)}()", table, "It could reveal values of hidden rows.")
         if statement.kind is StatementKind.COPY_FROM:
             raise unsupported("COPY FROM a file", table, "Use INSERT INTO … SELECT * FROM 'file'.")
@@ -178,9 +179,13 @@ class Rewriter:
         if (view := inspector.view(table)) is not None:
             body = inspector.qualified(view_query(view.sql), view.schema)
             source = self._expanded(body, inspector.access.reader_of(table, inspector.role), table[2])
-        if not inspector.access.policies_apply(role, table):
+        if inspector.access.policies_apply(role, table):
+            filters = [all_of(self.conditions(role, table, "SELECT")), *self._leakproof(table, clauses)[0]]
+        elif view is not None and inspector.access.is_barrier_for(inspector.role, table):
+            # A condition on a computed column would evaluate the view's expression, which may fail, for hidden rows.
+            filters = ["true", *(self._leakproof(table, clauses)[0] if inspector.only_filters(body) else ())]
+        else:
             return source
-        filters = [all_of(self.conditions(role, table, "SELECT")), *self._leakproof(table, clauses)[0]]
         rows = table_sql(table) if source is None else f"({source}\n) AS {quote_identifier(table[2])}"
         return f"SELECT * FROM {rows} WHERE {' AND '.join(filters)} {BARRIER}"
 

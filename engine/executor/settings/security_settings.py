@@ -12,7 +12,9 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from ...access.visibility import VISIBLE_ROLES
 from ...errors import NotSupportedError, ProgrammingError
+from ...lazy import regex
 from ...parser.configuration import Configuration
 from ...parser.session_functions import CURRENT_USER, SESSION_USER
 from ...parser.setting_values import boolean
@@ -29,6 +31,7 @@ if TYPE_CHECKING:
 ROLE, ROW_SECURITY, NO_ROLE = "role", "row_security", "none"
 DEFAULTS = {ROLE: NO_ROLE, ROW_SECURITY: "on"}
 _ROW_SECURITY = Setting(ROW_SECURITY, "on", boolean())
+_SYSTEM_RELATION = regex(r"(?i)\b(?:duckraft(?:_pg|_information)?|show)\b")
 
 
 def is_security_setting(name: str) -> bool:
@@ -55,7 +58,7 @@ class SecuritySettings:
         """This transaction has used SET LOCAL."""
         self._outer: dict[str, str | None] = {}
         self._definitions: tuple[Catalog | None, bool] = (None, False)
-        self._unread = {CURRENT_USER, SESSION_USER}
+        self._unread = {CURRENT_USER, SESSION_USER, VISIBLE_ROLES}
         """Every user has these settings, so they become variables only once some SQL has named them."""
 
     def get(self, name: str) -> str | None:
@@ -156,9 +159,9 @@ class SecuritySettings:
         if self._definitions[0] is not (catalog := context.gateway.catalog):
             texts = [one.sql for one in catalog.definitions if _reads_variables(one.sql)]
             self._definitions = catalog, bool(texts)
-            self._unread = {name for name in self._unread if not any(name in text for text in texts)}
+            self._unread = {name for name in self._unread if not any(_may_read(text, name) for text in texts)}
         if _reads_variables(sql):
-            self._unread = {name for name in self._unread if name not in sql}
+            self._unread = {name for name in self._unread if not _may_read(sql, name)}
         elif not (self._definitions[1] or context.has_own_state):
             return
         self._update_variables()
@@ -184,5 +187,13 @@ class SecuritySettings:
 
 
 def _reads_variables(sql: str) -> bool:
-    """Return whether the SQL mentions `getvariable` or `duckdb_variables`."""
-    return "getvariable" in (folded := sql.lower()) or "duckdb_variables" in folded
+    """Return whether the SQL mentions `getvariable` or `duckdb_variables`, or may list roles."""
+    folded = sql.lower()
+    if "getvariable" in folded or "duckdb_variables" in folded:
+        return True
+    return ("duckraft" in folded or "show" in folded) and _may_read(sql, VISIBLE_ROLES)
+
+
+def _may_read(sql: str, name: str) -> bool:
+    """Return whether the SQL names a built-in setting, or a system relation that reads it."""
+    return _SYSTEM_RELATION.search(sql) is not None if name == VISIBLE_ROLES else name in sql

@@ -8,6 +8,7 @@ Other modules handle the login exchange (`proxy/authentication.py`), the privile
 
 from __future__ import annotations
 
+import json
 import time
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
@@ -18,8 +19,10 @@ from typing import TYPE_CHECKING, Protocol
 
 from ...access import file_guard
 from ...access.audit import AuditLog
+from ...access.principal import RolePrincipal
 from ...access.privileges import Privilege
 from ...access.roles import COLUMN, NO_USER, PUBLIC, RELATION, Access, Role
+from ...access.visibility import VISIBLE_ROLES, sees_all_roles, visible_roles
 from ...catalog.model import Catalog
 from ...errors import OperationalError, ProgrammingError, QueryCanceledError
 from ...lazy import dataclass
@@ -265,7 +268,11 @@ class AccessControl:
         """Return the custom settings that a client cannot change, including the names of its roles."""
         locked = self._limits_of(client).locked_settings
         if client.protocol == JOBS:  # A member with other locked settings may have scheduled it.
-            return {name: value for name, value in locked.items() if name in (CURRENT_USER, SESSION_USER)}
+            return {
+                name: value
+                for name, value in locked.items()
+                if name in (CURRENT_USER, SESSION_USER, VISIBLE_ROLES)
+            }
         return locked
 
     def _is_unrestricted_user(self, client: Client) -> bool:
@@ -376,6 +383,8 @@ def _limits(rules: Access, user: str, current: str) -> _Limits:
     }
     if current:
         locked |= {CURRENT_USER: current, SESSION_USER: user or NO_USER}
+        if not sees_all_roles(RolePrincipal(rules, current)):
+            locked[VISIBLE_ROLES] = json.dumps(sorted({user, *visible_roles(rules, current)}))
     limit_s = None if limit_ms is None else limit_ms / 1000
     return _Limits(limit_s, writes, Quota(priority.value, concurrency), rules.memberships(user), locked)
 

@@ -30,7 +30,7 @@ FIRST_USER_OID = 16_384
 """The OIDs of user objects start here."""
 
 SYSTEM_NAMESPACE, INFORMATION_NAMESPACE = 11, 13_000
-_TABLE_METHOD, _INDEX_METHOD = 2, 403
+_TABLE_METHOD, INDEX_METHOD = 2, 403
 _TYPE_FUNCTIONS = 15_000
 """The OIDs of type input and output functions start after this value."""
 _ROW_TYPES, ENUM_ARRAYS, _CONSTRAINTS, _KEY_INDEXES = (
@@ -114,7 +114,7 @@ def _pg_class_query(query: str) -> str:
         SELECT c.*, coalesce(o.owner, {OWNER}) AS relowner, g.acl AS relacl, 'p' AS relpersistence,
             coalesce(m.is_populated, true) AS relispopulated, 1259 AS tableoid,
             r.is_enabled IS TRUE AS relrowsecurity, r.is_forced IS TRUE AS relforcerowsecurity,
-            CASE WHEN r.is_invoker THEN ['security_invoker=true'] END AS reloptions
+            r.options AS reloptions
         FROM ({query}) AS c LEFT JOIN {S}.source_schemas AS n ON n.oid = c.relnamespace
         LEFT JOIN {S}.source_materialized AS m
             ON view_schema = {fold_sql("n.schema_name")} AND view_name = {fold_sql("c.relname")}
@@ -155,13 +155,13 @@ _CLASSES = (
         FROM {S}.source_sequences
     """),
     _pg_class_query(f"""
-        SELECT index_oid AS oid, index_name AS relname, schema_oid AS relnamespace, {_INDEX_METHOD} AS relam,
+        SELECT index_oid AS oid, index_name AS relname, schema_oid AS relnamespace, {INDEX_METHOD} AS relam,
             'i' AS relkind, len(keys) AS relnatts, 'n' AS relreplident
         FROM {S}.source_index_keys
     """),
     _pg_class_query(f"""
         SELECT oid, name AS relname, namespace AS relnamespace, kind AS relkind, columns AS relnatts,
-            'n' AS relreplident
+            oid + {_ROW_TYPES} AS reltype, 'n' AS relreplident
         FROM {S}.system_relations
     """),
 )

@@ -57,16 +57,16 @@ class Relation:
 
     @property
     def place(self) -> str:
-        """Return the fully qualified name of the table that emulates the relation."""
+        """Return the fully qualified name of the table or view that emulates the relation."""
         return f"{INFORMATION if self.in_information_schema else SCHEMA}.{quote_identifier(self.name)}"
 
-    def create_sql(self) -> str:
-        """Return the statement that creates or replaces the empty table."""
+    def create_sql(self, table: str) -> str:
+        """Return the statement that creates or replaces an empty table with the relation's columns."""
         columns = ", ".join(
             f"{quote_identifier(name)} {_type(kind)} DEFAULT {_default(kind, self.in_information_schema)}"
             for name, kind in self.columns
         )
-        return f"CREATE OR REPLACE TABLE {self.place} ({columns})"
+        return f"CREATE OR REPLACE TABLE {table} ({columns})"
 
 
 @dataclass(frozen=True, slots=True)

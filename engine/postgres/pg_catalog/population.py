@@ -27,7 +27,7 @@ from .layout import INFORMATION, SCHEMA, relations
 from .lookups import LOOKUPS
 
 _VIEWS = re.compile(
-    r"information_schema|pg_tables|pg_(?:mat)?views|pg_indexes|pg_sequences|pg_statio?_(?:user|all)_",
+    r"information_schema|duckraft_information|pg_tables|pg_(?:mat)?views|pg_indexes|pg_sequences|pg_statio?_(?:user|all)_",
     re.IGNORECASE,
 )
 _FUNCTIONS = re.compile(r"pg_proc|pg_aggregate|routine|parameters|pg_get_function|regproc", re.IGNORECASE)
@@ -55,7 +55,7 @@ _filled_versions: WeakKeyDictionary[duck.Connection, _FilledVersions] = WeakKeyD
 def refresh(gateway: Gateway, sql: str, session: str = "") -> None:
     """Create or refill the emulated `pg_catalog` and `information_schema` tables that a statement may read.
 
-    `sql` is the client's original text, and `session` the name of its session. Raises errors.Error.
+    `sql` is the client's text or its translation, and `session` the name of its session. Raises errors.Error.
     """
     try:
         _refresh(gateway, sql, session)
@@ -114,11 +114,21 @@ def _install(connection: duck.Connection, database: str) -> None:
     for schema in (SCHEMA, INFORMATION):
         duck.execute(connection, f"CREATE SCHEMA IF NOT EXISTS {schema}")
     duck.execute(connection, f"CREATE OR REPLACE MACRO {contents.DATABASE} AS {quote_string(database)}")
-    for relation in relations().values():
-        duck.execute(connection, relation.create_sql())
+    for name, relation in relations().items():
+        duck.execute(connection, relation.create_sql(_table_of(name)))
+    for name, role_filter in roles.FILTERS.items():
+        query = qualify_builtin_calls(role_filter.query(_table_of(name)))
+        duck.execute(connection, f"CREATE OR REPLACE VIEW {relations()[name].place} AS {query}")
+    duck.execute(connection, roles.LOOKUP_VIEW)
     for name, rows in static.tables().items():
         _put(connection, name, rows)
     _fill(connection, static.CONTENTS)
+
+
+def _table_of(name: str) -> str:
+    """Return the table with a relation's rows. A relation that names roles is a view of that table."""
+    relation = relations()[name]
+    return f"{SCHEMA}.source_{relation.name}" if name in roles.FILTERS else relation.place
 
 
 def _fill_definitions(connection: duck.Connection, gateway: Gateway, *, measures: bool) -> None:
@@ -276,9 +286,9 @@ def _fill(connection: duck.Connection, queries: contents.Contents) -> None:
                 connection, f"CREATE OR REPLACE TABLE {SCHEMA}.{name} AS {qualify_builtin_calls(str(query))}"
             )
             continue
-        duck.execute(connection, relation.create_sql())
+        duck.execute(connection, relation.create_sql(table := _table_of(name)))
         for part in (query,) if isinstance(query, str) else query:
-            duck.execute(connection, f"INSERT INTO {relation.place} BY NAME {qualify_builtin_calls(part)}")
+            duck.execute(connection, f"INSERT INTO {table} BY NAME {qualify_builtin_calls(part)}")
 
 
 def _put(connection: duck.Connection, name: str, columns: static.Columns) -> None:

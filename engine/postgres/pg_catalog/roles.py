@@ -8,10 +8,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from zlib import crc32
 
-from ...access.policies import Policy
+from ...access.policies import Policy, RowSecurity
 from ...access.privileges import Privilege, TablePrivilege
 from ...access.roles import COLUMN, PUBLIC, RELATION, Access, Object
-from ...parser.policies import ALL
+from ...access.visibility import POLICY_FILTER, RoleFilter, is_visible_sql, only_visible_sql
+from ...parser.policies import ALL, VIEW_OPTIONS
 from ...types import Row, fold_sql
 from .contents import OWNER, Contents
 from .layout import SCHEMA as S
@@ -92,8 +93,8 @@ def _row_and_column_security(access: Access) -> dict[str, Columns]:
     table, secured = "schema_name:VARCHAR name:VARCHAR", access.row_security.items()
     return {
         "source_row_security": columns(
-            f"{table} is_enabled:BOOLEAN is_forced:BOOLEAN is_invoker:BOOLEAN",
-            [(*key[1:], one.is_enabled, one.is_forced, one.is_invoker) for key, one in secured],
+            f"{table} is_enabled:BOOLEAN is_forced:BOOLEAN options:VARCHAR[]",
+            [(*key[1:], one.is_enabled, one.is_forced, _view_options(one)) for key, one in secured],
         ),
         "source_policies": columns(
             f"{table} oid:UINTEGER policy:VARCHAR command:VARCHAR letter:VARCHAR is_permissive:BOOLEAN"
@@ -105,6 +106,13 @@ def _row_and_column_security(access: Access) -> dict[str, Columns]:
             _column_grants(access),
         ),
     }
+
+
+def _view_options(security: RowSecurity) -> list[str] | None:
+    """Return a view's `reloptions`, or None if it has none."""
+    return [
+        f"{name.lower()}=true" for name, field in VIEW_OPTIONS.items() if getattr(security, field)
+    ] or None
 
 
 def _policy(table: Object, policy: Policy) -> Row:
@@ -204,9 +212,48 @@ CONTENTS: Contents = {
             (SELECT list(m.member) FROM {S}.pg_auth_members AS m WHERE m.roleid = r.oid) AS grolist
         FROM {S}.pg_authid AS r WHERE NOT r.rolcanlogin
     """,
-    "look_roles": f"SELECT oid AS duckraft_oid, rolname AS duckraft_name FROM {S}.pg_authid",
 }
 """These relations are filled in this order."""
+
+LOOKUP_VIEW = f"""
+    CREATE OR REPLACE VIEW {S}.look_roles AS SELECT oid AS duckraft_oid, rolname AS duckraft_name FROM {S}.pg_authid
+"""
+
+_VISIBLE_OIDS = f"SELECT oid FROM {S}.source_pg_authid WHERE {is_visible_sql('rolname')}"
+_GRANTEE = f"coalesce(nullif(regexp_extract(item, '^(.*)=[^=/]*/', 1), ''), '{PUBLIC}')"
+
+
+def _is_listed(oid: str, name: str) -> str:
+    """Return the condition that a role is visible or an owner. Clients join relations with their owners."""
+    return f"{is_visible_sql(name)} OR {oid} IN (SELECT relowner FROM {S}.source_pg_class)"
+
+
+def _visible_oids(oids: str) -> str:
+    """Return SQL for a list of role OIDs without the hidden ones. 0 stands for PUBLIC."""
+    return f"list_sort(list_intersect({oids}, ARRAY({_VISIBLE_OIDS} UNION ALL SELECT 0::UINTEGER)))"
+
+
+FILTERS = {
+    "pg_authid": RoleFilter(_is_listed("oid", "rolname")),
+    "pg_roles": RoleFilter(
+        _is_listed("oid", "rolname"), f"CASE WHEN {is_visible_sql('rolname')} THEN rolconfig END AS rolconfig"
+    ),
+    **dict.fromkeys(("pg_user", "pg_shadow"), RoleFilter(_is_listed("usesysid", "usename"))),
+    "pg_group": RoleFilter(is_visible_sql("groname"), f"{_visible_oids('grolist')} AS grolist"),
+    "pg_auth_members": RoleFilter(f"member IN ({_VISIBLE_OIDS})"),
+    "pg_db_role_setting": RoleFilter(f"setrole IN ({_VISIBLE_OIDS})"),
+    "pg_policy": RoleFilter(
+        f"polroles = [] OR {_visible_oids('polroles')} <> []", f"{_visible_oids('polroles')} AS polroles"
+    ),
+    "pg_policies": POLICY_FILTER,
+    "pg_class": RoleFilter(replaced=f"{only_visible_sql('relacl', _GRANTEE)} AS relacl"),
+    "pg_attribute": RoleFilter(replaced=f"{only_visible_sql('attacl', _GRANTEE)} AS attacl"),
+    "pg_prepared_xacts": RoleFilter(is_visible_sql("owner")),
+    "information_schema.table_privileges": RoleFilter(is_visible_sql("grantee")),
+    "information_schema.role_table_grants": RoleFilter(is_visible_sql("grantee")),
+    "information_schema.enabled_roles": RoleFilter(is_visible_sql("role_name")),
+}
+"""These relations name roles, so each session reads them through a view that hides those that it may not see."""
 
 _JOIN_RELATION = f"""
     JOIN {S}.pg_class AS c ON {fold_sql("c.relname")} = s.name JOIN {S}.pg_namespace AS n ON n.oid = c.relnamespace

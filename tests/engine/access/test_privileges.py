@@ -329,6 +329,8 @@ def test_what_is_not_there_is_told_to_who_may_not_use_files(
     session = as_user("bob")
     assert refused(session, "CREATE TABLE t (a INTEGER REFERENCES nosuch (id))") == "42P01"
     assert refused(session, "CREATE TABLE t (a INTEGER REFERENCES main.nosuch (id))") == "42P01"
+    assert refused(session, "CREATE TABLE t (a INTEGER REFERENCES elsewhere.nosuch (id))") == "42P01"
+    database.session().execute("ATTACH ':memory:' AS elsewhere")
     assert refused(session, "CREATE TABLE t (a INTEGER REFERENCES elsewhere.nosuch (id))") == "42501"
     assert refused(session, "TRUNCATE orders CASCADE") == "0A000"
 

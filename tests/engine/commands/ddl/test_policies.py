@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.catalog.store import FORMAT_WITH_BARE_SHARDS, _format_of
+from duckraft.engine.catalog.store import FORMAT_WITH_BARE_SHARDS, FORMAT_WITH_BARRIERS, _format_of
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.table_format import NodeFormats
 from tests.engine.executor.row_security.support import AS_TENANT, SETUP, error_of, run
@@ -60,6 +60,8 @@ def test_they_survive_a_restart_in_a_format_that_earlier_releases_refuse(tmp_pat
             "ALTER ROLE r SET a.b = 1 LOCKED",
             "GRANT SELECT (id) ON t TO r",
         )
+        run(session, "CREATE VIEW v WITH (security_barrier) AS FROM t")
+        assert _format_of(database.catalog) == FORMAT_WITH_BARRIERS
         access = database.catalog.access
     with Database.open(tmp_path) as database:
         assert database.catalog.access == access
@@ -71,3 +73,12 @@ def test_they_need_all_nodes_to_be_upgraded(database, session, monkeypatch):
     monkeypatch.setattr(database.gateway.shared(NodeFormats), "reported", lambda: {"n2": 14})
     for sql in (*SETUP[4:], "GRANT SELECT (id) ON t TO app", "ALTER ROLE app NOINHERIT"):
         assert error_of(session, sql).sqlstate == "55000"
+
+
+@pytest.mark.parametrize("reported", [None, FORMAT_WITH_BARRIERS - 1])
+def test_a_barrier_is_refused_while_a_node_may_not_enforce_it(reported):
+    with Database.open(shards=1) as database, database.session() as session:
+        run(session, SETUP[0])
+        database.gateway.shared(NodeFormats).reported = lambda: {"n2": reported}
+        assert error_of(session, "CREATE VIEW v WITH (security_barrier) AS FROM t").sqlstate == "55000"
+        assert error_of(session, "FROM v").sqlstate == "42P01"

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
 from duckraft.engine.executor.row_security.rewriter import Rewriter
+from duckraft.engine.gateway.results.query_start import AlwaysArrow
 from duckraft.engine.planner import planner
 
 from .support import AS_TENANT, SETUP, error_of, run
@@ -217,3 +220,25 @@ def test_a_materialized_view_is_refreshed_as_its_owner(session):
     )
     assert error_of(session, "ALTER TABLE m FORCE ROW LEVEL SECURITY").sqlstate == "0A000"
     assert run(session, "RESET ROLE", "REFRESH MATERIALIZED VIEW m", "FROM m") == [(1,), (2,)]
+
+
+def test_explain_analyze_counts_rows_that_arrive_as_arrow(session):
+    run(session, *SETUP, *AS_TENANT)
+    result = session.execute("EXPLAIN ANALYZE (FORMAT json) SELECT id FROM t", arrow=AlwaysArrow(()))
+    assert json.loads(result.fetch_arrow_table()[0][0].as_py())["rows"] == 2
+
+
+def test_a_security_barrier_keeps_the_readers_conditions_from_hidden_rows(session):
+    own = "FROM t WHERE md5(md5(tenant::TEXT)) LIKE '%' || md5(md5('1'))"
+    run(session, *SETUP[:3], f"CREATE VIEW v WITH (security_barrier, security_invoker = off) AS {own}")
+    run(
+        session, f"CREATE VIEW computed WITH (security_barrier = true) AS SELECT id, body::INTEGER AS n {own}"
+    )
+    run(session, "CREATE VIEW above AS FROM v", "GRANT SELECT ON v, computed, above TO app", "SET ROLE app")
+    run(session, "SET row_security = off")
+    for source in ("v WHERE body::INTEGER = 10", "above WHERE body::INTEGER = 10", "computed WHERE n = 10"):
+        assert run(session, f"SELECT id FROM {source}") == [(1,)]
+    assert "id = 1 OFFSET 0" in str(run(session, "EXPLAIN FROM v WHERE id = 1"))
+    assert "n = 1 OFFSET 0" not in str(run(session, "EXPLAIN FROM computed WHERE n = 1"))
+    assert error_of(session, reset := "ALTER VIEW v RESET (security_barrier)").sqlstate == "42501"
+    assert "OFFSET 0" not in str(run(session, "RESET ROLE", reset, "SET ROLE app", "EXPLAIN FROM v"))

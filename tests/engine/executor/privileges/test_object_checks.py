@@ -1,0 +1,16 @@
+"""A name that cannot be a file is reported as a missing table."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.engine.executor.row_security.support import error_of, run
+
+pytestmark = pytest.mark.sql
+
+
+def test_a_table_of_a_missing_schema_is_undefined(session):
+    run(session, "CREATE ROLE app", "SET ROLE app")
+    for sql in ("FROM s.loads", 'FROM memory.s."a-b"', 'FROM "a b"', "DELETE FROM s.loads"):
+        assert error_of(session, sql).sqlstate == "42P01", sql
+    assert error_of(session, "FROM loads.csv").sqlstate == "42501"
