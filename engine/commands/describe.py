@@ -55,6 +55,7 @@ _CANDIDATES = ("VARCHAR", "BIGINT", "DOUBLE", "TIMESTAMP", "INTERVAL", "VARCHAR[
 """These types are tried for a parameter whose type is neither declared nor inferred."""
 
 _CAST_TO_TEXT = re.compile(r"\$\d+::(?:varchar|text)\b(?!\s*\[|\s+array\b)", re.IGNORECASE)
+_UNNESTED = re.compile(r"(?i)\bunnest\s*\(\s*((?:\$\d+|\(\$\d+\))\s*::[\w\s.\"]+(?:\([\d\s,]+\))?\[\])")
 _WITH_ANY = re.compile(r"\b(?:any|all|some)\s*\(\s*[$]", re.IGNORECASE)
 _DESCRIBABLE = frozenset({"SELECT", "WITH", "FROM", "VALUES", "TABLE", "("})
 """DESCRIBE accepts queries that begin with these words, but not others such as SHOW and CALL."""
@@ -289,6 +290,10 @@ def _all_inferred(connection: duck.Connection, sql: str) -> dict[int, str]:
     asked = _parameter_numbers(_CAST_TO_TEXT.sub("NULL", short))
     found = dict.fromkeys(_parameter_numbers(short) - asked, "VARCHAR")
     found |= _inferred(connection, short, sorted(asked)) if asked else {}
+    for cast in _UNNESTED.findall(
+        short
+    ):  # DuckDB cannot plan a table function without its arguments' values.
+        found = (_bound_types(connection, f"SELECT {cast}") or {}) | found
     return {number: found[first] for number, first in like.items() if first in found} | found
 
 

@@ -22,6 +22,8 @@ from ..types import Parameters
 if TYPE_CHECKING:
     from ..gateway.services.cluster import Cluster
 
+_POSTGRES_CATALOG = ("memory.duckraft_pg.", "memory.duckraft_information.")
+
 
 def route(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run a statement on this node or forward it to the primary, and return its result.
@@ -93,6 +95,11 @@ def _route_in_cluster(
 
     if not cluster.is_primary:
         context.last_drawn = None  # It would be outdated if this node became the primary again.
+    if context.client.node and any(schema in statement.text for schema in _POSTGRES_CATALOG):
+        from ..postgres.pg_catalog.population import refresh
+
+        # The node that translated the statement has filled only its own copy.
+        refresh(context.gateway, statement.text, context.connections.transactions.session)
     try:
         if context.gateway.catalog.grouped or context.group_sessions is not None:
             from ..cluster.distributed.handover import hand_over_for

@@ -1,4 +1,4 @@
-"""The tests of Django, SQLAlchemy, Alembic and Prisma, with every table distributed over two replication groups."""
+"""The tests of ORMs and other tools, with every table distributed over two replication groups."""
 
 from __future__ import annotations
 
@@ -19,13 +19,17 @@ from tests.clients.programs import Server
 from tests.clients.test_alembic import test_there_is_nothing_to_change
 from tests.clients.test_django import test_migrations_and_objects
 from tests.clients.test_django_project import test_a_project_migrates_and_works
+from tests.clients.test_dlt import test_a_pipeline_loads_in_each_write_disposition
+from tests.clients.test_postgraphile import test_a_schema_is_read_queried_and_mutated
 from tests.clients.test_prisma import test_migrations_and_client
 from tests.clients.test_sqlalchemy import test_reflection_and_objects
 from tests.configurations.groups import linked_groups
 from tests.proxy.server_thread import ANY_PORT, serving
 
 __all__ = [
+    "test_a_pipeline_loads_in_each_write_disposition",
     "test_a_project_migrates_and_works",
+    "test_a_schema_is_read_queried_and_mutated",
     "test_migrations_and_client",
     "test_migrations_and_objects",
     "test_reflection_and_objects",

@@ -10,6 +10,7 @@ from ...gateway.user_catalog import EMULATED_SETTINGS_VARIABLE, SEARCHED
 from ...parser.full_names import qualify_builtin_calls
 from ...types import fold_sql
 from .contents import DATABASE
+from .index_properties import PROPERTY_MACROS
 from .layout import INFORMATION
 from .layout import SCHEMA as S
 from .lookups import quoted
@@ -175,6 +176,8 @@ _SETTING = (
     f" ELSE {_lookup_sql('value', 'settings', 'duckraft_setting = lower(the_name)')} END"
 )
 
+_BITS = "CAST(CAST(a AS BIT) AS VARCHAR)"
+
 PURE_MACROS = frozenset(
     {"array_lower", "array_ndims", "array_remove", "array_upper", "quote_literal", "quote_nullable"}
 )
@@ -194,6 +197,7 @@ MACROS: dict[str, Macro] = {
         ("the_oid", _definition()),
         ("the_oid, the_part, pretty", _definition("the_part")),
     ),
+    **PROPERTY_MACROS,
     "pg_get_constraintdef": (("the_oid", _definition()), ("the_oid, pretty", _definition())),
     "pg_get_viewdef": (
         (
@@ -379,6 +383,20 @@ MACROS: dict[str, Macro] = {
         ),
     ),
     "formatted": tuple(_formatted(count) for count in range(5)),
+    "cast_to_bits": (
+        (
+            "a, b",
+            "CAST(CASE WHEN typeof(a) IN ('BIT', 'VARCHAR') THEN rpad(CAST(a AS VARCHAR), b, '0')"
+            f" ELSE right(repeat(left({_BITS}, 1), b) || {_BITS}, b) END AS BIT)",
+        ),
+    ),
+    "catalog_row_to_json": (
+        (
+            "a",
+            "to_json(json_transform(to_json(a),"
+            " to_json(regexp_replace(typeof(a), ' U(INTEGER|BIGINT)([[,)])', ' VARCHAR\\2', 'g'))))",
+        ),
+    ),
     "array_upper": (("a, b", "CASE WHEN b = 1 AND len(a) > 0 THEN len(a) END"),),
     "array_lower": (("a, b", "CASE WHEN b = 1 AND len(a) > 0 THEN 1 END"),),
     "array_remove": (("a, b", "list_filter(a, lambda x: x IS DISTINCT FROM b)"),),

@@ -108,6 +108,7 @@ LOOKUPS: Contents = {
         SELECT table_oid, 0, ' ' || query || ';' FROM {S}.source_tables
         JOIN {S}.source_materialized ON view_schema = {fold_sql("schema_name")} AND view_name = {fold_sql("table_name")}
     """,
+    "look_indexes": f"SELECT indexrelid AS duckraft_oid, indoption AS duckraft_options FROM {S}.pg_index",
     "look_comments": f"""
         SELECT objoid AS duckraft_oid, classoid AS duckraft_class, objsubid AS duckraft_part,
             description AS duckraft_comment

@@ -26,6 +26,7 @@ from ..operators.rewriter import with_operators
 from .assignments import with_assignment_casts, with_using
 from .literals import with_normalized_literals, without_plain_rows
 from .missing_types import STORED_AS_TEXT
+from .postgraphile import FIRST_ALIAS, for_postgraphile
 from .reserved_words import WORDS
 from .short_rows import with_column_lists
 
@@ -37,7 +38,7 @@ _NEEDS_REWRITE = re.compile(
     r"|quote_\w+|has_\w+_privilege|(?:sh)?obj_description|col_description|inet_\w+|txid_current|getdatabaseencoding"
     r"|lastval|uuid_generate_v4|array_(?:upper|lower|ndims|remove)|(?:statement|clock)_timestamp|to_(?:char|date|timestamp|jsonb)|btrim|(?:en|de)code|aclexplode|oidvectortypes"
     r"|jsonb?_(?:build_\w+|(?:object_)?agg|typeof|object_keys|array_(?:length|elements\w*)))\b"
-    r"|\bsubstring\s*\(.*'"
+    r"|\bsubstring\s*\(.*'|\)\s*\.\s*\*|::\s*[\w\"]+\.\"?_"
     rf"|(?:::|\.|\bas)\s*(?:{'|'.join(sorted(STORED_AS_TEXT))})\b"
     rf"|\b(?:{'|'.join(WORDS)})\s*[.]"
     r"|(?:::|\bas)\s*(?:numeric|dec|decimal|float)\b|\bcollate\s+\"default"
@@ -120,6 +121,8 @@ def translated(
         from .typed_prepare import with_casts
 
         sql = with_casts(sql)
+    if FIRST_ALIAS in sql:
+        sql = for_postgraphile(sql)
     if "ctid" in sql or "CTID" in sql:
         from .ctids import with_ctids
 
@@ -195,7 +198,7 @@ def _rewritten(context: Context, sql: str) -> str:
         return sql
     from ...pg_catalog import population
     from ...pg_catalog.activity import backend_pid
-    from . import catalog_queries
+    from . import catalog_queries, tables
 
     catch_up(context)
     gateway = context.gateway
@@ -215,6 +218,7 @@ def _rewritten(context: Context, sql: str) -> str:
                 one.kind == "TYPE" and fold(one.name) == name for one in gateway.catalog.definitions
             ),
             context.client.user or "duckraft",
+            partial(tables.table_named, context),
         ),
     )
     if found is not sql and uses_pg_catalog(found):

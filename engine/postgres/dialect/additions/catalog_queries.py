@@ -22,6 +22,7 @@ import re
 from collections.abc import Callable, Generator, Iterator
 
 from ....access.builtin import SEQUENCE_FUNCTIONS
+from ....catalog.model import Table
 from ....errors import NotSupportedError
 from ....executor.last_value import PLACEHOLDER
 from ....gateway.services.databases import MAIN
@@ -46,9 +47,10 @@ from ..operands import end_of_type
 from . import bytea
 from .arrays import arrays, as_list
 from .forms import catalog_syntax_edits, functions_in_from, has_vector_argument, select_list_edits
-from .missing_types import cast, is_cast
+from .missing_types import bit_casts, cast, is_cast
 from .renamed_functions import calls
 from .reserved_words import quote_reserved_names
+from .row_types import expanded_rows
 from .substrings import patterns
 
 _CATALOGS = frozenset({"pg_catalog", "information_schema"})
@@ -78,6 +80,7 @@ class RewriteContext:
     path: SearchPath | None = None
     has_type: Callable[[str], bool] = lambda _: False
     session_user: str = ""
+    table_named: Callable[[tuple[str, ...]], Table | None] = lambda _: None
 
     @property
     def schemas_sql(self) -> str:
@@ -109,12 +112,14 @@ def rewritten(sql: str, context: RewriteContext) -> str:
         *patterns(lexemes),
         *quote_reserved_names(lexemes),
         *select_list_edits(lexemes),
+        *expanded_rows(lexemes, context.table_named),
     ]
     if any(
         fold(lexeme.identifier) in _CATALOGS or folded_at([lexeme], 0) in relations() for lexeme in lexemes
     ):
         edits += _strings(lexemes, context)
         edits += catalog_syntax_edits(lexemes)
+        edits += bit_casts(lexemes)
         edits += [Edit(alias.start, alias.end, fold(alias.text)) for alias in aliases(lexemes)]
     if not edits:
         return sql

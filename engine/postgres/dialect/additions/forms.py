@@ -8,6 +8,7 @@ r"""This module rewrites PostgreSQL constructs that catalog queries use and Duck
     relname LIKE 'pg\_%'                  a backslash escapes
     t.xmin                                always 0
     format('%I', …)                       the emulating macro; elsewhere it is DuckDB's function
+    row_to_json(c)                        OIDs become strings
     (d).*                                 d.*, in any statement
     EXISTS (SELECT FROM …)                a placeholder column is added, in any statement
 
@@ -105,10 +106,12 @@ def has_vector_argument(lexemes: list[Lexeme], opening: int) -> bool:
 
 
 def _call(lexemes: list[Lexeme], index: int, name: str, closing: int) -> Iterator[Edit]:
-    """Yield the edits that adapt `format()`, `ANY(ARRAY(…))` or a `generate_series()` outside FROM to DuckDB."""
+    """Yield the edits that adapt `format`, `row_to_json`, `ANY(ARRAY(…))` or a `generate_series` outside FROM."""
     lexeme = lexemes[index]
     if name == "format" and lexeme.kind is Kind.WORD:
         yield Edit(lexeme.start, lexeme.end, f"{SCHEMA}.formatted")
+    if name == "row_to_json" and text_at(lexemes, index - 1) != "." and closing == index + 3:
+        yield Edit(lexeme.start, lexeme.end, f"{SCHEMA}.catalog_row_to_json")
     if name == "any" and folded_at(lexemes, index + 2) == "array" and text_at(lexemes, index + 3) == "(":
         if matching_parenthesis(lexemes, index + 3) == closing - 1:
             yield Edit(lexemes[index + 2].start, lexemes[index + 2].end, "")

@@ -8,10 +8,10 @@ from ....access.builtin import SEQUENCE_FUNCTIONS
 from ....parser.brackets import enclosing
 from ....parser.declared_types import numeric_for, type_at
 from ....parser.edits import Edit, folded_at, text_at
-from ....parser.lexer import Kind, Lexeme
-from ....types import quote_string
+from ....parser.lexer import Kind, Lexeme, significant
+from ....types import quote_identifier, quote_string
 from ...pg_catalog.functions import MACROS
-from ...pg_catalog.layout import SCHEMA
+from ...pg_catalog.layout import SCHEMA, builtin_types
 from .arrays import items_of
 
 _LOOKED_UP_TYPES = {
@@ -43,11 +43,6 @@ _TYPES = {
     "inet": "VARCHAR",
     "jsonb": "JSON",
     "varbit": "BIT",
-    "_text": "VARCHAR[]",
-    "_oid": "UINTEGER[]",
-    "_name": "VARCHAR[]",
-    "_int4": "INTEGER[]",
-    "_varchar": "VARCHAR[]",
     "sql_identifier": "VARCHAR",
     "character_data": "VARCHAR",
     "yes_or_no": "VARCHAR",
@@ -131,6 +126,11 @@ def cast(lexemes: list[Lexeme], index: int, has_type: Callable[[str], bool]) -> 
         )
     elif key in _TYPES:
         yield Edit(lexemes[start].start, lexemes[first].end, _TYPES[key])
+    elif key.startswith("_") and not has_type(key) and has_type(key[1:]):
+        yield Edit(type_name.start, type_name.end, f"{quote_identifier(key[1:])}[]")
+        return start
+    elif key.startswith("_") and any(key == builtin.name for builtin in builtin_types()):
+        yield Edit(lexemes[start].start, type_name.end, f"{_element_type(key[1:])}[]")
     elif key in STORED_AS_TEXT and _is_value(lexemes[index - 1]) and not has_type(key):
         yield Edit(lexemes[start].start, lexemes[first].end, "VARCHAR")
     elif first != start and folded_at(lexemes, start) in ("pg_catalog", "information_schema"):
@@ -138,6 +138,24 @@ def cast(lexemes: list[Lexeme], index: int, has_type: Callable[[str], bool]) -> 
     elif first != start:
         return start  # This is a schema-qualified user type.
     return first + 1
+
+
+def _element_type(name: str) -> str:
+    """Return DuckDB's type for the elements of a built-in array type, given its name without the underscore."""
+    if name in STORED_AS_TEXT:
+        return "VARCHAR"
+    known = type_at(significant(name), 0)
+    return _TYPES.get(name, name if known is None else known.duckdb)
+
+
+def bit_casts(lexemes: list[Lexeme]) -> Iterator[Edit]:
+    """Yield the edits that give `flags::bit(8)` its length, which DuckDB ignores. They call a catalog macro."""
+    for index, lexeme in enumerate(lexemes):
+        is_bit = lexeme.text == "::" and folded_at(lexemes, index + 1) == "bit"
+        if is_bit and text_at(lexemes, index + 2) == "(" and text_at(lexemes, index + 5) != "[":
+            start = lexemes[operand_start(lexemes, index)].start
+            yield Edit(start, start, f"{SCHEMA}.cast_to_bits(")
+            yield Edit(lexeme.start, lexemes[index + 2].end, ", ")
 
 
 def _is_value(lexeme: Lexeme) -> bool:

@@ -98,7 +98,9 @@ def as_query(sql: str) -> str:
             ]
         )
     if kind is StatementKind.CREATE_TABLE:
-        return parse_create_table(sql).query or f"{_expressions(reader)} FROM ({_columns(sql)})"
+        create = parse_create_table(sql)
+        alias = quote_identifier(create.name[-1])
+        return create.query or f"{_expressions(reader)} FROM ({_columns(sql)}) AS {alias}"
     if kind in (StatementKind.ALTER, StatementKind.CREATE_INDEX):
         start = (reader.find(0, "TABLE" if kind is StatementKind.ALTER else "ON") or 0) + 1
         while reader.word(start) in ("IF", "EXISTS", "ONLY"):

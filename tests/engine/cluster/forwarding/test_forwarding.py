@@ -328,3 +328,11 @@ def test_a_replica_reports_the_lines_that_copy_skips(replica: Session, tmp_path:
     file.write_text("id,n\n4,d\nfive,e\n")
     assert replica.execute(f"COPY t FROM '{file}' (HEADER, IGNORE_ERRORS true)").tag == "COPY 1"
     assert [one.message for one in replica.take_notices()] == ['1 line was skipped while loading "t"']
+
+
+def test_a_transaction_on_the_primary_reads_postgresqls_catalog(replica: Session) -> None:
+    for sql in ("SET dialect = 'postgresql'", "BEGIN", "ALTER TABLE t ADD added INTEGER"):
+        replica.execute(sql)
+    listed = "SELECT table_name FROM information_schema.columns WHERE column_name = 'added'"
+    assert replica.execute(listed).fetchall() == [("t",)]
+    replica.execute("ROLLBACK")
