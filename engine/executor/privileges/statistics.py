@@ -34,7 +34,11 @@ def check_statistics(catalog: Catalog, trace: Trace) -> None:
             relation[2]
             for _, relation, privilege in trace.relations
             if privilege is TablePrivilege.SELECT
-            and not catalog.access.has_table_privilege(role, relation, privilege)
+            and (
+                not catalog.access.has_table_privilege(role, relation, privilege)
+                # A view's owner may bypass the policies. Where they do apply, their rewrite refuses the function.
+                or (catalog.access.policies_apply(role, relation) and relation not in trace.protected)
+            )
         }
         if hidden:
             raise denied(

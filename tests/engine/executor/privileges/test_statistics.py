@@ -19,3 +19,5 @@ def test_statistics_are_refused_through_a_view_until_the_table_is_granted(sessio
     assert run(
         session, "RESET ROLE", "GRANT SELECT ON t TO app", "SET ROLE app", "SELECT stats(id) FROM v LIMIT 1"
     )
+    run(session, "RESET ROLE", *SETUP[4:], "SET ROLE app")
+    assert error_of(session, "SELECT stats(id) FROM v").sqlstate == "42501"
