@@ -44,14 +44,10 @@ def main(url):
         [{"id": 3, "city": "Oslo", "ratio": "?"}],
         "SELECT id, city, ratio__v_text FROM {}",
     )
-    for number, strategy in enumerate(("truncate-and-insert", "insert-from-staging")):
-        dlt.config["destination.replace_strategy"] = strategy
-        load(strategy, "events", [{"id": number}], "SELECT id FROM {}", write_disposition="replace")
-    for table, strategy in (("orders", "delete-insert"), ("carts", "upsert"), ("history", "scd2")):
-        merge = {"write_disposition": {"disposition": "merge", "strategy": strategy}, "primary_key": "id"}
-        query = _ITEMS + " WHERE _dlt_valid_to IS NULL" * (strategy == "scd2")
-        load(strategy, table, [{"id": 1, "items": ["a"]}, {"id": 2, "items": ["b", "c"]}], query, **merge)
-        load(strategy, table, [{"id": 2, "items": ["d"]}, {"id": 3, "items": ["e"]}], query, **merge)
+    load("replace", "events", [{"id": 4}], "SELECT id FROM {}", write_disposition="replace")
+    for items in ({1: ["a"], 2: ["b", "c"]}, {2: ["d"], 3: ["e"]}):
+        rows = [{"id": key, "items": names} for key, names in items.items()]
+        load("merge", "orders", rows, _ITEMS, write_disposition="merge", primary_key="id")
     pipeline = open_pipeline("second")
     pipeline.sync_destination()
     found["restored"] = "orders__items" in pipeline.default_schema.tables

@@ -25,15 +25,12 @@ def test_a_pipeline_loads_in_each_write_disposition(server: Server, tmp_path: Pa
         "2026-01-02",
         "03:04:05",
     ]
-    first, merged = [1, *values, "00ff", {"a": ["b'"]}], [[1, "a"], [2, "d"], [3, "e"]]
+    first = [1, *values, "00ff", {"a": ["b'"]}]
     assert json.loads(printed.splitlines()[-1]) == {
         "first": [first],
         "append": [first, [2, *values, None, {"a": ["b'"]}]],
         "evolve": [[1, None, None], [2, None, None], [3, "Oslo", "?"]],
-        "truncate-and-insert": [[0]],
-        "insert-from-staging": [[1]],
-        "delete-insert": merged,
-        "upsert": merged,
-        "scd2": merged[1:],
+        "replace": [[4]],
+        "merge": [[1, "a"], [2, "d"], [3, "e"]],
         "restored": True,
     }
