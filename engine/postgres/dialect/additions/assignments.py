@@ -24,7 +24,7 @@ from ....parser.reader import Reader
 from ....parser.target import name_of_target
 from ....parser.triggers import parse_trigger
 from ....parser.value_rows import before_constants
-from ....types import Column
+from ....types import Column, fold
 from ...assigned_values import WRITES, assigned_values, nested_writes, query_start
 from ...values.casts import is_repeatable, normalized_sql
 from ..column_names import select_items
@@ -35,7 +35,7 @@ from .tables import altered_type, column_types, writable_columns
 
 _MAY_WRITE = regex(r"(?i)\b(?:insert|update)\b")
 _NEEDS_NO_PROBE = regex(
-    r"(?is)(?:'[^']*'|\$\w+|\?|null|now\(\)|current_\w+)(?:::(?:date|timestamp)[\w ]*)?"
+    r"(?is)(?:'[^']*'|\$\w+|\?|null|now\(\)|current_(?:date|timestamp))(?:::(?:date|timestamp)[\w ]*)?"
     r"|(?:date|timestamp)[\w ]* '[^']*'|cast\([^()]* as (?:date|timestamp)[\w ]*\)"
 )
 
@@ -88,7 +88,9 @@ def with_assignment_casts(
             known[key] = run_type_probe(context, text, translate)[0]
         if "VARCHAR" in known[key].values():
             values = [
-                _normalized(context, value, source.kinds[at]) if known[key].get(at) == "VARCHAR" else value
+                _normalized(context, f"CAST({value} AS VARCHAR)", source.kinds[at])
+                if known[key].get(at) == "VARCHAR"
+                else value
                 for at, value in enumerate(source.values)
             ]
             edits.append(source.replaced(values))
@@ -150,6 +152,7 @@ def _sources(context: Context, sql: str) -> Iterator[_Source]:
         if not any(_is_temporal(column.type) for column in columns):
             continue
         parts, types_of = parse_insert(write), cache(partial(column_types, columns))
+        typed = {f"excluded.{fold(column.name)}" for column in columns if column.type != "VARCHAR"}
         for names, values, start, _ in assigned_values(write, parts):
             for kind, value in zip(types_of(names), values, strict=False):
                 if (
@@ -157,6 +160,7 @@ def _sources(context: Context, sql: str) -> Iterator[_Source]:
                     and value.offset is not None
                     and _is_temporal(kind)
                     and not _NEEDS_NO_PROBE.fullmatch(value.text)
+                    and fold(value.text).replace('"', "") not in typed
                 ):
                     yield _Source(offset + start + value.offset, value.text, [kind])
         if parts is not None and (source := _query(offset, parts, columns)):

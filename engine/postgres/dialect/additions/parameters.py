@@ -10,11 +10,14 @@ from typing import Any
 
 from ....commands.describe import infer_parameter_types
 from ....executor.context import Context
+from ....lazy import regex
 from ....parser.fingerprint import number_parameters
 from ...values.options import InputOptions
 from ..operators.operand_types import shape_of
 from .literals import DOUBTFUL, is_binary_or_nested, may_use_complex_types, normalized_for_all
 from .target_types import TargetTypes
+
+_CAST_TO_TEXT = regex(r"(?i)CAST\((\$\w+) AS VARCHAR\)|(\$\w+)::(?:varchar|text)\b(?!\s*[(\[])")
 
 Targets = Mapping[str, frozenset[str]]
 """This maps the number or name of a parameter to its target types."""
@@ -39,9 +42,8 @@ def parameter_targets(
     """Return the target types of some parameters of a translated statement, given the known `types` of the others."""
     shape = shape_of(context, sql, types)
     if missing := {name for name in names if name not in shape.targets}:
-        shape.targets.update(
-            TargetTypes(context, number_parameters(sql), str, types).of_parameters(missing).items()
-        )
+        bare = _CAST_TO_TEXT.sub(r"\1\2", number_parameters(sql))  # Such a cast would hide the next one.
+        shape.targets.update(TargetTypes(context, bare, str, types).of_parameters(missing).items())
         shape.remember(shape)
     return {name: shape.targets[name] for name in names}
 

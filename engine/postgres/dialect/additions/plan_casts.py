@@ -61,6 +61,8 @@ def _visit(part: Any, kind: str, uses: _Uses) -> None:
     match part:
         case {"type": "VALUE_CONSTANT", "value": {"type": {"id": "VARCHAR"}, "value": str(text)}}:
             uses[text].add(kind)
+        case {"type": "OPERATOR_IS_NULL" | "OPERATOR_IS_NOT_NULL", "children": [{"type": "VALUE_CONSTANT"}]}:
+            pass  # Any spelling will do, as in `$1 IS NULL OR day = $1`.
         case {"type": "BOUND_REF", "index": int(column)}:
             uses[column].add(kind)
         case {"type": "OPERATOR_CAST", "function_data": {"try_cast": True}}:

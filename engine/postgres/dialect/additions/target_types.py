@@ -26,6 +26,7 @@ from ....parser.value_rows import insert_head
 from ....types import fold, quote_string
 from ...values.casts import type_named
 from ...values.inputs import TIMESTAMPTZ, is_plain
+from ...values.intervals import UNITS
 from ..operands import end_of_type
 from ..operators.operand_types import Names, as_query, probe, run_type_probe
 from ..operators.parser import COMPARISONS, Expressions
@@ -34,9 +35,7 @@ from .plan_casts import TEXT, constant_types
 from .tables import altered_type, column_types, writable_columns
 
 _BEFORE_PARENTHESES = frozenset({"SELECT", "WHERE", "AND", "OR", "WHEN", "THEN", "ELSE", "DEFAULT"})
-_INTERVAL_FIELDS = frozenset(
-    {"YEAR", "QUARTER", "MONTH", "WEEK", "DAY", "HOUR", "MINUTE", "SECOND", "MILLISECOND", "MICROSECOND"}
-)
+_TEMPORAL_WORDS = frozenset({"DATE", "TIMESTAMP", "TIMESTAMPTZ", "INTERVAL", "NOW"})
 _MAX_TYPE_LEXEMES = 7
 """The longest type is `timestamp(3) without time zone`."""
 
@@ -92,8 +91,7 @@ class TargetTypes:
             for at, lexeme in enumerate(self.lexemes)
             if lexeme.kind is Kind.PARAMETER and lexeme.text[1:] in names
         }
-        found = {at: kinds for at, kinds in self.evident(places).items() if not min(kinds).startswith(TEXT)}
-        found |= {at: frozenset({kind}) for at, kind in self._inserted() if at in places}
+        found = {at: kinds for at, kinds in self.evident(places).items() if kinds != {f"{TEXT}[]"}}
         if others := places.keys() - found.keys():
             markers = {name: _marker(at) for at, name in places.items()}
             found |= self._bind({at: markers[places[at]] for at in others}) or (
@@ -237,8 +235,10 @@ class TargetTypes:
         """Return the type of a literal such as `date '2026-01-01'`. DuckDB reads `interval '1' day` as a number."""
         start = self.type_start(at)
         kind = None if start is None else self._type_at(start, self.lexemes[at])
-        has_field = text_at(self.lexemes, at + 1).upper().removesuffix("S") in _INTERVAL_FIELDS
-        return TEXT if kind == "INTERVAL" and has_field else kind
+        has_field = text_at(self.lexemes, at + 1).lower() in UNITS
+        return (
+            TEXT if kind == "INTERVAL" and has_field and is_plain(self.lexemes[at].value, "DECIMAL") else kind
+        )
 
     def _type_at(self, start: int, value: Lexeme) -> str | None:
         """Return the built-in type that is named at `start`, as the target of `value`.
@@ -268,9 +268,14 @@ class TargetTypes:
         lexemes = self.lexemes if "generate_series" in fold(self._sql) else []
         for at in (at for at, lexeme in enumerate(lexemes[:-1]) if lexeme.upper == "GENERATE_SERIES"):
             spans = arguments(lexemes, at + 1) if lexemes[at + 1].text == "(" else []
-            for (first, end), kind in zip(spans, (TIMESTAMPTZ, TIMESTAMPTZ, "INTERVAL"), strict=False):
-                if end == first + 1 and not is_plain(lexemes[first].string or "0", "DECIMAL"):
-                    yield first, kind
+            inner = lexemes[at : spans[-1][1]] if len(spans) == 3 else []
+            if any(part.upper in _TEMPORAL_WORDS for part in inner) or any(
+                end == first + 1 and not is_plain(lexemes[first].string or "0", "DECIMAL")
+                for first, end in spans
+            ):
+                for (first, end), kind in zip(spans, (TIMESTAMPTZ, TIMESTAMPTZ, "INTERVAL"), strict=False):
+                    if end == first + 1 and not is_plain(lexemes[first].value, "DECIMAL"):
+                        yield first, kind
 
     def _defaults(self) -> Iterator[tuple[int, str | None]]:
         """Yield the index and column type of each DEFAULT in a CREATE or ALTER TABLE that is a single string."""

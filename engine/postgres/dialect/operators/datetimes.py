@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
+from itertools import cycle
 
 from ...values.casts import abbreviation_sql
 from ...values.inputs import TIMESTAMPTZ
 from ...values.intervals import parse_interval
 from ...values.temporal import DAY_US
 from ...values.zones import OFFSETS
-from .calls import UNTYPED, Call, Operand, regexp_replace_sql
+from .calls import UNTYPED, Call, Family, Operand, regexp_replace_sql
 
 _ONE_UNIT = re.compile(r"\s*[-+]?\d+\s*[a-zA-Z]*\s*")
 _WITHIN_HOUR = "('hour', 'minute', 'second', 'milliseconds', 'microseconds')"
@@ -99,6 +100,17 @@ def truncate(call: Call) -> str | None:
     is_short = f"lower({{0}}) IN {_WITHIN_HOUR} AND isfinite({{1}})"
     template = f"if({is_short}, {{1}} - ({local} - {truncated}), timezone({{2}}, {truncated}))"
     return call.let((field.cast("VARCHAR"), timestamp.cast(TIMESTAMPTZ), _zone(call, zone)), template.format)
+
+
+def in_rows(call: Call) -> str:
+    """Cast the strings that `(a, b) IN (…)` compares with dates or times. DuckDB would compare them as text."""
+    pairs = zip(call.operands, cycle(call.operands[: int(call.detail)]))
+    return call.with_operands(
+        [
+            value.cast(field.type or "") if value.is_untyped and field.family is Family.DATETIME else value
+            for value, field in pairs
+        ]
+    )
 
 
 def has_date(call: Call) -> bool:

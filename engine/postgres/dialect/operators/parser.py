@@ -53,8 +53,9 @@ class Node:
     """A `Node` is an expression that spans the lexemes from `first` to `last`.
 
     `operator` is a symbol, uppercase keywords, a function as `name()`, or empty. `children` are all direct
-    subexpressions, including the `operands`. `detail` is the type of a cast, the comparison for ANY, ALL or rows, or
-    the brackets of a subscript. `clause` names the clause in which the node is a top-level item, such as `ORDER`.
+    subexpressions, including the `operands`. `detail` is the type of a cast, the comparison for ANY, ALL or rows, the
+    width of the rows of an IN, or the brackets of a subscript. `clause` names the clause in which the node is a
+    top-level item, such as `ORDER`.
     """
 
     operator: str
@@ -237,6 +238,11 @@ class Expressions:
                 return None
             items, others = self._items(opening)
             last = self._groups[opening][0] + 1
+            if items and all(
+                row.operator == "ROW" and len(row.operands) == len(left.operands) for row in (left, *items)
+            ):
+                fields = [value for row in (left, *items) for value in row.operands]
+                return self._node("IN ROWS", left.first, last, fields, str(len(left.operands)))
             kind = "" if not items else "IN" if operator == "IN" else "ANY"
             return self._node(kind, left.first, last, [left, *items], operator, others)
         precedence = _PRECEDENCE.get(operator, _OTHER)

@@ -187,6 +187,7 @@ _RULES = (
     Rule(("ANY",), enums.quantified, (Family.ENUM, Family.ARRAY), _has_untyped),
     Rule(("ANY",), arrays.quantified, when=_orders_literal, needs_types=True),
     Rule(("ROWS",), _compare_rows, needs_types=True),
+    Rule(("IN ROWS",), datetimes.in_rows, _DATETIME, _has_untyped),
     Rule(("+",), datetimes.add, _DATETIME, _has_no_number),
     Rule(("-",), datetimes.subtract, _DATETIME, _has_no_number),
     Rule(("*", "/"), datetimes.scale, _DATETIME),

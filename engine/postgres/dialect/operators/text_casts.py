@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from ....types import quote_string
+from ....types import fold, quote_string
 from ...values.casts import is_plain_sql, is_repeatable, normalized_sql, reads_text_once, type_named
 from . import json_operators
 from .calls import UNKNOWN, Call, Operand, bind
@@ -34,6 +34,9 @@ def cast(call: Call) -> str:
     kind, operand = type_named(call.detail) or "", call.operands[0]
     if operand.extraction is not None and kind != "JSON":
         operand = json_operators.unformatted(operand)
+    if operand.type == "VARCHAR" and "excluded" in fold(operand.sql):
+        # The binder may report the type of what the INSERT selects, and not that of the column.
+        operand = operand.written(f"CAST({operand.sql} AS VARCHAR)")
 
     def write(text: str) -> str:
         return normalized_sql(text, kind.removesuffix("[]"), call.date_order)

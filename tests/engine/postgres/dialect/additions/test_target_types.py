@@ -36,6 +36,8 @@ def logs(session: Session) -> Session:
         "INSERT INTO logs WITH c AS (SELECT 2 AS n) SELECT n, @, @ FROM c",
         "INSERT INTO logs VALUES (1) ON CONFLICT (id) DO UPDATE SET at = @",
         "INSERT INTO logs SELECT 2, note, note FROM logs",
+        "INSERT INTO logs SELECT 1, @, @ ON CONFLICT (id) DO UPDATE SET at = excluded.at::timestamp",
+        "INSERT INTO logs SELECT 1, @, @ ON CONFLICT (id) DO UPDATE SET at = excluded.at",
         "UPDATE logs SET at = note::timestamp",
         "UPDATE logs SET at = (ARRAY[@]::timestamp[])[1]",
         "ALTER TABLE logs ALTER at SET DEFAULT @; INSERT INTO logs (id, note) VALUES (2, @)",
@@ -55,6 +57,7 @@ def test_conditions_and_casts_keep_pm(logs: Session) -> None:
     logs.execute("UPDATE logs SET at = ?, note = ?", [TEXT, TEXT])
     for condition in (
         f"at = '{TEXT}' AND note = '{TEXT}'",
+        f"(id, at) IN ((0, NULL), (1, '{TEXT}'))",
         f"at = ANY('{{{TEXT}}}')",
         f"at = (SELECT min(t) FROM generate_series('{TEXT}', timestamp '2026-01-02', 'PT1H') g (t))",
         " AND ".join(["at = note::timestamp"] * 7),
@@ -63,6 +66,15 @@ def test_conditions_and_casts_keep_pm(logs: Session) -> None:
         assert rows(logs, f"SELECT note::timestamp FROM logs WHERE {condition}") == [(TIME,)], condition
     for sql, sqlstate in (("UPDATE logs SET id = '1.5'", "22P02"), ("SELECT 1e400", "22003")):
         assert error_of(logs, sql).sqlstate == sqlstate
+
+
+def test_string_parameters_keep_pm(logs: Session) -> None:
+    for sql in (
+        "INSERT INTO logs SELECT 2, $1::text ON CONFLICT DO NOTHING RETURNING at",
+        "SELECT at FROM logs WHERE $1 IS NULL OR at = $1",
+        "SELECT min(t) FROM generate_series($1, timestamp '2026-01-02', '1 hour') g (t)",
+    ):
+        assert logs.execute(sql, [TEXT]).fetchall() == [(TIME,)], sql
 
 
 @pytest.mark.slow
