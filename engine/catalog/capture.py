@@ -91,17 +91,17 @@ def delta_name(owner: str, key: Key) -> str:
 
     `owner` is a `digest` that identifies the view.
     """
-    return f"delta_{owner}_{_table_digest(key)}"
+    return f"delta_{owner}_{digest(lowered(key))}"
 
 
 def is_delta_of(name: str, key: Key) -> bool:
     """Return whether a table of this name in `SCHEMA` collects the changed rows of the table `key`."""
-    return name.endswith(f"_{_table_digest(key)}")
+    return name.endswith(f"_{digest(lowered(key))}")
 
 
-def _table_digest(key: Key) -> str:
-    """Hash a table's key as every release does, with all its letters in lowercase."""
-    return digest(tuple(part.lower() for part in key))
+def lowered(key: Key) -> Key:
+    """Return a table's key as every release spells it in the WAL and between nodes, with all letters in lowercase."""
+    return key[0].lower(), key[1].lower()
 
 
 def delta_columns(delta: Table) -> tuple[Column, ...]:

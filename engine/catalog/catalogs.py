@@ -52,6 +52,8 @@ class Catalogs:
         """This is called when table definitions change."""
         self.saving: Callable[[Catalog], AbstractContextManager[object]] = nullcontext
         """This returns a context manager that is held while a catalog is saved."""
+        self.check: Callable[[Catalog], None] = lambda _: None
+        """This may refuse a catalog before it is saved."""
         self.uncommitted_version = 0
         """This is the version of the most recent catalog that contained uncommitted DDL."""
         self._watch: Callable[[Catalog], Catalog] | None = None
@@ -129,6 +131,7 @@ class Catalogs:
         current = self.active_rules
         if current.standby is not None and replace(catalog, archive=current.archive) != current:
             raise standby_write_error()
+        self.check(catalog)
         with self.saving(catalog):
             self._store.save(catalog)
 

@@ -12,36 +12,44 @@ from dataclasses import replace
 
 from ..access.roles import COLUMN, NEW_SEQUENCES, NEW_TABLES, RELATION, Object
 from ..types import fold
-from .capture import Key, capture_setting, streamed_keys
+from .capture import Key, capture_setting, lowered, streamed_keys
 from .model import Catalog, Table
 
 
 def to_stored(catalog: Catalog) -> Catalog:
     """Return a catalog with its references spelled for the file."""
-    return _respelled(catalog, {key: stored for stored, key in by_stored_key(catalog).items()})
+    return _respelled(catalog, {key: stored for stored, key in _by_stored_key(catalog).items()})
 
 
 def from_stored(catalog: Catalog) -> Catalog:
     """Return a catalog that was read from a file, with its references folded."""
-    return _respelled(catalog, by_stored_key(catalog))
+    return _respelled(catalog, _by_stored_key(catalog))
 
 
-def by_stored_key(catalog: Catalog) -> dict[Object, Object]:
+def table_key(catalog: Catalog, schema: str, name: str) -> Key:
+    """Return the folded key of a table that another node or the WAL may name in lowercase."""
+    key = fold(schema), fold(name)
+    if key in catalog.tables or (schema + name).isascii():
+        return key
+    return next((known for known in (*catalog.tables, *catalog.grouped) if lowered(known) == key), key)
+
+
+def _by_stored_key(catalog: Catalog) -> dict[Object, Object]:
     """Map the stored key of each object to its folded key, where the two differ."""
-    lowered = _lowered_keys(catalog)
-    counts = Counter(lowered.values())
-    return {stored: key for key, stored in lowered.items() if stored != key and counts[stored] == 1}
+    stored_keys = _lowered_keys(catalog)
+    counts = Counter(stored_keys.values())
+    return {stored: key for key, stored in stored_keys.items() if stored != key and counts[stored] == 1}
 
 
 def has_case_variants(catalog: Catalog) -> bool:
     """Return whether the names of two objects differ only in the case of letters other than A to Z."""
-    lowered = _lowered_keys(catalog)
-    return len(set(lowered.values())) < len(lowered)
+    stored_keys = _lowered_keys(catalog)
+    return len(set(stored_keys.values())) < len(stored_keys)
 
 
 def _lowered_keys(catalog: Catalog) -> dict[Object, Object]:
     """Map the folded key of each object or column whose name is not ASCII to that key in lowercase."""
-    lowered = {
+    stored_keys = {
         (kind, schema, name): (kind, schema.lower(), name.lower())
         for kind, schema, name in catalog.objects()
         if not (schema + name).isascii()
@@ -51,8 +59,8 @@ def _lowered_keys(catalog: Catalog) -> dict[Object, Object]:
         for column in table.columns:
             if not (is_ascii and column.name.isascii()):
                 stored = COLUMN + column.name.lower(), table.schema.lower(), table.name.lower()
-                lowered[COLUMN + fold(column.name), *table.key] = stored
-    return lowered
+                stored_keys[COLUMN + fold(column.name), *table.key] = stored
+    return stored_keys
 
 
 def _respelled(catalog: Catalog, spellings: Mapping[Object, Object]) -> Catalog:

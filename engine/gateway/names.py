@@ -12,13 +12,13 @@ REPLACEMENT = "\x1freplacement"
 """A table's replacement has the table's name plus this suffix, which no user table may contain."""
 
 
-def check_name(gateway: Gateway, schema: str, name: str, *, or_replace: bool) -> None:
+def check_name(gateway: Gateway, schema: str, name: str, *, or_replace: bool, old_name: str = "") -> None:
     """Reject a table name that is invalid or taken. With `or_replace`, an existing table may have it, but no view.
 
     Raises ProgrammingError or NotSupportedError.
     """
     known = gateway.catalog.listed_table(schema, name)
-    if known is None and not (schema + name).isascii():
+    if known is None and not (schema + name).isascii() and name.lower() != old_name.lower():
         _check_case_variants(gateway, schema, name)
     taken = None
     if not or_replace and known is not None:
@@ -40,7 +40,7 @@ def check_name(gateway: Gateway, schema: str, name: str, *, or_replace: bool) ->
 
 
 def _check_case_variants(gateway: Gateway, schema: str, name: str) -> None:
-    """Refuse a table `ö` beside a table `Ö`, since the two would share their delta tables (`catalog/capture.py`)."""
+    """Refuse a table `ö` beside a table `Ö`, since the WAL names both alike (`catalog/capture.py`)."""
     for table in gateway.catalog.listed_tables():
         if (table.schema.lower(), table.name.lower()) == (schema.lower(), name.lower()):
             raise NotSupportedError(

@@ -7,8 +7,11 @@ group, creates legacy tables until all its nodes have reported that format.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from functools import partial
 
-from ..catalog.store import FORMAT_WITH_BARE_SHARDS
+from ..catalog.model import Catalog
+from ..catalog.store import FORMAT_WITH_BARE_SHARDS, FORMAT_WITH_CASE_VARIANTS
+from ..catalog.stored_keys import has_case_variants
 from ..errors import OperationalError
 from .gateway import Gateway
 
@@ -16,7 +19,8 @@ from .gateway import Gateway
 class NodeFormats:
     """This class tracks the newest catalog format that each other node of a database can read."""
 
-    def __init__(self, _gateway: Gateway) -> None:
+    def __init__(self, gateway: Gateway) -> None:
+        gateway.catalogs.check = partial(_check_case_variants, gateway)
         self.reported: Callable[[], Mapping[str, int | None]] = dict
         """This returns the formats by node name, with None for a node that has never reported to this process."""
 
@@ -48,3 +52,9 @@ def check_upgraded(
             detail=f"These nodes run an earlier version or have not reported theirs: {', '.join(nodes)}.",
             hint="Upgrade and start these nodes, or remove them from the cluster.",
         )
+
+
+def _check_case_variants(gateway: Gateway, catalog: Catalog) -> None:
+    """Refuse a catalog's first pair of names such as `Ö` and `ö` while a node could not read it."""
+    if has_case_variants(catalog) and not has_case_variants(gateway.catalog):
+        check_upgraded(gateway, "use", "names that differ only in case", FORMAT_WITH_CASE_VARIANTS)

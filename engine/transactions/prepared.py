@@ -36,10 +36,9 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from ..access.roles import RELATION
 from ..catalog.capture import PREPARED_TABLE
 from ..catalog.model import REFERENCE_SHARD, Catalog
-from ..catalog.stored_keys import by_stored_key
+from ..catalog.stored_keys import table_key
 from ..errors import LogDamagedError, OperationalError, ProgrammingError
 from ..lazy import dataclass
 from ..parser.isolation import Isolation
@@ -386,13 +385,13 @@ class PreparedTransactions:
 
 def _with_folded_locks(head: Head, catalog: Catalog | None) -> Head:
     """Respell the tables in the locks of an earlier release, which lowercased all letters of their names."""
-    keys = {} if catalog is None else by_stored_key(catalog)
 
     def folded(resource: Any) -> Resource:
         if isinstance(resource[0], tuple):
             return folded(resource[0]), *resource[1:]
-        key = keys.get((RELATION, *resource[1:3]))
-        return (resource[0], *(resource[1:3] if key is None else key[1:]), *resource[3:])
+        if catalog is None or resource[0] not in ("relation", "rows", "batch", "keys", "unique"):
+            return tuple(resource)
+        return resource[0], *table_key(catalog, resource[1], resource[2]), *resource[3:]
 
     return replace(head, locks=tuple((folded(resource), mode) for resource, mode in head.locks))
 

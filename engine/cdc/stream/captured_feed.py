@@ -14,7 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ...backup.replay import BATCH_BYTES
-from ...catalog.capture import is_streamed
+from ...catalog.capture import is_streamed, lowered
 from ...catalog.uncommitted import Key
 from ...errors import InternalError
 from ...gateway.columns import described_columns
@@ -165,9 +165,9 @@ class CapturedFeed:
 
         Arrow rows go straight to the tables' buffers and the others to `values`, tagged with the commit's `number`.
         """
-        size_bytes = 0
+        size_bytes, keys = 0, {lowered(key): key for key, logs in self._owners.items() if entry.log in logs}
         for operation in entry.captured():
-            if entry.log in self._owners.get(key := table_of(operation), ()):
+            if (key := keys.get(table_of(operation))) is not None:
                 if operation.rows is None:
                     values[key] += [(number, *row) for row in values_of(operation)]
                 else:

@@ -15,6 +15,7 @@ from contextlib import closing, contextmanager
 from dataclasses import astuple
 from typing import TYPE_CHECKING, Any
 
+from ...catalog.capture import lowered
 from ...commands.ddl.user_types import inline_user_types
 from ...executor.remote.group_sessions import GroupSessions, sessions_of
 from ...gateway.composed import ComposedSql, at_position, in_statement
@@ -133,7 +134,7 @@ class RemoteParticipant:
     ) -> bool:
         """Lock a constraint's values in the groups of `shards`. Return False if a lock was skipped."""
         values = None if lock.values is None else list(lock.values)
-        sent = lock.purpose.value, lock.table, lock.name, values
+        sent = lock.purpose.value, lowered(lock.table), lock.name, values
         groups = sorted(table.groups[shard] for shard in shards)
         return all(self._call(group, "lock_values", table, sent, wait) for group in groups)
 

@@ -143,7 +143,7 @@ def _validate_alter(context: Context, table: Table, sql: str) -> tuple[str, Alte
         if fold(key) == keys.dropped or (is_retyped and not _only_widens(table, fold(key), alteration)):
             raise _cannot_change_key(table, key)
     if (name := alteration.renamed_table) is not None and fold(name) != fold(table.name):
-        check_name(context.gateway, table.schema, name, or_replace=False)
+        check_name(context.gateway, table.schema, name, or_replace=False, old_name=table.name)
     _check_sequence_use(context.connections, parse_alter(sql))
     return sql, keys
 

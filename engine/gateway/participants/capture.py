@@ -13,7 +13,7 @@ from functools import partial
 from itertools import chain, product
 from typing import TYPE_CHECKING
 
-from ...catalog.capture import Capture, capture_of, delta_columns, delta_id
+from ...catalog.capture import Capture, capture_of, delta_columns, delta_id, lowered
 from ...storage.operations import CAPTURED, Operation, apply
 from ...storage.rows import ROWS_NAME, Rows, arrow_batches, arrow_rows, chunked, round_trips_in_arrow
 from ...threads import run_in_background
@@ -72,7 +72,7 @@ class ShardCapture:
         """
         for one in captures:
             for chunk in one._chunks(one._streamed) if one._streamed else ():
-                one._writer.record(Operation(CAPTURED, list(one._table.key), chunk))
+                one._writer.record(Operation(CAPTURED, list(lowered(one._table.key)), chunk))
         if captures and (deltas := captures[0]._deltas):
             numbers = sorted({delta.placements[0] for delta in deltas})
             with transactions.atomic(numbers, is_certain=True) as writers:

@@ -13,12 +13,13 @@ from dataclasses import replace
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
+from ...catalog.stored_keys import table_key
 from ...errors import DataError, ProgrammingError
 from ...sharding.keys import types_of
 from ...storage.value_codec import read_value, write_value
 from ...transactions.key_locks import Purpose, Value, ValueLock
 from ...transactions.locks import Mode
-from ...types import Column, Parameters, Row, fold
+from ...types import Column, Parameters, Row
 from ..connections.locked_rows import Key, LockedRows, lock_order
 from ..connections.row_transfer import describe_query
 from ..connections.table_locks import Uses
@@ -62,12 +63,12 @@ def answer(gateway: Gateway, connections: SessionConnections, request: bytes) ->
     call, name, *arguments = decoded(request)
     transactions = connections.transactions
     transactions.check_usable()
-    key = (fold(name[0]), fold(name[1]))
+    key = table_key(gateway.catalog, *name)
     uses = Uses(written={key}) if call.startswith("lock") else Uses(read={key})
     transactions.lock_tables(lambda: uses)
     transactions.snapshots.release_held()
     transactions.write_sets.spill()
-    table = gateway.catalog.table(*name)
+    table = gateway.catalog.table(*key)
     if table is None:
         raise ProgrammingError(f'Table with name "{name[1]}" does not exist!', sqlstate="42P01")
     value = _CALLS[call](_Part(gateway, LocalParticipant(gateway, connections), table), *arguments)
@@ -101,6 +102,7 @@ class _Part:
     def lock_values(self, lock: _Lock, wait: ValueWait) -> bool:
         """Lock values of a unique or foreign key in this group. Return False if one was skipped."""
         purpose, table, name, values = lock
+        table = table_key(self._gateway.catalog, *table)
         own = ValueLock(Purpose(purpose), table, name, None if values is None else frozenset(values))
         return self._local.lock_values(self._table, self._shards, own, wait)
 

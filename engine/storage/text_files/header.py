@@ -47,7 +47,10 @@ def find_header(sample: Sample, columns: Sequence[str], delimiter: str | None = 
         width = len(names)
         while len(names) > len(columns) and not names[-1]:
             names.pop()
-        named = [by_name.get(name.strip().lower(), by_name.get(_normalize_name(name))) for name in names]
+        named = [
+            name if name in columns else by_name.get(name.lower(), by_name.get(_normalize_name(name)))
+            for name in map(str.strip, names)
+        ]
         count = _count_nonblank(names)
         if 2 * len(set(named) - {None}) > count > fullest:
             return Header(skip, names, named, width - len(names))

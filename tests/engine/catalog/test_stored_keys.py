@@ -3,7 +3,9 @@
 import json
 
 from duckraft.engine.catalog.store import FORMAT_WITH_CASE_VARIANTS
+from duckraft.engine.catalog.stored_keys import table_key
 from duckraft.engine.database import Database
+from duckraft.engine.gateway.table_format import NodeFormats
 from tests.engine.gateway.support import error_of, rows
 
 
@@ -18,3 +20,12 @@ def test_case_variants_stay_apart_after_reopening(tmp_path):
         session.execute("SET ROLE reader")
         assert rows(session, 'SELECT "ö" FROM "É"') == [(2,)]
         assert error_of(session, 'SELECT "Ö" FROM "É"').sqlstate == "42501"
+
+
+def test_a_node_of_an_earlier_release_is_understood_and_gets_no_case_variants(database, session):
+    database.gateway.shared(NodeFormats).reported = lambda: {"n2": 15}
+    session.execute('CREATE TABLE "é" ("Ö" INT)')
+    session.execute('ALTER TABLE "é" RENAME TO "É"')
+    assert table_key(database.catalog, "main", "é") == ("main", "É")
+    assert error_of(session, 'ALTER TABLE "É" ADD "ö" INT').sqlstate == "55000"
+    assert len(session.execute('FROM "É"').columns) == 1

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING
 
-from ....catalog.capture import Capture, delta_columns, delta_id
+from ....catalog.capture import Capture, delta_columns, delta_id, lowered
 from ....gateway.shards.names import user_table
 from ....storage.operations import CAPTURED, Operation
 from ....transactions.transactions import note_append
@@ -29,7 +29,7 @@ class PointCapture:
         streamed = table.columns if capture.is_streamed else ()
         wanted = [streamed, *map(delta_columns, capture.deltas)]
         self.is_possible = all(one.name in positions for columns in wanted for one in columns)
-        self._key = table.key
+        self._key = lowered(table.key)
         self._streamed, *others = ([positions.get(one.name, 0) for one in columns] for columns in wanted)
         self._deltas = [*zip(capture.deltas, map(_layout, capture.deltas), others, strict=True)]
 

@@ -167,3 +167,10 @@ def test_point_writes_stay_point_writes_and_savepoints_take_their_rows_back(tmp_
             ("update", (0.5, 0), (1, 0)),
             ("update", (0.5, 2), (3, 2)),
         ]
+
+
+def test_a_table_whose_name_the_wal_lowercases_is_followed(tmp_path, begin):
+    with archived(tmp_path, 'CREATE TABLE "Ä" (id INTEGER PRIMARY KEY)') as connection:
+        start = begin(connection, '"Ä"')
+        run(connection, *(f'INSERT INTO "Ä" VALUES ({number})' for number in range(3)))
+        assert changes_since(connection, start, '"Ä"') == [[("insert", (number,))] for number in range(3)]
