@@ -132,7 +132,7 @@ class Running:
         self._waited_s = 0.0
         self.is_queued = False
         self.awaited_ddl = ""
-        """On a replica, this is the primary's transaction for whose uncommitted DDL the statement has waited."""
+        """On a replica, this is the primary's transaction for whose uncommitted DDL the statement waits."""
         self.retry_cost: Callable[[], RetryCost] | None = None
         """This is set while the statement could be retried. Any thread may call it."""
         self.slot: Slot | None = None
@@ -245,9 +245,14 @@ class Running:
             watchdog.watch(self, time.monotonic() + _UNWIND_POLL_S)
         return True
 
-    def reset_cancel(self) -> None:
-        """Clear the cancellation state of a statement that was rolled back and is about to be retried."""
+    def reset_cancel(self, sqlstate: str | None = None) -> None:
+        """Clear the cancellation state of a statement that was rolled back and is about to be retried.
+
+        If `sqlstate` is given, a cancel with any other is raised instead.
+        """
         with self._lock:
+            if self._error is not None and sqlstate not in (None, self._error.sqlstate):
+                raise self._error
             self._error, self._state, self._noticed_cpu_s = None, _State.STOPPABLE, None
         if self._deadline is None:
             watchdog.forget(self)

@@ -35,6 +35,8 @@ class Hint(IntFlag):
     """This creates a temporary table of a bound plan, in a transaction that only reads and will be rolled back."""
     BROADCAST = 256
     """The moved rows are the smaller input of a join."""
+    FROZEN = 512
+    """With `FOR_DDL`, only the writers of the tables have to be kept out."""
 
 
 @dataclass(slots=True)

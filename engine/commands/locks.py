@@ -58,7 +58,8 @@ def lock(context: Context, statement: Statement, parameters: Parameters) -> Resu
         case UnlockResource():
             _unlock_resource(context, command)
         case LockTable() if Hint.FOR_DDL in context.request.hints:
-            _lock_for_ddl(context, DdlScope(uses_of(context, statement).written))
+            tables, is_frozen = uses_of(context, statement).written, Hint.FROZEN in context.request.hints
+            _lock_for_ddl(context, DdlScope(frozen=tables) if is_frozen else DdlScope(tables))
         case LockTable():
             _lock_table(context, command, partial(uses_of, context, statement))
     return Result((), "UNLOCK" if isinstance(command, UnlockResource) else "LOCK")

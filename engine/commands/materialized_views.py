@@ -14,7 +14,7 @@ from ..access.roles import RELATION
 from ..catalog.capture import Key
 from ..catalog.model import Definition, Table
 from ..catalog.table_options import TableOptions, set_clause
-from ..errors import Error, Notice, NotSupportedError, ProgrammingError
+from ..errors import Error, LockTimeoutError, Notice, NotSupportedError, ProgrammingError
 from ..executor.context import Context
 from ..executor.derived_tables import REFRESH_ALIAS, check_owns, owner_of
 from ..executor.dml.subtransactions import atomic_block
@@ -30,6 +30,7 @@ from ..parser.clauses import parse_sort_change
 from ..parser.materialized import ViewStatement
 from ..parser.sort_keys import SortKey, sort_key_text
 from ..parser.statement import Statement
+from ..transactions.transactions import DDL_WAIT_S
 from ..types import Parameters, fold, quote_identifier
 from .ddl.table_options import check_is_query
 
@@ -177,11 +178,17 @@ def _maintain(context: Context, key: Key, *, is_at_primary: bool) -> None:
     interruption.allow_cancel()
     session = gateway.open_session(Client(application="refresh"))
     with closing(session), interruption.wake_on_cancel(session.cancel):
-        if (timeout_s := context.connections.transactions.lock_timeout_s) is not None:
+        own = context.connections.transactions
+        # No deadlock detector knows that this session waits for the other one, whose blocker may want its locks.
+        may_deadlock = own.lock_timeout_s is None and bool(own.shared.locks.held(own.session))
+        if (timeout_s := DDL_WAIT_S if may_deadlock else own.lock_timeout_s) is not None:
             session.execute(f"SET lock_timeout = '{round(timeout_s * 1000)}ms'")
         gateway.job_board.refreshing.append(key)
         try:
             maintain(gateway, session, key)
+        except LockTimeoutError:
+            if not may_deadlock:  # Otherwise the view's job takes over.
+                raise
         finally:
             gateway.job_board.refreshing.remove(key)
 

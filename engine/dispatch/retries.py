@@ -46,7 +46,7 @@ def retry(proceed: Handler, context: Context, statement: Statement, parameters: 
                     and deadlocks < _DEADLOCK_RETRIES
                     and _is_silent_victim(context, statement, running, error)
                 ):
-                    running.reset_cancel()
+                    running.reset_cancel(DeadlockError.sqlstate)
                     if context.group_sessions is not None:
                         context.group_sessions.planned.forget()
                     if (deadlocks := deadlocks + 1) == _VOLUNTARY_RETRIES:

@@ -200,8 +200,11 @@ def uncommitted_access(context: Context, catalog: Catalog) -> set[str]:
 def _wait_for_ddl_end(context: Context, catalog: Catalog, began_at: float) -> None:
     """Wait until the uncommitted DDL in `catalog` may have ended. Raises errors.Error."""
     gateway, own = context.gateway, context.connections.transactions
+    running = interruption.current()
     while not gateway.accepts_writes:
         if gateway.catalog is not catalog:
+            if running is not None:
+                running.awaited_ddl = ""
             return
         if own.lock_timeout_s is not None and time.monotonic() - began_at > own.lock_timeout_s:
             raise LockTimeoutError(
@@ -214,7 +217,7 @@ def _wait_for_ddl_end(context: Context, catalog: Catalog, began_at: float) -> No
                 "could not serialize access due to concurrent DDL", hint="Retry the statement."
             ).because(Reason.CONCURRENT_DDL)
         interruption.check()
-        if catalog.uncommitted is not None and (running := interruption.current()) is not None:
+        if catalog.uncommitted is not None and running is not None:
             running.awaited_ddl = catalog.uncommitted.transaction
         time.sleep(_STEP_S)
     own.definitions.wait()

@@ -17,7 +17,7 @@ from ...parser.dialect import Dialect
 from ...planner.costs import Step
 from ...transactions.transaction import State, Transaction
 
-YIELDING_JOB = "jobs"
+YIELDING_JOB = "duckraft jobs"
 """A session with this application name is the preferred victim of deadlocks."""
 _YIELDING = regex(rf"(?:\S*s\d+ )?{YIELDING_JOB}")
 """In a group, the label of the coordinating session comes first."""

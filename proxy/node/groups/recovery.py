@@ -28,6 +28,7 @@ from .condition import Condition, condition_of
 
 INTERVAL_S = 5.0
 DEADLOCKS_S = 0.25
+_SWEEP_WAIT_MS = 1000
 _REPLICA_INTERVAL_S, _PURGE_INTERVAL_S = 20.0, 60.0
 _EAGER_S, _EAGER_INTERVAL_S = 10.0, 0.25
 """After a failure, the primary polls for this long at this shorter interval, because writers may be waiting."""
@@ -98,4 +99,9 @@ class GroupRecovery:
     def _finish_ddl(self, context: Context) -> None:
         """Finish interrupted DDL in the groups. Errors are ignored, since the next round retries."""
         with suppress(Error):  # A group that the DDL needs has no primary.
-            finish(context)
+            catalog = context.gateway.catalog
+            is_pending = any(table.change for table in catalog.grouped.values())
+            if is_pending or catalog.strays:
+                # All DDL waits behind this, which a leftover table is not worth.
+                self._sessions[1].execute(f"SET lock_timeout = '{0 if is_pending else _SWEEP_WAIT_MS}ms'")
+                finish(context)

@@ -210,8 +210,19 @@ def test_a_view_is_rebuilt_beside_an_open_transaction_on_another_table(database,
 def test_a_snapshot_from_before_a_view_can_read_its_table_but_not_write_it(database, session):
     rows(session, TABLE.format("DATE"), ROWS)
     older = database.session()
-    rows(older, "CREATE TABLE other (id INT)", "BEGIN ISOLATION LEVEL REPEATABLE READ", "FROM other")
+    rows(older, "BEGIN ISOLATION LEVEL REPEATABLE READ", "FROM t")
     rows(session, "CREATE INCREMENTAL MATERIALIZED VIEW m AS SELECT count(*) AS n FROM t")
     assert rows(older, "SELECT count(*) FROM t") == [(11,)]
     assert error_of(older, "INSERT INTO t (id) VALUES (100)").sqlstate == "40001"
+    assert rows(session, "FROM m") == [(11,)]
+
+
+def test_a_session_with_advisory_locks_leaves_a_blocked_build_to_the_job(database, session, monkeypatch):
+    monkeypatch.setattr("duckraft.engine.commands.materialized_views.DDL_WAIT_S", 0.02)
+    writer = database.session()
+    rows(session, TABLE.format("DATE"), "SELECT pg_advisory_lock(1)")
+    rows(writer, "BEGIN", ROWS)
+    rows(session, "CREATE INCREMENTAL MATERIALIZED VIEW m AS SELECT count(*) AS n FROM t")
+    rows(writer, "COMMIT")
+    until(lambda: "incremental views" in str(rows(session, "EXPLAIN FROM m")))
     assert rows(session, "FROM m") == [(11,)]

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
+from itertools import product
 
 from ....commands.ddl.definitions import locked_for_ddl
 from ....errors import ProgrammingError
@@ -36,14 +37,16 @@ def ddl_in_groups(context: Context, statement: Statement, groups: Iterable[str])
 def wait_in_groups(context: Context, groups: Iterable[str], scope: DdlScope) -> None:
     """Wait for the transactions in `groups` that use the tables in `scope`, before the DDL is decided."""
     sessions, grouped = sessions_of(context), context.gateway.catalog.grouped
-    # A transaction block would keep these locks, which are stronger than a frozen table needs.
-    keys = scope.changed if context.connections.transactions.explicit else {*scope.changed, *scope.frozen}
-    tables = [entry for key, entry in sorted(grouped.items()) if scope.is_global or key in keys]
-    for group in groups:
+    changed = [entry for key, entry in sorted(grouped.items()) if scope.is_global or key in scope.changed]
+    is_autocommit = context.connections.transactions.explicit is None
+    frozen = [entry for key, entry in sorted(grouped.items()) if is_autocommit and key in scope.frozen]
+    for group, (tables, hints) in product(
+        groups, [(changed, Hint.FOR_DDL), (frozen, Hint.FOR_DDL | Hint.FROZEN)]
+    ):
         if names := ", ".join(user_table(one.table) for one in tables if group in one.groups):
             try:
                 sessions.execute(
-                    group, f"LOCK TABLE {names} IN ACCESS SHARE MODE", is_harmless=True, hints=Hint.FOR_DDL
+                    group, f"LOCK TABLE {names} IN ACCESS SHARE MODE", is_harmless=True, hints=hints
                 ).close()
             except ProgrammingError as error:
                 if error.sqlstate != "25P01":

@@ -180,7 +180,7 @@ def _wait_for_graph(context: Context, waiters: Sequence[_Waiter]) -> dict[str, S
                 waits.transactions.add(report.transaction)
                 waits.since = min(waits.since or report.began_at, report.began_at)
             for blocker in (labels[owner] for owner in report.blockers or () if owner in labels):
-                resource = (f"{report.resource} in group {group}",)
+                resource = (report.resource if group == HOME else f"{report.resource} in group {group}",)
                 waits.blockers[blocker] = Wait(who, report.statement, resource, Mode(report.mode), blocker)
         for who, member, running in waiters if group == HOME else ():
             if author := labels.get(running.awaited_ddl):
