@@ -45,7 +45,7 @@ def parameter_targets(
         bare = _CAST_TO_TEXT.sub(r"\1\2", number_parameters(sql))  # Such a cast would hide the next one.
         shape.targets.update(TargetTypes(context, bare, str, types).of_parameters(missing).items())
         shape.remember(shape)
-    return {name: shape.targets[name] for name in names}
+    return {name: shape.targets.get(name, frozenset()) for name in names}
 
 
 def complex_parameter_types(context: Context, sql: str) -> dict[int, str]:

@@ -74,6 +74,11 @@ def _visit(part: Any, kind: str, uses: _Uses) -> None:
             _visit(part.get("children"), kind.rpartition("[")[0], uses)
         case {"qname": {"path": [*_, "||"]}} if _has_bytes(part):
             _visit(part["children"], "BLOB", uses)
+        case {"type": str(name), "children": operands} if name.startswith("COMPARE_"):
+            is_bytes = any(
+                operand["type"] == "BOUND_FUNCTION" and _has_bytes(operand) for operand in operands
+            )
+            _visit(operands, "BLOB" if is_bytes else TEXT, uses)
         case dict():
             _visit(list(part.values()), TEXT, uses)
         case list():

@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
+from itertools import count
 from operator import attrgetter
 
 from ....commands.describe import bound_plans, infer_parameter_types
@@ -19,6 +20,7 @@ from ....executor.context import Context
 from ....executor.prepared_statements import executed_by
 from ....executor.remote.read_consistency import catch_up
 from ....parser.brackets import arguments, outermost
+from ....parser.classify import classify
 from ....parser.declared_types import typed_columns
 from ....parser.edits import Edit, edited, text_at
 from ....parser.lexer import Kind, Lexeme, significant
@@ -30,6 +32,7 @@ from ...values.intervals import UNITS
 from ..operands import end_of_type
 from ..operators.operand_types import Names, as_query, probe, run_type_probe
 from ..operators.parser import COMPARISONS, Expressions
+from ..operators.rewriter import KINDS_WITH_EXPRESSIONS
 from .assignments import selected_values
 from .plan_casts import TEXT, constant_types
 from .tables import altered_type, column_types, writable_columns
@@ -67,7 +70,7 @@ class TargetTypes:
 
     def bound(self, wanted: Collection[int]) -> dict[int, frozenset[str]]:
         """Return the target types that DuckDB's binder chooses, or nothing if it rejects the statement."""
-        if not wanted:
+        if not wanted or classify(self._sql).kind not in KINDS_WITH_EXPRESSIONS:
             return {}
         if self._context.prepared and (prepared := executed_by(self._context, self._sql)):
             return self._executed(prepared.sql, wanted)
@@ -85,7 +88,7 @@ class TargetTypes:
         return found | self._compared(texts.keys() - found.keys())
 
     def of_parameters(self, names: Collection[str]) -> dict[str, frozenset[str]]:
-        """Return the target types of parameters that are given as text, by name."""
+        """Return the target types of parameters that are given as text, by name. Unknown ones are omitted."""
         places = {
             at: lexeme.text[1:]
             for at, lexeme in enumerate(self.lexemes)
@@ -97,9 +100,9 @@ class TargetTypes:
             found |= self._bind({at: markers[places[at]] for at in others}) or (
                 self._inferred(others) | self._compared(others)
             )
-        result: dict[str, frozenset[str]] = dict.fromkeys(names, frozenset())
+        result: dict[str, frozenset[str]] = {}
         for at, kinds in found.items():
-            result[places[at]] |= kinds
+            result[places[at]] = kinds.union(result.get(places[at], ()))
         return result
 
     def is_quantified(self, at: int) -> bool:
@@ -110,14 +113,21 @@ class TargetTypes:
     def _bind(self, texts: Mapping[int, str]) -> dict[int, frozenset[str]]:
         """Bind the statement with these strings in place of some lexemes, and NULL for the other parameters."""
         edits: list[Edit] = []
+        numbers = count(1)
         arrays = {at for at in texts if self.is_quantified(at)}
         for at, lexeme in enumerate(self.lexemes):
-            kind = self._types.get(lexeme.text[1:], "") if lexeme.kind is Kind.PARAMETER else None
+            name = str(next(numbers)) if lexeme.text == "?" else lexeme.text[1:]
+            kind = self._types.get(name, "") if lexeme.kind is Kind.PARAMETER else None
             if at in arrays:  # As a scalar, it gets the type of the elements.
                 edits.append(Edit(self.lexemes[at - 2].start, lexeme.end, f"('{_marker(at)}'"))
             elif at in texts:
                 edits.append(Edit(lexeme.start, lexeme.end, quote_string(texts[at])))
-            elif kind is not None and lexeme.text != "?":
+            elif kind in ("", TEXT) and "||" in (
+                text_at(self.lexemes, at - 1),
+                text_at(self.lexemes, at + 1),
+            ):
+                edits.append(Edit(lexeme.start, lexeme.end, "''"))  # A NULL would erase the concatenation.
+            elif kind is not None:
                 edits.append(
                     Edit(
                         lexeme.start, lexeme.end, f"CAST(NULL AS {kind})" if kind and kind != TEXT else "NULL"
@@ -126,11 +136,13 @@ class TargetTypes:
         try:
             query = self._context.to_bind(self._translate(as_query(edited(self._sql, edits))))
             plans = list(bound_plans(self._context, query))
+            found = constant_types([plan for plan in plans if plan is not None])
         except QueryCanceledError:
             raise
         except Error:
             return {}  # Running the statement reports the error.
-        found = constant_types([plan for plan in plans if plan is not None])
+        except RecursionError:
+            return {}  # The plan is nested too deeply to read.
         result = {
             at: frozenset(f"{kind}[]" for kind in found[_marker(at)])
             if at in arrays
@@ -173,7 +185,9 @@ class TargetTypes:
         inferred: dict[int, str] = {}
         with suppress(NotSupportedError, ProgrammingError):  # Running the statement reports the error.
             inferred = infer_parameter_types(self._context, self._context.to_bind(edited(self._sql, edits)))
-        return {at: frozenset({inferred.get(numbers[self.lexemes[at].text], TEXT)}) for at in wanted}
+        return {
+            at: frozenset({inferred.get(numbers[self.lexemes[at].text], TEXT)}) for at in wanted if inferred
+        }
 
     def _executed(self, prepared: str, wanted: Collection[int]) -> dict[int, frozenset[str]]:
         """Return the target types of an EXECUTE's arguments, which are those of the prepared parameters."""
@@ -183,7 +197,7 @@ class TargetTypes:
             str(number): first for number, (first, end) in spans if first in wanted and end == first + 1
         }
         found = TargetTypes(self._context, prepared, str, {}).of_parameters(places)
-        return {at: found[name] for name, at in places.items()}
+        return {places[name]: kinds for name, kinds in found.items()}
 
     def _cast(self, at: int) -> str | None:
         """Return the type that a cast or a type name gives to a lexeme, which may be an element of an array."""

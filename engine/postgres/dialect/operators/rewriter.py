@@ -32,7 +32,7 @@ _ADDITIONS = re.compile(
     r"@>|<@|#[->]|\?|jsonb|json_(?:each|build|agg|object_agg)|to_char|date_trunc|date_bin", re.IGNORECASE
 )
 """In DuckDB's dialect, a statement that does not match this pattern needs no rule."""
-_KINDS = ROW_WRITES | {
+KINDS_WITH_EXPRESSIONS = ROW_WRITES | {
     StatementKind.QUERY,
     StatementKind.ROW_LOCKS,
     StatementKind.EXPLAIN,
@@ -95,7 +95,7 @@ def with_operators(
     shape = shape_of(context, sql, types)
     if shape.is_plain:
         return sql
-    if classify(sql).kind not in _KINDS:
+    if classify(sql).kind not in KINDS_WITH_EXPRESSIONS:
         shape.keep(is_plain=True)
         return sql
     statement = _Statement(context, Expressions(sql), shape, types, values)

@@ -71,6 +71,7 @@ def test_conditions_and_casts_keep_pm(logs: Session) -> None:
 def test_string_parameters_keep_pm(logs: Session) -> None:
     for sql in (
         "INSERT INTO logs SELECT 2, $1::text ON CONFLICT DO NOTHING RETURNING at",
+        f"UPDATE logs SET at = '{TEXT}' WHERE id = 2 AND ? IS NOT NULL RETURNING at",
         "SELECT at FROM logs WHERE $1 IS NULL OR at = $1",
         "SELECT min(t) FROM generate_series($1, timestamp '2026-01-02', '1 hour') g (t)",
     ):
