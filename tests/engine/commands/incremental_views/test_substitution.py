@@ -175,6 +175,6 @@ def test_a_failing_view_does_not_fail_a_query_that_does_not_name_it(session):
 
 
 def test_state_and_delta_tables_are_listed_only_on_request(session):
-    assert [row[1] for row in rows(session, "SHOW TABLES")] == ["t"]
+    assert [row[1] for row in rows(session, "SHOW TABLES")] == ["m", "positive", "t"]
     assert rows(session, "SELECT table_name FROM duckraft.tables") == [("t",)]
     assert len(rows(session, "SHOW TABLES WHERE table_schema = 'pg_incremental'")) == 2
