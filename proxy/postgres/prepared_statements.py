@@ -108,7 +108,7 @@ def decode_parameters(
     """Decode the parameter values of a Bind. Raises errors.Error, also if DuckDB is needed but `may_block` is false."""
     values, formats, options = bind.values, bind.formats, state.input_options
     if not may_block:
-        options = InputOptions(options.date_order, _decline, options.limits_dates)
+        options = InputOptions(options.date_order, _decline, options.is_strict)
     if not formats:
         formats = (0,) * len(values)
     elif len(formats) == 1:

@@ -113,7 +113,7 @@ def parse_timestamp(text: str, options: InputOptions = DEFAULT_OPTIONS) -> DateT
     if found is None or (found["era"] and found["early_era"]) or _MISPLACED_T.search(text):
         raise ValueError
     days = _days(found["date"], options, is_bc="bc" in (found["era"] or found["early_era"] or ""))
-    if abs(days) >= INFINITE_DAYS or (days not in _POSTGRESQL_DAYS and options.limits_dates()):
+    if abs(days) >= INFINITE_DAYS or (days not in _POSTGRESQL_DAYS and options.is_strict()):
         raise OverflowError
     return _with_time(days, found)
 

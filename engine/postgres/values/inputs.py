@@ -164,12 +164,19 @@ def _float(text: str, _: InputOptions, *, is_single: bool) -> str:
     return text.strip().removeprefix("+")
 
 
+def _integer(text: str, options: InputOptions, *, valid: range) -> str:
+    """Normalize an integer."""
+    if text.startswith(("0x", "0X", "0b", "0B")) and not options.is_strict():
+        text = str(int(text, 0))
+    return str(scalars.parse_integer(text, valid))
+
+
 def _integer_input(name: str, low: int, high: int) -> Input:
     """Return the input function of the integers from `low` up to, but excluding, `high`."""
     return Input(
         name,
         rf"{'-?' if low else ''}\d{{1,{len(str(high)) - 1}}}",
-        lambda text, _: str(scalars.parse_integer(text, range(low, high))),
+        partial(_integer, valid=range(low, high)),
         "Write only digits, or cast the value to numeric first to round it.",
     )
 
@@ -239,7 +246,7 @@ _INPUTS = {
     "JSON": Input(
         "json",
         r"\d+",
-        lambda text, _: scalars.checked_json(text),
+        lambda text, options: scalars.checked_json(text) if options.is_strict() else text,
         "JSON has no trailing commas, NaN or Infinity.",
     ),
 }

@@ -16,13 +16,13 @@ if TYPE_CHECKING:
 class InputOptions(NamedTuple):
     """These options come from a session. They are functions because few texts need them.
 
-    `date_order` returns MDY, DMY or YMD, and `time_zone` the zone of `now` and `today`. `limits_dates` returns whether
-    to reject the dates that only DuckDB can store.
+    `date_order` returns MDY, DMY or YMD, and `time_zone` the zone of `now` and `today`. `is_strict` returns whether
+    to reject DuckDB's extensions: its range of dates, `0x` and `0b` integers, and its superset of JSON.
     """
 
     date_order: Callable[[], str] = lambda: "MDY"
     time_zone: Callable[[], str] = lambda: "UTC"
-    limits_dates: Callable[[], bool] = lambda: False
+    is_strict: Callable[[], bool] = lambda: False
 
 
 DEFAULT_OPTIONS = InputOptions()

@@ -24,6 +24,7 @@ from duckraft.engine.postgres.pg_catalog.types import (
     VARCHAR,
     pg_type_and_modifier,
 )
+from duckraft.engine.postgres.values.options import InputOptions
 from duckraft.engine.postgres.values.scalars import blob_text
 from duckraft.engine.storage.duck import Value
 from duckraft.engine.types import Column
@@ -51,8 +52,9 @@ _LENGTH = struct.Struct("!i")
 class BinaryReader:
     """A `BinaryReader` parses binary COPY data for `columns`. `table` is the name used in error messages."""
 
-    def __init__(self, table: str, columns: Sequence[Column]) -> None:
+    def __init__(self, table: str, columns: Sequence[Column], options: InputOptions) -> None:
         self._table = table
+        self._options = options
         self._columns = tuple(column.name for column in columns)
         self._types = tuple(column.type for column in columns)
         self._oids = [pg_type_and_modifier(column.declared or column.type)[0].oid for column in columns]
@@ -171,7 +173,7 @@ class BinaryReader:
         if raw is None:
             return None
         try:
-            return text_of(_decoded(raw, self._oids[index]))
+            return text_of(_decoded(raw, self._oids[index], self._options))
         except Error as error:
             state = error.sqlstate if error.sqlstate != "08P01" else "22P03"
             raise self._value_error(error.message, row, index, state) from None
@@ -197,10 +199,10 @@ class BinaryReader:
         return pa.RecordBatch.from_arrays([*arrays, lines], names=names)
 
 
-def _decoded(raw: bytes, oid: int) -> Any:
+def _decoded(raw: bytes, oid: int, options: InputOptions) -> Any:
     """Decode a binary COPY value of the PostgreSQL type `oid` to a Python value. Raises errors.Error."""
     if oid != NUMERIC:
-        return decode(raw, oid, 1)
+        return decode(raw, oid, 1, options)
     try:
         # HUGEINT has more digits than a parameter of type numeric may.
         return parse_numeric_binary(raw)

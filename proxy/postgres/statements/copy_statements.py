@@ -81,7 +81,7 @@ class CopyIn(Statement):
         names = [column.name for column in self.columns]
         match options.format:
             case "binary":
-                self._reader = BinaryReader(name, self.columns)
+                self._reader = BinaryReader(name, self.columns, self._state.input_options)
             case "csv":
                 self._reader = CsvReader(name, names, options)
             case _:

@@ -89,12 +89,16 @@ def _iso_timestamp(value: bytes, oid: int) -> datetime | None:
 
 def _scalar(value: bytes, oid: int, code: int, options: InputOptions) -> Any:
     """Decode a non-array parameter by its type OID and format. A type without a decoder gives a string."""
+    if code and oid in _JSON_TYPES:
+        return _parsed(_binary_jsonb(value) if oid == types.JSONB else _text(value), oid, options)
     return _BINARY.get(oid, _text)(value) if code else _parsed(_text(value), oid, options)
 
 
 def _parsed(text: str, oid: int, options: InputOptions) -> Any:
     """Parse the text of a non-array value. Raises DataError."""
     try:
+        if oid in _JSON_TYPES and options.is_strict():
+            scalars.checked_json(text)
         return _DATETIMES[oid](text, options) if oid in _DATETIMES else _TEXT.get(oid, str)(text)
     except (ValueError, OverflowError) as cause:
         if (reader := input_of(types.duckdb_type(oid) or "")) is None:
@@ -111,7 +115,7 @@ def _array(value: bytes, element: int, code: int, options: InputOptions) -> Any:
     is_enum = element == types.TEXT and by_oid(inner) is None
     if items and inner != element and not is_enum:
         raise ValueError(f"unexpected element type OID {inner}")
-    return map_elements(items, _BINARY.get(element, _text))
+    return map_elements(items, partial(_scalar, oid=element, code=code, options=options))
 
 
 @dataclass(frozen=True, slots=True)
@@ -190,7 +194,7 @@ def _json(text: str) -> str | _Typed:
 
     Other text is returned unchanged, since it may be a literal in DuckDB's own syntax.
     """
-    if scalars.checked_json(text)[:1] not in ("{", "["):
+    if text[:1] not in ("{", "["):
         return text
     try:
         json.loads(text)
@@ -338,6 +342,7 @@ _RANGES = {
     types.OID: range(1 << 32),
 }
 
+_JSON_TYPES = (types.JSON, types.JSONB)
 _DATETIMES: dict[int, Callable[[str, InputOptions], Any]] = {
     types.DATE: lambda text, options: _date(parse_timestamp(text, options).days),
     types.TIME: lambda text, options: _time(parse_time(text, options).time_us),
@@ -379,8 +384,6 @@ _BINARY: dict[int, Callable[[bytes], Any]] = {
     types.BIT: _binary_bit,
     types.VARBIT: _binary_bit,
     types.UUID: lambda data: uuid.UUID(bytes=data),
-    types.JSON: lambda data: _json(_text(data)),
-    types.JSONB: lambda data: _json(_binary_jsonb(data)),
 }
 
 

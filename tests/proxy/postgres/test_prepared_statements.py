@@ -225,3 +225,16 @@ def test_a_parameter_is_read_for_its_column_whatever_its_declared_type(
             m.Parse("", "INSERT INTO t VALUES ($1)", (oid,)), bind, m.Execute("", 0), m.Sync()
         )
         assert f"D(2026-01-02 {time})" in client.say(m.Query("SELECT w::text FROM t"))
+
+
+@pytest.mark.parametrize("dialect", ["duckdb", "postgresql"])
+def test_only_the_duckdb_dialect_accepts_nan_in_a_json_parameter(database: Database, dialect: str) -> None:
+    with database.session(Identity(protocol="postgres")) as session:
+        client = Client(session)
+        client.say(m.Query(f"SET dialect = '{dialect}'; CREATE TABLE t (w json)"))
+        for code in (0, 1):
+            bind = m.Bind("", "", (code,), (b'{"a": NaN}',), ())
+            answer = client.say(
+                m.Parse("", "INSERT INTO t VALUES ($1)", (114,)), bind, m.Execute("", 0), m.Sync()
+            )
+            assert (STORED if dialect == "duckdb" else "22P02") in str(answer)

@@ -28,6 +28,8 @@ COMMON = [
     ("BOOLEAN", " On", "true"),
     ("DOUBLE", "1e308", "1e308"),
     ("JSON", '["a,]"]', '["a,]"]'),
+    ("INTERVAL", "1:2", "62 minutes"),
+    ("INTERVAL", "1:2:3", "3723 seconds"),
 ]
 RARE = [
     (TIMESTAMPTZ, "Thu Jan  1 23:00:00 UTC+3 2026", "2026-01-02 02:00:00+00"),
@@ -43,6 +45,7 @@ INVALID = [
     ("DATE", "0000-01-01", "22008"),
     ("INTERVAL", "1 day 1 day", "22007"),
     ("INTEGER", "1.5", "22P02"),
+    ("INTEGER", "0x10", "22P02"),
     ("DOUBLE", "1e400", "22003"),
     ("DOUBLE", "1e-400", "22003"),
     ("FLOAT", "1e39", "22003"),
@@ -77,7 +80,7 @@ def test_a_text_has_the_value_that_postgresql_reads(plain_cursor, kind: str, tex
 def test_what_only_duckdb_accepts_is_refused(plain_cursor, kind: str, text: str, sqlstate: str) -> None:
     for count in (1, 200):
         with pytest.raises(DataError) as caught:
-            normalized_column(pa.array([text] * count), kind, DEFAULT_OPTIONS)
+            normalized_column(pa.array([text] * count), kind, InputOptions(is_strict=lambda: True))
         assert caught.value.sqlstate == sqlstate
     with pytest.raises(duckdb.ConversionException):
         _cast(plain_cursor, text, kind, "MDY")
@@ -97,3 +100,11 @@ def test_an_iso_column_is_not_copied_and_does_not_vouch_for_its_last_row(last: s
     assert normalized_column(plain := texts[:-1], "TIMESTAMP", DEFAULT_OPTIONS) is plain
     with pytest.raises(DataError, match="row 200"):
         normalized_column(texts, "TIMESTAMP", DEFAULT_OPTIONS, lambda _, row: DataError(f"row {row}"))
+
+
+@pytest.mark.parametrize(("kind", "text", "value"), [("JSON", "[NaN]", "[NaN]"), ("INTEGER", "0x10", "16")])
+def test_the_duckdb_dialect_keeps_its_extensions(kind: str, text: str, value: str) -> None:
+    for count in (1, 200):
+        assert (
+            normalized_column(pa.array([text] * count), kind, DEFAULT_OPTIONS).to_pylist() == [value] * count
+        )
