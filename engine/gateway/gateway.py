@@ -98,7 +98,6 @@ class Gateway:
         """These replication groups store the shards that are outside this process."""
         memory = MemoryBudget(self.sessions.statements)
         self.transactions = Transactions(self.versions.changing, self.sessions.statement_of, memory)
-        self.transactions.locks.retry_cost = self.sessions.retry_cost
         self.monitor = Monitor(None if directory is None else directory.path, self.node_of)
         self.write_lock = WriteLock(self.versions)
         self.system_lock = threading.Lock()
@@ -196,6 +195,7 @@ class Gateway:
 
     def _set_transaction_callbacks(self) -> None:
         """Give the transaction layer callbacks for the state that it cannot access itself, such as the catalog."""
+        self.transactions.locks.retry_cost = self.sessions.retry_cost
         self.transactions.catalog = lambda: self.catalogs.active_rules
         self.transactions.scratch = lambda: self.scratch.path
         self.transactions.layout = lambda: self.catalog.resharding.layout

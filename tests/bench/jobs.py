@@ -52,7 +52,8 @@ def _create(connection, on, ttl_s, views):
 class _Clients:
     """`_Clients` runs actions in loops on all nodes, and records their latencies and errors by name."""
 
-    def __init__(self, cluster, seed):
+    def __init__(self, cluster, seed, batch_rows=_BATCH_ROWS):
+        self._batch_rows = batch_rows
         self._cluster, self._random = cluster, random.Random(seed)
         self._ids = itertools.count(_STAYING_ROWS)
         self._applied = [False] * len(_DDL)
@@ -109,7 +110,7 @@ class _Clients:
         connection.execute(f"INSERT INTO events (tenant, id, created, amount) VALUES {rows}")
 
     def copy(self, connection):
-        now, ids = datetime.now(UTC).isoformat(), list(itertools.islice(self._ids, _BATCH_ROWS))
+        now, ids = datetime.now(UTC).isoformat(), list(itertools.islice(self._ids, self._batch_rows))
         with connection.cursor().copy("COPY events (tenant, id, created, amount) FROM STDIN") as copy:
             copy.write("".join(f"{id_ % _TENANTS}\t{id_}\t{now}\t{id_ % 1000}\n" for id_ in ids))
 
@@ -176,13 +177,14 @@ def ddl(layout, seconds, seed):
 @click.option("--layout", default="groups", show_default=True, type=click.Choice(LAYOUTS))
 @click.option("--seconds", default=240, show_default=True)
 @click.option("--rows-per-s", default=20_000, show_default=True)
+@click.option("--batch-rows", default=20_000, show_default=True)
 @click.option("--view/--no-view", default=True, show_default=True, help="Whether the table has a rollup.")
-def ttl(layout, seconds, rows_per_s, view):
+def ttl(layout, seconds, rows_per_s, batch_rows, view):
     """COPY rows at a steady rate into a table with a TTL of one minute, beside updates and dashboards."""
     with deployed(layout, "2GB") as (cluster, on), connect(cluster) as connection:
         _create(connection, on, _JOB_GOAL_S, ["by_tenant"] * view)
-        clients = _Clients(cluster, 0)
-        producers = [(clients.copy, 4 * _BATCH_ROWS / rows_per_s)] * 4
+        clients = _Clients(cluster, 0, batch_rows)
+        producers = [(clients.copy, 4 * batch_rows / rows_per_s)] * 4
         others = [
             (clients.update, 0.5),
             (clients.dashboard, 0.5),
@@ -191,7 +193,7 @@ def ttl(layout, seconds, rows_per_s, view):
         ]
         clients.run(seconds, producers + others)
     failed = sum(count for (name, *_), count in clients.errors.items() if name == "copy")
-    rate = (len(clients.latencies_s["copy"]) - failed) * _BATCH_ROWS / seconds
+    rate = (len(clients.latencies_s["copy"]) - failed) * batch_rows / seconds
     click.echo(
         f"{rate:,.0f} rows/s arrived; the TTL was at most {clients.lateness_s:.1f} s late (goal {_JOB_GOAL_S}),"
         f" and the largest lag in SHOW JOBS was {clients.job_lag_s:.1f} s"
