@@ -172,11 +172,8 @@ class ObjectChecker:
             raise missing_table_error(name)
 
     def is_temporary(self, name: Name) -> bool:
-        """Return whether both DuckDB and the planner resolve a name to a temporary table or view of the session."""
-        if len(name) != 1 or fold(name[0]) not in self._temporaries:
-            return False
-        lower = fold(name[0])
-        return lower == fold(name[0]) or (RELATION, "main", lower) not in self._gateway.catalog.objects()
+        """Return whether a name resolves to a temporary table or view of the session."""
+        return len(name) == 1 and fold(name[0]) in self._temporaries
 
     def target(self, kind: str, name: Name) -> Object | None:
         """Return the (kind, schema, name) that a name denotes, existing or not, or None if in another database."""

@@ -55,9 +55,10 @@ def test_another_letter_is_no_name_of_a_table(keys: Database, as_user: SessionFa
         refused(session, f'WITH RECURSIVE "{KELVIN}eys" AS (SELECT 1 UNION ALL FROM keys) SELECT 1')
         == "42501"
     )
+    assert refused(session, f'SELECT * FROM "{KELVIN}eys"') == "42P01"
     session.execute(f'CREATE TEMP TABLE "{KELVIN}eys" (word VARCHAR)')
     assert refused(session, "SELECT * FROM keys") == "42501"
-    assert refused(session, f'SELECT * FROM "{KELVIN}eys"') == "42501"
+    assert session.execute(f'SELECT * FROM "{KELVIN}eys"').fetchall() == []
     own = f'WITH "{KELVIN}eys" AS (SELECT 1) SELECT * FROM "{KELVIN}eys"'
     assert session.execute(own).fetchall() == [(1,)]
 

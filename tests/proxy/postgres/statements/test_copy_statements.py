@@ -272,14 +272,15 @@ def test_values_of_every_kind(client: Client) -> None:
         ("INTEGER[]", "{1"),
         ("INTEGER[]", "{x}"),
         ("BLOB", "\\\\xzz"),
-        ("DATE", "tomorrow"),
+        ("DATE", "soon"),
         ("STRUCT(a INTEGER)", "{"),
     ],
 )
 def test_a_text_that_is_no_value_of_its_type_is_named(client: Client, kind: str, text: str) -> None:
     client.run(f"CREATE TABLE k (n INTEGER, v {kind})")
     error = client.copy_error("COPY k FROM STDIN", f"1\t\\N\n2\t{text}\n".encode())
-    assert (error.sqlstate, "COPY k, line 2, column v" in error.message) == ("22P02", True), error.message
+    sqlstate = "22007" if kind == "DATE" else "22P02"
+    assert (error.sqlstate, "COPY k, line 2, column v" in error.message) == (sqlstate, True), error.message
 
 
 @pytest.mark.slow
