@@ -230,7 +230,9 @@ def _is_listed(oid: str, name: str) -> str:
 
 def _visible_oids(oids: str) -> str:
     """Return SQL for a list of role OIDs without the hidden ones. 0 stands for PUBLIC."""
-    return f"list_sort(list_intersect({oids}, ARRAY({_VISIBLE_OIDS} UNION ALL SELECT 0::UINTEGER)))"
+    # ARRAY(…) would call a user's macro named array_agg.
+    visible = f"SELECT list(id) FROM ({_VISIBLE_OIDS} UNION ALL SELECT 0::UINTEGER) AS visible(id)"
+    return f"list_sort(list_intersect({oids}, ({visible})))"
 
 
 FILTERS = {
