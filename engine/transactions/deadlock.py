@@ -82,8 +82,7 @@ def youngest(cycle: list[Request]) -> Request:
 
 def victim_of(cycle: list[Request], retry_cost: Callable[[str], int]) -> Request:
     """Return the request to fail. `retry_cost` ranks sessions by name."""
-    costs = {request: retry_cost(request.session) for request in cycle}
-    return youngest([request for request in cycle if costs[request] == min(costs.values())])
+    return max(cycle, key=lambda request: (-retry_cost(request.session), request.transaction))
 
 
 def record(cycle: list[Request], victim: Request, statement: Callable[[str], str], at: float) -> Deadlock:

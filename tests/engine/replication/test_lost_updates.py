@@ -39,11 +39,16 @@ def add_one(session: Session, counter: int, mark: int) -> None:
         session.execute(f"COMMIT PREPARED '{mark}'")
 
 
-def end_prepared(members: Members) -> None:
-    """Commit what a failover has left prepared."""
-    for (statement,) in members.primary().run(PREPARED):
+def end_prepared(members: Members) -> bool:
+    """Try to commit what a failover has left prepared, and return whether there was nothing.
+
+    A transaction is refused (57P03) while the outcome of a commit that timed out is being resolved.
+    """
+    prepared = members.primary().run(PREPARED)
+    for (statement,) in prepared:
         with suppress(Error):
             members.primary().run(statement.replace("PREPARE TRANSACTION", "COMMIT PREPARED"))
+    return not prepared
 
 
 def test_who_has_looked_before_a_commit_was_applied_whose_outcome_was_unknown_changes_nothing(
@@ -136,7 +141,7 @@ def test_counters_agree_with_the_marks_of_what_was_committed(
             is_over.set()
             for thread in threads:
                 thread.join()
-        end_prepared(members)
+        wait_for(lambda: end_prepared(members))
         assert members.primary().run(PREPARED) == []
         for member in members.running.values():
             member.caught_up()
