@@ -12,6 +12,7 @@ from dataclasses import replace
 
 from ..catalog.model import Table
 from ..errors import ProgrammingError
+from ..errors import ProgrammingError
 from ..lazy import dataclass
 from ..parser.constraints import uses_column
 from ..parser.sequences import may_advance_sequence, unmask_nextval
@@ -97,6 +98,12 @@ def _read_columns(gateway: Gateway, table: Table) -> TableColumns:
         described = duck.rows(connection, f"DESCRIBE {defined}")
         generated = generated_columns(connection, defined, described)
     defaults = {row[0]: row[4] for row in described}
+    if missing := next((column.name for column in table.columns if column.name not in defaults), None):
+        raise ProgrammingError(
+            f'column "{missing}" of table "{table.name}" was dropped or renamed concurrently',
+            sqlstate="42703",
+            hint="Retry the statement.",
+        )
     insertable = tuple(
         Insertable(column, _at_gateway(defaults[column.name]))
         for column in table.columns

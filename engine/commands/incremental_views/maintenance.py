@@ -64,8 +64,11 @@ def obsolete_tables(gateway: Gateway) -> list[Table]:
 
     Delta tables come first, because a state can never become valid again once they are dropped.
     """
-    catalog, needed = gateway.catalog, set[str]()
-    for view in gateway.shared(IncrementalViews).all().values():
+    needed = set[str]()
+    # A view that is analyzed during DDL may seem to be invalid, and would lose its tables.
+    with gateway.write_lock, gateway.versions.changing(()):
+        catalog, views = gateway.catalog, gateway.shared(IncrementalViews).all()
+    for view in views.values():
         for storage in view.cores:
             needed.update(
                 storage.deltas.values(), [storage.unfinished if storage.version is None else storage.state]

@@ -129,11 +129,16 @@ class IncrementalViews:
         """Return the incremental views by key, except those that cannot be maintained, whose jobs report why."""
         catalog, (version, views) = self._gateway.catalog, self._all
         if version != catalog.version:
-            views = {}
-            for key in sorted(key for key, one in catalog.options.items() if one.is_incremental):
+            views, turns = {}, self._gateway.write_lock.turns.count
+            keys = sorted(key for key, one in catalog.options.items() if one.is_incremental)
+            for key in keys:
                 with suppress(NotSupportedError, ProgrammingError):
                     views[key] = self.get(key)
-            self._all = catalog.version, views
+            # During DDL, DuckDB and the catalog disagree, so a view may have failed only for the moment.
+            if len(views) == len(keys) or (
+                turns is not None and turns == self._gateway.write_lock.turns.count
+            ):
+                self._all = catalog.version, views
         return views
 
     def _load(self, catalog: Catalog, key: Key) -> StoredView:

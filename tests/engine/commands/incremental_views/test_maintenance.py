@@ -9,9 +9,10 @@ import pytest
 
 from duckraft.engine.catalog.capture import SCHEMA
 from duckraft.engine.commands import jobs
-from duckraft.engine.commands.incremental_views import maintenance
+from duckraft.engine.commands.incremental_views import maintenance, storage
+from duckraft.engine.commands.incremental_views.storage import IncrementalViews
 from duckraft.engine.database import Database
-from duckraft.engine.errors import Error
+from duckraft.engine.errors import Error, ProgrammingError
 from duckraft.engine.restore import restore
 from tests.engine.executor.support import until
 
@@ -214,6 +215,20 @@ def test_the_state_outlives_ddl_that_leaves_its_columns_alone(database, session,
         rows(session, sql, "UPDATE t SET v = v + 1 WHERE id < 3")
         assert (is_stored(session, "m"), stored(database)) == (True, tables), sql
         assert rows(session, "FROM m ORDER BY k") == rows(session, f"{TOTALS} ORDER BY k"), sql
+
+
+def test_a_view_that_fails_to_bind_during_ddl_keeps_its_tables(database, monkeypatch):
+    session, gateway = fill(database.session()), database.gateway
+    views = IncrementalViews(gateway)
+
+    def unbindable(*_):
+        raise ProgrammingError('column "w" does not exist')
+
+    with gateway.write_lock, monkeypatch.context() as patch:
+        patch.setattr(storage, "analyze", unbindable)
+        assert views.all() == {}
+    assert list(views.all()) == [("main", "m")]
+    assert (maintenance.obsolete_tables(gateway), is_stored(session, "m")) == ([], True)
 
 
 def test_a_second_builder_leaves_the_deltas_to_the_state_of_the_first(database, monkeypatch):
