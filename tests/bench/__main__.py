@@ -11,6 +11,7 @@ from tests.cluster.nemesis import PROCESS_FAULTS, Fault
 from . import (
     analytics,
     cache,
+    changes,
     contention,
     exhaustion,
     failover,
@@ -78,6 +79,7 @@ def main() -> None:
 
 
 main.add_command(analytics.tpcds)
+main.add_command(changes.changes)
 main.add_command(exhaustion.exhaustion)
 main.add_command(ingest.ingest)
 main.add_command(statement_path.path_command)

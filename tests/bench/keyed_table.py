@@ -1,4 +1,4 @@
-"""The benchmarks `large` and `ingest` share this event table, and the deployments that store it."""
+"""The benchmarks of keyed tables share this event table, and the deployments that store it."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ from tests.cluster.processes import Cluster, alone, node
 
 from .group_cluster import FAILURE_TIMEOUT, wait_for_groups
 
+NODES = {"server": 1, "groups": 2, "replicas": 3}
+"""This maps each layout that `deployed` can start to its number of nodes."""
 LAYOUTS = ("server", "groups")
+"""Most benchmarks compare these layouts."""
 COLUMNS = "tenant INTEGER, created TIMESTAMP, amount INTEGER"
 """These columns follow the key columns."""
 START = datetime.fromisoformat("2026-01-01")
@@ -68,17 +71,26 @@ def load(connection, table, key, start, end):
         connection.execute(f"INSERT INTO {table} {rows_of(key, numbers)}")
 
 
+def address(cluster, name="n1"):
+    """Return the libpq connection string of a node."""
+    host, _, port = cluster[name].place.postgres.rpartition(":")
+    return f"host={host} port={port} user=test dbname=duckraft"
+
+
 def connect(cluster, name="n1"):
     """Open a psycopg connection to a node, in autocommit mode."""
-    host, _, port = cluster[name].place.postgres.rpartition(":")
-    return psycopg.connect(host=host, port=port, user="test", dbname="duckraft", autocommit=True)
+    return psycopg.connect(address(cluster, name), autocommit=True)
 
 
 @contextmanager
 def deployed(layout, memory_limit):
-    """Start one server, or two nodes with a group each, and yield the cluster and its ON GROUPS clause or ""."""
-    size, program = (1, alone) if layout == "server" else (2, node)
-    options = ["--memory-limit", memory_limit, "--threads", "2", "--shards", str(4 // size), "--allow-files"]
+    """Start one server, two nodes with a group each, or three replicas.
+
+    This yields the cluster and its ON GROUPS clause or "".
+    """
+    size, has_groups = NODES[layout], layout == "groups"
+    program, shards = alone if size == 1 else node, 2 if has_groups else 4
+    options = ["--memory-limit", memory_limit, "--threads", "2", "--shards", str(shards), "--allow-files"]
     with (
         tempfile.TemporaryDirectory() as folder,
         Cluster(
@@ -88,8 +100,8 @@ def deployed(layout, memory_limit):
             failure_timeout=FAILURE_TIMEOUT if size > 1 else None,
         ) as cluster,
     ):
-        if size > 1:
+        if has_groups:
             for name in cluster.nodes:
                 cluster["n1"].ask(f"CREATE REPLICATION GROUP on_{name} ON NODES ({name})")
             wait_for_groups(cluster)
-        yield cluster, " ON GROUPS (on_n1, on_n2)" if size > 1 else ""
+        yield cluster, " ON GROUPS (on_n1, on_n2)" if has_groups else ""
