@@ -1,4 +1,4 @@
-"""`python -m tests.keys` searches for duplicate keys and lost updates."""
+"""`python -m tests.keys` searches for duplicate keys, lost updates and wrong views."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from pathlib import Path
 
 import click
 
-from .runner import run
+from .runner import LAYOUTS, run
 
 
 @click.command()
@@ -23,22 +23,25 @@ from .runner import run
     "--seed", default=1, show_default=True, help="It fixes the statements, but not their interleaving."
 )
 @click.option("--burst", default=8, show_default=True, help="Cheap point statements after each transaction.")
-def main(statements, kill_every, seed, burst):
+@click.option("--layout", default="embedded", show_default=True, type=click.Choice(LAYOUTS))
+def main(statements, kill_every, seed, burst, layout):
     """Run statements with colliding keys in four sessions, with compactions, checkpoints, DDL and SIGKILLs.
 
-    Every use of a key map is checked against a scan. After a fault, the database's directory is kept.
+    Single-row statements are mixed with batches of up to 200 rows in every form. In an embedded database, every use of
+    a key map is checked against a scan. In the other layouts, SIGKILL hits one node or all, and the sessions use both
+    the native protocol and PostgreSQL's. After a fault, the directory with the data and the nodes' logs is kept.
     """
 
     def show(ledger):
         click.echo(", ".join(f"{count} {what}" for what, count in sorted(ledger.counts.items())))
 
     folder = Path(tempfile.mkdtemp(prefix="duckraft-keys-"))
-    ledger = run(folder, seed, statements, kill_every, burst, show)
+    ledger = run(folder, seed, statements, kill_every, burst, show, layout)
     if ledger.faults:
         show(ledger)
         sys.exit("\n".join([*ledger.faults, f"The database is in {folder}."]))
     shutil.rmtree(folder)
-    click.echo("No duplicate and no lost update.")
+    click.echo("No duplicate, no lost update and no wrong view.")
 
 
 if __name__ == "__main__":

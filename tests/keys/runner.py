@@ -1,4 +1,7 @@
-"""This module starts and kills `workload.py` processes, and checks the sums that they find against their commits."""
+"""This module starts and kills `workload.py` processes and their servers.
+
+It checks the sums that the workloads find against the commits that they have reported.
+"""
 
 from __future__ import annotations
 
@@ -7,8 +10,23 @@ import json
 import random
 import subprocess
 import sys
+import threading
 from collections import Counter
+from contextlib import nullcontext
 from pathlib import Path
+
+from .servers import NODES, running
+
+LAYOUTS = ("embedded", *NODES)
+
+
+def _sums(choices):
+    return set(map(sum, itertools.product(*choices)))
+
+
+def _is_sum_of(amount, choices):
+    """Return whether one amount from each list adds up to `amount`. The lists are too long to try every combination."""
+    return not _sums(choices[::2]).isdisjoint(amount - one for one in _sums(choices[1::2]))
 
 
 class Ledger:
@@ -17,6 +35,7 @@ class Ledger:
     def __init__(self):
         self.counts = Counter()
         self.faults = []
+        self.expects_outages = False
         self._total = 0
         self._in_doubt = {}
 
@@ -33,44 +52,63 @@ class Ledger:
                 self._total += added
                 self.counts.update(counts)
             case ["sum", found]:
-                if found - self._total not in map(sum, itertools.product(*self._in_doubt.values())):
+                if not _is_sum_of(found - self._total, list(self._in_doubt.values())):
                     self.faults.append(f"the sum is off by {found - self._total}; in doubt: {self._in_doubt}")
                 self._total, self._in_doubt = found, {}
                 self.counts["audits"] += 1
             case ["count", counts]:
                 self.counts.update(counts)
-            case ["fault", text]:
+            case ["outage", _] if self.expects_outages:
+                self.counts["lost sessions"] += 1
+            case ["fault" | "outage", text]:
                 self.faults.append(text)
 
 
-def run(folder, seed, statements, life_statements, burst, progress=lambda _: None):
+def run(folder, seed, statements, life_statements, burst, progress=lambda _: None, layout="embedded"):
     """Restart and kill the workload until it has run `statements` statements or has a fault. Return the ledger."""
     ledger, rng = Ledger(), random.Random(seed)
-    for round_number in itertools.count():
-        done = ledger.counts["statements"]
-        _run_round(
-            [folder, f"{seed}.{round_number}", burst],
-            ledger,
-            min(done + rng.randint(1, 2 * life_statements), statements),
-        )
-        if ledger.faults or done >= statements:  # The last process is started only for its audit.
-            break
-        ledger.counts["SIGKILLs"] += 1
-        progress(ledger)
+    with nullcontext() if layout == "embedded" else running(folder, layout) as servers:
+        for round_number in itertools.count():
+            done = ledger.counts["statements"]
+            is_last = done >= statements  # The last process is started only for its audit.
+            _run_round(
+                [folder, f"{seed}.{round_number}", burst, json.dumps(servers and servers.describe())],
+                ledger,
+                min(done + rng.randint(1, 2 * life_statements), statements),
+                (lambda: servers.kill(rng)) if servers and not is_last else lambda: 0.0,
+            )
+            if servers:
+                ledger.faults += servers.bugs()
+            if ledger.faults or is_last:
+                break
+            ledger.counts["SIGKILLs"] += 1
+            progress(ledger)
+            if servers:
+                servers.restart()
     return ledger
 
 
-def _run_round(arguments, ledger, statements):
-    """Run one workload process, and kill it after a fault or once the ledger has counted `statements` statements."""
-    audits = ledger.counts["audits"]
+def _run_round(arguments, ledger, statements, kill_nodes):
+    """Run one workload process, and kill it after a fault or once the ledger has counted `statements` statements.
+
+    In the second case `kill_nodes` is called first, and returns for how many seconds the workload may go on.
+    """
+    audits, timer = ledger.counts["audits"], None
+    ledger.expects_outages = False
     command = [sys.executable, "-m", "tests.keys.workload", *map(str, arguments)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, cwd=Path(__file__).parents[2]) as process:
         try:
             for line in process.stdout:  # After the kill, the pipe still holds acknowledged commits.
                 ledger.note(json.loads(line))
-                if ledger.faults or ledger.counts["statements"] >= statements:
+                if ledger.faults:
                     process.kill()
+                elif timer is None and ledger.counts["statements"] >= statements:
+                    ledger.expects_outages = True
+                    timer = threading.Timer(kill_nodes(), process.kill)
+                    timer.start()
         finally:
+            if timer:
+                timer.cancel()
             process.kill()
     if not ledger.faults and (ledger.counts["audits"] == audits or ledger.counts["statements"] < statements):
         ledger.faults.append(f"the process has crashed or hung (status {process.returncode})")

@@ -1,51 +1,84 @@
 """This module generates statements with colliding keys, each with a known effect on the sum of `v` over all tables.
 
 A row is derived from a number. The rows of every eighth number are permanent: nothing deletes them or changes their
-primary key, so a statement that does not find one is wrong whatever the other sessions do.
+primary key, so a statement that does not find one is wrong whatever the other sessions do. See
+`batches.py` for the writes of many rows.
 """
 
 from __future__ import annotations
 
 import random
-from collections.abc import Callable
-from dataclasses import dataclass
-from pathlib import Path
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
 
 NUMBERS, TAGS, MAX_ROWS = 160, 40, 4
 PERMANENT = range(0, NUMBERS, 8)
+PARENTS = range(1, 4)
+"""These rows of the table `parents` come and go. Its row 0 is permanent."""
+DUPLICATE, MISSING_PARENT = "23505", "23503"
 
 
 @dataclass(frozen=True)
 class Table:
-    """This is a test table. `key` lists its primary key columns, and `unique` those of an optional second key."""
+    """This is a test table. `key` lists its primary key columns, and `unique` those of an optional second key.
+
+    A table that `is_related` also has a foreign key and an incremental view.
+    """
 
     name: str
     key: str
-    placement: str
+    shard_key: str
     unique: str = ""
+    sort_key: str = ""
+    is_related: bool = False
 
-    def definition(self):
-        columns = "id BIGINT, tenant INT, url VARCHAR, code INT, tag INT, v BIGINT"
+    @property
+    def view(self):
+        return f"{self.name}_totals"
+
+    @property
+    def _view_query(self):
+        return f"SELECT tenant, tag, count(*) AS n, sum(v) AS total FROM {self.name} GROUP BY tenant, tag"
+
+    def definitions(self, on):
+        """Return the DDL of the table, its index and its view. `on` is an ON GROUPS clause or empty."""
+        columns = "id BIGINT, tenant INT, url VARCHAR, code INT, tag INT, v BIGINT, parent INT DEFAULT 0"
         keys = f"PRIMARY KEY ({self.key})" + (f", UNIQUE ({self.unique})" if self.unique else "")
-        return f"CREATE TABLE {self.name} ({columns}, {keys}) {self.placement}"
+        keys += ", FOREIGN KEY (parent) REFERENCES parents (id)" * self.is_related
+        order = f" SORTED BY ({self.sort_key})" if self.sort_key else ""
+        return [
+            f"CREATE TABLE {self.name} ({columns}, {keys}) SHARD BY HASH ({self.shard_key}){on}{order}",
+            f"CREATE INDEX {self.name}_tag ON {self.name} (tag)",
+            *[f"CREATE INCREMENTAL MATERIALIZED VIEW {self.view} AS {self._view_query}"] * self.is_related,
+        ]
 
     def where(self, number):
         values = dict(zip(("id", "tenant", "url"), identity(number), strict=True))
         return " AND ".join(f"{column} = {values[column]!r}" for column in self.key.split(", "))
 
-    def duplicates_query(self):
-        return " UNION ALL ".join(
+    def fault_queries(self):
+        """Return queries for duplicates, orphans and wrong rows of the view. None of them may return a row."""
+        duplicates = " UNION ALL ".join(
             f"SELECT '{key}', min(id) FROM {self.name} GROUP BY {key} HAVING count(*) > 1"
             for key in filter(None, (self.key, self.unique))
         )
+        if not self.is_related:
+            return [duplicates]
+        orphans = f"SELECT id, parent FROM {self.name} WHERE parent NOT IN (SELECT id FROM parents)"
+        wrong_totals = (
+            f"SELECT tenant, tag, n, total, sum(side) FROM (SELECT *, 1 AS side FROM {self.view}"
+            f" UNION ALL SELECT *, -1 FROM ({self._view_query}) q) sides GROUP BY 1, 2, 3, 4 HAVING sum(side) <> 0"
+        )
+        return [duplicates, orphans, wrong_totals]
 
 
 TABLES = (
-    Table("plain", "id", "SHARD BY HASH (id)"),
-    Table("composite", "tenant, id", "SHARD BY HASH (tenant) SORTED BY (tenant, v)"),
-    Table("texts", "url", "SHARD BY HASH (url)"),
-    Table("two_keys", "tenant, id", "SHARD BY HASH (tenant)", "tenant, code"),
-    Table("spanning", "id", "SHARD BY HASH (id)", "code"),
+    Table("plain", "id", "id"),
+    Table("composite", "tenant, id", "tenant", sort_key="tenant, v"),
+    Table("texts", "url", "url"),
+    Table("two_keys", "tenant, id", "tenant", "tenant, code"),
+    Table("spanning", "id", "id", "code"),
+    Table("related", "tenant, id", "tenant", "tenant, code", "tenant, v", is_related=True),
 )
 COLUMNS = "id, tenant, url, code, tag, v"
 
@@ -56,24 +89,42 @@ def identity(number):
 
 @dataclass(frozen=True)
 class GeneratedStatement:
-    """This statement `adds` an amount to the sum per affected row. `is_right` validates its rows and row count."""
+    """This statement `adds` an amount to the sum per affected row. `is_right` validates its rows and row count.
+
+    - `counts` has the row counts with which it can succeed, and `fails_with` is the SQLSTATE of a certain failure.
+    - `source` says how the driver sends `data`, and `form` names the action of a batch.
+    - A write of a session's own rows has the exact `change` of the sum instead, and the `model` that results.
+    """
 
     sql: str
     adds: int = 0
     is_right: Callable[[list, int], bool] = lambda _rows, _count: True
     may_collide: bool = False
+    may_lack_parent: bool = False
+    counts: Sequence[int] = range(MAX_ROWS + 1)
+    fails_with: str = ""
+    source: str = "values"
+    data: Sequence | dict | None = None
+    form: str = ""
+    change: int = 0
+    model: dict | None = None
 
     @property
     def deletes(self):
-        """Return whether this is a DELETE, which returns the values that it removes from the sum."""
-        return self.sql.startswith("DELETE")
+        """Return whether this is a DELETE that returns the values that it removes from the sum."""
+        return self.sql.endswith("RETURNING v")
+
+    @property
+    def possible_changes(self):
+        """Return the amounts by which the statement may change the sum, unless it `deletes`."""
+        return sorted({0, *(self.change + self.adds * count for count in self.counts)})
 
 
 class Generator:
-    """This class generates one session's statements. They add `amount` to `v`, and use `file` for COPY."""
+    """This class generates one session's statements on a few shared rows. They add `amount` to `v`."""
 
-    def __init__(self, rng: random.Random, amount: int, file: Path):
-        self._rng, self._amount, self._file = rng, amount, file
+    def __init__(self, rng: random.Random, amount: int):
+        self._rng, self._amount = rng, amount
         self._weights = {
             self._read: 14,
             self._increment: 22,
@@ -87,7 +138,8 @@ class Generator:
             self._increment_several: 1,
             self._delete_by_index: 2,
             self._compare_with_scan: 3,
-            self._look_for_duplicates: 1,
+            self._look_for_faults: 3,
+            self._change_parent: 3,
         }
 
     def next(self, table):
@@ -159,15 +211,15 @@ class Generator:
         rows = self._rows(2)
         if self._rng.random() < 0.7:
             return self._expect_insert(f"INSERT INTO {table.name} ({COLUMNS}) {self._source(rows)}", rows)
-        self._file.write_text("".join(",".join(map(str, row)) + "\n" for row in rows))
-        return self._expect_insert(f"COPY {table.name} ({COLUMNS}) FROM '{self._file}' (HEADER false)", rows)
+        sql = f"COPY {table.name} ({COLUMNS}) FROM STDIN (FORMAT csv, HEADER false)"
+        return replace(self._expect_insert(sql, rows), source="copy", data=rows)
 
     def _upsert(self, table):
         rows = self._rows(self._rng.randint(1, MAX_ROWS))
         insert = f"INSERT INTO {table.name} ({COLUMNS}) {self._source(rows)} ON CONFLICT"
         if self._rng.random() < 0.25:
             return GeneratedStatement(f"{insert} DO NOTHING", self._amount)
-        sets = "v = v + excluded.v" + self._rng.choice(("", ", tag = excluded.tag"))
+        sets = f"v = {table.name}.v + excluded.v" + self._rng.choice(("", ", tag = excluded.tag"))
         return self._expect_all_written(table, f"{insert} ({table.key}) DO UPDATE SET {sets}", rows)
 
     def _merge(self, table):
@@ -198,13 +250,23 @@ class Generator:
         sql = f"{query} {condition} UNION ALL {query} coalesce({condition}, false)"
         return GeneratedStatement(sql, is_right=lambda rows, _: rows[0] == rows[1])
 
-    def _look_for_duplicates(self, table):
-        return GeneratedStatement(table.duplicates_query(), is_right=lambda rows, _: not rows)
+    def _look_for_faults(self, table):
+        return GeneratedStatement(self._rng.choice(table.fault_queries()), is_right=lambda rows, _: not rows)
+
+    def _change_parent(self, _table):
+        parent, child = self._rng.choice(PARENTS), next(one for one in TABLES if one.is_related)
+        choices = (
+            GeneratedStatement(f"INSERT INTO parents VALUES ({parent}) ON CONFLICT DO NOTHING"),
+            GeneratedStatement(f"DELETE FROM parents WHERE id = {parent}", may_lack_parent=True),
+            GeneratedStatement(f"UPDATE {child.name} SET parent = 0 WHERE parent = {parent}"),
+        )
+        return self._rng.choice(choices)
 
 
 def maintenance(rng):
     """Return random maintenance or DDL statements that change no value, and can be repeated after a crash."""
-    name = rng.choice(TABLES).name
+    table = rng.choice(TABLES)
+    name = table.name
     index = [f"DROP INDEX IF EXISTS {name}_tag", f"CREATE INDEX {name}_tag ON {name} (tag)"]
     retyped = f"ALTER TABLE {name} ALTER tag TYPE {rng.choice(('INT', 'BIGINT'))}"
     added = f"ALTER TABLE {name} ADD COLUMN IF NOT EXISTS extra INT DEFAULT 1"
@@ -214,4 +276,5 @@ def maintenance(rng):
         [added, f"ALTER TABLE {name} DROP COLUMN extra"],
         ["BEGIN", added, f"UPDATE {name} SET v = 0, tag = 0", "ROLLBACK"],
     )
-    return rng.choice(([f"VACUUM {name}"], [f"OPTIMIZE TABLE {name}"], ["CHECKPOINT"], rng.choice(ddl)))
+    choices = [[f"VACUUM {name}"], [f"OPTIMIZE TABLE {name}"], ["CHECKPOINT"], rng.choice(ddl)]
+    return rng.choice(choices + [[f"REFRESH MATERIALIZED VIEW {table.view}"]] * table.is_related)

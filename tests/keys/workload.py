@@ -2,7 +2,8 @@
 
 It prints one JSON list per event. Before each commit a session reports the amounts that it may add to the sum
 (`doubt`), and afterwards the amount that it has added (`done`). Between epochs no session runs, and the actual sum is
-printed (`sum`).
+printed (`sum`). A session that loses its node or the primary reports an `outage` and stops, and the process then exits
+at the end of the epoch.
 """
 
 from __future__ import annotations
@@ -13,24 +14,40 @@ import os
 import random
 import sys
 import threading
+import time
 import traceback
 from collections import Counter
 from dataclasses import replace
 from pathlib import Path
 
 from duckraft.engine.database import Database
-from duckraft.engine.errors import Error
 from duckraft.engine.transactions import key_map, transactions
 from duckraft.engine.transactions.compaction import policy, service
+from duckraft.proxy.client import connect_remote
 
-from .statements import MAX_ROWS, PERMANENT, TABLES, Generator, identity, maintenance
+from .batches import BatchGenerator, Row
+from .drivers import NativeDriver, PostgresDriver, StatementError
+from .statements import (
+    COLUMNS,
+    DUPLICATE,
+    MISSING_PARENT,
+    PERMANENT,
+    TABLES,
+    Generator,
+    identity,
+    maintenance,
+)
 
 SESSIONS, EPOCH_TRANSACTIONS = 4, 40
 _LEVELS = ("READ COMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE")
 _POINT_TABLES = [table for table in TABLES if not table.unique]
 _RETRYABLE = ("40001", "40P01")
-_DUPLICATE, _CHECKPOINT_BLOCKED, _UNDEFINED = "23505", "55006", "42704"
-_MAINTENANCE_PAUSE_S, _HUNG_S = 0.8, 180
+_CHECKPOINT_BLOCKED, _UNDEFINED = "55006", "42704"
+_MAINTENANCE_PAUSE_S, _POLL_S, _HUNG_S = 0.8, 0.1, 180
+_TABLE_WEIGHTS = [4 if table.is_related else 2 if table.name == "composite" else 1 for table in TABLES]
+_BATCH_SHARE = 0.5
+_FILLER_ROWS = 40_000
+"""Small shards use no key maps. A server's threshold cannot be lowered, so its tables get this many idle rows."""
 
 
 def report(*event):
@@ -44,19 +61,37 @@ class AbortedError(Exception):
 class Client:
     """A client runs generated transactions in one session, in the thread that calls `work`."""
 
-    def __init__(self, database, number, seed, folder):
-        self._session, self._number = database.session(), number
+    def __init__(self, driver, number, seed):
+        self._driver, self._number = driver, number
         self._rng = random.Random(f"{seed} {number}")
-        # Amounts differ by powers of 100, so an in-doubt commit cannot mask another session's lost update.
-        self._generator = Generator(self._rng, 100**number, folder / f"{number}.csv")
+        # Amounts differ by powers of 1,000, so an in-doubt commit cannot mask another session's lost update.
+        self._generator = Generator(self._rng, 1000**number)
+        self._batches = BatchGenerator(self._rng, number, 1000**number, driver.sources)
         self._counts = Counter()
         self._level = _LEVELS[0]
 
+    def check_own_rows(self, table):
+        """Compare the session's own rows with its model. After a restart, this reads the model instead."""
+        rows, _ = self._driver.execute(self._batches.own_rows_query(table))
+        found = {row[0]: Row(*row) for row in rows}
+        expected = self._batches.model.setdefault(table.name, found)
+        extra, missing = (
+            set(found.values()) - set(expected.values()),
+            set(expected.values()) - set(found.values()),
+        )
+        assert found == expected, f"{table.name} has {sorted(extra)[:5]} in place of {sorted(missing)[:5]}"
+
+    def _table(self):
+        return self._rng.choices(TABLES, _TABLE_WEIGHTS)[0]
+
+    def _next(self, table):
+        return (self._batches if self._rng.random() < _BATCH_SHARE else self._generator).next(table)
+
     def work(self, burst):
         for _ in range(EPOCH_TRANSACTIONS):
-            table = self._rng.choice(TABLES)
-            first = self._generator.next(table)
-            if first.deletes or self._rng.random() < 0.15:
+            table = self._table()
+            first = self._next(table)
+            if first.deletes or self._rng.random() < 0.25:
                 self._attempt(self._transaction, table, first)
             else:
                 self._attempt(self._autocommit, first)
@@ -65,141 +100,238 @@ class Client:
                 self._attempt(self._autocommit, statement)
 
     def _attempt(self, transaction, *arguments):
+        model = self._batches.model
         try:
             added = transaction(*arguments)
         except AbortedError:
-            added = 0
-            if self._session.transaction is not None:
+            added, self._batches.model = 0, model
+            if self._driver.in_transaction:
                 self._execute("ROLLBACK")
         report("done", self._number, added, self._counts)
         self._counts.clear()
 
     def _autocommit(self, statement):
         self._level = _LEVELS[0]
-        report("doubt", self._number, [statement.adds * rows for rows in range(MAX_ROWS + 1)])
+        report("doubt", self._number, statement.possible_changes)
         return self._run(statement)
 
     def _transaction(self, table, first):
-        rng = self._rng
+        rng, model = self._rng, self._batches.model
         self._level = rng.choice(_LEVELS)
         self._execute(f"BEGIN ISOLATION LEVEL {self._level}")
         added = self._run(first)
-        for _ in range(rng.randrange(3)):
-            statement = self._generator.next(table if rng.random() < 0.8 else rng.choice(TABLES))
+        for _ in range(rng.randrange(5)):
+            statement = self._next(table if rng.random() < 0.8 else self._table())
             added += self._in_savepoint(statement) if rng.random() < 0.15 else self._run(statement)
         end = "COMMIT" if rng.random() < 0.9 else "ROLLBACK"
         report("doubt", self._number, [0, added])
         if rng.random() < 0.15:
             self._execute(f"PREPARE TRANSACTION '{self._number}'")
-            self._session.execute(f"{end} PREPARED '{self._number}'")
+            self._driver.execute(f"{end} PREPARED '{self._number}'")
             self._counts["prepared"] += 1
         else:
             self._execute(end)
         self._counts[self._level] += 1
-        return added if end == "COMMIT" else 0
+        if end == "ROLLBACK":
+            added, self._batches.model = 0, model
+        return added
 
     def _in_savepoint(self, statement):
         self._execute("SAVEPOINT s")
         self._counts["savepoints"] += 1
+        model = self._batches.model
         try:
             added = self._run(statement)
             if self._rng.random() < 0.5:
                 return added
         except AbortedError as error:
-            if error.args != (_DUPLICATE,):
+            if error.args[0] not in (DUPLICATE, MISSING_PARENT):
                 raise
         self._execute("ROLLBACK TO s")
+        self._batches.model = model
         return 0
 
     def _run(self, statement):
         """Execute a generated statement, validate its result, and return how much it added to the sum of `v`."""
         self._counts["statements"] += 1
-        # A snapshot may not show the row with which an upsert collides.
-        may_collide = statement.may_collide or self._level == "REPEATABLE READ"
-        rows, count = self._execute(statement.sql, may_collide=may_collide)
-        assert statement.is_right(rows, count), f"{self._level}: {statement.sql} gave {rows}, count {count}"
-        return -sum(value for (value,) in rows) if statement.deletes else statement.adds * count
+        violations = {statement.fails_with}
+        # A snapshot may not show the shared row with which an upsert collides.
+        if statement.may_collide or (self._level == "REPEATABLE READ" and statement.adds):
+            violations.add(DUPLICATE)
+        if statement.may_lack_parent:
+            violations.add(MISSING_PARENT)
+        rows, count = self._execute(statement.sql, statement.source, statement.data, violations)
+        described = self._describe(statement.sql, statement.source)
+        assert not statement.fails_with, f"no error {statement.fails_with} from {described}"
+        assert statement.is_right(rows, count), f"count {count} and rows {rows[:10]} from {described}"
+        if statement.form:
+            self._counts.update([f"batches: {statement.form}", f"batches from {statement.source}"])
+        if statement.model:
+            self._batches.model = statement.model
+        return (
+            -sum(value for (value,) in rows)
+            if statement.deletes
+            else statement.change + statement.adds * count
+        )
 
-    def _execute(self, sql, *, may_collide=False):
+    def _describe(self, sql, source):
+        shortened = sql if len(sql) < 800 else f"{sql[:400]} … {sql[-400:]}"
+        return f"session {self._number}, {self._level}, {source}: {shortened}"
+
+    def _execute(self, sql, source="values", data=None, violations=()):
         try:
-            result = self._session.execute(sql)
-            return result.fetchall(), result.rowcount
-        except Error as error:
+            return self._driver.execute(sql, source, data)
+        except StatementError as error:
             # DuckDB reports a conflict only if locks or pins have failed to prevent it.
-            is_retryable = error.sqlstate in _RETRYABLE and "Conflict on" not in error.message
-            if not is_retryable and not (may_collide and error.sqlstate == _DUPLICATE):
-                error.add_note(f"{self._level}: {sql}")
+            is_retryable = error.sqlstate in _RETRYABLE and "Conflict on" not in str(error)
+            if not is_retryable and error.sqlstate not in violations:
+                error.add_note(self._describe(sql, source))
                 raise
             self._counts[f"errors {error.sqlstate}"] += 1
             raise AbortedError(error.sqlstate) from None
 
 
-def _maintain(database, rng, is_over):
-    session, compactor = database.session(), database.gateway.compactor
+class Embedded:
+    """This opens the database in this process, with thresholds that make small tables behave like large ones."""
+
+    on, filler_rows = "", 0
+
+    def __init__(self, folder):
+        key_map.SMALL_ROWS, key_map.VERIFY = 1, True
+        policy.AUTOMATIC = replace(policy.AUTOMATIC, dead_weight=0, small_groups=4)
+        service.PERIOD_S = service.MAX_WAIT_S = transactions.CHECKPOINT_WAIT_S = 1.0
+        self._folder, self._database = folder, Database.open(folder / "data", shards=2, threads=1)
+        self._moved_rows = 0
+
+    def connect(self, number):
+        return NativeDriver(self._database, self._folder / f"{number}.csv")
+
+    def has_transactions(self):
+        """Return whether a killed workload has left transactions running, which is impossible in its own process."""
+        return False
+
+    def audit(self, _driver):
+        gateway = self._database.gateway
+        assert gateway.transactions.supervisor.last_cause is None, "DuckDB has failed"
+        before, self._moved_rows = self._moved_rows, gateway.compactor.moved_rows
+        if self._moved_rows > before:
+            report("count", {"compacted rows": self._moved_rows - before})
+
+
+class Remote:
+    """This connects to running nodes. Two sessions use psycopg, one in each dialect, and the others the DB-API."""
+
+    filler_rows = _FILLER_ROWS
+
+    def __init__(self, folder, rng, urls, postgres, on):
+        self._folder, self._rng, self._postgres, self.on = folder, rng, postgres, on
+        self._databases = [connect_remote(url) for url in urls]
+
+    def connect(self, number):
+        node = self._rng.randrange(len(self._databases))
+        if dialect := {1: "duckdb", 3: "postgresql"}.get(number):
+            return PostgresDriver(self._postgres[node], dialect)
+        return NativeDriver(self._databases[node], self._folder / f"{number}.csv")
+
+    def has_transactions(self):
+        """Return whether any node has a transaction, which may be a killed workload's and may still commit."""
+        for database in self._databases:
+            with database.session() as session:
+                if session.execute("FROM duckraft.transactions WHERE transaction IS NOT NULL").fetchall():
+                    return True
+        return False
+
+    def audit(self, driver):
+        for table in TABLES:
+            rows, _ = driver.execute(f"CHECK TABLE {table.name}")
+            assert {row[4] for row in rows} == {"ok"}, f"CHECK TABLE {table.name} gave {rows}"
+
+
+def _maintain(driver, rng, is_over):
     while not is_over.wait(rng.uniform(0, 2 * _MAINTENANCE_PAUSE_S)):
-        before = compactor.moved_rows
         try:
             for sql in (statements := maintenance(rng)):
-                session.execute(sql)
+                driver.execute(sql)
             report("count", {"DDL" if len(statements) > 1 else statements[0].split()[0]: 1})
-        except Error as error:
+        except StatementError as error:
             if error.sqlstate not in (*_RETRYABLE, _CHECKPOINT_BLOCKED):
+                error.add_note(sql)
                 raise
-            if session.transaction is not None:
-                session.execute("ROLLBACK")
-        report("count", {"compacted rows": compactor.moved_rows - before})
-    session.close()
+            if driver.in_transaction:
+                driver.execute("ROLLBACK")
 
 
-def _create(session):
+def _create(driver, deployment, rng):
+    placement = rng.choice(("REFERENCE", "SHARD BY HASH (id)"))
+    driver.execute(f"CREATE TABLE parents (id INT PRIMARY KEY) {placement}{deployment.on}")
+    driver.execute("INSERT INTO parents VALUES (0), (1)")
     rows = ", ".join(repr((*identity(one), one, 0, 0)) for one in PERMANENT)
+    filler = f"SELECT -i, i % 100, 'filler ' || i, -i, -1, 0 FROM range(1, {deployment.filler_rows + 1}) t(i)"
     for table in TABLES:
-        session.execute(table.definition())
-        session.execute(f"CREATE INDEX {table.name}_tag ON {table.name} (tag)")
-        session.execute(f"INSERT INTO {table.name} VALUES {rows}")
+        for sql in table.definitions(deployment.on):
+            driver.execute(sql)
+        if deployment.filler_rows:
+            driver.execute(f"INSERT INTO {table.name} ({COLUMNS}) {filler}")
+        driver.execute(f"INSERT INTO {table.name} ({COLUMNS}) VALUES {rows}")
 
 
-def _commit_prepared(session):
-    for number in range(SESSIONS):
-        try:
-            session.execute(f"COMMIT PREPARED '{number}'")
-        except Error as error:
-            if error.sqlstate != _UNDEFINED:
-                raise
+def _settle(driver, deployment):
+    """Commit the prepared transactions of the killed workload, and wait until its other transactions have ended."""
+    while True:
+        for number in range(SESSIONS):
+            try:
+                driver.execute(f"COMMIT PREPARED '{number}'")
+            except StatementError as error:
+                if error.sqlstate != _UNDEFINED:
+                    raise
+        if not deployment.has_transactions():
+            return
+        time.sleep(_POLL_S)
 
 
-def _audit(database, session):
+def _audit(driver, deployment, clients):
     total = 0
     for table in TABLES:
-        duplicates = session.execute(table.duplicates_query()).fetchall()
-        assert not duplicates, f"{table.name} has duplicates: {duplicates}"
-        total += session.execute(f"SELECT sum(v) FROM {table.name}").fetchall()[0][0]
-    assert database.gateway.transactions.supervisor.last_cause is None, "DuckDB has failed"
+        for sql in table.fault_queries():
+            rows, _ = driver.execute(sql)
+            assert not rows, f"rows {rows[:10]} from {sql}"
+        for client in clients:
+            client.check_own_rows(table)
+        total += driver.execute(f"SELECT sum(v) FROM {table.name}")[0][0][0]
+    deployment.audit(driver)
     report("sum", total)
 
 
+_has_outage = threading.Event()
+
+
 def _fail(error):
+    text = " ".join([repr(error), *getattr(error, "__notes__", ())])[:1500]
+    if isinstance(error, StatementError) and error.is_outage:
+        _has_outage.set()
+        report("outage", text)
+        return
     traceback.print_exception(error)
-    report("fault", " ".join([repr(error), *getattr(error, "__notes__", ())])[:2000])
+    report("fault", text)
     os._exit(1)
 
 
-def run_until_killed(folder, seed, burst):
-    key_map.SMALL_ROWS, key_map.VERIFY = 1, True
-    policy.AUTOMATIC = replace(policy.AUTOMATIC, dead_weight=0, small_groups=4)
-    service.PERIOD_S = service.MAX_WAIT_S = transactions.CHECKPOINT_WAIT_S = 1.0
-    database = Database.open(folder / "data", shards=2, threads=1)
-    session, rng = database.session(), random.Random(seed)
-    if not database.catalog.tables:
-        _create(session)
-    _commit_prepared(session)
-    clients = [Client(database, number, seed, folder) for number in range(SESSIONS)]
-    while True:  # If the parent is gone, `report` fails and ends the loop.
+def run_until_killed(folder, seed, burst, servers):
+    """Run epochs on the nodes that `servers` describes, or on an embedded database if it is None."""
+    faulthandler.dump_traceback_later(_HUNG_S, exit=True)
+    rng = random.Random(seed)
+    deployment = Remote(folder, rng, **servers) if servers else Embedded(folder)
+    driver = deployment.connect(SESSIONS)
+    _settle(driver, deployment)
+    if not driver.execute("SHOW TABLES")[0]:
+        _create(driver, deployment, rng)
+    clients = [Client(deployment.connect(number), number, seed) for number in range(SESSIONS)]
+    while not _has_outage.is_set():  # If the parent is gone, `report` fails and ends the loop.
         faulthandler.dump_traceback_later(_HUNG_S, exit=True)
-        _audit(database, session)
+        _audit(driver, deployment, clients)
         is_over = threading.Event()
         workers = [threading.Thread(target=client.work, args=(burst,)) for client in clients]
-        maintainer = threading.Thread(target=_maintain, args=(database, rng, is_over))
+        maintainer = threading.Thread(target=_maintain, args=(driver, rng, is_over))
         for thread in (*workers, maintainer):
             thread.start()
         for thread in workers:
@@ -211,4 +343,4 @@ def run_until_killed(folder, seed, burst):
 if __name__ == "__main__":
     threading.excepthook = lambda failed: _fail(failed.exc_value)
     sys.excepthook = lambda _kind, error, _traceback: _fail(error)
-    run_until_killed(Path(sys.argv[1]), sys.argv[2], int(sys.argv[3]))
+    run_until_killed(Path(sys.argv[1]), sys.argv[2], int(sys.argv[3]), json.loads(sys.argv[4]))
