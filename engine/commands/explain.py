@@ -243,14 +243,14 @@ def _explain_dml(
 
     values = write_plan_values(verb, routes, node_of, costs, changed)
     lines = explain_write(verb, routes, node_of, costs, changed)
-    if routes and not groups and verb in ("INSERT", "UPDATE", "DELETE"):
+    if routes and not groups and verb in ("INSERT", "UPDATE", "DELETE", "MERGE"):
         _add_path(context, statement.text, lines, values)
     return explain_result(lines, values, parts)
 
 
 def _add_path(context: Context, sql: str, lines: list[str], values: Values) -> None:
-    """Add a `path` entry to EXPLAIN's output, which says whether the statement takes the fast path by key."""
-    from ..executor.dml.point.execution import explain_path
+    """Add a `path` entry to EXPLAIN's output, which says how the statement runs when it is repeated."""
+    from ..executor.dml.batch_routing import explain_path
 
     values["path"] = explain_path(context, sql)
     lines.append(f"  path: {values['path']}")

@@ -10,7 +10,7 @@ from functools import partial
 from ..commands.transactions import data_version
 from ..executor import layout_changes
 from ..executor.context import Context, Handler
-from ..executor.dml import long_values
+from ..executor.dml import listed_rows
 from ..executor.privileges import permission
 from ..executor.queries import fragments
 from ..executor.translations import is_outdated
@@ -19,6 +19,7 @@ from ..gateway.results.result import Result
 from ..node_requests import Call, DataVersion, Handover
 from ..parser import nesting_limits
 from ..parser.statement import Statement
+from ..parser.value_lists import MIN_LIST_CHARS
 from ..storage import duck
 from ..types import Parameters
 
@@ -26,22 +27,20 @@ from ..types import Parameters
 def authorize(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Check a statement's nesting depth and the client's privileges, and then run it through the later stages.
 
-    Other nodes' requests are answered here, and an INSERT with a long VALUES list becomes a bulk load.
+    Other nodes' requests are answered here, and a write with a long list of values gets them as Arrow instead.
     """
     sql = statement.written
     if is_outdated(context, statement):
         raise layout_changes.OutdatedTranslationError
     if sql == context.request.sql and (answer := _serve_node_request(context)) is not None:
         return answer
-    if len(sql) >= long_values.MIN_SQL_CHARS and not parameters:
-        # A long list of literals becomes a load, so that the check need not parse it.
-        result = long_values.run_long_values(
-            context,
-            sql,
-            lambda text: _check(context, Statement(text)),
-            lambda text: proceed(context, Statement(text), None),
-        )
-        if result is not None:
+    if len(sql) >= MIN_LIST_CHARS:
+
+        def run(short: Statement, given: Parameters) -> Result:
+            _check(context, short)
+            return proceed(context, short, given)
+
+        if (result := listed_rows.run_listed(context, sql, parameters, run)) is not None:
             return result
     _check(context, statement)
     return proceed(context, statement, parameters)

@@ -13,7 +13,7 @@ from ..commands.transactions import transact
 from ..errors import Error
 from ..executor import admission
 from ..executor.context import Context, Handler
-from ..executor.dml import changes, temporary
+from ..executor.dml import changes, listed_rows, temporary
 from ..executor.privileges import permission
 from ..executor.queries import queries
 from ..executor.queries.own_writes import run_with_own_writes
@@ -75,6 +75,7 @@ def execute(context: Context, statement: Statement, parameters: Parameters) -> R
         if known is not None:
             return known
     else:
+        listed_rows.decline_if_optional(context)
         _spill(context)
         if (qualified := temporary.qualify_temporaries(context, statement)) is not None:
             statement, is_shadowed = qualified, False
@@ -109,27 +110,35 @@ def _invalidate_names(context: Context) -> None:
 
 
 def _fast_path(context: Context, statement: Statement, parameters: Parameters) -> Result | None:
-    """Run a statement by key, or one whose routing is cached, without planning it. Return None for others.
+    """Run a statement by key, a change batch, or one whose routing is cached, without planning it. Return None for others.
 
     Before it returns None, it writes the transaction's in-memory writes to DuckDB.
     """
-    sql = without_terminator(statement.written)
-    if not context.gateway.placed.tables or statement.verb in _NEVER_FAST or context.connections.row_guards:
+    sql, connections = without_terminator(statement.written), context.connections
+    if not context.gateway.placed.tables or statement.verb in _NEVER_FAST:
         _spill(context)
         return None
-    from ..executor.dml import small_writes  # Imported lazily: both need sqlglot.
+    from ..executor.dml import batch_routing, small_writes  # Imported lazily: they need sqlglot.
     from ..executor.dml.point import execution as point
 
-    transaction = context.connections.transactions.current
+    transaction, result = connections.transactions.current, None
     # In an implicit transaction, this statement is part of another.
-    if transaction is None or not transaction.implicit:
+    if (transaction is None or not transaction.implicit) and not (
+        connections.row_guards or connections.uploaded_rows
+    ):
         result = point.run_point(context, sql, parameters)
         if result is None and statement.verb == "INSERT":
             result = point.run_with_generated_keys(
                 context, statement, lambda keyed: execute(context, keyed, parameters)
             )
-        if result is not None:
-            return result
+    if result is None:
+        result = batch_routing.try_batch(context, statement, parameters, partial(execute, context))
+    if result is not None:
+        return result
+    listed_rows.decline_if_optional(context)
+    if connections.row_guards:
+        _spill(context)
+        return None
     admission.admit(context, statement)
     if (result := small_writes.run_small(context, sql, parameters)) is None:
         _spill(context)

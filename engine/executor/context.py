@@ -157,6 +157,8 @@ class Context:
         self.has_own_macros = False
         self._has_own_state = False
         self.borrowed: frozenset[str] = frozenset()
+        self.whole_frames: frozenset[str] = frozenset()
+        """These borrowed data frames can be read more than once."""
         self.temporaries: frozenset[str] = frozenset()
         self.on_commit: dict[str, tuple[str, Transaction | None]] = {}
         self.temporaries_recorded_in: Transaction | None = None

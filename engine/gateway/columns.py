@@ -12,7 +12,6 @@ from dataclasses import replace
 
 from ..catalog.model import Table
 from ..errors import ProgrammingError
-from ..errors import ProgrammingError
 from ..lazy import dataclass
 from ..parser.constraints import uses_column
 from ..parser.sequences import may_advance_sequence, unmask_nextval

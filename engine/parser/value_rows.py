@@ -8,33 +8,16 @@ qualify, and all uncertain cases are left to DuckDB.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
-from functools import lru_cache
-from itertools import islice
 
 from ..lazy import dataclass, regex
 from ..types import fold
 from .insert import InsertParts, parse_insert
 
-_NULL = "[nN][uU][lL][lL]"
 _BLANK = r"[ \t\r\n]*+"
 _VALUES = regex(rf"\bVALUES{_BLANK}(?=\()", re.IGNORECASE)
 _MAX_HEAD_LENGTH = 65_536
 LONG_INSERT_LENGTH = 8_192
 """Below this many characters, a real parser is just as fast."""
-_STRING = r"'([^']*+(?>''[^']*+)*+)'"
-_LITERALS = {
-    "TINYINT": r"(-?(?:1[01][0-9]|[0-9]{1,2}))",
-    "SMALLINT": r"(-?[0-2]?[0-9]{1,4})",
-    "INTEGER": r"(-?(?:20[0-9]{8}|[01]?[0-9]{1,9}))",
-    "BIGINT": r"(-?[0-9]{1,18})",
-    # Up to 15 digits round unambiguously. Negative zero is excluded: it loses its sign as a literal, but not when cast
-    # from text.
-    "DOUBLE": r"((?:-(?=[0-9.]*[1-9]))?(?=[0-9.]{1,16}+(?![0-9.]))[0-9]++(?:\.[0-9]++)?)",
-    "BOOLEAN": r"((?i:true|false))",
-}
-_TEXTS = frozenset({"VARCHAR", "DATE", "TIME", "TIMESTAMP", "TIMESTAMP WITH TIME ZONE", "UUID"})
-_DECIMAL = regex(r"DECIMAL\(([0-9]+),([0-9]+)\)")
 
 _NAME = r'(?:[^\W\d]\w*+|"[^"]++")'
 _TEXT = r"'[^'\\]*+(?>''[^'\\]*+)*+'"
@@ -58,32 +41,6 @@ _CONSTANT_INSERT = _insert_pattern(
     rf"(?:{_TEXT}|[-+]?[\d.]++(?>[eE][-+]?\d++)?+|{_WORD}|(?i:default)|\$\d++|\?)",
     "(?: OR (?:REPLACE|IGNORE))?",
 )
-
-
-@dataclass(frozen=True, slots=True)
-class ValuesList:
-    """This is a VALUES list that starts at offset `begin`, for columns of the given DuckDB `types`."""
-
-    text: str
-    begin: int
-    types: tuple[str, ...]
-
-    @property
-    def has_quotes(self) -> bool:
-        """Return whether the text has doubled quotes, which `rows` does not unescape."""
-        return "''" in self.text
-
-    def has_only_safe_literals(self) -> bool:
-        """Return whether the list consists only of literals that are safe to cast from text."""
-        patterns = _patterns(self.types)
-        return patterns is not None and patterns[1].fullmatch(self.text, self.begin) is not None
-
-    def rows(self, count: int) -> Iterator[Sequence[tuple[str | None, ...]]]:
-        """Yield batches of `count` rows of literal texts, with None for NULL. Requires `has_only_safe_literals`."""
-        patterns = _patterns(self.types)
-        found = iter(()) if patterns is None else patterns[0].finditer(self.text, self.begin)
-        while some := [row.groups() for row in islice(found, count)]:
-            yield some
 
 
 def insert_head(text: str) -> tuple[str, InsertParts] | None:
@@ -117,31 +74,6 @@ def without_rows(text: str) -> str:
     """Replace an INSERT's rows with `(NULL)` if they are constants and parameters. Other SQL is unchanged."""
     found = _CONSTANT_INSERT.match(text)
     return text if found is None else f"{found[1]}(NULL){text[found.end() :]}"
-
-
-@lru_cache(maxsize=64)
-def _patterns(types: tuple[str, ...]) -> tuple[re.Pattern[str], re.Pattern[str]] | None:
-    """Return regexes for one VALUES row and for a whole list of these column types, or None if one is unsupported."""
-    literals = [_literal(type_) for type_ in types]
-    if None in literals:
-        return None
-    values = f"{_BLANK},{_BLANK}".join(f"(?:{literal}|{_NULL})" for literal in literals)
-    row = rf"\({_BLANK}{values}{_BLANK}\)"
-    whole = re.sub(r"(?<!\\)\((?!\?)", "(?:", row)
-    return re.compile(row), re.compile(rf"{whole}(?>{_BLANK},{_BLANK}{whole})*+{_BLANK};?{_BLANK}")
-
-
-def _literal(type_: str) -> str | None:
-    """Return a pattern that captures the text of a type's literals, or None if the type is unsupported."""
-    if type_ in _TEXTS:
-        return _STRING
-    decimal = _DECIMAL.fullmatch(type_)
-    if decimal is None:
-        return _LITERALS.get(type_)
-    scale = int(decimal[2])
-    whole = min(int(decimal[1]) - scale, 18)
-    fraction = rf"(?:\.[0-9]{{1,{scale}}})?" if scale else ""
-    return rf"(-?[0-9]{{1,{whole}}}{fraction})" if whole else None
 
 
 _CELL = regex(

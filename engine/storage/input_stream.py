@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING
 
+from .. import interruption
 from ..errors import Error
 from . import duck
 
@@ -36,6 +37,36 @@ def registered_stream(
             duck.guarded(lambda: connection.unregister(name))
         raise (failure[0] if failure and isinstance(error, Exception) else error) from None
     duck.guarded(lambda: connection.unregister(name))  # If this statement fails, the rows are lost.
+
+
+class _Rereadable:
+    """Each scan reads this batch from its start. DuckDB would scan an Arrow table through a slow Arrow dataset."""
+
+    def __init__(self, rows: pa.RecordBatch) -> None:
+        self._rows = rows
+
+    def __arrow_c_schema__(self) -> object:
+        return self._rows.schema.__arrow_c_schema__()
+
+    def __arrow_c_stream__(self, requested_schema: object = None) -> object:
+        return self._rows.__arrow_c_stream__(requested_schema)
+
+
+def register_batch(connection: duck.Connection, name: str, rows: pa.RecordBatch) -> None:
+    """Register a batch as the table `name`, for any number of scans. Raises errors.Error."""
+    duck.register(connection, name, _Rereadable(rows))
+
+
+@contextmanager
+def registered_batch(connection: duck.Connection, name: str, rows: pa.RecordBatch) -> Iterator[None]:
+    """Register a batch as the table `name` inside the block. Raises errors.Error."""
+    register_batch(connection, name, rows)
+    try:
+        yield
+    finally:
+        # Rolling back a failed transaction removes the view anyway.
+        with suppress(Error), interruption.uninterruptible():
+            duck.guarded(lambda: connection.unregister(name))
 
 
 def _capture_failure(batches: Iterable[pa.RecordBatch], failure: list[Exception]) -> Iterator[pa.RecordBatch]:

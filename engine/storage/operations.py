@@ -28,15 +28,16 @@ import struct
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from functools import lru_cache
-from itertools import groupby, islice
+from itertools import chain, groupby, islice
 from typing import Any, NamedTuple, cast
 
 from ..errors import LogDamagedError, OperationalError
 from ..lazy import dataclass
 from ..types import Parameters
 from . import duck
-from .row_writes import RowWrites, add_logged, has_row_marker
-from .rows import Rows, bound
+from .change_batches import ChangeBatch, marked_table
+from .row_writes import RowWrites, Step, add_logged, has_row_marker
+from .rows import Rows, bound, deserialize_batches
 from .settings import Settings, overridden
 from .value_codec import read_value, write_value
 
@@ -47,7 +48,7 @@ CAPTURED = "CAPTURED"
 MAX_MERGED_INSERTS = 256
 """At most this many inserts are merged into one statement."""
 
-_MAX_MERGED_WRITES = 2048
+_MAX_MERGED_WRITES, _MAX_MERGED_BYTES = 2048, 16 << 20
 _VECTOR_ROWS = 2048
 _HEAD = struct.Struct("<BI")
 _ROWS = struct.Struct("<BQ")
@@ -70,6 +71,11 @@ class Operation:
     rows: Rows | None = None
     settings: Settings = ()
     head: int = 0
+
+    @classmethod
+    def of(cls, step: Step) -> Operation:
+        """Return the operation for a statement of a write set."""
+        return cls(step.sql, step.parameters, step.rows, head=step.head)
 
 
 class MissingPartError(OperationalError):
@@ -251,17 +257,30 @@ def merge_operations(operations: Iterable[Operation]) -> Iterator[Operation]:
     5000 single-row inserts take 3.4 s one by one, and 0.2 s when merged.
     """
     executed = (one for one in operations if one.sql != CAPTURED)
-    for are_rows, group in groupby(executed, key=lambda one: has_row_marker(one.sql)):
+    for are_rows, group in groupby(executed, key=_is_by_key):
         yield from (_merge_row_writes if are_rows else _merge_inserts)(group)
 
 
+def _is_by_key(operation: Operation) -> bool:
+    """Return whether an operation was logged by a write set."""
+    return has_row_marker(operation.sql) or marked_table(operation.sql) is not None
+
+
 def _merge_row_writes(operations: Iterator[Operation]) -> Iterator[Operation]:
-    """Reduce logged writes by primary key to their net effect, and yield it as a few batch statements per table."""
-    while some := list(islice(operations, _MAX_MERGED_WRITES)):
+    """Reduce logged writes by key to their net effect, and yield it as a few bulk statements per table."""
+    for first in operations:
         tables: dict[str, RowWrites] = {}
-        for operation in some:
-            add_logged(tables, operation.sql, list(operation.parameters or ()))
-        yield from (Operation(*batch) for table, writes in tables.items() for batch in writes.batches(table))
+        size_bytes = 0
+        for operation in chain([first], islice(operations, _MAX_MERGED_WRITES - 1)):
+            if (rows := operation.rows) is None or (table := marked_table(operation.sql)) is None:
+                add_logged(tables, operation.sql, list(operation.parameters or ()))
+                continue
+            batch = ChangeBatch.logged(operation.sql, deserialize_batches(rows.data))
+            tables.setdefault(table, RowWrites()).add_batch(batch)
+            if (size_bytes := size_bytes + len(rows.data)) >= _MAX_MERGED_BYTES:
+                break
+        for table, writes in tables.items():
+            yield from map(Operation.of, writes.bulk_statements(table))
 
 
 def _merge_inserts(operations: Iterable[Operation]) -> Iterator[Operation]:

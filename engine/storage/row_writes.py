@@ -1,6 +1,6 @@
-"""This module computes the net effect of single-row writes by primary key, and their form in the WAL.
+"""This module computes the net effect of writes by key: of single rows, and of change batches (`change_batches.py`).
 
-In the WAL they are ordinary SQL, which every release can replay one statement at a time:
+In the WAL, single-row writes are ordinary SQL, which every release can replay one statement at a time:
 
     UPDATE "main"."t" /*row 1*/ SET "v" = ?::INTEGER WHERE "k" = ?::BIGINT
 
@@ -14,13 +14,15 @@ from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence, Set
 from decimal import Decimal
 from functools import lru_cache
 from itertools import chain, groupby
-from typing import Any
+from typing import Any, NamedTuple
 
 from ..lazy import dataclass, regex
+from .change_batches import ChangeBatch, strip_batch_marker
+from .key_values import Key, is_already_plain, plain_value
+from .rows import Rows, arrow_rows
 
 Field = tuple[str, str]
 """A field is the quoted name and the type of a column."""
-Key = tuple[Any, ...]
 Values = Mapping[Field, Any]
 
 _SOURCE = '"duckraft keys"'
@@ -41,21 +43,55 @@ Filters = Sequence[RowFilter] | None
 """These filters cover all rows that a query may read. None means any row."""
 
 
+class Step(NamedTuple):
+    """A `Step` is one statement that applies writes. `head` is the length of an INSERT before its VALUES rows."""
+
+    sql: str
+    parameters: list[Any] | None = None
+    head: int = 0
+    rows: Rows | None = None
+
+
 class RowWrites:
-    """This is the net effect of writes to one table. Without a primary `key`, only inserts are possible."""
+    """This is the net effect of writes to one table. Without a primary `key`, only inserts of single rows are possible.
 
-    __slots__ = ("_deleted", "_inserted", "_updated", "key")
+    It is applied in this order: the deletes of single rows, the `batch`, and the updates and inserts of single rows.
+    """
 
-    def __init__(self, key: tuple[Field, ...]) -> None:
+    __slots__ = ("_deleted", "_inserted", "_updated", "batch", "key")
+
+    def __init__(self, key: tuple[Field, ...] = ()) -> None:
         self.key = key
+        self.batch: ChangeBatch | None = None
         self._deleted: list[Key] = []
         self._inserted: dict[Hashable, Values] = {}
         self._updated: dict[Key, Values] = {}
 
     @property
     def has_inserts(self) -> bool:
-        """Return whether the writes add a row."""
+        """Return whether single rows are inserted."""
         return bool(self._inserted)
+
+    def plain(self, key: Key) -> Key:
+        """Return the key of a single-row write in the form that batches use."""
+        return tuple([plain_value(value, kind) for value, (_, kind) in zip(key, self.key, strict=True)])
+
+    def among(self, keys: Mapping[Any, object], plain_keys: Mapping[Key, object]) -> list[Key]:
+        """Return those keys of single-row writes whose plain form is in `plain_keys`."""
+        if not (keys and self.key):
+            return []
+        if is_already_plain([kind for _, kind in self.key]):
+            return list(keys.keys() & plain_keys.keys())
+        return [key for key in keys if self.plain(key) in plain_keys]
+
+    def add_batch(self, batch: ChangeBatch) -> None:
+        """Record a batch, which replaces the earlier inserts and updates of its keys. It is left unchanged."""
+        for key in self.among(self._inserted, batch.locations):
+            del self._inserted[key]
+        for key in self.among(self._updated, batch.locations):
+            del self._updated[key]
+        self.batch = self.batch or ChangeBatch()
+        self.batch.extend(batch)
 
     def insert(self, key: Hashable, values: Values) -> None:
         """Record an insert. `values` must begin with the key columns."""
@@ -73,49 +109,77 @@ class RowWrites:
         self._updated.pop(key, None)
         if self._inserted.pop(key, None) is None:
             self._deleted.append(key)
+        if self.batch is not None:
+            self.batch.discard(self.plain(key))
 
     def extend(self, later: RowWrites) -> None:
         """Merge a later set of deletes, inserts and updates into this one, keeping their net effect per key."""
+        self.key = later.key or self.key
         for key in later._deleted:
             self.delete(key)
+        if later.batch is not None:
+            self.add_batch(later.batch)
         self._inserted.update(later._inserted)
         for key, values in later._updated.items():
             self.update(key, values)
 
-    def wal_statements(self, table: str) -> Iterator[tuple[str, list[Any], int]]:
-        """Yield the net deletes, updates and inserts for the WAL, as (SQL, parameters, length of the INSERT prefix).
+    def copy(self, allowed: Mapping[int, Set[Any]]) -> RowWrites:
+        """Return a copy, whose batch has only the keys that `ChangeBatch.where` selects."""
+        copy = RowWrites(self.key)
+        copy._deleted, copy._inserted, copy._updated = [*self._deleted], {**self._inserted}, {**self._updated}
+        copy.batch = None if self.batch is None else self.batch.where(allowed)
+        return copy
 
-        `table` includes the schema.
-        """
+    def wal_statements(self, table: str) -> Iterator[Step]:
+        """Yield the net writes for the WAL. `table` includes the schema."""
         table = f"{table} /*row {len(self.key)}*/"
         for key in self._deleted:
-            yield _by_key(table, self.key, ()), _bindable(key), 0
+            yield Step(_by_key(table, self.key, ()), _bindable(key))
+        yield from self._batch_steps()
         for key, values in self._updated.items():
-            yield _by_key(table, self.key, tuple(values)), _bindable([*values.values(), *key]), 0
+            yield Step(_by_key(table, self.key, tuple(values)), _bindable([*values.values(), *key]))
         for fields, rows in self._inserts() if self._inserted else ():
             head, row = _insert(table, fields)
-            yield head + ", ".join([row] * len(rows)), _bindable(chain.from_iterable(rows)), len(head)
+            yield Step(head + ", ".join([row] * len(rows)), _bindable(chain.from_iterable(rows)), len(head))
 
-    def batches(self, table: str) -> Iterator[tuple[str, list[Any]]]:
-        """Yield (SQL, parameters) for the fewest batched DELETEs, UPDATEs and INSERTs that apply these writes."""
-        changes: dict[tuple[Field, ...], list[Sequence[Any]]] = {}
-        for key, values in self.changes().items():
-            changes.setdefault(tuple(values), []).append((*values.values(), *key))
-        for fields, rows in changes.items():
+    def bulk_statements(self, table: str) -> Iterator[Step]:
+        """Yield the fewest statements that apply these writes, on a connection that uses their shard."""
+        yield from self._changes_in_bulk(table, {key: {} for key in self._deleted})
+        yield from self._batch_steps()
+        yield from self._changes_in_bulk(table, self._updated)
+        yield from (Step(*insert) for insert in self.inserts(table))
+
+    def _batch_steps(self) -> Iterator[Step]:
+        """Yield the statements of the batch."""
+        if self.batch is not None:
+            for sql, rows in chain(self.batch.deletes(), self.batch.inserts()):
+                yield Step(sql, rows=arrow_rows([rows], compresses=False))
+
+    def _changes_in_bulk(self, table: str, changes: Mapping[Key, Values]) -> Iterator[Step]:
+        """Yield one UPDATE for all rows that get the same columns, or a DELETE for those that get none."""
+        by_fields: dict[tuple[Field, ...], list[Sequence[Any]]] = {}
+        for key, values in changes.items():
+            by_fields.setdefault(tuple(values), []).append((*values.values(), *key))
+        for fields, rows in by_fields.items():
             if len(rows) == 1:  # A single row needs no join.
-                yield _by_key(table, self.key, fields), _bindable(rows[0])
+                yield Step(_by_key(table, self.key, fields), _bindable(rows[0]))
             else:
-                yield _by_keys(table, self.key, fields), _columns(rows)
-        yield from self.inserts(table)
+                yield Step(_by_keys(table, self.key, fields), _columns(rows))
 
     def inserts(self, table: str) -> Iterator[tuple[str, list[Any]]]:
         """Yield the statements that add the new rows to a table, with their parameters."""
         for fields, rows in self._inserts():
             yield batch_insert(table, fields, rows)
 
-    def changes(self) -> dict[Key, Values]:
-        """Map the key of each updated row to its new column values, and that of each deleted row to an empty dict."""
-        return {**{key: {} for key in self._deleted}, **self._updated}
+    @property
+    def deleted(self) -> Sequence[Key]:
+        """Return the keys of the single rows that are deleted."""
+        return self._deleted
+
+    @property
+    def updated(self) -> Mapping[Key, Values]:
+        """Return the new column values of the single rows that are updated, by key."""
+        return self._updated
 
     def _inserts(self) -> Iterator[tuple[tuple[Field, ...], list[Sequence[Any]]]]:
         """Yield (columns, rows) for each run of inserted rows that have the same columns."""
@@ -139,15 +203,18 @@ def has_row_marker(sql: str) -> bool:
 
 
 def strip_row_marker(sql: str) -> str:
-    """Return a user's SQL with any imitation of the WAL's `/*row n*/` comment blanked, so replay cannot merge it."""
+    """Return a user's SQL with any imitation of a marker of the WAL blanked, so replay cannot merge it."""
     head = _HEAD.match(sql)
-    return sql if head is None else sql[: head.end(2)].ljust(head.end()) + sql[head.end() :]
+    return (
+        strip_batch_marker(sql) if head is None else sql[: head.end(2)].ljust(head.end()) + sql[head.end() :]
+    )
 
 
 def add_logged(tables: dict[str, RowWrites], sql: str, parameters: Sequence[Any]) -> None:
     """Parse a WAL statement with the `/*row n*/` marker, and add its effect to its table's net writes."""
     verb, table, key, fields = _parsed(sql)
-    writes, width = tables.get(table) or tables.setdefault(table, RowWrites(key)), len(fields)
+    writes, width = tables.get(table) or tables.setdefault(table, RowWrites()), len(fields)
+    writes.key = key
     if verb == "DELETE FROM":
         writes.delete(tuple(parameters))
     elif verb == "UPDATE":

@@ -1,12 +1,12 @@
-"""This module represents a batch's keys on one shard as sorted hashes, for locking and memtable lookups.
+"""This module represents a batch's keys on one shard as sorted hashes, for locking.
 
-Rows are locked by their shard key, whose hash is therefore defined both for a column and for one value. A hash
-collision only makes a transaction wait or take a slower path.
+Other statements lock shard key values, whose hash is therefore defined both for a column and for one value. A hash
+collision only makes a transaction wait.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping, Sequence, Set
 from typing import Any
 
 import numpy as np
@@ -16,7 +16,9 @@ from ..lazy import dataclass
 from ..sharding.arrow_keys import TYPES, halves
 from ..sharding.key_types import KeyType
 from ..sharding.stable_hash import MASK_64, NULL_HASH, NULL_STAND_IN
+from ..storage.key_values import Key
 from .hash_runs import NONE, Words, contains
+from .locks import RowName
 from .mapped_keys import MappedKey
 
 _MULTIPLIER = 0x9E37_79B9_7F4A_7C15
@@ -27,19 +29,26 @@ class BatchKeys:
     """A `BatchKeys` holds the hashed keys of a batch of rows.
 
     `types` are the shard key's types, and `shard_keys` the hashes of its values. `unique` has the key map hashes of
-    each local key. It is None for an upsert, which locks its shard keys against all other batches. Plain inserts may
-    share shard keys.
+    each local key. It is None for an upsert that DuckDB runs, which locks its shard keys against all other batches.
+    `rows` has the plain primary keys of a change batch. Without them, all single rows of its shard keys are locked.
     """
 
     types: tuple[KeyType, ...]
     shard_keys: Words
     unique: Mapping[MappedKey, Words] | None
+    rows: Set[Key] | None = None
 
     def __len__(self) -> int:
         return max(map(len, (self.shard_keys, *(self.unique or {}).values())))
 
-    def has(self, key: Sequence[Any]) -> bool:
-        """Return whether a row of the batch may have this canonical shard key value, judging by its hash."""
+    def is_like(self, other: BatchKeys) -> bool:
+        """Return whether two batches are locked in the same way, so that they have a `union`."""
+        return (self.unique is None, self.rows is None) == (other.unique is None, other.rows is None)
+
+    def has(self, key: Sequence[Any], row: RowName | None = None) -> bool:
+        """Return whether the batch may have a row with this canonical shard key value, or else the named one."""
+        if row is not None and not row[0] and self.rows is not None:
+            return row[1] in self.rows
         if not self.types:
             return False
         wanted = 0
@@ -54,11 +63,12 @@ class BatchKeys:
         return any(_intersect(hashes, other.unique.get(key, NONE)) for key, hashes in self.unique.items())
 
     def union(self, other: BatchKeys) -> BatchKeys:
-        """Return the keys of both batches, which must be both upserts or both plain inserts."""
+        """Return the keys of both batches, which must be alike."""
         own, more = self.unique or {}, other.unique or {}
         unique = {key: _merged(own.get(key, NONE), more.get(key, NONE)) for key in {*own, *more}}
         shard_keys = _merged(self.shard_keys, other.shard_keys)
-        return BatchKeys(self.types, shard_keys, None if self.unique is None else unique)
+        rows = None if self.rows is None or other.rows is None else {*self.rows, *other.rows}
+        return BatchKeys(self.types, shard_keys, None if self.unique is None else unique, rows)
 
 
 def part_hash_sql(kind: KeyType, column: str) -> str:

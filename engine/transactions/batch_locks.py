@@ -8,9 +8,9 @@ thread-safe.
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterator, Mapping
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, Any
 
-from .locks import LockTable, Resource
+from .locks import INTENTIONS, LockTable, Mode, Resource, RowName
 
 if TYPE_CHECKING:
     from .batch_keys import BatchKeys
@@ -46,10 +46,11 @@ class BatchLocks:
         self.held: dict[Hashable, dict[str, list[BatchKeys | None]]] = {}
         self.wanted: dict[str, Resource] = {}
 
-    def blocker_of_key(self, owner: str, resource: Resource) -> Resource | None:
-        """Return the resource to wait for if `resource` is a key in another transaction's batch, or else None."""
-        for blocker, keys in self._batches_of_others(owner, cast("Resource", resource[0])):
-            if keys is None or keys.has(cast("Resource", resource[1])):
+    def blocker_of_key(self, owner: str, resource: Resource, mode: Mode) -> Resource | None:
+        """Return the resource to wait for if this lock is on rows of another transaction's batch, or else None."""
+        rows, key, row = _parts(resource)
+        for blocker, keys in () if mode in INTENTIONS else self._batches_of_others(owner, rows):
+            if keys is None or keys.has(key, row):
                 return blocker
         return None
 
@@ -62,13 +63,13 @@ class BatchLocks:
             for blocker, keys in self._batches_of_others(owner, rows):
                 if keys is None or keys.overlaps(own):
                     return blocker
-        singles = [(key, key) for key in self._table.held_by_others(owner)]
+        singles = [(key, key) for key, mode in self._table.claimed_by_others(owner) if mode not in INTENTIONS]
         # An owner that already holds batches does not queue behind the waiters, which may be waiting for it.
         if not any(owner in owners for owners in self.held.values()):
             singles += [(key, waiter_resource(other)) for other, key in self.wanted.items()]
         for key, blocker in singles:
-            found = wanted.get(cast("Resource", key[0]))
-            if found is not None and found.has(cast("Resource", key[1])):
+            rows, value, row = _parts(key)
+            if rows in wanted and wanted[rows].has(value, row):
                 return blocker
         return None
 
@@ -76,11 +77,21 @@ class BatchLocks:
         """Record that a transaction has locked a batch's keys (None for all), merging batches of similar size."""
         known = self.held.setdefault(rows, {}).setdefault(owner, [])
         while keys is not None and known and (last := known[-1]) is not None:
-            if len(last) > 2 * len(keys) or (last.unique is None) != (keys.unique is None):
+            if len(last) > 2 * len(keys) or not last.is_like(keys):
                 break
             keys = last.union(keys)
             known.pop()
         known.append(keys)
+
+    def of(self, owner: str) -> dict[Hashable, list[BatchKeys | None]]:
+        """Return a copy of the batches that a transaction has locked, for `restore`."""
+        return {rows: list(owners[owner]) for rows, owners in self.held.items() if owner in owners}
+
+    def restore(self, owner: str, batches: Mapping[Hashable, list[BatchKeys | None]]) -> None:
+        """Drop the keys that a transaction has locked since `of` returned these batches."""
+        self.release(owner)
+        for rows, known in batches.items():
+            self.held.setdefault(rows, {})[owner] = known
 
     def count(self, owner: str) -> int:
         """Return the number of rows that a transaction has locked in bulk, on all tables and shards."""
@@ -97,3 +108,11 @@ class BatchLocks:
         for other, batches in self.held.get(rows, {}).items():
             if other != owner:
                 yield from ((batch_resource(other, rows), keys) for keys in batches)
+
+
+def _parts(resource: Resource) -> tuple[Resource, Any, RowName | None]:
+    """Split a lock on a shard key value or on one of its rows into the table's rows, that value, and the row."""
+    parts: Any = resource
+    if isinstance(parts[0], tuple) and isinstance(parts[0][0], tuple):
+        return parts[0][0], parts[0][1], parts[1]
+    return parts[0], parts[-1], None

@@ -77,6 +77,18 @@ class HashRuns:
                         return None
         return sorted(found)
 
+    def all_rowids(self, hashes: Words) -> Words:
+        """Return the rowids that may have one of many hashes, in any order."""
+        lowest, found = np.sort(hashes & ~_OFFSET), [NONE]
+        for number, runs in self.segments.items():
+            for run in runs:
+                if len(hits := lowest[_has(run, lowest)]):
+                    starts = run.searchsorted(hits)
+                    counts = run.searchsorted(hits | _OFFSET, "right") - starts
+                    at = np.repeat(starts - counts.cumsum() + counts, counts) + np.arange(counts.sum())
+                    found.append(run[at] & _OFFSET | np.uint64(number << SEGMENT_BITS))
+        return np.concatenate(found)
+
     def may_have(self, hashes: Words) -> NDArray[np.bool_]:
         """Return for each hash whether a row may have it. Sorted hashes take a fraction of the time."""
         lowest, found = hashes & ~_OFFSET, np.zeros(len(hashes), np.bool_)

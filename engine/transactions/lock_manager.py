@@ -111,7 +111,7 @@ class Locks:
         with self._mutex:
             if self._killed and (error := self._killed.get(self._table.transaction_of(owner))) is not None:
                 raise error
-            batch = self._batches.blocker_of_key(owner, resource) if self._batches.held else None
+            batch = self._batches.blocker_of_key(owner, resource, mode) if self._batches.held else None
             if batch is not None:
                 request, taken = None, True
             elif wait != "wait":
@@ -135,20 +135,21 @@ class Locks:
             )
         return not taken
 
-    def acquire_key(self, owner: str, rows: Resource, key: Hashable, timeout_s: float | None) -> Task[bool]:
-        """Lock one row key exclusively, as a coroutine that can wait on an event loop. Raises as `acquire`.
+    def acquire_key(self, owner: str, parent: Resource, key: Hashable, timeout_s: float | None) -> Task[bool]:
+        """Lock a key or row exclusively, as a coroutine that can wait on an event loop. Raises as `acquire`.
 
-        Return False if the owner was killed, lacks the intention lock on these rows, or would have to wait for a bulk
+        Return False if the owner was killed, lacks the intention lock on its `parent`, or would have to wait for a bulk
         write.
         """
+        resource = parent, key
         with self._mutex:
             if (
                 owner in self._killed
-                or not self._table.holds(owner, rows, Mode.INTENTION_EXCLUSIVE)
-                or (self._batches.held and self._batches.blocker_of_key(owner, (rows, key)) is not None)
+                or not self._table.holds(owner, parent, Mode.INTENTION_EXCLUSIVE)
+                or (self._batches.held and self._batches.blocker_of_key(owner, resource, Mode.EXCLUSIVE))
             ):
                 return False
-            if (request := self._table.request(owner, (rows, key), Mode.EXCLUSIVE, time.time())) is None:
+            if (request := self._table.request(owner, resource, Mode.EXCLUSIVE, time.time())) is None:
                 return True
             self._wakers[request] = Signal()
         yield from self._wait(request, timeout_s)
@@ -195,6 +196,18 @@ class Locks:
             self.acquire(owner, awaited := blocker, Mode.EXCLUSIVE, timeout_s=timeout_s)
         self.release(owner, cast("Resource", awaited), Mode.EXCLUSIVE)
         return False
+
+    def mark(self, owner: str) -> Callable[[], None]:
+        """Return a function that releases the resources and batches that an owner newly locks from now on."""
+        with self._mutex:
+            count, batches = self._table.count(owner), self._batches.of(owner)
+
+        def release() -> None:
+            with self._mutex:
+                self._batches.restore(owner, batches)
+                self._wake(self._table.release_after(owner, count, time.time()))
+
+        return release
 
     def restore_batches(self, owner: str) -> None:
         """Lock all keys for the batches of a reloaded prepared transaction, since their own keys are not stored."""
@@ -428,6 +441,8 @@ def resource_text(resource: Resource) -> str:
             return f"rows of {schema}.{table} on shard {number}"
         case (("rows", schema, table, _), key):
             return f"key ({key_text(key)}) of {schema}.{table}"
+        case ((("rows", schema, table, _), _), (name, value)):
+            return f"{f'value of {name}' if name else 'row'} ({key_text(value)}) of {schema}.{table}"
         case ("batch", schema, table, number, _):
             return f"keys of a batch in {schema}.{table} on shard {number}"
         case ("keys", schema, table):

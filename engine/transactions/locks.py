@@ -19,11 +19,17 @@ from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import field
 from enum import IntEnum
 from functools import reduce
+from itertools import islice
 
 from ..errors import Error, invariant
 from ..lazy import dataclass
 
 Resource = tuple[Hashable, ...]
+RowName = tuple[str, tuple[Hashable, ...]]
+"""This names a row among those of one shard key value: by a unique key, which is "" for the primary key, and its plain
+value (`storage/key_values.py`)."""
+NEW_ROW: RowName = ("", ())
+"""This stands for a new row of a table without keys. It conflicts only with a lock on its whole shard key value."""
 
 
 def rows_on(table: tuple[str, str], shard: int) -> Resource:
@@ -51,6 +57,8 @@ class Mode(IntEnum):
 
 _IS, _IX, _S, _SIX, _X = Mode
 
+INTENTIONS = frozenset({_IS, _IX})
+"""A lock in one of these modes protects nothing by itself."""
 
 _ONE = tuple(1 << 32 * mode for mode in Mode)
 """Lock counts are packed into one integer, with 32 bits per mode. This is a count of one for each mode."""
@@ -279,12 +287,26 @@ class LockTable:
         """Return the resources that an owner holds, with their modes."""
         return {resource: holding.mode for resource, holding in self._held.get(owner, {}).items()}
 
-    def held_by_others(self, owner: str) -> Iterator[Resource]:
-        """Yield the resources that other sessions hold."""
+    def claimed_by_others(self, owner: str) -> Iterator[tuple[Resource, Mode]]:
+        """Yield the resources that other sessions hold or wait for, with their modes."""
         session = self.session_of(owner)
         for other, held in self._held.items():
             if self.session_of(other) != session:
-                yield from held
+                yield from ((resource, lock.mode) for resource, lock in held.items())
+        for other, requests in self._waiting.items():
+            if other != session:
+                yield from ((request.resource, request.mode) for request in requests)
+
+    def count(self, owner: str) -> int:
+        """Return the number of resources that an owner holds."""
+        return len(self._held.get(owner, ()))
+
+    def release_after(self, owner: str, count: int, now: float = 0.0) -> list[Request]:
+        """Release all but the first `count` resources that an owner has acquired. Return the granted requests."""
+        later = list(islice(self._held.get(owner, ()), count, None))
+        return [
+            request for resource in reversed(later) for request in self.release(owner, resource, None, now)
+        ]
 
     def holds(self, owner: str, resource: Resource, mode: Mode | None = None) -> bool:
         """Return whether an owner has acquired the resource in `mode`, or in any mode for None."""

@@ -7,35 +7,39 @@ everything committed before the call. A failed flush loses nothing, and the next
 wait for a flush. A checkpoint or a compaction step *pins* the memtable, since DuckDB accepts no writes meanwhile. A
 flush then waits, but holds no lock.
 
-Callers lock the rows, ensure that DuckDB will accept them (`executor/dml/point`), and flush before DuckDB needs them.
+Callers lock the rows, ensure that DuckDB will accept them (`point` and `batches` in `executor/dml`), and flush before DuckDB needs them.
 """
 
 from __future__ import annotations
 
 import threading
+import time
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import TYPE_CHECKING
 
 from .. import interruption
 from ..errors import Error, OperationalError, invariant
 from ..storage import duck, shard
+from ..storage.key_values import Key
 from ..storage.memory_budget import MemoryBudget
-from ..storage.row_writes import Filters, Key
+from ..storage.row_writes import Filters
 from ..types import Parameters, Row
 from .failures import MemtablePinnedError
 from .key_map import KeyMaps
 from .keyed_writes import KeyedWrites
 from .row_cache import RowCache
-from .write_set import UNKNOWN, RowLayout, TableKey, WriteSet
-
-if TYPE_CHECKING:
-    from .batch_keys import BatchKeys
+from .write_set import UNKNOWN, PendingRows, RowLayout, TableKey, WriteSet
 
 FLUSH_BYTES = 1 << 20
 """This is about 2,000 short rows. A scan waits for no more than these, unless writers outrun the flush."""
 _FULL_BYTES = 4 * FLUSH_BYTES
+BATCH_FLUSH_BYTES = 24 << 20
+"""This is about 60,000 short rows of batches. Deleting so many by key takes only twice as long as deleting 2,500."""
+_OVERLAY_S = 0.005
+"""An overlay adds about this much to a query."""
+_BATCH_SHARE = 64
+"""Batches are flushed earlier if they take more than `memory_limit` divided by this."""
 
 
 class Memtable:
@@ -64,6 +68,7 @@ class Memtable:
         self._frozen: tuple[WriteSet, int] | None = None
         """These writes, with their last sequence number, are being flushed or have failed to flush."""
         self._was_tried = False
+        self._overlay_budget_s = 0.0
         self._flushing = threading.Lock()
         """The holder of this lock decides what reaches DuckDB next."""
         self._writing = threading.Lock()
@@ -73,7 +78,17 @@ class Memtable:
     @property
     def is_full(self) -> bool:
         """Return whether flushes are lagging or failing, so that a writer must wait for one."""
-        return self._active.size_bytes >= _FULL_BYTES
+        return (
+            self._active.size_bytes >= _FULL_BYTES or self._active.batch_bytes >= 2 * self.batch_limit_bytes
+        )
+
+    @property
+    def batch_limit_bytes(self) -> int:
+        """Return the size of batches at which a flush is due."""
+        limit_bytes = self._memory.limit_bytes
+        return (
+            BATCH_FLUSH_BYTES if limit_bytes is None else min(BATCH_FLUSH_BYTES, limit_bytes // _BATCH_SHARE)
+        )
 
     @property
     def is_empty(self) -> bool:
@@ -93,6 +108,15 @@ class Memtable:
             return self._active.affects(filters) or (
                 self._frozen is not None and self._frozen[0].affects(filters)
             )
+
+    def prefers_overlay(self, filters: Filters) -> bool:
+        """Return whether a query should lay the buffered writes over the stored rows, instead of flushing them.
+
+        That ends once the overlays have cost as much as the last flush, since the flush would serve later queries too.
+        """
+        with self._lock:
+            is_affordable = self._overlay_budget_s >= _OVERLAY_S
+            return filters is not None and is_affordable and self._active.is_cheaper_to_overlay(filters)
 
     @contextmanager
     def pinned(self) -> Iterator[None]:
@@ -117,11 +141,21 @@ class Memtable:
                 row = self._frozen[0].get(layout, key)
             return self.cache.get(layout, key) if row is UNKNOWN else row
 
-    def may_conflict(self, table: TableKey, keys: BatchKeys) -> bool:
-        """Return whether an unflushed row may have the same key value as a row of a batch to be written."""
+    def find(self, table: TableKey, found: PendingRows) -> None:
+        """Add the latest committed rows of those keys in `found.unknown` that DuckDB may not have yet."""
         with self._lock:
-            is_frozen = self._frozen is not None and self._frozen[0].may_conflict(table, keys)
-            return is_frozen or self._active.may_conflict(table, keys)
+            for writes in self._layers():
+                writes.find(table, found)
+
+    def owners(self, table: TableKey, columns: tuple[int, ...], values: Collection[Key]) -> set[Key]:
+        """Return the keys of the rows of unflushed batches that may have one of these values in some other columns."""
+        with self._lock:
+            batches = filter(None, (writes.batch_of(table) for writes in self._layers()))
+            return {key for batch in batches for key in batch.owners(columns, values)}
+
+    def _layers(self) -> list[WriteSet]:
+        """Return the buffered writes, the newest first. The caller holds the lock."""
+        return [self._active] if self._frozen is None else [self._active, self._frozen[0]]
 
     def may_have(self, table: TableKey, values: Collection[tuple[str, ...]]) -> bool:
         """Return whether a row that DuckDB does not have yet may have one of these values of a global key."""
@@ -138,9 +172,9 @@ class Memtable:
     @property
     def is_flush_due(self) -> bool:
         """Return whether enough is buffered for a flush, and the flush would not have to wait."""
-        return (
-            self._active.size_bytes >= FLUSH_BYTES and not self._flushing.locked() and self._unpinned.is_set()
-        )
+        active = self._active
+        is_large = active.size_bytes >= FLUSH_BYTES or 0 < active.batch_bytes >= self.batch_limit_bytes
+        return is_large and not self._flushing.locked() and self._unpinned.is_set()
 
     def flush_if_due(self) -> None:
         """Flush if a flush is due. Errors are ignored here, and surface when the rows are needed in DuckDB."""
@@ -173,17 +207,19 @@ class Memtable:
     def frozen(self, filters: Filters = None) -> Iterator[WriteSet | None]:
         """Set aside the buffered writes for a flush if a query needs them, and block other flushes meanwhile.
 
-        Yield None, or a copy of the needed writes if a checkpoint or compaction prevents the flush. The caller keeps
-        commits away until the block has begun, and flushes with `write_frozen`.
+        Yield None, or a copy of the needed writes if a checkpoint or compaction prevents the flush, or an overlay is
+        cheaper. The caller keeps commits away until the block has begun, and flushes with `write_frozen`.
         """
         with self._flushing:
             self.write_frozen()
             copy = None
             if self.affects(filters):
-                if self._unpinned.is_set():
+                if self._unpinned.is_set() and not self.prefers_overlay(filters):
                     self._freeze()
                 else:
-                    copy = self._active.copy(filters)
+                    self._overlay_budget_s -= _OVERLAY_S
+                    with self._lock:
+                        copy = self._active.copy(filters)
             yield copy
 
     def write_frozen(self) -> None:
@@ -212,6 +248,7 @@ class Memtable:
 
     def _write(self, writes: WriteSet, sequence: int) -> None:
         """Commit the frozen writes to DuckDB and drop them. Raises a retryable OperationalError."""
+        began_s = time.monotonic()
         try:
             self._memory.run_with_reserve(partial(self._commit, writes, sequence))
         except Error as error:
@@ -225,6 +262,7 @@ class Memtable:
         with self._lock:
             self._frozen = None
             self.flushes += 1
+            self._overlay_budget_s = time.monotonic() - began_s - _OVERLAY_S
 
     def _commit(self, writes: WriteSet, sequence: int) -> None:
         """Apply writes and their WAL position in one DuckDB transaction, unless an earlier attempt has."""

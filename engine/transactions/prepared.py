@@ -120,7 +120,7 @@ class Head:
             if isinstance(resource[0], tuple)
             else (rows_of_batch(resource) or resource, None)
             for resource, mode in self.locks
-            if mode is Mode.EXCLUSIVE and resource[0] != "advisory"
+            if _is_write_lock(resource, mode)
         ]
 
 
@@ -381,6 +381,13 @@ class PreparedTransactions:
         transaction.state = State.ENDED
         self._active.pop(transaction.id, None)
         self._locks.release_all(transaction.id)
+
+
+def _is_write_lock(resource: Resource, mode: Mode) -> bool:
+    """Return whether a lock stands for writes. Those of single rows count for their whole shard key value."""
+    if not isinstance(parent := resource[0], tuple):
+        return mode is Mode.EXCLUSIVE and parent != "advisory"
+    return isinstance(parent[0], str) and mode not in (Mode.INTENTION_SHARED, Mode.SHARED)
 
 
 def _with_folded_locks(head: Head, catalog: Catalog | None) -> Head:

@@ -15,7 +15,7 @@ import threading
 import time
 from array import array
 from bisect import bisect_left
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from contextlib import contextmanager, suppress
 from dataclasses import field
@@ -25,7 +25,7 @@ from typing import Any
 
 from ..errors import invariant
 from ..lazy import dataclass
-from ..storage.row_writes import Key
+from ..storage.key_values import Key
 from ..types import Parameters, Row, fold
 from .key_map import Candidates, KeyMaps
 from .write_set import ENTRY_BYTES, INEXACT, UNKNOWN, RowLayout, TableKey, WriteSet, size_of
@@ -141,6 +141,7 @@ class RowCache:
         self._generation = 0
         """This counter increases at the start and end of every write."""
         self._changing = 0
+        self._statement_commits = Counter[TableKey | None]()
 
     def get(self, layout: RowLayout, key: Key) -> Row | None:
         """Return the cached row, None if the key has no row, INEXACT, or UNKNOWN on a miss."""
@@ -237,7 +238,9 @@ class RowCache:
         with self._lock:
             self._changing += 1
             self._generation += 1
-            unknown = tables if writes is None else writes.batches.keys()
+            unknown = tables if writes is None else {key for key in writes.tables if writes.batch_of(key)}
+            if writes is None:
+                self._statement_commits.update([None] if tables is None else tables)
             for known in self._tables.values():
                 if unknown is None or known.layout.table in unknown:
                     self._drop(known)
@@ -245,11 +248,18 @@ class RowCache:
             yield
             with self._lock:
                 for table in writes.tables.values() if writes else ():
-                    self._follow(table.layout, table.rows)
+                    if table.layout is not None:
+                        self._follow(table.layout, table.rows)
         finally:
             with self._lock:
                 self._generation += 1
                 self._changing -= 1
+                if writes is None:
+                    self._statement_commits.update([None] if tables is None else tables)
+
+    def statement_commits(self, table: TableKey) -> int:
+        """Return a number that grows before and after each commit that may write a table other than by a write set."""
+        return self._statement_commits[table] + self._statement_commits[None]
 
     def _follow(self, layout: RowLayout, rows: Mapping[Key, Row | None]) -> None:
         """Apply flushed rows to the pages that are already cached, and update the upper bound on the table's keys."""

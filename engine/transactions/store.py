@@ -32,6 +32,7 @@ from .key_map import KeyMaps
 from .keyed_writes import KeyedWrites
 from .memtable import Memtable
 from .pinned_parts import PinnedParts
+from .row_reader import RowReader
 from .staged_writes import StagedWrites
 from .supervisor import Supervisor
 from .write_set import TableKey, WriteSet
@@ -112,6 +113,7 @@ class ShardStore:
         self._instance = instance
         self._pool = ConnectionPool(instance, self.number)
         self.key_maps = KeyMaps(self.number, self._pool.connect, self._catalog, self._scratch)
+        self.rows = RowReader(self.key_maps)
         self.memtable = Memtable(
             self.key_maps, self.number, self._note_applied, self.memory, has_log=self.log is not None
         )

@@ -34,7 +34,7 @@ from .failures import MemtablePinnedError
 from .gate import CommitGate
 from .ids import TransactionIds
 from .lock_manager import Locks, WaitPolicy
-from .locks import Mode, Resource, rows_on
+from .locks import NEW_ROW, Mode, Resource, RowName, rows_on
 from .prepared import PreparedTransactions
 from .quiesce import Quiescer
 from .rowid_pins import RowidPins
@@ -187,12 +187,14 @@ class Transactions:
         """Flush the memtables of these shards (None for all), so DuckDB has every commit. Raises errors.Error.
 
         Call this before reading shards. Snapshots and a session's shard connections call it themselves. With `filters`,
-        it flushes only if they need it, and raises MemtablePinnedError instead of waiting for a pin.
+        it flushes only if they need it, and raises MemtablePinnedError where the query must overlay them instead.
         """
         self.supervisor.check()
         for number in list(self.stores) if numbers is None else numbers:
             memtable = self.stores[number].memtable
             if filters is None or memtable.affects(filters):
+                if memtable.prefers_overlay(filters):
+                    raise MemtablePinnedError
                 memtable.flush(waits=filters is None)
 
     def flush_unpinned(self) -> None:
@@ -350,13 +352,15 @@ class Transactions:
         table: Table,
         shard: int,
         key: Hashable | None,
+        row: RowName | None = None,
         *,
         shared: bool = False,
         timeout_s: float | None = None,
         wait: WaitPolicy = "wait",
     ) -> bool:
-        """Lock a key of a table's shard, or for None all rows there, until the transaction ends.
+        """Lock a shard key value of a table's shard, or for None all rows there, until the transaction ends.
 
+        With `row`, only that row of the value is locked.
         `shard` is the database-wide shard number. Return False if the lock is taken and `wait` is "skip". Raises
         LockTimeoutError, DeadlockError, SerializationError if the rows changed after the transaction's snapshot, or
         OperationalError if the shard rejects writes.
@@ -365,7 +369,7 @@ class Transactions:
             self.check_accepts_writes(transaction)
         whole = rows_of(table, shard)
         owner = transaction.id
-        for resource, mode in _lock_hierarchy(whole, key, shared=shared):
+        for resource, mode in _lock_hierarchy(transaction, whole, key, row, shared=shared):
             if not self.locks.acquire(owner, resource, mode, timeout_s=timeout_s, wait=wait):
                 return False
         self.stores[shard].check()
@@ -377,11 +381,18 @@ class Transactions:
         return True
 
     def unlock(
-        self, transaction: Transaction, table: Table, shard: int, key: Hashable | None, *, shared: bool
+        self,
+        transaction: Transaction,
+        table: Table,
+        shard: int,
+        key: Hashable | None,
+        row: RowName | None = None,
+        *,
+        shared: bool,
     ) -> None:
         """Release a lock early. Nothing that the transaction has read or written may depend on it."""
         whole = rows_of(table, shard)
-        for resource, mode in _lock_hierarchy(whole, key, shared=shared):
+        for resource, mode in _lock_hierarchy(transaction, whole, key, row, shared=shared):
             self.locks.release(transaction.id, resource, mode)
         if not shared:
             transaction.locked.remove((whole, key))
@@ -559,12 +570,20 @@ def note_append(transaction: Transaction, table: Table, shard: int) -> None:
     transaction.locked.append((rows_of(table, shard), None))
 
 
-def _lock_hierarchy(whole: Resource, key: Hashable | None, *, shared: bool) -> list[tuple[Resource, Mode]]:
-    """Return the locks needed for a key, or for None for all rows, from coarse to fine."""
-    mode = Mode.SHARED if shared else Mode.EXCLUSIVE
+def _lock_hierarchy(
+    transaction: Transaction, whole: Resource, key: Hashable | None, row: RowName | None, *, shared: bool
+) -> list[tuple[Resource, Mode]]:
+    """Return the locks needed for a row, a shard key value or all rows, from coarse to fine."""
+    mode, intention = (
+        (Mode.SHARED, Mode.INTENTION_SHARED) if shared else (Mode.EXCLUSIVE, Mode.INTENTION_EXCLUSIVE)
+    )
     if key is None:
         return [(whole, mode)]
-    return [(whole, Mode.INTENTION_SHARED if shared else Mode.INTENTION_EXCLUSIVE), ((whole, key), mode)]
+    # Write conflicts are detected by shard key, so a concurrent writer of another row would abort such a transaction.
+    if row is None or transaction.isolation is Isolation.REPEATABLE_READ:
+        return [(whole, intention), ((whole, key), mode)]
+    above = [(whole, intention), ((whole, key), intention)]
+    return above if row == NEW_ROW else [*above, (((whole, key), row), mode)]
 
 
 def _concurrent_update_error(table: Table) -> SerializationError:

@@ -2,24 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
-from itertools import groupby
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence, Set
+from dataclasses import field
 from operator import itemgetter
 from sys import getsizeof
 from typing import TYPE_CHECKING, Any
 
 from ..errors import invariant
 from ..lazy import dataclass
-from ..storage import duck, shard
+from ..storage import shard
+from ..storage.change_batches import DELETED, ChangeBatch
+from ..storage.key_values import Key, plain_value
 from ..storage.operations import Operation
-from ..storage.row_writes import Field, Filters, Key, RowFilter, RowWrites
-from ..storage.rows import CHUNK_BYTES, arrow_rows, coalesced
+from ..storage.row_writes import Field, Filters, RowFilter, RowWrites
 from ..types import Row
 
 if TYPE_CHECKING:
     import pyarrow as pa
-
-    from .batch_keys import BatchKeys
 
 TableKey = tuple[str, str]
 """This is the type of `Table.key`."""
@@ -31,8 +30,6 @@ INEXACT: Row = ("inexact",)
 """A lookup returns this for a row that only DuckDB can provide. Compare it by identity."""
 ENTRY_BYTES = 200
 """This is a row's memory overhead: its tuple, its key, and a dictionary entry."""
-_BATCH_BYTES = 4096
-"""This is a batch's memory overhead besides its buffers."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -41,7 +38,8 @@ class RowLayout:
 
     `name` is quoted and includes the schema. `fields` are the columns whose values Python can represent, starting with
     those of `key`. `is_inexact` is SQL that tests for a value that is unrepresentable after all, or too long.
-    `global_keys` has the positions in `fields` of each global key's columns.
+    `global_keys` has the positions in `fields` of each global key's columns. `from_arrow` converts one row of a change
+    batch, or returns INEXACT.
     """
 
     table: TableKey
@@ -50,6 +48,7 @@ class RowLayout:
     key: tuple[Field, ...]
     is_inexact: str
     global_keys: tuple[tuple[int, ...], ...] = ()
+    from_arrow: Callable[[pa.RecordBatch], Row] = lambda _: INEXACT
 
     def on(self, number: int) -> str:
         """Return the table's fully qualified name on a shard."""
@@ -58,104 +57,146 @@ class RowLayout:
 
 @dataclass(slots=True)
 class TableWrites:
-    """A `TableWrites` holds the point writes to one table.
+    """A `TableWrites` holds the writes to one table. `name` is quoted and includes the schema.
 
-    `writes` go to DuckDB and the WAL. `rows` has the resulting rows by key for lookups, with None for a deleted row.
-    `values` has the global key values of inserted rows, as text. `images` has the rows before and after each write.
+    `writes` go to DuckDB and the WAL. `values` has the global key values of new rows, as text. The rest serves point
+    writes, and `layout` is None without any: `rows` has their resulting rows by key, with None for a deleted row, and
+    `images` has the rows before and after each write. A point write's row is newer than that of a batch.
     """
 
-    layout: RowLayout
-    writes: RowWrites
-    rows: dict[Key, Row | None]
-    values: set[tuple[str, ...]]
-    images: list[Row]
+    name: str
+    writes: RowWrites = field(default_factory=RowWrites)
+    values: set[tuple[str, ...]] = field(default_factory=set)
+    layout: RowLayout | None = None
+    rows: dict[Key, Row | None] = field(default_factory=dict)
+    images: list[Row] = field(default_factory=list)
 
     def affects(self, read: RowFilter) -> bool:
         """Return whether a row that passes a filter may have been written."""
+        if (batch := self.writes.batch) is not None and (
+            not (allowed := self.allowed_keys([read])) or batch.keys_with(allowed)
+        ):
+            return True
+        if self.layout is None:
+            return False
         fields = self.layout.fields
-        return read.table == self.layout.table and not any(
+        return not any(
             field in fields and values.isdisjoint(map(itemgetter(fields.index(field)), self.images))
             for field, values in read.values.items()
         )
 
+    def allowed_keys(self, reads: Collection[RowFilter]) -> dict[int, Set[Any]]:
+        """Return the plain values to which all these filters restrict a key column, by its position in the key."""
+        return {
+            at: {plain_value(value, field[1]) for read in reads for value in read.values[field]}
+            for at, field in enumerate(self.writes.key)
+            if all(field in read.values for read in reads)
+        }
 
-@dataclass(frozen=True, slots=True)
-class Batches:
-    """A `Batches` holds new rows of a table as Arrow.
+    def use(self, layout: RowLayout) -> None:
+        """Record the layout of the point writes."""
+        if self.layout is None:
+            self.layout, self.writes.key = layout, layout.key
+        elif self.layout is not layout:
+            invariant(self.layout.fields == layout.fields, "writes are flushed before their table is altered")
 
-    `shard_key` has the quoted shard key columns, and `inserts` has (statement, batch) pairs. No other write of the same
-    write set or memtable touches these rows, so their order does not matter.
+    def forget_rows(self, batch: ChangeBatch) -> None:
+        """Forget the rows of point writes that a later batch replaces."""
+        for key in self.writes.among(self.rows, batch.locations):
+            del self.rows[key]
+
+
+@dataclass(slots=True)
+class PendingRows:
+    """`PendingRows` collects the latest versions of some keys from write sets, the newest first.
+
+    `unknown` has the plain keys that none of them has written so far, each with a number of the caller. The rows of the
+    others are in `arrow` if they are wanted, or in `tuples` with the layout `layout`, unless they are deleted.
     """
 
-    shard_key: tuple[str, ...]
-    keys: BatchKeys
-    inserts: tuple[tuple[str, pa.RecordBatch], ...]
-
-    def may_have(self, layout: RowLayout, key: Key) -> bool:
-        """Return whether a row in the buffered Arrow batches may have a primary key, judging by its shard key hash."""
-        values = {name: value for (name, _), value in zip(layout.key, key, strict=True)}
-        parts = zip(self.keys.types, self.shard_key, strict=True)
-        return self.keys.has([kind.canonical(kind.coerce(values[name])) for kind, name in parts])
-
-    def then(self, later: Batches) -> Batches:
-        """Return these batches followed by `later`."""
-        return Batches(self.shard_key, self.keys.union(later.keys), self.inserts + later.inserts)
-
-    def operations(self) -> Iterator[Operation]:
-        """Yield as few statements as possible that insert the rows."""
-        for (sql, _), group in groupby(self.inserts, key=lambda one: (one[0], one[1].schema)):
-            joined = coalesced((rows for _, rows in group), duck.ROW_GROUP_ROWS, CHUNK_BYTES)
-            yield Operation(sql, rows=arrow_rows(list(joined), compresses=False))
+    unknown: dict[Key, int]
+    wants_rows: bool = True
+    arrow: list[pa.RecordBatch] = field(default_factory=list)
+    tuples: list[Row] = field(default_factory=list)
+    layout: RowLayout | None = None
 
 
 class WriteSet:
     """A `WriteSet` buffers writes to one shard. It is not thread-safe.
 
-    `size_bytes` estimates the amount written, including overwritten rows. `captured` has the CAPTURED directives for
-    these writes, which go only to the WAL.
+    `size_bytes` estimates the amount written by point writes and `batch_bytes` that by batches, including overwritten
+    rows. `captured` has the CAPTURED directives for these writes, which go only to the WAL.
     """
 
-    __slots__ = ("batches", "captured", "size_bytes", "tables")
+    __slots__ = ("batch_bytes", "captured", "size_bytes", "tables")
 
     def __init__(self) -> None:
-        self.tables: dict[str, TableWrites] = {}
-        self.batches: dict[TableKey, Batches] = {}
+        self.tables: dict[TableKey, TableWrites] = {}
         self.captured: list[Operation] = []
-        self.size_bytes = 0
+        self.size_bytes = self.batch_bytes = 0
 
     @property
     def is_empty(self) -> bool:
         """Return whether there are no writes."""
-        return not (self.tables or self.batches)
+        return not self.tables
 
-    @property
-    def table_keys(self) -> set[TableKey]:
-        """Return the (schema, name) pairs of the written tables."""
-        return {*self.batches, *(table.layout.table for table in self.tables.values())}
+    def batch_of(self, table: TableKey) -> ChangeBatch | None:
+        """Return the net effect of the batches that have written a table, or None if none has."""
+        return None if (written := self.tables.get(table)) is None else written.writes.batch
 
     def affects(self, filters: Filters) -> bool:
         """Return whether these writes may change the result of a query."""
         if filters is None:
             return not self.is_empty
-        return any(
-            read.table in self.batches or any(table.affects(read) for table in self.tables.values())
-            for read in filters
+        return any(read.table in self.tables and self.tables[read.table].affects(read) for read in filters)
+
+    def is_cheaper_to_overlay(self, filters: Sequence[RowFilter]) -> bool:
+        """Return whether a query selects by key columns from each written table, and a flush would have to scan."""
+        read = [(self.tables[one.table], one) for one in filters if one.table in self.tables]
+        return all(table.allowed_keys([one]) for table, one in read) and any(
+            table.writes.batch is not None and table.writes.batch.has_deletes
+            for table in self.tables.values()
         )
 
     def copy(self, filters: Filters) -> WriteSet:
-        """Return a copy of the writes to the tables that a query reads."""
-        wanted, copy = self.table_keys if filters is None else {read.table for read in filters}, WriteSet()
-        copy.extend(self)
-        copy.tables = {name: one for name, one in copy.tables.items() if one.layout.table in wanted}
-        copy.batches = {key: one for key, one in copy.batches.items() if key in wanted}
+        """Return a copy of the writes to the tables that a query reads, without rows of batches that it filters out."""
+        copy = WriteSet()
+        for key, table in self.tables.items():
+            reads = [read for read in filters or () if read.table == key]
+            if filters is None or reads:
+                copy._table(key, table.name).writes = table.writes.copy(
+                    table.allowed_keys(reads) if reads else {}
+                )
         return copy
 
     def get(self, layout: RowLayout, key: Key) -> Row | None:
-        """Return a row after these writes: None if deleted, UNKNOWN if untouched, INEXACT if a batch may have it."""
-        if layout.table in self.batches and self.batches[layout.table].may_have(layout, key):
-            return INEXACT
-        table = self.tables.get(layout.name)
-        return UNKNOWN if table is None else table.rows.get(key, UNKNOWN)
+        """Return a row after these writes: None if deleted, UNKNOWN if untouched, or INEXACT."""
+        if (table := self.tables.get(layout.table)) is None:
+            return UNKNOWN
+        row = table.rows.get(key, UNKNOWN)
+        if row is not UNKNOWN or (batch := table.writes.batch) is None:
+            return row
+        if (location := batch.locations.get(table.writes.plain(key))) is None:
+            return UNKNOWN
+        return None if location == DELETED else layout.from_arrow(batch.row_at(location))
+
+    def find(self, name: TableKey, found: PendingRows) -> None:
+        """Add the latest rows of those keys in `found.unknown` that were written here, and remove the keys from it."""
+        if (table := self.tables.get(name)) is None:
+            return
+        for key in table.writes.among(table.rows, found.unknown):
+            del found.unknown[table.writes.plain(key)]
+            if (row := table.rows[key]) is not None:
+                found.tuples.append(row)
+                found.layout = table.layout
+        if (batch := table.writes.batch) is not None:
+            written = batch.locations.keys() & found.unknown.keys()
+            if found.wants_rows:
+                found.arrow += batch.rows_at(
+                    [at for key in written if (at := batch.locations[key]) != DELETED]
+                )
+            for key in written:
+                del found.unknown[key]
 
     def put(
         self, layout: RowLayout, key: Key, old: Row | None, row: Row | None, changed: Iterable[int] | None
@@ -165,7 +206,9 @@ class WriteSet:
         `old` and `row` are the row before and after the write; a `row` of None deletes it. `changed` has an update's
         column positions, or is None to insert.
         """
-        table = self._table(layout)
+        table = self._table(layout.table, layout.name)
+        if table.layout is not layout:
+            table.use(layout)
         table.images += filter(None, (old, row))
         if row is None:
             table.writes.delete(key)
@@ -179,66 +222,55 @@ class WriteSet:
             table.rows[key] = row
         self.size_bytes += 2 * ENTRY_BYTES + max(size_of(row or key), size_of(old or ()))
 
-    def append(self, table: TableKey, batches: Batches) -> None:
-        """Buffer Arrow batches of new rows for a table, and count their size. Their keys must be unused."""
-        self._append(table, batches)
-        self.size_bytes += sum(_BATCH_BYTES + rows.get_total_buffer_size() for _, rows in batches.inserts)
-
-    def _append(self, table: TableKey, batches: Batches) -> None:
-        """Add Arrow batches after a table's existing ones, without counting their size."""
-        self.batches[table] = self.batches[table].then(batches) if table in self.batches else batches
-
-    def may_conflict(self, table: TableKey, keys: BatchKeys) -> bool:
-        """Return whether the buffered inserts into a table may collide with the keys of a new batch."""
-        if table in self.batches and self.batches[table].keys.overlaps(keys):
-            return True
-        return any(one.layout.table == table and one.writes.has_inserts for one in self.tables.values())
+    def add_batch(
+        self,
+        name: TableKey,
+        quoted: str,
+        key: tuple[Field, ...],
+        batch: ChangeBatch,
+        values: Iterable[Key] = (),
+    ) -> None:
+        """Buffer a change batch for a table. `values` are those that it adds to global keys, as text."""
+        table = self._table(name, quoted)
+        table.writes.key = key
+        table.forget_rows(batch)
+        table.writes.add_batch(batch)
+        table.values.update(values)
+        self.batch_bytes += batch.size_bytes
 
     def may_have(self, table: TableKey, values: Collection[tuple[str, ...]]) -> bool:
         """Return whether these writes may add one of these values to a global key of a table."""
-        return any(
-            one.layout.table == table and not one.values.isdisjoint(values) for one in self.tables.values()
-        )
+        return table in self.tables and not self.tables[table].values.isdisjoint(values)
 
     def extend(self, later: WriteSet) -> None:
         """Merge a later write set into this one, leaving out its change capture records."""
-        for more in later.tables.values():
-            table = self._table(more.layout)
+        for key, more in later.tables.items():
+            table = self._table(key, more.name)
+            if more.layout is not None and table.layout is not more.layout:
+                table.use(more.layout)
+            if more.writes.batch is not None:
+                table.forget_rows(more.writes.batch)
             table.writes.extend(more.writes)
             table.rows.update(more.rows)
             table.values |= more.values
             table.images += more.images
-        for name, batches in later.batches.items():
-            self._append(name, batches)
         self.size_bytes += later.size_bytes
+        self.batch_bytes += later.batch_bytes
 
     def operations(self) -> Iterator[Operation]:
         """Yield the operations to log in the WAL."""
-        for batches in self.batches.values():
-            yield from batches.operations()
-        for name, table in self.tables.items():
-            for sql, parameters, head in table.writes.wal_statements(name):
-                yield Operation(sql, parameters, head=head)
+        for table in self.tables.values():
+            yield from map(Operation.of, table.writes.wal_statements(table.name))
         yield from self.captured
 
     def batched(self, number: int) -> Iterator[Operation]:
         """Yield the bulk SQL statements that apply the buffered writes to shard `number` in DuckDB."""
-        for batches in self.batches.values():
-            yield from batches.operations()
         for table in self.tables.values():
-            for sql, parameters in table.writes.batches(table.layout.on(number)):
-                yield Operation(sql, parameters)
+            yield from map(Operation.of, table.writes.bulk_statements(f"{shard.alias(number)}.{table.name}"))
 
-    def _table(self, layout: RowLayout) -> TableWrites:
-        """Return the buffered point writes of a table, creating an empty entry if needed."""
-        table = self.tables.get(layout.name)
-        if table is None:
-            table = self.tables[layout.name] = TableWrites(layout, RowWrites(layout.key), {}, set(), [])
-        elif table.layout is not layout:
-            invariant(
-                table.layout.fields == layout.fields, "writes are flushed before their table is altered"
-            )
-        return table
+    def _table(self, key: TableKey, name: str) -> TableWrites:
+        """Return the buffered writes of a table, creating an empty entry if needed."""
+        return self.tables.get(key) or self.tables.setdefault(key, TableWrites(name))
 
 
 def size_of(values: Iterable[Any]) -> int:

@@ -126,6 +126,13 @@ class ShardWriter:
         self.changed = True
         if self.recording:
             self._pending += writes.operations()
+            if (
+                self.is_open
+                and self.store.log is not None
+                and not self._has_savepoint
+                and self._has_many_rows()
+            ):
+                self.log_pending()
 
     def log_pending(self) -> None:
         """Append the pending operations to the WAL ahead of the commit. Raises errors.Error."""

@@ -122,6 +122,8 @@ def _resource_columns(resource: Resource) -> tuple[str, str | None, str | None, 
             return "rows", schema, table, shard, None
         case (("rows", str(schema), str(table), int(shard)), key):
             return "key", schema, table, shard, key_text(key)
+        case ((("rows", str(schema), str(table), int(shard)), _), (_, value)):
+            return "row", schema, table, shard, key_text(value)
         case ("batch", str(schema), str(table), int(shard), _):
             return "batch", schema, table, shard, None
         case ("keys" | "relation" as kind, str(schema), str(table)):

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Sized
+
 from ...storage import duck
 from ...types import fold
 from ..context import Context
@@ -17,6 +19,8 @@ def register_frame(context: Context, name: str, frame: object) -> None:
     context.connections.transactions.check_usable()
     duck.register(context.connections.gateway, name, frame)
     context.borrowed |= {fold(name)}
+    if isinstance(frame, Sized):  # A stream has no length, and can be read only once.
+        context.whole_frames |= {fold(name)}
     context.temporaries |= {fold(name)}
     _record_transaction(context)
 
@@ -26,6 +30,7 @@ def unregister_frame(context: Context, name: str) -> None:
     refresh_temporaries(context)
     duck.guarded(lambda: context.connections.gateway.unregister(name))
     context.borrowed -= {fold(name)}
+    context.whole_frames -= {fold(name)}
     context.temporaries -= {fold(name)}
     _record_transaction(context)
 

@@ -22,6 +22,7 @@ from ...errors import invariant
 from ...gateway.columns import insertable_columns, sequence_defaults
 from ...gateway.composed import ComposedSql, at_position, check, execute, numbered_from
 from ...gateway.connections import SessionConnections
+from ...gateway.connections.locked_rows import naming_columns
 from ...gateway.gateway import Gateway
 from ...gateway.participants.interface import combined
 from ...gateway.participants.lookup import participant_of
@@ -290,19 +291,30 @@ def pinned_values(
 
 def keys_of_values(table: Table, names: Sequence[str], values: exp.Values) -> PinnedRows | None:
     """Return the shard keys of VALUES rows that have the columns `names`, or None unless all are constants."""
+    rows = _constants(names, values, table.shard_key)
+    primary = [column.name for column in naming_columns(table)]
+    return (
+        PinnedRows.of_values(table, rows, _constants(names, values, primary) if primary else ())
+        if rows
+        else None
+    )
+
+
+def _constants(names: Sequence[str], values: exp.Values, wanted: Sequence[str]) -> list[list[Constant]]:
+    """Return the wanted columns of VALUES rows that have the columns `names`, or [] unless all are constants."""
     folded = [fold(name) for name in names]
-    if not all(fold(name) in folded for name in table.shard_key):
-        return None
-    places = [folded.index(fold(name)) for name in table.shard_key]
+    if not all(fold(name) in folded for name in wanted):
+        return []
+    places = [folded.index(fold(name)) for name in wanted]
     rows: list[list[Constant]] = []
     for row in values.expressions:
         if not isinstance(row, exp.Tuple) or len(row.expressions) != len(names):
-            return None
+            return []
         constants = [constant_of(row.expressions[place]) for place in places]
         if None in constants:
-            return None
+            return []
         rows.append([constant for constant in constants if constant is not None])
-    return PinnedRows.of_values(table, rows) if rows else None
+    return rows
 
 
 def _single_shard_analysis(gateway: Gateway, table: Table, parts: InsertParts, sql: str) -> Analysis | None:
@@ -366,13 +378,13 @@ def load_all(
     if gateway.catalog.sequences:
         job = _with_sequence_defaults(gateway, job)
     with single_stream_scans_for(gateway, connections, job.query, job.parameters):
-        loaded = load(connections, participant, job, _local_batch(gateway, connections, job))
+        loaded = load(connections, participant, job, _local_batch(connections, job))
     if loaded.lost:
         report_duplicates(connections, job.table, job.unique, loaded.lost)
     return Result(loaded.columns, f"INSERT 0 {loaded.count}", rows=loaded.returned, rowcount=loaded.count)
 
 
-def _local_batch(gateway: Gateway, connections: SessionConnections, job: Load) -> LocalBatch | None:
+def _local_batch(connections: SessionConnections, job: Load) -> LocalBatch | None:
     """Return the `LocalBatch` that takes key locks for a bulk insert.
 
     None means that the table is distributed, or that the insert does not lock its keys as it reads its rows.
@@ -381,8 +393,7 @@ def _local_batch(gateway: Gateway, connections: SessionConnections, job: Load) -
         return None
     from ...gateway.participants.batches import LocalBatch  # Imported lazily: it needs numpy.
 
-    plain = replace(job, verb="INSERT INTO", target_alias="", tail="").write
-    return LocalBatch(gateway, connections, plain, job.write.sql(0, "") if job.keeps_first else None)
+    return LocalBatch(connections, job.write, is_upsert=job.keeps_first)
 
 
 def _with_sequence_defaults(gateway: Gateway, job: Load) -> Load:

@@ -1,7 +1,7 @@
 """This module bulk-loads a query's rows in one pass, distributing them as Arrow to one writer per shard.
 
 A reader runs the query and partitions each batch (`scatter.py`). A bounded queue feeds each shard's writer thread,
-which inserts through the table's participant. A small load needs no threads, and may join the memtable.
+which inserts through the table's participant. A small load needs no threads.
 
 The queues bound memory use. The first error in the reader or any writer stops them all and is raised. The writers work
 in the caller's transactions (`gateway/connections`), which decide whether anything is committed. `insert.py`,
@@ -64,7 +64,7 @@ only 2 GB of strings per column.
 
 QUEUED_BATCHES = 4
 _SMALL_ROWS, _SMALL_BYTES = 32_768, 4 << 20
-"""A load of up to this size is written without threads, or joins the memtable."""
+"""A load of up to this size is written without threads."""
 _ShardBatch: TypeAlias = tuple[int, "pa.RecordBatch"]
 _POLL_S = 0.05
 _MIN_BYTES = 1 << 18
@@ -91,19 +91,12 @@ def load(
             (list(pieces), True) if batch is not None and job.keeps_first else _read_first_batches(pieces)
         )
         is_check_deferred = batch is not None and batch.lock_first(has_all_rows=is_all)
-        if batch is not None and is_all and batch.buffer(first):
-            for shard, rows in first:
-                with work(CHANGE, job.table.placements[shard]) as done:
-                    done.rows = rows.num_rows
-            return LoadResult(sum(rows.num_rows for _, rows in first), [], ())
         is_serial = is_all and sum(rows.num_rows for _, rows in first) <= _SMALL_ROWS
         write = replace(job.write, is_checked_later=is_check_deferred, is_serial=is_serial)
         with participant.loader(write, chunk_bytes) as loader:
             lanes = _write(connections, job, loader, chain(first, pieces), is_serial=is_serial)
     if batch is not None and is_check_deferred:
         batch.check({shard: lane.count for shard, lane in lanes.items()})
-    if batch is not None and first:
-        batch.accept()
     duplicates = sum(lane.lost(connections.gateway) for lane in lanes.values())
     return LoadResult(sum(lane.count for lane in lanes.values()), [], (), duplicates)
 
@@ -289,11 +282,8 @@ def _can_skip_query(job: Load, schema: pa.Schema) -> bool:
     return is_unchanged and _hashed_in_arrow(job) is not None and has_types(schema, job.write.columns)
 
 
-def _validated(rows: pa.RecordBatchReader) -> Iterator[pa.RecordBatch]:
-    """Yield Arrow batches in slices of `BATCH_ROWS`, raising DataError for malformed data.
-
-    DuckDB sees these rows only after the commit, when it must not reject them.
-    """
+def _validated(rows: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+    """Yield Arrow batches in slices of `BATCH_ROWS`, raising DataError for malformed data."""
     import pyarrow as pa
 
     for batch in rows:

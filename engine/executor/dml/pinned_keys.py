@@ -17,12 +17,21 @@ from typing import Any
 
 from ...catalog.model import Table
 from ...errors import NoShardError
-from ...gateway.connections.locked_rows import Key, PinnedKey, lock_order
+from ...gateway.connections.locked_rows import (
+    Key,
+    PinnedKey,
+    PinnedRow,
+    lock_order,
+    naming_columns,
+    row_name,
+    row_order,
+)
 from ...lazy import dataclass
 from ...planner.comparison import Comparison, Constant, Operator, is_comparable
 from ...sharding import UNDECIDED
 from ...sharding.key_types import KeyType
-from ...sharding.keys import types_of
+from ...sharding.keys import find_key_type, types_of
+from ...transactions.locks import NEW_ROW
 from ...types import Parameters, fold
 
 MAX_KEYS = 64
@@ -56,33 +65,33 @@ class Choice:
 
 @dataclass(frozen=True, slots=True)
 class PinnedRows:
-    """`PinnedRows` has the keys that a write can touch: for each of `rows`, every combination of its choices."""
+    """`PinnedRows` has the keys that a write can touch: for each of `rows`, every combination of its choices.
+
+    `named` has the same for the primary key, if the write gives all of it and single rows can be locked.
+    """
 
     table: Table
     types: tuple[KeyType, ...]
     rows: tuple[tuple[Choice, ...], ...]
+    named: tuple[tuple[Choice, ...], ...] = ()
 
     @classmethod
-    def of_values(cls, table: Table, rows: Sequence[Sequence[Constant]]) -> PinnedRows:
-        """Describe the shard keys that an INSERT … VALUES writes, given each row's constants for the key columns."""
-        chosen = tuple(tuple(Choice((constant,), takes_null=True) for constant in row) for row in rows)
-        return cls(table, types_of(table.strategy.key), chosen)
+    def of_values(
+        cls, table: Table, rows: Sequence[Sequence[Constant]], named: Sequence[Sequence[Constant]] = ()
+    ) -> PinnedRows:
+        """Describe the keys that an INSERT … VALUES writes, given each row's constants for the key columns."""
+
+        def chosen(listed: Sequence[Sequence[Constant]]) -> tuple[tuple[Choice, ...], ...]:
+            return tuple(tuple(Choice((constant,), takes_null=True) for constant in row) for row in listed)
+
+        return cls(table, types_of(table.strategy.key), chosen(rows), chosen(named))
 
     @classmethod
     def of_conditions(cls, table: Table, comparisons: Sequence[Comparison]) -> PinnedRows | None:
-        """Describe the shard keys that a WHERE's = and IN conditions allow, or return None if a key column has none."""
-        columns: list[Choice] = []
-        for column in table.strategy.key:
-            choices = (
-                _choice(comparison, column.type)
-                for comparison in comparisons
-                if fold(comparison.column) == fold(column.name)
-            )
-            choice = next((choice for choice in choices if choice is not None), None)
-            if choice is None:
-                return None
-            columns.append(choice)
-        return cls(table, types_of(table.strategy.key), (tuple(columns),)) if columns else None
+        """Describe the keys that a WHERE's = and IN conditions allow, or return None if a shard key column has none."""
+        shard_key = _choices([(one.name, one.type) for one in table.strategy.key], comparisons)
+        named = _choices([(one.name, one.type) for one in naming_columns(table)], comparisons)
+        return cls(table, types_of(table.strategy.key), shard_key, named) if shard_key else None
 
     def with_moved(self, assigned: Mapping[str, Constant | None]) -> PinnedRows | None:
         """Return these keys plus the rows' keys after an UPDATE, or None if a new value is not constant.
@@ -97,7 +106,7 @@ class PinnedRows:
                 if constant is None:
                     return None
                 after[place] = Choice((constant,), takes_null=True)
-        return replace(self, rows=(before, tuple(after)))
+        return replace(self, rows=(before, tuple(after)), named=())
 
     @property
     def count(self) -> int:
@@ -131,19 +140,31 @@ class PinnedRows:
                 return None
         return tuple(found) if len(found) < 2 else tuple(sorted(found, key=lock_order))
 
+    def single_rows(
+        self, parameters: Parameters, literals: Sequence[str] | None = None
+    ) -> tuple[PinnedRow, ...] | None:
+        """Return the rows to lock instead of the `keys`, in order, or None if they are uncertain or too many."""
+        columns, found = naming_columns(self.table), set[PinnedRow]()
+        if not self.table.local_keys:
+            return tuple((*key, NEW_ROW) for key in self.keys(parameters, literals) or ()) or None
+        types = [kind for column in columns if (kind := find_key_type(column.type)) is not None]
+        if not self.named or len(types) < len(columns):
+            return None
+        positions = [[fold(one.name) for one in columns].index(fold(name)) for name in self.table.shard_key]
+        for values in _combinations(types, self.named, parameters, literals):
+            if values is None or (name := row_name(columns, values)) is None or len(found) == MAX_KEYS:
+                return None
+            key = tuple(values[at] for at in positions)
+            if (shard := self._shard(key)) is None:
+                return None
+            found.add((shard, self._canonical(key), name))
+        return tuple(sorted(found, key=row_order)) or None
+
     def _values(
         self, parameters: Parameters, literals: Sequence[str] | None
     ) -> Iterator[tuple[Any, ...] | None]:
         """Yield each shard key that the write can touch, as typed values. Yield None and stop if one is uncertain."""
-        for row in self.rows:
-            columns: list[list[Any]] = []
-            for key_type, choice in zip(self.types, row, strict=True):
-                values = choice.values(key_type, parameters, literals)
-                if values is None:
-                    yield None
-                    return
-                columns.append(values)
-            yield from product(*columns)
+        return _combinations(self.types, self.rows, parameters, literals)
 
     def _shard(self, values: tuple[Any, ...]) -> int | None:
         """Return the database shard that stores a shard key, or None if no shard accepts it."""
@@ -160,6 +181,37 @@ class PinnedRows:
                 for key_type, value in zip(self.types, values, strict=True)
             ]
         )
+
+
+def _combinations(
+    types: Sequence[KeyType],
+    rows: Sequence[Sequence[Choice]],
+    parameters: Parameters,
+    literals: Sequence[str] | None,
+) -> Iterator[tuple[Any, ...] | None]:
+    """Yield the typed values of each combination of each row's choices. Yield None and stop if one is uncertain."""
+    for row in rows:
+        columns: list[list[Any]] = []
+        for key_type, choice in zip(types, row, strict=True):
+            values = choice.values(key_type, parameters, literals)
+            if values is None:
+                yield None
+                return
+            columns.append(values)
+        yield from product(*columns)
+
+
+def _choices(
+    columns: Sequence[tuple[str, str]], comparisons: Sequence[Comparison]
+) -> tuple[tuple[Choice, ...], ...]:
+    """Return one row with the constants that the comparisons allow for each (name, type), or none if one is free."""
+    found: list[Choice] = []
+    for name, kind in columns:
+        choices = (_choice(one, kind) for one in comparisons if fold(one.column) == fold(name))
+        if (choice := next(filter(None, choices), None)) is None:
+            return ()
+        found.append(choice)
+    return (tuple(found),) if found else ()
 
 
 def _choice(comparison: Comparison, key_type: str) -> Choice | None:

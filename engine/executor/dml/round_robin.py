@@ -36,17 +36,33 @@ class RoundRobin:
 
     def next(self, table: Table, rows: int) -> PinnedKey:
         """Assign `rows` rows to the shard that has received the fewest, and return it with a unique lock key."""
-        shards = table.strategy.shard_count
         with self._lock:
-            counts = self._counts.get(table.key)
-            if counts is None or len(counts) != shards:
-                # Resume from the table's row count, so that it stays balanced even if it is reopened often.
-                with self._gateway.internal_connection() as connection:
-                    first = 0 if table.is_distributed else sum(row_counts(connection, table)) % shards
-                counts = self._counts[table.key] = [int(shard < first) for shard in range(shards)]
+            counts = self._counts_of(table)
             shard = counts.index(min(counts))
             counts[shard] += rows
             return table.placements[shard], (next(self._rows),)
+
+    def spread(self, table: Table, rows: int) -> list[int]:
+        """Return a shard for each of `rows` rows. A few stay together, and many are divided evenly."""
+        if rows <= MAX_ROWS:
+            return [table.placements.index(self.next(table, rows)[0])] * rows
+        with self._lock:
+            counts, found = self._counts_of(table), list[int]()
+            share, rest = divmod(rows, len(counts))
+            for turn, shard in enumerate(sorted(range(len(counts)), key=counts.__getitem__)):
+                counts[shard] += share + (turn < rest)
+                found += [shard] * (share + (turn < rest))
+            return found
+
+    def _counts_of(self, table: Table) -> list[int]:
+        """Return the rows that each shard of a table has received. The caller holds the lock."""
+        shards, counts = table.strategy.shard_count, self._counts.get(table.key)
+        if counts is None or len(counts) != shards:
+            # Resume from the table's row count, so that it stays balanced even if it is reopened often.
+            with self._gateway.internal_connection() as connection:
+                first = 0 if table.is_distributed else sum(row_counts(connection, table)) % shards
+            counts = self._counts[table.key] = [int(shard < first) for shard in range(shards)]
+        return counts
 
 
 @dataclass(frozen=True, slots=True)

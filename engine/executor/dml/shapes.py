@@ -16,7 +16,7 @@ from functools import partial
 from ...cache import BoundedCache
 from ...catalog.model import Table
 from ...gateway.columns import insertable_columns
-from ...gateway.connections.locked_rows import PinnedKey
+from ...gateway.connections.locked_rows import PinnedKey, PinnedRow
 from ...gateway.constraints.enforced_keys import EnforcedKeys, TableKeys
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
@@ -36,7 +36,7 @@ from .keys.row_changes import change_of
 from .pinned_keys import Choice, PinnedRows
 from .replayability import user_defined_names
 from .round_robin import RoundRobinRows
-from .targets import WriteTargets
+from .targets import WriteTargets, locks_single_rows
 
 CAPACITY = 1024
 MAX_SQL_CHARS = 4096
@@ -52,6 +52,7 @@ class WriteShape:
     - `is_replayable` means that it may run and be logged as written.
     - `returning` means that it returns rows, and `updates_several` that it is a multi-row upsert.
     - `keys` has the constraints that duckraft enforces and that it can violate, if any.
+    - `locks_rows` means that it locks single rows if their keys are certain.
     """
 
     table: Table
@@ -64,6 +65,7 @@ class WriteShape:
     updates_several: bool
     pinned: PinnedRows | RoundRobinRows
     keys: InsertedKeys | None = None
+    locks_rows: bool = False
 
     def known(self, parameters: Parameters, literals: Sequence[str]) -> BoundWrite | None:
         """Bind a cached write plan to a statement's values, giving its shard and the keys to lock.
@@ -77,20 +79,25 @@ class WriteShape:
         shards = {shard for shard, _ in keys or ()}
         if keys is None or len(shards) != 1:
             return None
-        return BoundWrite(self, shards.pop(), keys, literals)
+        rows = None
+        if self.locks_rows and isinstance(self.pinned, PinnedRows):
+            rows = self.pinned.single_rows(parameters, literals)
+        return BoundWrite(self, shards.pop(), keys, literals, rows)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class BoundWrite:
     """A `BoundWrite` is one statement of a cached shape, with its `literals`.
 
-    It runs on the database shard `shard`, and locks `keys`, which cover all rows that it reads or writes.
+    It runs on the database shard `shard`, and locks `keys`, which cover all rows that it reads or writes, or only
+    their `rows`.
     """
 
     shape: WriteShape
     shard: int
     keys: tuple[PinnedKey, ...]
     literals: Sequence[str]
+    rows: tuple[PinnedRow, ...] | None = None
 
     def may_have_duplicates(self, count: int) -> bool:
         """Return whether a multi-row upsert that wrote only `count` rows may have skipped duplicate input keys."""
@@ -175,7 +182,10 @@ class WriteShapes:
         pinned: PinnedRows | RoundRobinRows | None = found.pinned
         if isinstance(pinned, PinnedRows):
             pinned = with_slots(pinned, markers)
-        return None if pinned is None else replace(found, pinned=pinned)
+        locks_rows = locks_single_rows(found.table, change, breaks) and (
+            change.inserts or bool(found.table.local_keys)
+        )
+        return None if pinned is None else replace(found, pinned=pinned, locks_rows=locks_rows)
 
     def _inserted_keys(
         self, shape: WriteShape, statement: Statement, breaks: TableKeys, markers: Sequence[str]
@@ -273,17 +283,24 @@ def with_slots(pinned: PinnedRows, markers: Sequence[str]) -> PinnedRows | None:
     A cached plan can then take its keys from another statement. Return None if a literal is not one of `markers`.
     """
     slots = _slots(markers)
-    rows: list[tuple[Choice, ...]] = []
-    for row in pinned.rows:
+    rows = _with_slots(pinned.rows, slots)
+    return replace(pinned, rows=rows, named=_with_slots(pinned.named, slots)) if rows else None
+
+
+def _with_slots(
+    rows: Sequence[Sequence[Choice]], slots: Mapping[str | int, int]
+) -> tuple[tuple[Choice, ...], ...]:
+    """Return choices whose placeholders have the positions of their literals, or none if one is unknown."""
+    found: list[tuple[Choice, ...]] = []
+    for row in rows:
         choices: list[Choice] = []
         for choice in row:
             constants = [_with_slot(constant, slots) for constant in choice.constants]
             if None in constants:
-                return None
-            placed = tuple(constant for constant in constants if constant is not None)
-            choices.append(replace(choice, constants=placed))
-        rows.append(tuple(choices))
-    return replace(pinned, rows=tuple(rows))
+                return ()
+            choices.append(replace(choice, constants=tuple(filter(None, constants))))
+        found.append(tuple(choices))
+    return tuple(found)
 
 
 def _with_slot(constant: Constant, slots: Mapping[str | int, int]) -> Constant | None:

@@ -60,7 +60,7 @@ def _run(context: Context, known: BoundWrite, sql: str, parameters: Parameters) 
         transaction.check_may_write(shape.verb)
         derived_tables.check_write(context, table, sql)
         transactions.lock_tables(lambda: reach_of(context.gateway, table.key).uses)
-        target = WriteTarget(table, (known.shard,), known.keys)
+        target = WriteTarget(table, (known.shard,), known.keys, rows=known.rows)
         participant = participant_of(context.gateway, connections, table)
         if (
             shape.catalog_version != context.gateway.catalog.version  # DDL has run during the wait for locks.

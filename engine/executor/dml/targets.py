@@ -13,12 +13,13 @@ from dataclasses import replace
 
 from ...catalog.model import Table
 from ...errors import NotSupportedError
-from ...gateway.constraints.enforced_keys import EnforcedKeys
+from ...gateway.constraints.enforced_keys import EnforcedKeys, RowChange, TableKeys
 from ...gateway.gateway import Gateway
 from ...parser.classify import StatementKind
 from ...parser.statement import Statement
 from ...storage import duck
-from ...types import Parameters, fold_sql
+from ...transactions.key_map import may_compute_keys
+from ...types import Parameters, fold, fold_sql
 from .dml import planned_change, truncated_tables
 from .insert import pinned_values
 from .keys.differences import shard_key_condition
@@ -55,10 +56,12 @@ class WriteTargets:
         Its key locks widen to whole shards if the rows to compare cannot be selected by those keys.
         """
         enforced = self._enforced_keys.of(target.table)
-        if not enforced:
+        if not enforced and target.rows is None:
             return target
         change = change_of(statement)
         breaks = enforced.violable_by(change)
+        if not locks_single_rows(target.table, change, breaks):
+            target = replace(target, rows=None)
         if (
             breaks
             and not change.only_inserts
@@ -121,7 +124,9 @@ def _insert_target(gateway: Gateway, statement: Statement, parameters: Parameter
     shards = None if pinned is None else pinned.shards(parameters)
     if pinned is None or shards is None:
         return _whole(table)
-    return WriteTarget(table, tuple(sorted(shards)), pinned.keys(parameters))
+    return WriteTarget(
+        table, tuple(sorted(shards)), pinned.keys(parameters), rows=pinned.single_rows(parameters)
+    )
 
 
 def _modify_target(gateway: Gateway, statement: Statement, parameters: Parameters) -> WriteTarget | None:
@@ -138,7 +143,25 @@ def _modify_target(gateway: Gateway, statement: Statement, parameters: Parameter
     shards = {table.placements[shard] for shard in planned.routes[0].shards or (0,)}
     if planned.places_rows:
         shards.update(shard for shard, _ in keys or ())
-    return WriteTarget(table, tuple(sorted(shards)), keys)
+    rows = pinned.single_rows(parameters) if pinned is not None and pinned.named else None
+    return WriteTarget(table, tuple(sorted(shards)), keys, rows=rows)
+
+
+def locks_single_rows(table: Table, change: RowChange, breaks: TableKeys) -> bool:
+    """Return whether a write that DuckDB runs needs only the locks of its rows, and not of their shard key values.
+
+    It must add no value to another local key, and no constraint may compare the rows of its shard key values.
+    """
+    if (
+        (change.sets is None and change.renews)
+        or (breaks and not change.only_inserts)
+        or not table.has_bare_shards
+    ):
+        return False
+    keys = table.local_keys
+    if keys[1:] and (change.inserts or may_compute_keys(table)):
+        return False
+    return (change.sets or frozenset()).isdisjoint(fold(name) for key in keys for name in key.columns)
 
 
 def _whole(table: Table) -> WriteTarget:

@@ -18,16 +18,21 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
 
-def with_uploaded_rows(context: Context, rows: pa.RecordBatchReader, run: Callable[[], Result]) -> Result:
+def with_uploaded_rows(
+    context: Context, rows: pa.RecordBatchReader, run: Callable[[], Result], *, is_optional: bool = False
+) -> Result:
     """Call `run` while `rows` can be read, once, as the table INPUT_ROWS, and return its buffered result.
 
-    Raises errors.Error.
+    `UploadedRows` describes `is_optional`. Raises errors.Error.
     """
     refresh_temporaries(context)  # Do this first, because DuckDB lists the uploaded rows as a temporary view.
     connections = context.connections
     with ExitStack() as cleanup:
         connections.uploaded_rows = handed = UploadedRows(
-            rows, cleanup, is_from_coordinator=is_coordinator(context.gateway, context.client)
+            rows,
+            cleanup,
+            is_from_coordinator=is_coordinator(context.gateway, context.client),
+            is_optional=is_optional,
         )
         try:
             result = run()

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 from ...catalog.model import Table
 from ...errors import NoShardError, NotSupportedError, ProgrammingError
 from ...gateway.composed import ComposedSql
+from ...gateway.connections.locked_rows import naming_columns, row_name
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
 from ...parser.fingerprint import number_parameters
@@ -24,6 +25,7 @@ from ...parser.parameters import parameters_in
 from ...parser.reader import Reader
 from ...sharding import UNDECIDED
 from ...sharding.keys import types_of
+from ...transactions.locks import RowName
 from ...types import Parameters, fold, quote_identifier
 
 if TYPE_CHECKING:
@@ -55,7 +57,10 @@ _EXACT = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class LockTarget:
-    """A `LockTarget` is a table in FROM whose rows are locked. Its key starts at `first` among the extra columns."""
+    """A `LockTarget` is a table in FROM whose rows are locked.
+
+    Its shard key starts at `first` among the extra columns, and is followed by its `naming_columns`.
+    """
 
     table: Table
     lock: RowLock
@@ -72,6 +77,11 @@ class LockTarget:
             except NoShardError:
                 pass
         return [(shard, None) for shard in self.table.shard_numbers]
+
+    def name_of(self, row: Sequence[Any]) -> RowName | None:
+        """Return the name under which a row can be locked alone, or None if its shard key value must be locked."""
+        columns, start = naming_columns(self.table), self.first + len(self.table.strategy.key)
+        return row_name(columns, row[start : start + len(columns)]) if columns else None
 
     def _key(self, row: Sequence[Any]) -> tuple[Any, ...] | None:
         """Return the row's shard key, coerced to the key's types, or None if it cannot be determined exactly."""
@@ -121,9 +131,8 @@ def locking_query(gateway: Gateway, locking: LockingSelect, parameters: Paramete
     targets: list[LockTarget] = []
     for ref, lock in _locked_tables(gateway, analysis, locking.locks):
         targets.append(LockTarget(ref.table, lock, len(columns)))
-        columns += [
-            f"{quote_identifier(ref.name)}.{quote_identifier(key.name)}" for key in ref.table.strategy.key
-        ]
+        names = [*ref.table.shard_key, *(column.name for column in naming_columns(ref.table))]
+        columns += [f"{quote_identifier(ref.name)}.{quote_identifier(name)}" for name in names]
     limits = _Limits(None, 0, ())
     if any(lock.wait is Wait.SKIP for lock in locking.locks):
         limits = _limits(reader, parameters, first)

@@ -24,6 +24,7 @@ from ...parser.isolation import Isolation
 from ...parser.locks import RowLock, Wait
 from ...parser.parameters import parameters_in
 from ...parser.statement import Statement
+from ...transactions.locks import RowName
 from ...transactions.transaction import Transaction
 from ...types import Column, Parameters, Row
 from ..context import Context
@@ -34,7 +35,9 @@ from .lockable_rows import LockingQuery, LockTarget, locking_query
 _EXTRA_ROWS = 16
 """This many extra rows are read in case some are locked. The number quadruples whenever it is too small."""
 
-_LockKey = tuple[LockTarget, int, tuple[Any, ...] | None]
+_LockKey = tuple[LockTarget, int, tuple[Any, ...] | None, RowName | None]
+_MAX_SINGLE_ROWS = 1024
+"""A query of more rows locks their shard key values instead."""
 
 
 def select_locking(context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -66,6 +69,7 @@ class _RowLocker:
     sql: str
     parameters: Parameters
     locked: set[_LockKey] = field(default_factory=set)
+    locks_single_rows: bool = True
 
     def run(self) -> tuple[Sequence[Column], list[Row]]:
         """Lock the query's rows, and return the columns and rows that the user sees."""
@@ -75,6 +79,7 @@ class _RowLocker:
             before = self._write_counts()
             columns, found = self._read(count)
             known = len(self.locked)
+            self.locks_single_rows &= len(found) <= _MAX_SINGLE_ROWS
             rows = self._lock(found)
             may_have_more = count is not None and len(found) == count and len(rows) < (self.query.wanted or 0)
             if may_have_more:
@@ -112,11 +117,12 @@ class _RowLocker:
         return rows
 
     def _lock_keys(self, row: Row) -> Iterator[_LockKey]:
-        """Yield the (target, shard, key) locks that a result row needs. A key of None means the whole shard."""
+        """Yield the (target, shard, key, row) locks that a result row needs. A key of None means the whole shard."""
         keys = row[len(row) - self.query.hidden :]
         for target in self.query.targets:
             for shard, key in target.places(keys):
-                yield target, shard, key
+                is_single = key is not None and self.locks_single_rows
+                yield target, shard, key, target.name_of(keys) if is_single else None
 
     def _acquire(self, lock_keys: Iterable[_LockKey]) -> bool:
         """Acquire the locks that are not yet held. Return False if one was skipped."""
@@ -128,14 +134,22 @@ class _RowLocker:
         return True
 
     def _batches(self, lock_keys: Collection[_LockKey]) -> Iterator[tuple[Participant, LockedRows, RowLock]]:
-        """Group locks into requests for each table's participant: one for whole shards, and one for keys."""
+        """Group locks into requests for each table's participant: for whole shards, for keys and for single rows."""
         for target in self.query.targets:
             participant = participant_of(self.context.gateway, self.context.connections, target.table)
-            own = [(shard, key) for one, shard, key in lock_keys if one is target]
-            if whole := tuple(shard for shard, key in own if key is None):
+            own = [lock_key[1:] for lock_key in lock_keys if lock_key[0] is target]
+            if whole := tuple(shard for shard, key, _ in own if key is None):
                 yield participant, LockedRows(target.table, whole), target.lock
-            if keys := tuple((shard, key) for shard, key in own if key is not None):
+            if keys := tuple((shard, key) for shard, key, row in own if key is not None and row is None):
                 yield participant, LockedRows(target.table, (), keys), target.lock
+            if rows := tuple(
+                (shard, key, row) for shard, key, row in own if key is not None and row is not None
+            ):
+                yield (
+                    participant,
+                    LockedRows(target.table, (), tuple(row[:2] for row in rows), rows=rows),
+                    target.lock,
+                )
 
     def _release_unneeded(self, rows: list[Row]) -> None:
         """Release the locks that the returned `rows` do not need."""

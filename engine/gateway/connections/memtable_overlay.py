@@ -1,6 +1,6 @@
-"""This module lets a query see the committed writes that a checkpoint or a compaction step keeps out of DuckDB.
+"""This module lets a query see committed writes without a flush, during a checkpoint or where that is cheaper.
 
-The writes are copied into temporary tables, and a temporary view shadows the gateway's view of each written table. It
+The writes become temporary relations, and a temporary view shadows the gateway's view of each written table. It
 has the stored rows without those that were changed, the updated rows, and the new ones. Filters still reach the scans.
 
 All of this is created inside the DuckDB transaction of the query's snapshot, which must end with ROLLBACK.
@@ -10,18 +10,26 @@ from __future__ import annotations
 
 import os
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from ...catalog.model import Catalog, Table
 from ...errors import InternalError
 from ...parser.target import find_target
-from ...storage import duck, operations
-from ...storage.row_writes import RowWrites, rows_query
+from ...storage import duck
+from ...storage.change_batches import ChangeBatch
+from ...storage.input_stream import register_batch
+from ...storage.key_values import Key
+from ...storage.row_writes import Field, Values, rows_query
 from ...transactions.write_set import WriteSet
 from ...types import Parameters, quote_identifier
 from ..shards.binding import ROWS_PREFIX, row_view_name
+from ..shards.definitions import table_ddl
 from ..shards.names import shard_table
 from .referenced_names import reachable_tables
+from .transport import decoding_list
+
+if TYPE_CHECKING:
+    import pyarrow as pa
 
 
 class MemtableOverlay:
@@ -37,7 +45,7 @@ class MemtableOverlay:
         self._connection = connection
         self._catalog = catalog
         self._writes = {number: unflushed.get(number, WriteSet()) for number in numbers}
-        self._missing = catalog.tables.keys() & {key for one in unflushed.values() for key in one.table_keys}
+        self._missing = catalog.tables.keys() & {key for one in unflushed.values() for key in one.tables}
 
     def show(self, sql: str | None = None) -> None:
         """Create temporary views with the unflushed writes of the tables that a query may read, or of all tables.
@@ -60,27 +68,64 @@ def _rows_on(connection: duck.Connection, table: Table, shard: int, writes: Writ
     """Copy a shard's unflushed writes to temporary tables, and return SQL for a table's rows with them applied."""
     names = [quote_identifier(column.name) for column in table.columns]
     stored = f"SELECT {', '.join(names)} FROM {shard_table(table, shard)}"
-    if table.key not in writes.table_keys:
+    if table.key not in writes.tables:
         return stored
-    points = next(
-        (one.writes for one in writes.tables.values() if one.layout.table == table.key), RowWrites(())
-    )
+    written = writes.tables[table.key].writes
+    rows = _after_changes(connection, stored, names, written.key, {key: {} for key in written.deleted})
+    if written.batch is not None:
+        rows = _after_batch(connection, rows, table, written.batch)
+    rows = _after_changes(connection, rows, names, written.key, written.updated)
+    if not written.has_inserts:
+        return rows
     inserted = _create(connection, f"{stored} LIMIT 0")
-    for sql, parameters in points.inserts(inserted):
+    for sql, parameters in written.inserts(inserted):
         duck.execute(connection, sql, parameters)
-    for operation in writes.batches[table.key].operations() if table.key in writes.batches else ():
-        operations.apply(connection, replace(operation, sql=_into(inserted, operation.sql)))
-    return f"{_after_changes(connection, stored, names, points)} UNION ALL SELECT * FROM {inserted}"
+    return f"{rows} UNION ALL SELECT * FROM {inserted}"
 
 
-def _after_changes(connection: duck.Connection, stored: str, names: Sequence[str], writes: RowWrites) -> str:
-    """Return a query for the rows of `stored` after the updates and deletes. `names` are its quoted columns."""
-    if not (changes := writes.changes()):
+def _after_batch(connection: duck.Connection, stored: str, table: Table, batch: ChangeBatch) -> str:
+    """Return a query for the rows of `stored` after a change batch."""
+
+    known = {column.name: column for column in table.columns}
+
+    def registered(rows: pa.RecordBatch) -> str:
+        register_batch(connection, name := _random_name(), rows)
+        columns = [known[name] for name in rows.schema.names]
+        return f'(SELECT {decoding_list(columns, {})} FROM temp.main."{name}")'
+
+    for _, keys in batch.deletes():
+        names = ", ".join(map(quote_identifier, keys.schema.names))
+        stored = f"SELECT * FROM ({stored}) AS stored ANTI JOIN {registered(keys)} AS deleted USING ({names})"
+    parts = [stored]
+    for _, rows in batch.inserts():
+        added = registered(rows)
+        if rows.num_columns < len(
+            known
+        ):  # Only a table like the stored one can compute the generated columns.
+            duck.execute(connection, _like(table_ddl(connection, table) or "", name := _random_name()))
+            duck.execute(connection, f'INSERT INTO temp.main."{name}" FROM {added}')
+            added = f'temp.main."{name}"'
+        parts.append(f"SELECT * FROM {added}")
+    return " UNION ALL ".join(parts)
+
+
+def _after_changes(
+    connection: duck.Connection,
+    stored: str,
+    names: Sequence[str],
+    key_fields: Sequence[Field],
+    changes: Mapping[Key, Values],
+) -> str:
+    """Return a query for the rows of `stored`, whose quoted columns are `names`, after updates of single rows.
+
+    A row that gets no values is deleted.
+    """
+    if not changes:
         return stored
     updated = list({field for values in changes.values() for field in values})
     fields = [
         ("is_deleted", "BOOLEAN"),
-        *((f"key{at}", kind) for at, (_, kind) in enumerate(writes.key)),
+        *((f"key{at}", kind) for at, (_, kind) in enumerate(key_fields)),
         *((f"value{at}", kind) for at, (_, kind) in enumerate(updated)),
         *((f"is_set{at}", "BOOLEAN") for at in range(len(updated))),
     ]
@@ -88,7 +133,7 @@ def _after_changes(connection: duck.Connection, stored: str, names: Sequence[str
         (not values, *key, *map(values.get, updated), *(field in values for field in updated))
         for key, values in changes.items()
     ]
-    matches = " AND ".join(f"stored.{name} = changed.key{at}" for at, (name, _) in enumerate(writes.key))
+    matches = " AND ".join(f"stored.{name} = changed.key{at}" for at, (name, _) in enumerate(key_fields))
     join = f"JOIN {_create(connection, *rows_query(fields, rows))} AS changed ON {matches}"
     columns = {name: f"stored.{name}" for name in names} | {
         name: f"CASE WHEN changed.is_set{at} THEN changed.value{at} ELSE stored.{name} END"
@@ -101,18 +146,19 @@ def _after_changes(connection: duck.Connection, stored: str, names: Sequence[str
 
 
 def _create(connection: duck.Connection, query: str, parameters: Parameters = None) -> str:
-    """Store a query's rows in a temporary table, and return its name.
-
-    The name is random, so that the user's query cannot bypass privileges by reading the table.
-    """
-    name = f'temp.main."{ROWS_PREFIX}{os.urandom(12).hex()}"'
+    """Store a query's rows in a temporary table, and return its name."""
+    name = f'temp.main."{_random_name()}"'
     duck.execute(connection, f"CREATE TEMP TABLE {name} AS {query}", parameters)
     return name
 
 
-def _into(table: str, insert: str) -> str:
-    """Return an INSERT with its target replaced by `table`."""
-    if (target := find_target(insert)) is None:
-        raise InternalError("the INSERT of a batch has no target")
-    _, start, end = target
-    return insert[:start] + table + insert[end:]
+def _like(definition: str, name: str) -> str:
+    """Return the statement that creates a temporary table, given the CREATE TABLE of another."""
+    if (target := find_target(definition)) is None:
+        raise InternalError("the definition of a table has no name")
+    return f'CREATE TEMP TABLE "{name}" {definition[target[2] :]}'
+
+
+def _random_name() -> str:
+    """Return a name that the user's query cannot guess, so that it cannot bypass privileges by reading the rows."""
+    return f"{ROWS_PREFIX}{os.urandom(12).hex()}"

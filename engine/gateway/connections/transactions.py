@@ -283,12 +283,11 @@ class SessionTransactions:
         if len(targets) > 1:
             targets.sort(key=lambda one: one.table.key)
         for target in targets:
-            for number, key in target.places:
+            for place in target.locks:
                 if not self.shared.lock(
                     transaction,
                     target.table,
-                    number,
-                    key,
+                    *place,
                     shared=shared,
                     timeout_s=self.lock_timeout_s,
                     wait=wait,

@@ -6,9 +6,12 @@ registered only when the statement first asks for its connection, and not at all
 
 from __future__ import annotations
 
-from contextlib import ExitStack
+from collections import deque
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING
 
+from ... import interruption
 from ...errors import Error
 from ...storage import duck
 from ...storage.input_stream import registered_stream
@@ -19,29 +22,77 @@ if TYPE_CHECKING:
 
 
 class UploadedRows:
-    """These are the uploaded rows of one statement. `cleanup` is closed when the statement ends."""
+    """These are the uploaded rows of one statement. `cleanup` is closed when the statement ends.
 
-    def __init__(self, rows: pa.RecordBatchReader, cleanup: ExitStack, *, is_from_coordinator: bool) -> None:
+    `is_optional` says that they stand for literals of another statement, which is to run unless this is a change batch.
+    """
+
+    def __init__(
+        self,
+        rows: pa.RecordBatchReader,
+        cleanup: ExitStack,
+        *,
+        is_from_coordinator: bool,
+        is_optional: bool = False,
+    ) -> None:
         self.schema = rows.schema
         self.is_from_coordinator = is_from_coordinator
+        self.is_optional = is_optional
         self.refusal: Error | None = None
         """This is the error if DuckDB could not register the rows."""
         self._rows = rows
-        self._cleanup = cleanup
+        self._peeked: deque[pa.RecordBatch] = deque()
+        self._registration = cleanup.enter_context(ExitStack())
         self._is_pending = True
 
-    def take(self) -> pa.RecordBatchReader:
-        """Return the Arrow reader of the uploaded rows, which will then not be registered as a table in DuckDB."""
+    def peek(self, max_rows: int, max_bytes: int) -> pa.RecordBatch | None:
+        """Return all rows without consuming them, or None if they exceed a limit, are invalid or are none."""
+        import pyarrow as pa
+
+        count, size_bytes = sum(map(len, self._peeked)), sum(batch.nbytes for batch in self._peeked)
+        while count <= max_rows and size_bytes <= max_bytes:
+            interruption.check()
+            if (batch := next(self._rows, None)) is None:
+                try:
+                    rows = (
+                        pa.concat_batches(list(self._peeked)) if len(self._peeked) != 1 else self._peeked[0]
+                    )
+                    rows.validate(full=True)
+                except pa.ArrowException:
+                    return None
+                return rows
+            self._peeked.append(batch)
+            count, size_bytes = count + len(batch), size_bytes + batch.nbytes
+        return None
+
+    def take(self) -> Iterator[pa.RecordBatch]:
+        """Return the uploaded rows, which will then not be registered as a table in DuckDB."""
         self._is_pending = False
-        return self._rows
+        return _unread(self._peeked, self._rows)
+
+    @contextmanager
+    def suspended(self) -> Iterator[None]:
+        """Keep the rows from being registered during the block, so that it can use their name."""
+        self._registration.close()
+        self._is_pending = False
+        try:
+            yield
+        finally:
+            self._is_pending = True
 
     def register(self, connection: duck.Connection) -> None:
         """Register the rows as a table, at most once. This never raises, because its caller may be rolling back."""
         if self._is_pending:
-            self._is_pending = False
             try:
-                self._cleanup.enter_context(
-                    registered_stream(connection, INPUT_ROWS, self.schema, self._rows)
+                self._registration.enter_context(
+                    registered_stream(connection, INPUT_ROWS, self.schema, self.take())
                 )
             except Error as error:
                 self.refusal = error
+
+
+def _unread(peeked: deque[pa.RecordBatch], rest: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+    """Yield the batches that were read ahead, and then the others."""
+    while peeked:
+        yield peeked.popleft()
+    yield from rest

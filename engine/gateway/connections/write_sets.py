@@ -71,7 +71,8 @@ class SessionWriteSets:
     def spill_if_large(self, number: int) -> None:
         """Apply all buffered writes to DuckDB if this shard's have reached their memory limit. Raises errors.Error."""
         writes = self._transactions.open().write_sets.get(number)
-        if writes is not None and writes.size_bytes >= FLUSH_BYTES:
+        limit_bytes = self._transactions.shared.stores[number].memtable.batch_limit_bytes
+        if writes is not None and (writes.size_bytes >= FLUSH_BYTES or writes.batch_bytes >= limit_bytes):
             self.spill(ends_run=False)
 
     def forget(self) -> None:

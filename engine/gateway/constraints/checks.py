@@ -26,6 +26,7 @@ from ..participants.unique_checks import duplicate_error
 from .enforced_keys import MAX_LISTED_VALUES, BoundForeignKey, BoundUniqueKey, EnforcedKeys, Key, Value
 from .finder import Finder, all_shards, numbered, scans_for, shards_of
 from .locator import maps_of, shards_with
+from .referenced_values import ReferencedValues
 
 _MAX_SORTED_HASHES = 1 << 24
 """At most this many hashes are sorted at a time. Two copies of them take 256 MB."""
@@ -193,7 +194,10 @@ class ForeignKeyCheck:
     def would_hold(self) -> bool:
         """Lock the values before a row references them, and return whether the parent has them all."""
         self.lock()
-        return self.finder.has_all(self.link.parent, self.values or ())
+        finder, values = self.finder, self.values or frozenset()
+        if not finder.transactions.open().writers:
+            values = frozenset(finder.gateway.shared(ReferencedValues).unknown(self.link.parent, values))
+        return not values or finder.has_all(self.link.parent, values)
 
     def run(self) -> None:
         """Lock the values, and raise IntegrityError if a child row references one that the parent lacks.

@@ -100,8 +100,8 @@ class LocalParticipant:
     def unlock(self, rows: LockedRows, *, shared: bool = False) -> None:
         """Release the row locks of one earlier `lock` call, before the transaction ends."""
         own = self._transactions
-        for number, key in rows.places:
-            own.shared.unlock(own.open(), rows.table, number, key, shared=shared)
+        for place in rows.locks:
+            own.shared.unlock(own.open(), rows.table, *place, shared=shared)
 
     def lock_table(self, table: Table, mode: Mode, wait: WaitPolicy) -> None:
         """Lock a table on all its shards in this mode until the transaction ends. A standby locks nothing."""

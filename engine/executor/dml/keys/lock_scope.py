@@ -163,7 +163,9 @@ def _lock_matching_rows(
                 return None
             keys.update(found.values())
             missing.update((unique, value) for value in values if value not in found)
-        narrow = replace(target, keys=tuple(sorted(keys | locked, key=lock_order)), is_narrowed=True)
+        narrow = replace(
+            target, keys=tuple(sorted(keys | locked, key=lock_order)), is_narrowed=True, rows=None
+        )
         if shard_key_condition(target.table, narrow.keys or ()) is None:
             return None
         # Until the rows and absent values are locked, other transactions may reassign the values, so read again.

@@ -13,20 +13,20 @@ from typing import Any
 
 from ....catalog.model import Catalog
 from ....errors import Error, ProgrammingError
-from ....gateway.connections.locked_rows import LockedRows, PinnedKey, lock_order
+from ....gateway.connections.locked_rows import LockedRows, PinnedKey, lock_order, row_order
 from ....gateway.connections.table_locks import Uses
 from ....gateway.results.query_start import AlwaysArrow
 from ....gateway.results.result import Result
-from ....monitoring.recorder import recording
 from ....parser.fingerprint import fingerprint, literal_value
 from ....parser.isolation import Isolation
 from ....parser.statement import Statement
 from ....planner.tier import Tier
 from ....settings import FAST_PATH
+from ....storage.key_values import Key
 from ....storage.returning import Texts
-from ....storage.row_writes import Key
 from ....storage.settings import without_time
 from ....tasks import Task
+from ....transactions.locks import RowName
 from ....transactions.memtable import FLUSH_BYTES
 from ....transactions.row_cache import page_of
 from ....transactions.transaction import State, Transaction
@@ -46,7 +46,6 @@ from ..write_target import WriteTarget
 from .compiler import PointPlan
 from .expressions import Arguments
 from .plans import MAX_SHAPE_LENGTH, PointPlans
-from .value_lists import as_single_rows
 from .values import UnsupportedError
 
 _CACHE_SHARE = 8
@@ -71,28 +70,20 @@ def run_point(context: Context, sql: str, parameters: Parameters) -> Result | No
     catalog, plans, (shape, literals) = context.gateway.catalog, context.gateway.shared(PointPlans), found
     if catalog.pending is not None or isinstance(parameters, Mapping):
         return None
-    given = parameters or ()
-    if (listed := as_single_rows(shape, literals, given)) is not None:
-        shape, bindings = listed
-        plans.accept(shape)
-        plan = plans.find(shape, ())
-    else:
-        plan = plans.find(shape, literals)
-        if plan is None or len(given) != plan.parameter_count:
-            return None
-        if plan.fixed and any(literals[at] != text for at, text in plan.fixed.items()):
-            return None
-        bindings = [[*given, *map(literal_value, literals)]]
-    if plan is None or _fallback_reason(context, plan, sql):
+    given, plan = parameters or (), plans.find(shape, literals)
+    if plan is None or len(given) != plan.parameter_count:
         return None
-    execution = _Execution(context, catalog, plan)
+    if plan.fixed and any(literals[at] != text for at, text in plan.fixed.items()):
+        return None
+    if _fallback_reason(context, plan, sql):
+        return None
+    execution, arguments = _Execution(context, catalog, plan), [*given, *map(literal_value, literals)]
     try:
-        if plan.verb == "SELECT":
-            return execution.select(bindings[0])
-        if listed is None:
-            return execution.write(bindings, sql, parameters)
-        with recording(context.execution):  # This lets its commit be traced.
-            return execution.write(bindings, sql, parameters)
+        return (
+            execution.select(arguments)
+            if plan.verb == "SELECT"
+            else execution.write(arguments, sql, parameters)
+        )
     except UnsupportedError:
         return None
 
@@ -186,15 +177,22 @@ def run_with_generated_keys(
         return None if keyed is statement else run(Statement(keyed.text))
 
 
-def explain_path(context: Context, sql: str) -> str:
-    """Describe for EXPLAIN which path runs a statement when it is repeated, and why. Raises errors.Error."""
+def point_obstacle(context: Context, sql: str) -> str:
+    """Return why a statement does not run here when it is repeated, or "" if it does. Raises errors.Error."""
     found = fingerprint(sql.strip())
     plan = context.gateway.shared(PointPlans).compile(*found) if found else "its text has no cacheable shape"
-    if isinstance(plan, str):
-        return f"DuckDB ({plan})"
+    if isinstance(plan, str) or found is None:
+        return str(plan)
     if obstacle := _fallback_reason(context, plan, sql):
-        return f"DuckDB ({obstacle})"
-    return "row cache" if plan.verb == "SELECT" else "write set"
+        return obstacle
+    try:
+        # The cast of a value may still need DuckDB. Parameters are not known yet.
+        for row in () if plan.parameter_count else plan.rows:
+            for value in row:
+                value([*map(literal_value, found[1]), time.time()], ())
+    except UnsupportedError as error:
+        return str(error)
+    return ""
 
 
 def _fallback_reason(context: Context, plan: PointPlan, sql: str) -> str:
@@ -239,7 +237,7 @@ def _needs_arrow(context: Context, plan: PointPlan, sql: str) -> bool:
 
 
 class _KeyLockedError(UnsupportedError):
-    """Another transaction has a lock that is needed. The arguments are the shard and the key."""
+    """Another transaction has a lock that is needed. The arguments are the shard, the key and the row."""
 
 
 class _Unread(list[Row]):
@@ -376,7 +374,7 @@ class _Execution:
         memory_bytes = min(limit_bytes(self._context.connections) or max_bytes, max_bytes)
         stores[number].memtable.cache.limit_bytes = memory_bytes // _CACHE_SHARE // max(1, len(stores) - 1)
 
-    def write(self, bindings: Sequence[list[Any]], sql: str, parameters: Parameters) -> Result:
+    def write(self, arguments: list[Any], sql: str, parameters: Parameters) -> Result:
         """Lock the rows of a point write and put it in the write sets, committing if no transaction is open."""
         plan, transactions = self._plan, self._transactions
         is_autocommit = transactions.current is None
@@ -384,7 +382,7 @@ class _Execution:
             try:
                 transaction.check_may_write(plan.verb)
                 transactions.lock_tables(self._uses)
-                writes, rows = self._prepare_writes(transaction, bindings, sql, parameters)
+                writes, rows = self._prepare_writes(transaction, arguments, sql, parameters)
             except UnsupportedError:
                 transaction.is_counted &= not is_autocommit
                 raise
@@ -405,11 +403,14 @@ class _Execution:
             except _KeyLockedError as error:
                 if awaited == error.args:
                     return None
-                number, key = awaited = error.args
+                number, key, row = awaited = error.args
             except (UnsupportedError, Error):
                 return None
             rows = rows_of(self._plan.table.table, number)
-            if not (yield from own.shared.locks.acquire_key(own.open().id, rows, key, own.lock_timeout_s)):
+            parent = rows if row is None else (rows, key)
+            if not (
+                yield from own.shared.locks.acquire_key(own.open().id, parent, row or key, own.lock_timeout_s)
+            ):
                 return None
 
     def try_write(self, arguments: list[Any], uses: Uses) -> Result:
@@ -424,7 +425,7 @@ class _Execution:
             uses, lambda: self._context.gateway.catalog is self._catalog
         ):
             raise UnsupportedError
-        writes, rows = self._prepare_writes(transaction, [arguments], "", None)
+        writes, rows = self._prepare_writes(transaction, arguments, "", None)
         self._put(transaction, writes)
         return self._result(rows)
 
@@ -454,16 +455,14 @@ class _Execution:
         return Result(plan.columns, tag, rows=returned, rowcount=len(rows))
 
     def _prepare_writes(
-        self, transaction: Transaction, bindings: Sequence[list[Any]], sql: str, parameters: Parameters
+        self, transaction: Transaction, arguments: list[Any], sql: str, parameters: Parameters
     ) -> tuple[list[_Write], list[Row]]:
         """Lock the statement's rows, and return its writes and the rows for RETURNING."""
-        plan, width, given = self._plan, len(self._plan.table.layout.key), []
+        plan, width = self._plan, len(self._plan.table.layout.key)
         if self._context.gateway.catalog.version != self._catalog.version:
             raise UnsupportedError
-        now_s = time.time()
-        for arguments in bindings:
-            arguments.append(now_s)
-            given += [tuple([value(arguments, ()) for value in row]) for row in plan.rows]
+        arguments.append(time.time())
+        given = [tuple([value(arguments, ()) for value in row]) for row in plan.rows]
         if transaction.writers and not self._transactions.write_sets.continues_run(len(given)):
             raise UnsupportedError
         self._is_list = len(given) > 1
@@ -476,9 +475,9 @@ class _Execution:
         for (number, _), row in zip(self._lock(given, sql, parameters), given, strict=True):
             key = row[:width]
             old = self._lookup(transaction, number, key) if key else None
-            if (change := self._change(bindings[0], old, row)) is not None:
+            if (change := self._change(arguments, old, row)) is not None:
                 writes.append((number, key, old, *change))
-                rows.append(plan.with_computed_columns(bindings[0], change[0] or old or row))
+                rows.append(plan.with_computed_columns(arguments, change[0] or old or row))
         return writes, rows
 
     def _change(
@@ -528,8 +527,12 @@ class _Execution:
         keys = tuple(sorted(set(places), key=lock_order) if self._is_list else places)
         shards = context.execution.shards = tuple(dict(keys))
         locked = keys if len(keys) <= MAX_KEYS else None
+        named = None
+        if table.locks_rows and len(rows) <= MAX_KEYS:
+            found = [(*place, table.name_of(row)) for place, row in zip(places, rows, strict=True)]
+            named = tuple(sorted(found, key=row_order) if self._is_list else found)
         if self._plan.checks_keys:
-            target = WriteTarget(table.table, shards, locked)
+            target = WriteTarget(table.table, shards, locked, rows=named)
             shape, literals = context.gateway.shared(WriteShapes).shape_of(sql) or (None, ())
             if (
                 shape is None
@@ -538,21 +541,21 @@ class _Execution:
             ):
                 raise UnsupportedError
         elif self._waits:
-            self._transactions.lock([LockedRows(table.table, shards, locked)])
+            self._transactions.lock([LockedRows(table.table, shards, locked, rows=named)])
         else:
-            self._try_lock(keys)
+            self._try_lock(named or [(*key, None) for key in keys])
         for number in shards:
             if (memtable := self._transactions.shared.stores[number].memtable).is_full:
                 self._check_may_block()
                 memtable.flush()
         return places
 
-    def _try_lock(self, keys: Sequence[PinnedKey]) -> None:
+    def _try_lock(self, places: Sequence[tuple[int, Key, RowName | None]]) -> None:
         """Lock rows by key, or raise `_KeyLockedError` rather than wait. No snapshot is refreshed."""
         shared, transaction = self._transactions.shared, self._transactions.open()
-        for number, key in keys:
-            if not shared.lock(transaction, self._plan.table.table, number, key, wait="skip"):
-                raise _KeyLockedError(number, key)
+        for place in places:
+            if not shared.lock(transaction, self._plan.table.table, *place, wait="skip"):
+                raise _KeyLockedError(*place)
         if self._context.gateway.catalog is not self._catalog:
             raise UnsupportedError
 

@@ -58,6 +58,10 @@ class PointPlans:
             if draws_keys:
                 entries.draws_keys[shape] = True
 
+    def knows(self, shape: str) -> bool:
+        """Return whether a statement of this shape has run since the last DDL."""
+        return shape in self._current().plans
+
     def draws_keys(self, shape: str) -> bool:
         """Return whether a statement shape was recorded as an INSERT whose generated keys can be drawn in advance."""
         return shape in self._current().draws_keys

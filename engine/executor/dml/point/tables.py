@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import TYPE_CHECKING, Any
 
 from sqlglot import exp
 
@@ -21,13 +22,18 @@ from ....parser.constraints import indexed_columns
 from ....sharding import UNDECIDED
 from ....sharding.key_types import KeyType
 from ....sharding.keys import types_of
-from ....transactions.write_set import RowLayout
+from ....storage.key_values import plain_value
+from ....transactions.locks import RowName
+from ....transactions.write_set import INEXACT, RowLayout
 from ....types import Column, Row, fold, quote_identifier
 from ..targets import WriteTargets
 from .capture import PointCapture
 from .expressions import Compiler, Evaluate
 from .syntax import FUNCTIONS, parsed
-from .values import UnsupportedError, cast_to, is_inexact_sql, type_name
+from .values import UnsupportedError, cast_to, checked, is_inexact_sql, type_name
+
+if TYPE_CHECKING:
+    import pyarrow as pa
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -48,6 +54,8 @@ class PointTable:
     defaults: Mapping[str, str]
     takes_inserts: bool
     capture: PointCapture | None
+    locks_rows: bool
+    """This is true if a write locks its row, and not the row's whole shard key value."""
 
     def check(self, row: Row) -> None:
         """Raise UnsupportedError if the row violates a NOT NULL or CHECK constraint."""
@@ -55,6 +63,11 @@ class PointTable:
             self.checks and any(check((), row) is False for check in self.checks)
         ):
             raise UnsupportedError("a row violates a constraint")
+
+    def name_of(self, row: Row) -> RowName:
+        """Return the name under which a row or primary key is locked. Raises UnsupportedError."""
+        key = [plain_value(value, kind) for value, (_, kind) in zip(row, self.layout.key, strict=False)]
+        return "", checked(tuple(key), None not in key)
 
     def place(self, row: Row) -> PinnedKey:
         """Return the shard and the lock key of a row or primary key. Raises UnsupportedError."""
@@ -122,7 +135,15 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
     capture = capture_of(gateway.catalog, table)
     return PointTable(
         table,
-        RowLayout(table.key, user_table(table), fields, fields[: len(key)], is_inexact, global_keys),
+        RowLayout(
+            table.key,
+            user_table(table),
+            fields,
+            fields[: len(key)],
+            is_inexact,
+            global_keys,
+            partial(_from_arrow, columns),
+        ),
         columns,
         tuple(
             zip(map(names.index, shard_key), types_of(table.strategy.key) if shard_key else (), strict=True)
@@ -135,7 +156,17 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
             for one in table.columns
         ),
         None if capture is None else PointCapture(table, columns, capture),
+        bool(shard_key) and len(key) != len(shard_key),
     )
+
+
+def _from_arrow(columns: Sequence[Column], rows: pa.RecordBatch) -> Row:
+    """Return these columns of the first row of a change batch, or INEXACT if Python cannot represent a value."""
+    try:
+        values = ((cast_to(type_name(one.type)), rows.column(one.name)[0].as_py()) for one in columns)
+        return tuple(None if value is None or cast is None else cast(value) for cast, value in values)
+    except (UnsupportedError, OverflowError, ValueError):
+        return INEXACT
 
 
 def scope_of(

@@ -1,0 +1,157 @@
+"""This module decides whether a statement is a change batch, and caches its plan for one version of the catalog."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from dataclasses import field, replace
+
+from ....cache import BoundedCache
+from ....catalog.model import Table
+from ....errors import ProgrammingError
+from ....gateway.connections.row_guard import RowGuard
+from ....gateway.gateway import Gateway
+from ....gateway.setting_macros import rewrite_current_setting
+from ....lazy import dataclass
+from ....parser.classify import StatementKind
+from ....parser.mentions import keywords, references_in
+from ....parser.references import ReferenceKind
+from ....parser.statement import Statement
+from ....storage import duck
+from ....storage.rows import INPUT_ROWS
+from ....types import Parameters, fold
+from ...context import Context
+from ..events import has_triggers
+from ..input_rows import with_names
+from ..point.plans import MAX_SHAPE_LENGTH
+from ..point.values import UnsupportedError
+from .plans import BatchPlan, plan_change, plan_insert
+from .tables import BatchTable, describe
+
+_CAPACITY = 256
+_SERIES = frozenset({"range", "generate_series"})
+_BLOCKING = frozenset(
+    {"GROUP", "ORDER", "DISTINCT", "JOIN", "OVER", "EXCEPT", "INTERSECT", "RECURSIVE", "SAMPLE"}
+)
+
+
+@dataclass(slots=True)
+class _Entries:
+    """These are the cache entries of one catalog version. A string is the reason why there is no plan."""
+
+    version: int
+    plans: dict[Hashable, BatchPlan | str] = field(default_factory=lambda: BoundedCache(_CAPACITY))
+    tables: dict[tuple[str, str], BatchTable | str] = field(default_factory=dict)
+
+
+class BatchPlans:
+    """This thread-safe cache has the plans of one database. Use `gateway.shared(BatchPlans)`."""
+
+    def __init__(self, gateway: Gateway) -> None:
+        self._gateway = gateway
+        self._entries = _Entries(-1)
+
+    def table(self, table: Table) -> BatchTable | None:
+        """Return the description of a table, or None if a batch cannot look up its rows. Raises errors.Error."""
+        found = self._table(self._current(), table)
+        return None if isinstance(found, str) else found
+
+    def find(
+        self, context: Context, table: Table, statement: Statement, parameters: Parameters, uploaded: Hashable
+    ) -> BatchPlan:
+        """Return the plan of a write to a table. Raises UnsupportedError or errors.Error.
+
+        `uploaded` describes the columns of any uploaded rows, which must be registered.
+        """
+        entries, guard = self._current(), context.connections.row_guards.get(table.key)
+        name = statement.text, uploaded, guard and repr(guard)
+        if (plan := entries.plans.get(name)) is None:
+            try:
+                if isinstance(target := self._table(entries, table), str):
+                    raise UnsupportedError(target)
+                plan = _plan(context, target, statement, parameters, guard)
+            except UnsupportedError as error:
+                plan = str(error)
+            is_of_session = any(one in fold(statement.text) for one in context.temporaries | context.borrowed)
+            if len(statement.text) <= MAX_SHAPE_LENGTH and not is_of_session:
+                entries.plans[name] = plan
+        if isinstance(plan, str):
+            raise UnsupportedError(plan)
+        return plan
+
+    def _current(self) -> _Entries:
+        """Return the cache entries, after discarding them if the catalog version has changed."""
+        entries, version = self._entries, self._gateway.catalog.version
+        if entries.version != version:
+            entries = self._entries = _Entries(version)
+        return entries
+
+    def _table(self, entries: _Entries, table: Table) -> BatchTable | str:
+        """Return the cached description of a table, or why it has none."""
+        if table.key not in entries.tables:
+            try:
+                entries.tables[table.key] = describe(self._gateway, table)
+            except UnsupportedError as error:
+                entries.tables[table.key] = str(error)
+            except ProgrammingError as error:  # DDL may be changing the table.
+                return error.message
+        return entries.tables[table.key]
+
+
+def _plan(
+    context: Context, target: BatchTable, statement: Statement, parameters: Parameters, guard: RowGuard | None
+) -> BatchPlan:
+    """Plan a statement, and check that its queries read no table."""
+    gateway, table = context.gateway, target.table
+    if table.is_reference or (target.keys and not table.shard_key):
+        raise UnsupportedError("the table has no shard key")
+    if statement.nested_writes or has_triggers(gateway, statement):
+        raise UnsupportedError("it fires a trigger, or has another write in its WITH clause")
+    numbered = Statement(rewrite_current_setting(statement.text)).numbered
+    if numbered.kind is StatementKind.INSERT and (parts := numbered.insert) is not None:
+        plan = plan_insert(target, with_names(context.connections.gateway, parts, parameters), guard)
+    elif numbered.kind is not StatementKind.INSERT and (change := numbered.change) is not None:
+        plan = plan_change(target, change, guard)
+    else:
+        raise UnsupportedError("it has an unknown form")
+    later = " ".join((plan.matched, plan.unmatched, plan.returning))
+    if gateway.calls_macro(f"{plan.source} {later}") and any(
+        one.kind == "MACRO" and not keywords(one.sql).isdisjoint(("SELECT", "FROM"))
+        for one in gateway.catalog.definitions
+    ):
+        raise UnsupportedError("it calls a macro that may read a table")
+    if guard is not None and not _is_bounded(context, f"SELECT {guard.text}"):
+        raise UnsupportedError("a policy reads a table")
+    is_bounded, draws = _is_bounded(context, plan.source), gateway.sequences.may_advance(plan.source)
+    if not is_bounded and not keywords(statement.text).isdisjoint(_BLOCKING):
+        raise UnsupportedError("its source is a query")
+    # Such values could not be used again if DuckDB had to take the statement over.
+    is_reusable = plan.verb == "INSERT" and is_bounded and "REPLACE" not in keywords(statement.text[:40])
+    if (draws and not is_reusable) or gateway.sequences.may_advance(later):
+        raise UnsupportedError("it draws from a sequence")
+    return replace(plan, draws=draws)
+
+
+def _is_bounded(context: Context, query: str) -> bool:
+    """Return whether a query has only rows that came with the statement. Raises UnsupportedError if it reads a table."""
+    found, is_bounded = references_in(query), True
+    if found.computes_names or found.queries:
+        raise UnsupportedError("its source reads a table")
+    for reference in found.names:
+        name = ".".join(map(fold, reference.name))
+        if reference.sort is ReferenceKind.RELATION and name != INPUT_ROWS:
+            is_bounded = False
+            if name not in context.whole_frames and not _is_temporary_table(context, name):
+                raise UnsupportedError("its source reads a table")
+        elif reference.is_source and fold(reference.name[-1]) != "unnest":
+            is_bounded = False
+            if name not in _SERIES:
+                raise UnsupportedError("its source reads a file or calls a table function")
+    return is_bounded
+
+
+def _is_temporary_table(context: Context, name: str) -> bool:
+    """Return whether a folded name is that of a temporary table, and not of a view."""
+    if (name := name.removeprefix("temp.").removeprefix("main.")) not in context.temporaries:
+        return False
+    query = "SELECT table_name FROM system.main.duckdb_tables() WHERE temporary"
+    return name in {fold(table) for (table,) in duck.rows(context.connections.gateway, query)}

@@ -1,0 +1,318 @@
+"""This module runs a write with a long list of values as a short statement that reads them from Arrow.
+
+The two mean the same only if each value does. A literal is not its text: into an integer, `2.5e0` is 2 and `'2.5e0'`
+is 3, and into a string, `007` is `'7'`. A column of the list is therefore converted by the type that it is written to
+or compared with, and the whole statement stays as it is if any cell is in doubt.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from datetime import date, datetime
+from decimal import Decimal
+from itertools import count
+from typing import TYPE_CHECKING, Any
+from uuid import UUID
+
+from ...gateway.results.result import Result
+from ...parser.dml import parse_dml
+from ...parser.insert import parse_insert
+from ...parser.parameters import parameter_names
+from ...parser.reader import Reader
+from ...parser.statement import Statement
+from ...parser.value_lists import NOW, STRING, ValueList, find_value_list
+from ...parser.value_rows import LONG_INSERT_LENGTH
+from ...storage import duck
+from ...storage.rows import INPUT_ROWS
+from ...types import INTEGER_TYPES, Parameters, fold, quote_identifier
+from ..context import Context
+from .insert_batches import target_of
+from .uploaded_rows import with_uploaded_rows
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+_UNQUOTED = {
+    "TINYINT": r"-?(?:1[01][0-9]|[0-9]{1,2})",
+    "SMALLINT": r"-?[0-2]?[0-9]{1,4}",
+    "INTEGER": r"-?(?:20[0-9]{8}|[01]?[0-9]{1,9})",
+    "BIGINT": r"-?[0-8]?[0-9]{1,18}",
+    # Up to 15 digits round unambiguously. Negative zero loses its sign as a literal, but not as text.
+    "DOUBLE": r"(?:-(?=[0-9.]*[1-9]))?(?:(?=[0-9.]{1,16}+(?![0-9.]))[0-9.]++|[0-9.]++e[-+]?[0-9]{1,2})",
+    "BOOLEAN": "true|false",
+}
+"""A literal of such a form is in the range of its type, and equals its text cast to that."""
+_DECIMAL = re.compile(r"DECIMAL\(([0-9]+),([0-9]+)\)")
+_PARAMETER_TYPES: Mapping[type, tuple[str, ...]] = {
+    bool: ("BOOLEAN",),
+    int: (*INTEGER_TYPES, "DECIMAL", "DOUBLE"),
+    float: ("DOUBLE",),
+    Decimal: ("DECIMAL",),
+    UUID: ("UUID",),
+    date: ("DATE",),
+    datetime: ("TIMESTAMP", "TIMESTAMP WITH TIME ZONE"),
+}
+"""A parameter of a Python type equals its text cast to one of these types."""
+_INTEGER_DIGITS, _DECIMAL_DIGITS = 10, 38
+
+Run = Callable[[Statement, Parameters], Result]
+
+
+class _NoBatchError(Exception):
+    """The short statement has had no effect, and the original one is to run."""
+
+
+class _DoubtfulError(Exception):
+    """A column of the list might mean something else as text."""
+
+
+def run_listed(context: Context, sql: str, parameters: Parameters, run: Run) -> Result | None:
+    """Run a write with a long list by calling `run` with its short form, or return None. Raises errors.Error.
+
+    DuckDB's path locks fewer rows for the original, so that runs unless the short form is a change batch. An INSERT that
+    is too long for DuckDB's parser always runs in its short form.
+    """
+    if (
+        isinstance(parameters, Mapping)
+        or context.connections.uploaded_rows is not None
+        or context.has_own_macros
+    ):
+        return None
+    if (listed := find_value_list(sql)) is None:
+        return None
+    head, tail = sql[: listed.start], sql[listed.end :]
+    is_optional = len(sql) < LONG_INSERT_LENGTH or Statement(head).verb != "INSERT"
+    if is_optional and context.gateway.catalog.grouped:
+        return None
+    try:
+        types, is_insert = _column_types(context, listed, head, tail)
+        texts, selected, rest = _columns(listed, types, list(parameters or ()), f"{head}\n{tail}")
+    except _DoubtfulError:
+        return None
+    before = head.rstrip()[: -len("VALUES")] if listed.keyword == "VALUES" else head
+    short = Statement(f"{before}SELECT {selected} FROM {quote_identifier(INPUT_ROWS)} {tail}")
+    if (not is_insert and context.gateway.catalog.grouped) or (rows := _as_arrow(texts)) is None:
+        return None
+    with suppress(_NoBatchError):
+        return with_uploaded_rows(
+            context, rows, lambda: run(short, rest), is_optional=is_optional or not is_insert
+        )
+    return None
+
+
+def decline_if_optional(context: Context) -> None:
+    """Return to `run_listed` if the running statement is a short form that was meant only to be a change batch."""
+    if (uploaded := context.connections.uploaded_rows) is not None and uploaded.is_optional:
+        raise _NoBatchError
+
+
+def _column_types(context: Context, listed: ValueList, head: str, tail: str) -> tuple[Sequence[str], bool]:
+    """Return the type that each column of a list must have, or "" for its own, and whether they are inserted as rows."""
+    width, reader = len(listed.cells), Reader(head)
+    if listed.keyword == "VALUES" and reader.symbol(reader.end - 2) == "(":
+        return [""] * width, False
+    if listed.keyword == "VALUES":
+        parts = parse_insert(f"{head}(NULL) {tail}")
+        target = (
+            target_of(context, parts) if parts is not None and parts.is_values and not parts.by_name else None
+        )
+        if target is None or len(target.columns) != width:
+            raise _DoubtfulError
+        return [column.type for column in target.columns], True
+    change = parse_dml(f"{head}NULL{tail}")
+    table = None if change is None or change.source is not None else context.gateway.find_table(change.target)
+    # The planner of batches rejects the statement unless these are the columns that IN compares.
+    end = reader.end - 2 - (width > 1)
+    names = [reader.lexemes[at] for at in range(end) if reader.symbol(at + 1) == "," or at == end - 1][
+        -width:
+    ]
+    known = {} if table is None else {fold(column.name): column.type for column in table.columns}
+    types = [known.get(fold(name.identifier), "") for name in names]
+    if len(types) != width or not all(types):
+        raise _DoubtfulError
+    return types, False
+
+
+def _columns(
+    listed: ValueList, types: Sequence[str], parameters: Sequence[Any], others: str
+) -> tuple[list[Sequence[str | None]], str, Parameters]:
+    """Return a list's texts by column, the select list that converts them, and the parameters of the `others` SQL."""
+    has_parameters = bool(parameters) and any(
+        mark in "".join(cells) for cells in listed.cells for mark in "$?"
+    )
+    if has_parameters and ("?" in others or parameter_names(others)):
+        raise _DoubtfulError
+    given = _given(listed, parameters) if has_parameters else [None] * len(types)
+    columns, selected = list[Sequence[str | None]](), []
+    for at, (cells, strings) in enumerate(zip(listed.cells, listed.strings_by_column(), strict=True)):
+        if len(distinct := set(cells)) == 1 and fold(cells[0]) == NOW:
+            selected.append(f"now() AS col{at}")
+            continue
+        casts = (
+            {fold(cell.partition("::")[2]) for cell in distinct} - {""}
+            if "::" in "".join(distinct)
+            else set()
+        )
+        if casts:
+            kind = _cast_type(casts, types[at], distinct)
+            cells = [cell.partition("::")[0] for cell in cells]
+        else:
+            kind = types[at]
+        if (values := given[at]) is not None and strings is None:
+            texts, kind = _parameter_texts(values, kind)
+        else:
+            texts, kind = _literal_texts(cells, strings, kind)
+        selected.append(f"CAST(c{len(columns)} AS {kind}) AS col{at}")
+        columns.append(texts)
+    return columns, ", ".join(selected), None if has_parameters else parameters or None
+
+
+def _cast_type(casts: set[str], target: str, cells: set[str]) -> str:
+    """Return the one type to which cells of a column are cast. Any other cell must take that type in any case."""
+    name, *others = casts
+    is_uniform = all("::" in cell or cell == STRING or fold(cell) == "null" for cell in cells)
+    kind = _type_named(name)
+    if others or not kind or (kind != target if target else not is_uniform):
+        raise _DoubtfulError
+    return kind
+
+
+def _type_named(name: str) -> str:
+    """Return DuckDB's name of a common type without modifiers, or ""."""
+    names = {
+        "int2 smallint": "SMALLINT",
+        "int int4 integer": "INTEGER",
+        "int8 bigint": "BIGINT",
+        "float8 double double_precision": "DOUBLE",
+        "bool boolean": "BOOLEAN",
+        "text varchar": "VARCHAR",
+        "json": "JSON",
+        "uuid": "UUID",
+        "date": "DATE",
+        "timestamp timestamp_without_time_zone": "TIMESTAMP",
+        "timestamptz timestamp_with_time_zone": "TIMESTAMP WITH TIME ZONE",
+    }
+    return next(
+        (kind for spellings, kind in names.items() if name.replace(" ", "_") in spellings.split()), ""
+    )
+
+
+def _given(listed: ValueList, parameters: Sequence[Any]) -> list[Sequence[Any] | None]:
+    """Return for each column the values of its parameters, or None if it has none. All parameters must be used."""
+    marks, width, used = count(), len(listed.cells), set[int]()
+    numbers = [
+        next(marks) if cell[0] == "?" else int(cell.partition("::")[0][1:]) - 1 if cell[0] == "$" else None
+        for row in zip(*listed.cells, strict=True)
+        for cell in row
+    ]
+    found: list[Sequence[Any] | None] = []
+    if (used := {number for number in numbers if number is not None}) != set(range(len(parameters))):
+        raise _DoubtfulError
+    for at, cells in enumerate(listed.cells):
+        own = numbers[at::width]
+        if any(number is None and fold(cell)[:4] != "null" for number, cell in zip(own, cells, strict=True)):
+            found.append(None)  # A parameter among literals is rejected as a literal.
+        else:
+            found.append([None if number is None else parameters[number] for number in own])
+    return found if used else [None] * width
+
+
+def _parameter_texts(values: Sequence[Any], kind: str) -> tuple[Sequence[str | None], str]:
+    """Return parameters as texts, and the type to cast them to: `kind`, or their own for ""."""
+    classes = set(map(type, values)) - {type(None)}
+    if classes and all(issubclass(one, duck.Value) for one in classes):  # A server binds JSON so.
+        if kind != "JSON" or any(value is not None and str(value.type) != kind for value in values):
+            raise _DoubtfulError
+        values, classes = [value and value.object for value in values], {str}
+    if classes <= {str}:
+        if not (classes or kind):
+            raise _DoubtfulError
+        return values, kind or "VARCHAR"
+    texts = [None if value is None else str(value) for value in values]
+    if not kind:
+        return (
+            (texts, _own_type(set(filter(None, texts))))
+            if classes == {int}
+            else (texts, _parameter_type(values, classes))
+        )
+    is_zoned = (
+        any(getattr(value, "tzinfo", None) is not None for value in values) if datetime in classes else False
+    )
+    if not all(kind.partition("(")[0] in _PARAMETER_TYPES.get(one, ()) for one in classes) or kind.endswith(
+        "]"
+    ):
+        raise _DoubtfulError
+    if is_zoned and kind == "TIMESTAMP":
+        raise _DoubtfulError
+    return texts, kind
+
+
+def _parameter_type(values: Sequence[Any], classes: set[type]) -> str:
+    """Return the type that DuckDB gives parameters of one Python type."""
+    one, *others = classes
+    zones = {value.tzinfo is not None for value in values if isinstance(value, datetime)}
+    if others or one not in _PARAMETER_TYPES or one is Decimal or len(zones) > 1:
+        raise _DoubtfulError
+    return _PARAMETER_TYPES[one][True in zones]
+
+
+def _literal_texts(
+    cells: Sequence[str], strings: Sequence[str | None] | None, kind: str
+) -> tuple[Sequence[str | None], str]:
+    """Return literals as texts, and the type to cast them to: `kind`, or their own for ""."""
+    distinct = set(cells)
+    nulls = {cell for cell in distinct if cell[0] in "nN"}
+    bare = distinct - nulls - {STRING}
+    if not kind:
+        if bool(bare) == (strings is not None):
+            raise _DoubtfulError
+        kind = _own_type(bare) if bare else "VARCHAR"
+    elif bare and not _are_all(_unquoted_pattern(kind), bare):
+        raise _DoubtfulError
+    if strings is None:
+        return [None if cell in nulls else cell for cell in cells] if nulls else cells, kind
+    if not bare:
+        return strings, kind
+    return [cell if cell in bare else string for cell, string in zip(cells, strings, strict=True)], kind
+
+
+def _unquoted_pattern(kind: str) -> str:
+    """Return the pattern of the unquoted literals that a type takes as text. It may match nothing."""
+    if (decimal := _DECIMAL.fullmatch(kind)) is None:
+        return _UNQUOTED.get(kind, "(?!)")
+    whole, scale = int(decimal[1]) - int(decimal[2]), int(decimal[2])
+    return rf"-?{f'[0-9]{{1,{whole}}}' if whole else '0'}{f'(?:[.][0-9]{{1,{scale}}})?' if scale else ''}"
+
+
+def _own_type(bare: set[str]) -> str:
+    """Return the type of a column of VALUES that has these unquoted literals."""
+    if _are_all("true|false", bare):
+        return "BOOLEAN"
+    if _are_all(r"-?[0-9]{1,18}", bare):
+        return "INTEGER" if max(map(abs, map(int, bare))) < 1 << 31 else "BIGINT"
+    if not _are_all(r"-?[0-9]{1,9}|-?[0-9]++[.][0-9]++", bare):
+        raise _DoubtfulError
+    parts = [cell.lstrip("-").partition(".") for cell in bare]
+    scale = max(len(fraction) for _, _, fraction in parts)
+    width = scale + max(len(whole) if point else _INTEGER_DIGITS for whole, point, _ in parts)
+    if width > _DECIMAL_DIGITS:
+        raise _DoubtfulError
+    return f"DECIMAL({width},{scale})"
+
+
+def _are_all(pattern: str, cells: set[str]) -> bool:
+    """Return whether all of one or more cells match a pattern."""
+    return re.fullmatch(rf"(?:(?:{pattern}),)++", ",".join(cells) + ",", re.IGNORECASE) is not None
+
+
+def _as_arrow(columns: Sequence[Sequence[str | None]]) -> pa.RecordBatchReader | None:
+    """Return texts as the Arrow columns c0, c1, …, or None if there are none, or Arrow rejects them."""
+    import pyarrow as pa
+
+    try:
+        arrays = {f"c{at}": pa.array(texts, pa.string()) for at, texts in enumerate(columns)}
+        return pa.table(arrays).to_reader(duck.ROW_GROUP_ROWS) if arrays else None
+    except (pa.ArrowException, UnicodeError):
+        return None

@@ -1,0 +1,108 @@
+"""Rows in Arrow are placed, locked and looked up by the hashes of their keys.
+
+The commonest key types are hashed with NumPy, because planning a DuckDB query costs as much as a small batch.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TypeAlias
+
+import numpy as np
+import pyarrow as pa
+from numpy.typing import NDArray
+
+from ...catalog.model import Table
+from ...lazy import dataclass
+from ...sharding.arrow_keys import TYPES, hashed_in_arrow, shard_numbers
+from ...sharding.key_types import KeyType
+from ...sharding.keys import types_of
+from ...storage.input_stream import projected
+from ...transactions.batch_keys import combine_hashes, part_hash_sql, part_hashes
+from ...transactions.duckdb_hash import hash_columns, is_computable
+from ...transactions.hash_runs import Words
+from ...transactions.key_map import Connect
+from ...transactions.mapped_keys import MappedKey, as_uint64
+from ...types import fold, quote_identifier
+from .placed_rows import shard_sql
+
+Shards: TypeAlias = NDArray[np.uint16]
+
+
+@dataclass(frozen=True, slots=True)
+class KeyHashes:
+    """`KeyHashes` has each row's hash of its shard key, if the table has one, and of some unique keys.
+
+    The hash of a unique key is 0 for a row with a NULL in it.
+    """
+
+    shard_keys: Words
+    unique: Sequence[Words]
+
+
+def shard_key_types(table: Table) -> tuple[KeyType, ...]:
+    """Return the types of a table's shard key columns, if it has any."""
+    return types_of(table.strategy.key) if table.shard_key else ()
+
+
+def hash_keys(connect: Connect, table: Table, keys: Sequence[MappedKey], rows: pa.RecordBatch) -> KeyHashes:
+    """Hash the keys of one or more rows, whose columns have the table's names. Raises errors.Error."""
+    types, named = shard_key_types(table), _by_name(rows)
+    unique = [[named[name] for name in key.columns] for key in keys]
+    if (
+        all(kind.name in TYPES for kind in types)
+        and all(TYPES.issuperset(key.types) and is_computable(key, connect) for key in keys)
+        and not any(column.null_count for columns in unique for column in columns)
+    ):
+        shard_key = [named[fold(name)] for name in table.shard_key]
+        return KeyHashes(
+            combine_hashes(list(map(part_hashes, types, shard_key))), list(map(hash_columns, keys, unique))
+        )
+    with connect() as connection:
+        return selected_hashes(
+            table, pa.concat_batches(projected(connection, rows, hashes_sql(table, keys))).columns
+        )
+
+
+def hashes_sql(table: Table, keys: Sequence[MappedKey]) -> str:
+    """Return the select list from which `selected_hashes` gets the hashes of a row."""
+    parts = map(part_hash_sql, shard_key_types(table), map(quote_identifier, table.shard_key))
+    return ", ".join([*parts, *(key.row_hash for key in keys)])
+
+
+def selected_hashes(table: Table, columns: Sequence[pa.Array]) -> KeyHashes:
+    """Return the hashes in the result of `hashes_sql`."""
+    types = shard_key_types(table)
+    return KeyHashes(
+        combine_hashes(list(map(part_hashes, types, columns))), list(map(as_uint64, columns[len(types) :]))
+    )
+
+
+def shards_of(connect: Connect, table: Table, rows: pa.RecordBatch) -> Shards | None:
+    """Return the shard of each row by its shard key, or None if one has no shard. Raises errors.Error."""
+    if not table.shard_key:
+        return np.zeros(len(rows), np.uint16)
+    if (strategy := hashed_in_arrow(table.strategy)) is not None:
+        named = _by_name(rows)
+        return as_shards(shard_numbers(strategy, [named[fold(name)] for name in table.shard_key]))
+    with connect() as connection:
+        numbers = pa.concat_batches(
+            projected(connection, rows, f"CAST({shard_sql(table)} AS USMALLINT)")
+        ).column(0)
+    return None if numbers.null_count else as_shards(numbers)
+
+
+def as_shards(numbers: pa.Array) -> Shards:
+    """View an Arrow column of shard numbers as a NumPy array. Unlike `to_numpy`, this avoids pandas."""
+    return np.frombuffer(numbers.buffers()[1], np.uint16, len(numbers), 2 * numbers.offset)
+
+
+def by_shard(shards: Shards) -> dict[int, NDArray[np.intp]]:
+    """Return the positions of each shard's rows, in ascending order."""
+    parts = np.split(np.argsort(shards, kind="stable"), np.bincount(shards).cumsum()[:-1])
+    return {shard: positions for shard, positions in enumerate(parts) if len(positions)}
+
+
+def _by_name(rows: pa.RecordBatch) -> dict[str, pa.Array]:
+    """Return the columns of a batch by their folded names."""
+    return dict(zip(map(fold, rows.schema.names), rows.columns, strict=True))

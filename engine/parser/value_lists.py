@@ -1,0 +1,101 @@
+"""This module finds a long list of literals or parameters in a write, and splits it into columns without a lexer.
+
+Such a list follows VALUES or IN. Lexing it would take ten times as long, and every stage of a statement would do so
+again, so they get the statement without it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Literal
+
+from ..lazy import dataclass, regex
+from .lexer import Kind, significant
+
+MIN_LIST_CHARS = 1024
+"""A shorter statement is parsed as fast as its list is split."""
+STRING = "'"
+"""This stands for each string literal among the cells of a list."""
+NOW = "current_timestamp"
+
+_BLANK = r"[ \t\r\n]*+"
+_WRITE = regex(rf"(?i){_BLANK}(?:insert|update|delete|merge)\b")
+_START = regex(rf"(?i)\bvalues{_BLANK}(?=\()|\bin{_BLANK}\({_BLANK}")
+_MAX_HEAD_CHARS = 65_536
+_STRING = regex(r"'([^']*+(?>''[^']*+)*+)'")
+_CAST = r"(?>::[a-z]\w*+(?: [a-z]++)*+)?+"
+_CELL = rf"{_BLANK}(?:'|-?[0-9]++(?>\.[0-9]++)?+(?>e[-+]?[0-9]++)?+|\$[0-9]++|\?|null|true|false|{NOW}|now\(\)){_CAST}{_BLANK}"
+_FIRST_ROW = regex(rf"\({_CELL}(?>,{_CELL})*+\)", re.IGNORECASE)
+_PARENTHESES = str.maketrans("", "", "()")
+
+
+@dataclass(frozen=True, slots=True)
+class ValueList:
+    """A `ValueList` lies between the offsets `start` and `end` of a statement, and its first row ends at `first_end`.
+
+    `cells` has the values by column as written, with any cast. Each `STRING` among them stands for one of `strings`,
+    which are unescaped and in the order of the text.
+    """
+
+    keyword: Literal["VALUES", "IN"]
+    start: int
+    first_end: int
+    end: int
+    cells: Sequence[Sequence[str]]
+    strings: Sequence[str]
+
+    def strings_by_column(self) -> list[Sequence[str | None] | None]:
+        """Return for each column its strings, with None for every other cell, or None if it has no string."""
+        counts = ["".join(column).count(STRING) for column in self.cells]
+        if {*counts} <= {0, len(self.cells[0])}:
+            step, starts = sum(map(bool, counts)), iter(range(len(counts)))
+            return [self.strings[next(starts) :: step] if count else None for count in counts]
+        rest, width = iter(self.strings), len(counts)
+        found = [
+            next(rest) if cell[0] == STRING else None for row in zip(*self.cells, strict=True) for cell in row
+        ]
+        return [found[at::width] if count else None for at, count in enumerate(counts)]
+
+
+def find_value_list(sql: str) -> ValueList | None:
+    """Return the first list of an INSERT, UPDATE, DELETE or MERGE that takes up most of its text, or else None."""
+    if len(sql) < MIN_LIST_CHARS or not _WRITE.match(sql) or "\0" in sql:
+        return None
+    for found in _START.finditer(sql, 0, _MAX_HEAD_CHARS):
+        listed = _list_at(sql, found.end(), "IN" if found[0][0] in "iI" else "VALUES")
+        if listed is not None and 2 * (listed.end - listed.start) >= MIN_LIST_CHARS:
+            last = significant(sql[: found.start() + len(listed.keyword)])[-1]
+            return listed if last.kind is Kind.WORD and last.start == found.start() else None
+        if found.start() > MIN_LIST_CHARS:
+            break
+    return None
+
+
+def _list_at(sql: str, start: int, keyword: Literal["VALUES", "IN"]) -> ValueList | None:
+    """Return the list at an offset if all its rows have the same number of plain cells, and otherwise None."""
+    rest = sql[start:]
+    has_quotes = "''" in rest
+    pieces = _STRING.split(rest) if has_quotes else rest.split("'")
+    skeleton, strings = STRING.join(pieces[::2]), pieces[1::2]
+    first = _FIRST_ROW.match(skeleton)
+    width = 1 if first is None else first[0].count(",") + 1
+    row = _CELL if first is None else rf"{_BLANK}\({_CELL}(?>,{_CELL}){{{width - 1}}}\){_BLANK}"
+    ending = r"(?=\))" if keyword == "IN" else r"(?=[);]|\Z|on\s|returning\s)"
+    whole = re.compile(rf"({row})(?>,{row})++{ending}", re.IGNORECASE).match(skeleton)
+    if whole is None or (first is None and keyword == "VALUES"):
+        return None
+
+    def offset(end: int) -> int:
+        count = skeleton.count(STRING, 0, end)
+        return start + end + count + sum(map(len, strings[:count]))
+
+    first_end, end, text = offset(whole.end(1)), offset(whole.end()), whole[0]
+    strings = strings[: text.count(STRING)]
+    if len(pieces) < 2 * len(strings) + 1 or any(
+        STRING in piece for piece in pieces[: 2 * len(strings) + 1 : 2]
+    ):
+        return None  # A string is not closed.
+    cells = list(map(str.strip, re.sub(r"(?i)now\(\)", NOW, text).translate(_PARENTHESES).split(",")))
+    unescaped = [string.replace("''", "'") for string in strings] if has_quotes else strings
+    return ValueList(keyword, start, first_end, end, [cells[at::width] for at in range(width)], unescaped)

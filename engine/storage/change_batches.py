@@ -1,0 +1,234 @@
+"""A change batch is the net effect of writes to one table: deleted keys and whole new rows, as Arrow.
+
+An update is both. In the WAL a batch is ordinary SQL, which every release can replay one statement at a time:
+
+    DELETE FROM "main"."t" /*batch 0*/ AS target USING __duckraft_source AS "duckraft keys" WHERE …
+    INSERT INTO "main"."t" /*batch 0*/ ("k", "v") SELECT * FROM __duckraft_source
+
+The comment has the positions of the key among the columns of the rows. It guarantees that an inserted key is free
+after the deletes, and that DuckDB accepts the rows, so that replay can merge many batches into one.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
+from dataclasses import replace
+from itertools import count, groupby, islice
+from typing import TYPE_CHECKING, Any
+
+from ..lazy import dataclass, regex
+from ..types import quote_identifier
+from .key_values import Key, batch_of, plain_keys
+from .rows import ROWS_NAME
+
+if TYPE_CHECKING:
+    import numpy as np
+    import pyarrow as pa
+    from numpy.typing import NDArray
+
+DELETED = -1
+"""This is the location of a key that has no row."""
+
+_QUOTED = r'"(?>[^"]|"")*+"'
+_HEAD = regex(rf"(INSERT INTO|DELETE FROM) ({_QUOTED}\.{_QUOTED}) /\*batch((?: \d+)*)\*/")
+_KEYS = '"duckraft keys"'
+_ROW_BITS = 32
+_KEY_BYTES = 160
+"""This is the memory that a key takes in the index: its tuple, its values and a dictionary entry."""
+_CHUNK_BYTES = 2048
+_FEW_ROWS = 8
+"""Up to this many rows of a chunk are sliced out of it, which is faster than one call of `take`."""
+
+_chunk_numbers = count()
+
+
+@dataclass(frozen=True, slots=True)
+class Chunk:
+    """A `Chunk` is a statement with the rows that it reads. `key` has the positions of their key columns."""
+
+    sql: str
+    rows: pa.RecordBatch
+    key: tuple[int, ...]
+
+
+def insert_sql(table: str, columns: Sequence[str], key: Sequence[int], order_by: str = "") -> str:
+    """Return the statement that inserts a chunk. `table` is quoted, and includes the schema."""
+    listed = ", ".join(map(quote_identifier, columns))
+    return f"INSERT INTO {table} {_marker(key)} ({listed}) SELECT * FROM {ROWS_NAME} {order_by}".rstrip()
+
+
+def delete_sql(table: str, key: Mapping[str, str]) -> str:
+    """Return the statement that deletes the keys in a chunk, given the name and type of each key column."""
+    matched = " AND ".join(
+        f"target.{name} = {f'CAST({_KEYS}.{name} AS {kind})' if kind.startswith('ENUM') else f'{_KEYS}.{name}'}"
+        for name, kind in zip(map(quote_identifier, key), key.values(), strict=True)
+    )
+    return f"DELETE FROM {table} {_marker(range(len(key)))} AS target USING {ROWS_NAME} AS {_KEYS} WHERE {matched}"
+
+
+def _marker(key: Sequence[int]) -> str:
+    """Return the comment that marks a statement of a batch."""
+    return f"/*batch{''.join(f' {at}' for at in key)}*/"
+
+
+def marked_table(sql: str) -> str | None:
+    """Return the quoted target of a logged statement if it has the marker of a batch, and otherwise None."""
+    head = _HEAD.match(sql)
+    return None if head is None else head[2]
+
+
+def strip_batch_marker(sql: str) -> str:
+    """Return a user's SQL with any imitation of the marker blanked, so that replay cannot merge it."""
+    head = _HEAD.match(sql)
+    return sql if head is None else sql[: head.end(2)].ljust(head.end()) + sql[head.end() :]
+
+
+class ChangeBatch:
+    """A `ChangeBatch` is not thread-safe, but its chunks are immutable and may be shared.
+
+    `locations` maps each written key to `DELETED`, or to the number of a chunk and of its latest row there. Without a
+    key, a table takes only inserts. `size_bytes` estimates the memory, including rows that were overwritten.
+    """
+
+    __slots__ = ("_by_columns", "_by_part", "_deletes", "_inserts", "_rows", "locations", "size_bytes")
+
+    def __init__(self) -> None:
+        self.locations: dict[Key, int] = {}
+        self.size_bytes = 0
+        self._deletes: list[Chunk] = []
+        self._inserts: dict[int, Chunk] = {}
+        self._rows = 0
+        self._by_columns: dict[tuple[int, ...], tuple[dict[Key, Key], int]] = {}
+        self._by_part: dict[int, tuple[dict[Any, list[Key]], int]] = {}
+        """These indexes are built on demand. Each has the number of chunks or keys that it covers."""
+
+    @classmethod
+    def logged(cls, sql: str, batches: Iterator[pa.RecordBatch]) -> ChangeBatch:
+        """Return the batch of a logged statement that has the marker."""
+        _, verb, _, positions, _ = _HEAD.split(sql, maxsplit=1)
+        batch, key = cls(), tuple(map(int, positions.split()))
+        for rows in batches:
+            (batch.insert if verb == "INSERT INTO" else batch.delete)(
+                Chunk(sql, rows, key), plain_keys(rows, key)
+            )
+        return batch
+
+    @property
+    def has_deletes(self) -> bool:
+        """Return whether applying the batch has to find stored rows."""
+        return bool(self._deletes)
+
+    def delete(self, chunk: Chunk, keys: Sequence[Key]) -> None:
+        """Record the deletion of a chunk's keys. A key may have no row."""
+        self._deletes.append(chunk)
+        self.locations.update(dict.fromkeys(keys, DELETED))
+        self.size_bytes += _size_of(chunk, keys)
+
+    def insert(self, chunk: Chunk, keys: Sequence[Key]) -> None:
+        """Record the insertion of a chunk's rows, whose keys must be free."""
+        number = next(_chunk_numbers)
+        self._inserts[number] = chunk
+        self._rows += chunk.rows.num_rows
+        self.locations.update(zip(keys, count(number << _ROW_BITS)))
+        self.size_bytes += _size_of(chunk, keys)
+
+    def discard(self, key: Key) -> None:
+        """Drop the row of a key that something else deletes from the stored rows."""
+        if key in self.locations:
+            self.locations[key] = DELETED
+
+    def extend(self, later: ChangeBatch) -> None:
+        """Merge a later batch into this one, and leave it unchanged."""
+        self._deletes += later._deletes
+        self._inserts.update(later._inserts)
+        self._rows += later._rows
+        self.locations.update(later.locations)
+        self.size_bytes += later.size_bytes
+
+    def row_at(self, location: int) -> pa.RecordBatch:
+        """Return the row at a location."""
+        number, row = divmod(location, 1 << _ROW_BITS)
+        return self._inserts[number].rows.slice(row, 1)
+
+    def rows_at(self, locations: Collection[int]) -> list[pa.RecordBatch]:
+        """Return the rows at these locations, in any order."""
+        return [chunk.rows for chunk in self._chunks_at(locations)]
+
+    def owners(self, columns: tuple[int, ...], values: Collection[Key]) -> set[Key]:
+        """Return the keys of the rows that have or had one of these values in some other columns."""
+        index, indexed = self._by_columns.get(columns) or ({}, 0)
+        for chunk in islice(self._inserts.values(), indexed, None):
+            index.update(zip(plain_keys(chunk.rows, columns), plain_keys(chunk.rows, chunk.key), strict=True))
+        self._by_columns[columns] = index, len(self._inserts)
+        return {index[value] for value in index.keys() & values}
+
+    def keys_with(self, allowed: Mapping[int, Set[Any]]) -> list[Key]:
+        """Return the written keys that have one of the allowed plain values at each of one or more positions."""
+        first = min(allowed)
+        index, indexed = self._by_part.get(first) or (defaultdict(list), 0)
+        for key in islice(reversed(self.locations), len(self.locations) - indexed):  # No key is ever removed.
+            index[key[first]].append(key)
+        self._by_part[first] = index, len(self.locations)
+        found = (key for value in allowed[first] for key in index.get(value, ()))
+        return [key for key in found if all(key[at] in values for at, values in allowed.items())]
+
+    def where(self, allowed: Mapping[int, Set[Any]]) -> ChangeBatch:
+        """Return a copy with only the keys that `keys_with` selects, or with all if nothing is restricted."""
+        part = ChangeBatch()
+        if not allowed:
+            part.extend(self)
+            return part
+        keys = self.keys_with(allowed)
+        if keys and self._deletes:
+            like = self._deletes[0]
+            part.delete(replace(like, rows=batch_of(keys, like.rows.schema)), keys)
+        for chunk in self._chunks_at([at for key in keys if (at := self.locations[key]) != DELETED]):
+            part.insert(chunk, plain_keys(chunk.rows, chunk.key))
+        return part
+
+    def deletes(self) -> Iterator[tuple[str, pa.RecordBatch]]:
+        """Yield as few statements as possible that delete the old rows, each with the keys that it reads."""
+        return _merged(self._deletes)
+
+    def inserts(self) -> Iterator[tuple[str, pa.RecordBatch]]:
+        """Yield as few statements as possible that insert the latest rows, each with the rows that it reads."""
+        live = [location for location in self.locations.values() if location != DELETED]
+        if self.locations and len(live) != self._rows:
+            return _merged(self._chunks_at(live))
+        return _merged(self._inserts.values())
+
+    def _chunks_at(self, locations: Collection[int]) -> Iterator[Chunk]:
+        """Yield the parts of the chunks that have the rows at these locations, oldest first."""
+        for number, group in groupby(sorted(locations), key=lambda location: location >> _ROW_BITS):
+            chunk, positions = self._inserts[number], [at & (1 << _ROW_BITS) - 1 for at in group]
+            if len(positions) == chunk.rows.num_rows:
+                yield chunk
+            elif len(positions) <= _FEW_ROWS:
+                yield from (Chunk(chunk.sql, chunk.rows.slice(at, 1), chunk.key) for at in positions)
+            else:
+                yield Chunk(chunk.sql, take(chunk.rows, positions), chunk.key)
+
+
+def take(rows: pa.RecordBatch, positions: Sequence[int] | NDArray[np.intp]) -> pa.RecordBatch:
+    """Return the rows at these positions, in buffers of their own."""
+    import numpy as np
+    import pyarrow as pa
+
+    # `pa.array` would import pandas.
+    indexes = pa.py_buffer(np.ascontiguousarray(positions, np.int64))
+    return rows.take(pa.Array.from_buffers(pa.int64(), len(positions), [None, indexes]))
+
+
+def _merged(chunks: Iterable[Chunk]) -> Iterator[tuple[str, pa.RecordBatch]]:
+    """Join the rows of consecutive chunks that have the same statement and schema."""
+    import pyarrow as pa
+
+    for (sql, _), group in groupby(chunks, key=lambda chunk: (chunk.sql, chunk.rows.schema)):
+        parts = [chunk.rows for chunk in group]
+        yield sql, parts[0] if len(parts) == 1 else pa.concat_batches(parts)
+
+
+def _size_of(chunk: Chunk, keys: Sequence[Key]) -> int:
+    """Estimate the memory of a chunk and of its keys in bytes."""
+    return _CHUNK_BYTES + int(chunk.rows.get_total_buffer_size()) + _KEY_BYTES * len(keys)

@@ -1,0 +1,93 @@
+"""A key has one Python form, whether it comes from Arrow, from a point statement or from the WAL.
+
+Two keys are equal in this *plain* form exactly if DuckDB stores the same values for them. It is Arrow's storage, so
+that no conversion can fail or be slow: a UUID is its bytes, and a date or time an integer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
+from typing import TYPE_CHECKING, Any
+from uuid import UUID
+
+from ..lazy import regex
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+Key = tuple[Any, ...]
+
+_KEY_TYPE = regex(
+    r"(?s)U?(?:TINY|SMALL|BIG|HUGE)INT|U?INTEGER|DECIMAL\(\d+,\d+\)|BOOLEAN|VARCHAR|BLOB|UUID|DATE|TIME"
+    r"|TIMESTAMP(?:_S|_MS|_NS)?|TIMESTAMP WITH TIME ZONE|ENUM\(.*\)"
+)
+_CONVERTED = ("DECIMAL", "UUID", "DATE", "TIMESTAMP")
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_MICROSECOND = timedelta(microseconds=1)
+
+
+def has_plain_form(kind: str) -> bool:
+    """Return whether values of a DuckDB type can be parts of a plain key."""
+    return _KEY_TYPE.fullmatch(kind) is not None
+
+
+def is_already_plain(kinds: Sequence[str]) -> bool:
+    """Return whether the Python values of these DuckDB types are their plain form."""
+    return not any(kind.startswith(_CONVERTED) for kind in kinds)
+
+
+def plain_value(value: Any, kind: str) -> Any:
+    """Return the plain form of a Python value of a DuckDB type. The WAL has decimals as strings."""
+    if type(value) is int or value is None:
+        return value
+    if isinstance(value, UUID):
+        return value.bytes
+    if isinstance(value, datetime):
+        return ((value if value.tzinfo else value.replace(tzinfo=UTC)) - _EPOCH) // _MICROSECOND
+    if isinstance(value, date):
+        return value.toordinal() - _EPOCH.toordinal()
+    return Decimal(value) if kind.startswith("DECIMAL") else value
+
+
+def plain_keys(rows: pa.RecordBatch, positions: Sequence[int]) -> list[Key]:
+    """Return the plain key of each row, which consists of the columns at these positions."""
+    return list(zip(*(_plain_column(rows.column(at)) for at in positions), strict=True))
+
+
+def batch_of(rows: Sequence[Sequence[Any]], schema: pa.Schema) -> pa.RecordBatch:
+    """Return one or more rows of plain values as Arrow."""
+    import pyarrow as pa
+
+    def array(values: Sequence[Any], kind: pa.DataType) -> pa.Array:
+        stored = _storage(kind)
+        if stored == pa.int8():  # DuckDB exports a BOOLEAN as a byte.
+            values = [None if value is None else int(value) for value in values]
+        return pa.array(values, kind) if stored == kind else pa.array(values, stored).view(kind)
+
+    return pa.RecordBatch.from_arrays(list(map(array, zip(*rows, strict=True), schema.types)), schema=schema)
+
+
+def _plain_column(column: pa.Array) -> list[Any]:
+    """Return the plain values of an Arrow column."""
+    import numpy as np
+    import pyarrow as pa
+
+    stored = _storage(column.type)
+    if pa.types.is_integer(stored) and len(column) and not column.null_count:
+        code = f"{'i' if pa.types.is_signed_integer(stored) else 'u'}{stored.byte_width}"
+        numbers = np.frombuffer(column.buffers()[1], code, len(column), stored.byte_width * column.offset)
+        return list(numbers.tolist())  # Arrow's own `to_numpy` imports pandas.
+    return list((column if stored == column.type else column.view(stored)).to_pylist())
+
+
+def _storage(arrow_type: pa.DataType) -> pa.DataType:
+    """Return the Arrow type in which the values of a type are stored."""
+    import pyarrow as pa
+
+    if isinstance(arrow_type, pa.BaseExtensionType):
+        return arrow_type.storage_type
+    if pa.types.is_temporal(arrow_type):
+        return pa.int32() if arrow_type.byte_width == pa.int32().byte_width else pa.int64()
+    return arrow_type
