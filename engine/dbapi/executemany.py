@@ -12,10 +12,12 @@ from __future__ import annotations
 import datetime
 import decimal
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from functools import partial
+from typing import TYPE_CHECKING, Any, cast
 
 from ..errors import DataError, ProgrammingError
 from ..executor.dml.insert_batches import from_arrow, has_statement_trigger, multirow_inserts
+from ..executor.dml.repeated_writes import MAX_SETS, MIN_SETS, run_repeated
 from ..lazy import dataclass
 from ..parser.dialect import Dialect
 from ..parser.edits import without_comments
@@ -58,15 +60,39 @@ def run_many(session: Any, sql: str, sets: Sequence[Parameters], *, is_atomic: b
     if is_atomic or (
         len(statements) == 1 and "RETURNING" not in sql.upper()
     ):  # Rows from RETURNING would be rejected only after the commit.
-        return sum(_affected_rows(_run(session, one)) for one in statements)
+        return _run_all(session, statements)
     session.execute("BEGIN")
     try:
-        count = sum(_affected_rows(_run(session, one)) for one in statements)
+        count = _run_all(session, statements)
     except BaseException:
         if session.in_transaction:
             session.execute("ROLLBACK")
         raise
     session.execute("COMMIT")
+    return count
+
+
+def _run_all(session: Any, statements: Sequence[_Statement]) -> int:
+    """Run statements in order, and return the number of changed rows. Repetitions of one become change batches."""
+    count, done, singles = 0, 0, 0
+    may_batch = (
+        isinstance(session, Session)
+        and session.dialect is Dialect.DUCKDB
+        and all(
+            one.sql is statements[0].sql and isinstance(one.parameters, (list, tuple)) for one in statements
+        )
+    )
+    while done < len(statements):
+        counts: list[int] = []
+        if may_batch and not singles:
+            sets = [cast("Sequence[Any]", one.parameters) for one in statements[done : done + MAX_SETS]]
+            session.set_aside()
+            counts = run_repeated(
+                session.context, statements[0].sql, sets, partial(session.execute, written=statements[0].sql)
+            )
+            singles = len(sets) if not counts else MIN_SETS if len(counts) < MIN_SETS else 0
+        counts = counts or [_affected_rows(_run(session, statements[done]))]
+        count, done, singles = count + sum(counts), done + len(counts), max(singles - len(counts), 0)
     return count
 
 

@@ -75,7 +75,8 @@ def execute(context: Context, statement: Statement, parameters: Parameters) -> R
         if known is not None:
             return known
     else:
-        listed_rows.decline_if_optional(context)
+        if (declined := listed_rows.unless_optional(context)) is not None:
+            return declined
         _spill(context)
         if (qualified := temporary.qualify_temporaries(context, statement)) is not None:
             statement, is_shadowed = qualified, False
@@ -117,7 +118,7 @@ def _fast_path(context: Context, statement: Statement, parameters: Parameters) -
     sql, connections = without_terminator(statement.written), context.connections
     if not context.gateway.placed.tables or statement.verb in _NEVER_FAST:
         _spill(context)
-        return None
+        return listed_rows.unless_optional(context)
     from ..executor.dml import batch_routing, small_writes  # Imported lazily: they need sqlglot.
     from ..executor.dml.point import execution as point
 
@@ -133,9 +134,8 @@ def _fast_path(context: Context, statement: Statement, parameters: Parameters) -
             )
     if result is None:
         result = batch_routing.try_batch(context, statement, parameters, partial(execute, context))
-    if result is not None:
+    if (result := result or listed_rows.unless_optional(context)) is not None:
         return result
-    listed_rows.decline_if_optional(context)
     if connections.row_guards:
         _spill(context)
         return None

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from functools import lru_cache
 from typing import Literal
 
 from ..lazy import dataclass, regex
@@ -23,6 +24,7 @@ _BLANK = r"[ \t\r\n]*+"
 _WRITE = regex(rf"(?i){_BLANK}(?:insert|update|delete|merge)\b")
 _START = regex(rf"(?i)\bvalues{_BLANK}(?=\()|\bin{_BLANK}\({_BLANK}")
 _MAX_HEAD_CHARS = 65_536
+_CACHED_LISTS, _MAX_CACHED_CHARS = 16, 1 << 18
 _STRING = regex(r"'([^']*+(?>''[^']*+)*+)'")
 _CAST = r"(?>::[a-z]\w*+(?: [a-z]++)*+)?+"
 _CELL = rf"{_BLANK}(?:'|-?[0-9]++(?>\.[0-9]++)?+(?>e[-+]?[0-9]++)?+|\$[0-9]++|\?|null|true|false|{NOW}|now\(\)){_CAST}{_BLANK}"
@@ -32,7 +34,7 @@ _PARENTHESES = str.maketrans("", "", "()")
 
 @dataclass(frozen=True, slots=True)
 class ValueList:
-    """A `ValueList` lies between the offsets `start` and `end` of a statement, and its first row ends at `first_end`.
+    """A `ValueList` lies between the offsets `start` and `end` of a statement, and its second row ends at `sample_end`.
 
     `cells` has the values by column as written, with any cast. Each `STRING` among them stands for one of `strings`,
     which are unescaped and in the order of the text.
@@ -40,7 +42,7 @@ class ValueList:
 
     keyword: Literal["VALUES", "IN"]
     start: int
-    first_end: int
+    sample_end: int
     end: int
     cells: Sequence[Sequence[str]]
     strings: Sequence[str]
@@ -62,6 +64,11 @@ def find_value_list(sql: str) -> ValueList | None:
     """Return the first list of an INSERT, UPDATE, DELETE or MERGE that takes up most of its text, or else None."""
     if len(sql) < MIN_LIST_CHARS or not _WRITE.match(sql) or "\0" in sql:
         return None
+    return (_cached_list if len(sql) <= _MAX_CACHED_CHARS else _first_list)(sql)
+
+
+def _first_list(sql: str) -> ValueList | None:
+    """Return the first long list of a write."""
     for found in _START.finditer(sql, 0, _MAX_HEAD_CHARS):
         listed = _list_at(sql, found.end(), "IN" if found[0][0] in "iI" else "VALUES")
         if listed is not None and 2 * (listed.end - listed.start) >= MIN_LIST_CHARS:
@@ -70,6 +77,10 @@ def find_value_list(sql: str) -> ValueList | None:
         if found.start() > MIN_LIST_CHARS:
             break
     return None
+
+
+_cached_list = lru_cache(_CACHED_LISTS)(_first_list)
+"""A server looks for the list when it splits a message, when it translates the statement, and when it runs that."""
 
 
 def _list_at(sql: str, start: int, keyword: Literal["VALUES", "IN"]) -> ValueList | None:
@@ -82,7 +93,7 @@ def _list_at(sql: str, start: int, keyword: Literal["VALUES", "IN"]) -> ValueLis
     width = 1 if first is None else first[0].count(",") + 1
     row = _CELL if first is None else rf"{_BLANK}\({_CELL}(?>,{_CELL}){{{width - 1}}}\){_BLANK}"
     ending = r"(?=\))" if keyword == "IN" else r"(?=[);]|\Z|on\s|returning\s)"
-    whole = re.compile(rf"({row})(?>,{row})++{ending}", re.IGNORECASE).match(skeleton)
+    whole = re.compile(rf"({row},{row})(?>,{row})*+{ending}", re.IGNORECASE).match(skeleton)
     if whole is None or (first is None and keyword == "VALUES"):
         return None
 
@@ -90,7 +101,7 @@ def _list_at(sql: str, start: int, keyword: Literal["VALUES", "IN"]) -> ValueLis
         count = skeleton.count(STRING, 0, end)
         return start + end + count + sum(map(len, strings[:count]))
 
-    first_end, end, text = offset(whole.end(1)), offset(whole.end()), whole[0]
+    sample_end, end, text = offset(whole.end(1)), offset(whole.end()), whole[0]
     strings = strings[: text.count(STRING)]
     if len(pieces) < 2 * len(strings) + 1 or any(
         STRING in piece for piece in pieces[: 2 * len(strings) + 1 : 2]
@@ -98,4 +109,4 @@ def _list_at(sql: str, start: int, keyword: Literal["VALUES", "IN"]) -> ValueLis
         return None  # A string is not closed.
     cells = list(map(str.strip, re.sub(r"(?i)now\(\)", NOW, text).translate(_PARENTHESES).split(",")))
     unescaped = [string.replace("''", "'") for string in strings] if has_quotes else strings
-    return ValueList(keyword, start, first_end, end, [cells[at::width] for at in range(width)], unescaped)
+    return ValueList(keyword, start, sample_end, end, [cells[at::width] for at in range(width)], unescaped)

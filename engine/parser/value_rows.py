@@ -36,7 +36,6 @@ def _insert_pattern(value: str, resolution: str = "") -> re.Pattern[str]:
     )
 
 
-_LITERAL_INSERT = _insert_pattern(rf"(?:{_TEXT}|-?[0-9]++(?>\.[0-9]++)?+|{_WORD})")
 _CONSTANT_INSERT = _insert_pattern(
     rf"(?:{_TEXT}|[-+]?[\d.]++(?>[eE][-+]?\d++)?+|{_WORD}|(?i:default)|\$\d++|\?)",
     "(?: OR (?:REPLACE|IGNORE))?",
@@ -55,19 +54,6 @@ def insert_head(text: str) -> tuple[str, InsertParts] | None:
     if parts is None or parts.verb != "INSERT INTO" or parts.query != f"{found[0]}(NULL)":
         return None
     return None if parts.alias or parts.by_name or parts.tail else (head, parts)
-
-
-def with_first_row(text: str) -> str | None:
-    """Reduce a long INSERT of plain literals to its first row, or return None for any other text.
-
-    The result suffices for any analysis that ignores values. Strings that could be arrays or bytes are not plain.
-    """
-    if len(text) < LONG_INSERT_LENGTH or "\\" in text or "{" in text:
-        return None
-    found = _LITERAL_INSERT.match(text)
-    if found is None or text[found.end() :].strip(" \t\r\n") not in ("", ";"):
-        return None
-    return found[1] + found[2]
 
 
 def without_rows(text: str) -> str:

@@ -10,11 +10,14 @@ import re
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
+from functools import partial
+from itertools import takewhile
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from ..admin import console
 from ..commands.describe import Described, parameter_count
-from ..errors import Error, NotSupportedError
+from ..errors import DataError, Error, NotSupportedError
+from ..executor.dml.repeated_writes import run_repeated
 from ..executor.layout_changes import ROW_STATEMENTS, OutdatedTranslationError
 from ..executor.translations import Translated, has_same_definitions, in_dialect
 from ..gateway.results.result import Result
@@ -25,13 +28,12 @@ from ..parser.dialect import Dialect
 from ..parser.explain import parse_explain
 from ..parser.literals import selects_literals
 from ..parser.target import name_of_target
-from ..parser.value_rows import LONG_INSERT_LENGTH, with_first_row
+from ..parser.value_rows import LONG_INSERT_LENGTH
 from ..types import Column
 from .client import PostgresClient
 from .column_bounds import translate_guard_error
 from .ddl.recognition import without_noise_words
 from .dialect.additions import depends_on_values, translated, uses_pg_catalog
-from .dialect.additions.literals import has_plain_rows
 from .dialect.additions.parameters import complex_parameter_types
 from .long_inserts import find_long_insert
 from .pg_catalog.population import refresh
@@ -45,6 +47,7 @@ from .pg_catalog.types import (
     pg_type,
     with_catalog_types,
 )
+from .plain_lists import find_plain_list
 from .statement import Statement
 from .value_checks import ValueCheckCache, ValueChecks, fit_numeric_casts
 
@@ -68,8 +71,6 @@ NON_TRANSACTIONAL_KINDS = frozenset({StatementKind.FILES, StatementKind.ATTACHME
 _MAY_WRITE = re.compile(
     r"(?is)\s*(?:/\*.*?\*/\s*)?(?:insert|update|merge|execute|copy|with\b.*\b(?:insert|update))\b"
 )
-_LONG_NUMBER = re.compile(r"[0-9]\.[0-9]{14}")
-"""A number this long makes the engine leave a list of literals to DuckDB's parser."""
 _NAMES_ROLE = re.compile(r"(?i)current_(?:user|role)|_privilege")
 _TEXTS = frozenset({TEXT, VARCHAR, BPCHAR})
 
@@ -108,9 +109,13 @@ class Prepared:
     """The statement was translated for this catalog. None means that it depends on no catalog."""
     session_state: tuple[object, ...] = ()
     """The translation also depends on this session state."""
+    has_positions: bool = True
+    """This is false if `translation` and `written` are those of a shorter statement."""
 
     def client_error(self, error: Error) -> Error:
         """Return an error with its position mapped to the client's SQL, and a failed value check reworded."""
+        if not self.has_positions:
+            error.position = None
         if self.translation is not None:
             self.translation.relocate(error)
         if self.resolution is not None:
@@ -260,17 +265,16 @@ class Preparer(Generic[_P]):
         self, sql: str, declared: Sequence[int], values: Sequence[Any] = (), *, guards_all: bool = False
     ) -> _P:
         """Prepare SQL whose names are resolved: find its emulation, or translate it and add value checks and types."""
-        short = with_first_row(sql)
-        if len(sql) >= LONG_INSERT_LENGTH and (short is None or _LONG_NUMBER.search(sql)):
-            listed = find_long_insert(self._state, sql, declared, self.in_duckdb)
-            if listed is not None:
-                return self._make(sql, sql, listed.kind, listed.types, listed)
-        if short is not None and has_plain_rows(self._state.session.context, sql):
-            # Prepare only the first row, and check the whole text just for what further literals can affect.
-            one = self._prepare(short, declared)
-            is_as_written = one.text is short and not (one.own or one.described or one.translation)
-            if is_as_written and self._value_checks.written(self._state, sql, one.kind) is None:
-                return replace(one, sql=sql, text=sql)
+        context = self._state.session.context
+        if (plain := find_plain_list(context, sql, rounds=self._state.rounds_numeric)) is not None:
+            one = self._prepare(plain.short, declared, values, guards_all=guards_all)
+            if not (one.own or one.is_catalog) and (text := plain.restored(one.text)) is not None:
+                described = one.described and replace(one.described, sql=text)
+                return replace(one, sql=sql, text=text, described=described, has_positions=text == sql)
+        if len(sql) >= LONG_INSERT_LENGTH and (
+            listed := find_long_insert(self._state, sql, declared, self.in_duckdb)
+        ):
+            return self._make(sql, sql, listed.kind, listed.types, listed)
         sql = without_noise_words(sql)
         emulation = self._find(sql)
         if emulation is not None:
@@ -318,6 +322,25 @@ class Preparer(Generic[_P]):
         while True:
             with suppress(OutdatedTranslationError):
                 return self._attempt(self._prepare_for_values(prepared, values), values)
+
+    def run_repeated(self, prepared: _P, sets: Sequence[Sequence[Any]]) -> list[int]:
+        """Run a write for the first of these sets of parameters at once, and return the row count of each.
+
+        The result is empty if they must run one by one. Raises errors.Error.
+        """
+        context = self._state.session.context
+        if not (prepared.is_value_independent and prepared.is_current(self._state) and prepared.catalog):
+            return []
+        if prepared.written is not None:
+            sets = list(takewhile(partial(_fits, prepared.written), sets))
+
+        def run(text: str) -> Result:
+            return self._attempt(replace(prepared, text=text, has_positions=False), None)
+
+        try:
+            return run_repeated(context, prepared.text, sets, run)
+        except OutdatedTranslationError:
+            return []
 
     def _attempt(self, prepared: _P, values: list[Any] | None) -> Result:
         """Run a prepared statement once, and map any error back to the client's SQL."""
@@ -424,6 +447,14 @@ class Preparer(Generic[_P]):
         declared = [duckdb_type(oid) for oid in prepared.types]
         prepared.described = self._state.session.describe(prepared.text, declared)
         prepared.text = prepared.described.sql
+
+
+def _fits(checks: ValueChecks, values: Sequence[Any]) -> bool:
+    """Return whether parameter values fit the limits of their columns unchanged."""
+    try:
+        return checks.fits(values)
+    except DataError:
+        return False
 
 
 def _session_state(state: PostgresClient, sql: str) -> tuple[object, ...]:

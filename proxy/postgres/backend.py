@@ -21,7 +21,7 @@ from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.parser.classify import StatementKind
 from duckraft.engine.parser.literals import selects_literals
 from duckraft.engine.parser.split import split_script
-from duckraft.engine.parser.value_rows import with_first_row
+from duckraft.engine.parser.value_lists import find_value_list
 from duckraft.engine.postgres.preparation import (
     DDL_KINDS,
     NON_TRANSACTIONAL_KINDS,
@@ -40,7 +40,7 @@ from . import cached_series, messages, writer
 from .link import Link
 from .portal import Portal
 from .prepared_statements import Prepared, decode_parameters, record_execution
-from .repeated_inserts import ANSWERS, TAG, batch_pipelined_inserts
+from .repeated_writes import ANSWERS, batch_pipelined_writes
 from .row_stream import RowStream
 from .shapes import shape_of, shape_of_text
 from .state import ClientState
@@ -267,11 +267,7 @@ class Backend:
             return
         if portal.result is None:
             self._manage_implicit_transaction(prepared, alone=self._is_alone())
-            if (
-                prepared.kind is StatementKind.INSERT
-                and not message.portal
-                and self._try_batch_insert(portal)
-            ):
+            if not message.portal and self._try_batch(portal):
                 return
             portal.result = self._start(prepared, portal.values)
         result = portal.result
@@ -294,19 +290,17 @@ class Backend:
         self._send_complete(tag(result, count))
         self._finish_statement()
 
-    def _try_batch_insert(self, portal: Portal) -> bool:
-        """Try to batch an INSERT with its pipelined repetitions and answer them all. Return whether it did."""
+    def _try_batch(self, portal: Portal) -> bool:
+        """Try to batch a write with its pipelined repetitions and answer them all. Return whether it did."""
         link, values = self._link, portal.values or ()
-        count = batch_pipelined_inserts(
-            self._state, portal.prepared, values, link.peek, self._preparer.in_duckdb
-        )
-        if count:
-            portal.over = True
+        count, tags = batch_pipelined_writes(self._state, self._preparer, portal.prepared, values, link.peek)
+        if tags:
+            portal.over, rest = True, iter(tags[1:])
             kinds = [type(link.receive()) for _ in range(count)]
-            self._counts.statements += 1 + kinds.count(messages.Execute)
-            self._send_complete(TAG)
-            link.send(b"".join(ANSWERS[kind] for kind in kinds))
-        return count > 0
+            self._counts.statements += len(tags)
+            self._send_complete(tags[0])
+            link.send(b"".join(ANSWERS.get(kind) or writer.command_complete(next(rest)) for kind in kinds))
+        return bool(tags)
 
     def _close(self, message: messages.Close) -> None:
         """Handle Close: drop the named statement, portal or cursor if it exists, and send CloseComplete."""
@@ -557,6 +551,8 @@ _HANDLERS: dict[type, Callable[[Backend, Any], None]] = {
 
 def _statements(sql: str) -> list[str]:
     """Split a Query into the texts of its statements."""
-    if with_first_row(sql) is not None:
-        return [sql.strip(" \t\r\n;")]
+    if (listed := find_value_list(sql)) is not None:
+        head, tail = sql[: listed.sample_end], sql[listed.end :].rstrip(" \t\r\n;")
+        if ";" not in sql[: listed.start] + tail and _statements(head + tail) == [(head + tail).strip()]:
+            return [sql.strip(" \t\r\n;")]
     return [one.text for one in split_script(sql).all_statements()]

@@ -62,7 +62,9 @@ class Prepared(preparation.Prepared):
     cached: CachedPlan | None = None
     """This is the session's cached plan as of the last execution."""
     may_repeat: bool = True
-    """This becomes False once it is known that executions cannot be batched (`repeated_inserts.py`)."""
+    """This becomes False once it is known that executions cannot be batched as VALUES (`repeated_writes.py`)."""
+    single_executions: int = 0
+    """So many executions run one by one before the next attempt at a change batch."""
     targets: dict[str, frozenset[str]] = field(default_factory=dict)
     """This caches the types to which the statement casts its parameters, by their numbers."""
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from datetime import date, datetime
 from decimal import Decimal
 from itertools import count
@@ -17,7 +16,9 @@ from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
 from ...gateway.results.result import Result
+from ...lazy import dataclass
 from ...parser.dml import parse_dml
+from ...parser.fingerprint import number_parameters
 from ...parser.insert import parse_insert
 from ...parser.parameters import parameter_names
 from ...parser.reader import Reader
@@ -26,7 +27,7 @@ from ...parser.value_lists import NOW, STRING, ValueList, find_value_list
 from ...parser.value_rows import LONG_INSERT_LENGTH
 from ...storage import duck
 from ...storage.rows import INPUT_ROWS
-from ...types import INTEGER_TYPES, Parameters, fold, quote_identifier
+from ...types import INTEGER_TYPES, Column, Parameters, fold, quote_identifier
 from ..context import Context
 from .insert_batches import target_of
 from .uploaded_rows import with_uploaded_rows
@@ -57,15 +58,27 @@ _PARAMETER_TYPES: Mapping[type, tuple[str, ...]] = {
 """A parameter of a Python type equals its text cast to one of these types."""
 _INTEGER_DIGITS, _DECIMAL_DIGITS = 10, 38
 
+NO_BATCH = "NO BATCH"
+"""A statement with optional rows returns this tag if it is no change batch. It has then had no effect."""
+
 Run = Callable[[Statement, Parameters], Result]
 
 
-class _NoBatchError(Exception):
-    """The short statement has had no effect, and the original one is to run."""
+class DoubtfulError(Exception):
+    """A value might mean something else as text."""
 
 
-class _DoubtfulError(Exception):
-    """A column of the list might mean something else as text."""
+@dataclass(frozen=True, slots=True)
+class ListedColumn:
+    """A `ListedColumn` has the `texts` to cast to `type`, or None for `now()`.
+
+    `target` is the column that they are written to or compared with, if any.
+    """
+
+    texts: Sequence[str | None] | None
+    type: str
+    target: Column | None
+    has_strings: bool = False
 
 
 def run_listed(context: Context, sql: str, parameters: Parameters, run: Run) -> Result | None:
@@ -82,91 +95,92 @@ def run_listed(context: Context, sql: str, parameters: Parameters, run: Run) -> 
         return None
     if (listed := find_value_list(sql)) is None:
         return None
-    head, tail = sql[: listed.start], sql[listed.end :]
-    is_optional = len(sql) < LONG_INSERT_LENGTH or Statement(head).verb != "INSERT"
+    try:
+        columns, rest = listed_columns(context, sql, listed, parameters or ())
+    except DoubtfulError:
+        return None
+    is_optional = len(sql) < LONG_INSERT_LENGTH or listed.keyword != "VALUES" or columns[0].target is None
     if is_optional and context.gateway.catalog.grouped:
         return None
-    try:
-        types, is_insert = _column_types(context, listed, head, tail)
-        texts, selected, rest = _columns(listed, types, list(parameters or ()), f"{head}\n{tail}")
-    except _DoubtfulError:
+    if (rows := as_arrow([column.texts for column in columns if column.texts is not None])) is None:
         return None
-    before = head.rstrip()[: -len("VALUES")] if listed.keyword == "VALUES" else head
-    short = Statement(f"{before}SELECT {selected} FROM {quote_identifier(INPUT_ROWS)} {tail}")
-    if (not is_insert and context.gateway.catalog.grouped) or (rows := _as_arrow(texts)) is None:
-        return None
-    with suppress(_NoBatchError):
-        return with_uploaded_rows(
-            context, rows, lambda: run(short, rest), is_optional=is_optional or not is_insert
-        )
-    return None
+    numbers = count()
+    values = ("now()" if one.texts is None else f"CAST(c{next(numbers)} AS {one.type})" for one in columns)
+    head = sql[: listed.start].rstrip()
+    query = f"SELECT {', '.join(f'{value} AS col{at}' for at, value in enumerate(values))} FROM {quote_identifier(INPUT_ROWS)}"
+    short = Statement(
+        f"{head[: -len('VALUES')] if listed.keyword == 'VALUES' else head}{query} {sql[listed.end :]}"
+    )
+    result = with_uploaded_rows(context, rows, lambda: run(short, rest), is_optional=is_optional)
+    return None if result.tag == NO_BATCH else result
 
 
-def decline_if_optional(context: Context) -> None:
-    """Return to `run_listed` if the running statement is a short form that was meant only to be a change batch."""
-    if (uploaded := context.connections.uploaded_rows) is not None and uploaded.is_optional:
-        raise _NoBatchError
+def unless_optional(context: Context) -> Result | None:
+    """Return the result with the tag `NO_BATCH` if the running statement was meant only to be a change batch."""
+    uploaded = context.connections.uploaded_rows
+    return Result((), NO_BATCH) if uploaded is not None and uploaded.is_optional else None
 
 
-def _column_types(context: Context, listed: ValueList, head: str, tail: str) -> tuple[Sequence[str], bool]:
-    """Return the type that each column of a list must have, or "" for its own, and whether they are inserted as rows."""
+def listed_columns(
+    context: Context, sql: str, listed: ValueList, parameters: Sequence[Any]
+) -> tuple[list[ListedColumn], Parameters]:
+    """Return the columns of a statement's list, and the parameters of its other parts. Raises DoubtfulError."""
+    head, tail = sql[: listed.start], sql[listed.end :]
+    has_parameters = bool(parameters) and any(
+        mark in "".join(cells) for cells in listed.cells for mark in "$?"
+    )
+    if has_parameters and parameter_names(number_parameters(f"{head}\n{tail}")):
+        raise DoubtfulError
+    targets = _targets(context, listed, head, tail)
+    given = _given(listed, parameters) if has_parameters else [None] * len(targets)
+    columns = list(map(_column, listed.cells, listed.strings_by_column(), given, targets))
+    return columns, None if has_parameters else parameters or None
+
+
+def _targets(context: Context, listed: ValueList, head: str, tail: str) -> Sequence[Column | None]:
+    """Return the column that each column of a list is written to or compared with, or None if it is a relation's."""
     width, reader = len(listed.cells), Reader(head)
     if listed.keyword == "VALUES" and reader.symbol(reader.end - 2) == "(":
-        return [""] * width, False
+        return [None] * width
     if listed.keyword == "VALUES":
         parts = parse_insert(f"{head}(NULL) {tail}")
         target = (
             target_of(context, parts) if parts is not None and parts.is_values and not parts.by_name else None
         )
         if target is None or len(target.columns) != width:
-            raise _DoubtfulError
-        return [column.type for column in target.columns], True
+            raise DoubtfulError
+        return target.columns
     change = parse_dml(f"{head}NULL{tail}")
-    table = None if change is None or change.source is not None else context.gateway.find_table(change.target)
+    table = (
+        None if change is None or change.source is not None else context.gateway.find_placed(change.target)
+    )
     # The planner of batches rejects the statement unless these are the columns that IN compares.
     end = reader.end - 2 - (width > 1)
     names = [reader.lexemes[at] for at in range(end) if reader.symbol(at + 1) == "," or at == end - 1][
         -width:
     ]
-    known = {} if table is None else {fold(column.name): column.type for column in table.columns}
-    types = [known.get(fold(name.identifier), "") for name in names]
-    if len(types) != width or not all(types):
-        raise _DoubtfulError
-    return types, False
+    known = {} if table is None else {fold(column.name): column for column in table.columns}
+    found = [known.get(fold(name.identifier)) for name in names]
+    if len(found) != width or None in found:
+        raise DoubtfulError
+    return found
 
 
-def _columns(
-    listed: ValueList, types: Sequence[str], parameters: Sequence[Any], others: str
-) -> tuple[list[Sequence[str | None]], str, Parameters]:
-    """Return a list's texts by column, the select list that converts them, and the parameters of the `others` SQL."""
-    has_parameters = bool(parameters) and any(
-        mark in "".join(cells) for cells in listed.cells for mark in "$?"
-    )
-    if has_parameters and ("?" in others or parameter_names(others)):
-        raise _DoubtfulError
-    given = _given(listed, parameters) if has_parameters else [None] * len(types)
-    columns, selected = list[Sequence[str | None]](), []
-    for at, (cells, strings) in enumerate(zip(listed.cells, listed.strings_by_column(), strict=True)):
-        if len(distinct := set(cells)) == 1 and fold(cells[0]) == NOW:
-            selected.append(f"now() AS col{at}")
-            continue
-        casts = (
-            {fold(cell.partition("::")[2]) for cell in distinct} - {""}
-            if "::" in "".join(distinct)
-            else set()
-        )
-        if casts:
-            kind = _cast_type(casts, types[at], distinct)
-            cells = [cell.partition("::")[0] for cell in cells]
-        else:
-            kind = types[at]
-        if (values := given[at]) is not None and strings is None:
-            texts, kind = _parameter_texts(values, kind)
-        else:
-            texts, kind = _literal_texts(cells, strings, kind)
-        selected.append(f"CAST(c{len(columns)} AS {kind}) AS col{at}")
-        columns.append(texts)
-    return columns, ", ".join(selected), None if has_parameters else parameters or None
+def _column(
+    cells: Sequence[str],
+    strings: Sequence[str | None] | None,
+    values: Sequence[Any] | None,
+    target: Column | None,
+) -> ListedColumn:
+    """Convert one column of a list, given its strings and the values of its parameters."""
+    kind, distinct = "" if target is None else target.type, set(cells)
+    if len(distinct) == 1 and fold(cells[0]) == NOW:
+        return ListedColumn(None, kind, target)
+    if "::" in "".join(distinct):
+        kind = _cast_type({fold(cell.partition("::")[2]) for cell in distinct} - {""}, kind, distinct)
+        cells = [cell.partition("::")[0] for cell in cells]
+    texts, kind = _literal_texts(cells, strings, kind) if values is None else parameter_texts(values, kind)
+    return ListedColumn(texts, kind, target, strings is not None)
 
 
 def _cast_type(casts: set[str], target: str, cells: set[str]) -> str:
@@ -175,7 +189,7 @@ def _cast_type(casts: set[str], target: str, cells: set[str]) -> str:
     is_uniform = all("::" in cell or cell == STRING or fold(cell) == "null" for cell in cells)
     kind = _type_named(name)
     if others or not kind or (kind != target if target else not is_uniform):
-        raise _DoubtfulError
+        raise DoubtfulError
     return kind
 
 
@@ -201,61 +215,52 @@ def _type_named(name: str) -> str:
 
 def _given(listed: ValueList, parameters: Sequence[Any]) -> list[Sequence[Any] | None]:
     """Return for each column the values of its parameters, or None if it has none. All parameters must be used."""
-    marks, width, used = count(), len(listed.cells), set[int]()
+    marks, width = count(), len(listed.cells)
     numbers = [
         next(marks) if cell[0] == "?" else int(cell.partition("::")[0][1:]) - 1 if cell[0] == "$" else None
         for row in zip(*listed.cells, strict=True)
         for cell in row
     ]
     found: list[Sequence[Any] | None] = []
-    if (used := {number for number in numbers if number is not None}) != set(range(len(parameters))):
-        raise _DoubtfulError
+    if {number for number in numbers if number is not None} != set(range(len(parameters))):
+        raise DoubtfulError
     for at, cells in enumerate(listed.cells):
         own = numbers[at::width]
         if any(number is None and fold(cell)[:4] != "null" for number, cell in zip(own, cells, strict=True)):
             found.append(None)  # A parameter among literals is rejected as a literal.
         else:
             found.append([None if number is None else parameters[number] for number in own])
-    return found if used else [None] * width
+    return found
 
 
-def _parameter_texts(values: Sequence[Any], kind: str) -> tuple[Sequence[str | None], str]:
+def parameter_texts(values: Sequence[Any], kind: str) -> tuple[Sequence[str | None], str]:
     """Return parameters as texts, and the type to cast them to: `kind`, or their own for ""."""
     classes = set(map(type, values)) - {type(None)}
     if classes and all(issubclass(one, duck.Value) for one in classes):  # A server binds JSON so.
-        if kind != "JSON" or any(value is not None and str(value.type) != kind for value in values):
-            raise _DoubtfulError
-        values, classes = [value and value.object for value in values], {str}
+        if kind not in ("", "JSON") or any(
+            value is not None and str(value.type) != "JSON" for value in values
+        ):
+            raise DoubtfulError
+        return [None if value is None else value.object for value in values], "JSON"
     if classes <= {str}:
-        if not (classes or kind):
-            raise _DoubtfulError
-        return values, kind or "VARCHAR"
+        return values, kind or ("VARCHAR" if classes else '"NULL"')
     texts = [None if value is None else str(value) for value in values]
-    if not kind:
-        return (
-            (texts, _own_type(set(filter(None, texts))))
-            if classes == {int}
-            else (texts, _parameter_type(values, classes))
-        )
-    is_zoned = (
-        any(getattr(value, "tzinfo", None) is not None for value in values) if datetime in classes else False
+    zones = (
+        {value.tzinfo is not None for value in values if value is not None}
+        if classes == {datetime}
+        else set()
     )
-    if not all(kind.partition("(")[0] in _PARAMETER_TYPES.get(one, ()) for one in classes) or kind.endswith(
-        "]"
-    ):
-        raise _DoubtfulError
-    if is_zoned and kind == "TIMESTAMP":
-        raise _DoubtfulError
-    return texts, kind
-
-
-def _parameter_type(values: Sequence[Any], classes: set[type]) -> str:
-    """Return the type that DuckDB gives parameters of one Python type."""
+    if kind:
+        fits = all(kind.partition("(")[0] in _PARAMETER_TYPES.get(one, ()) for one in classes)
+        if not fits or kind.endswith("]") or (True in zones and kind == "TIMESTAMP"):
+            raise DoubtfulError
+        return texts, kind
+    if classes <= {int, Decimal}:
+        return texts, _own_type({text for text in texts if text is not None})
     one, *others = classes
-    zones = {value.tzinfo is not None for value in values if isinstance(value, datetime)}
-    if others or one not in _PARAMETER_TYPES or one is Decimal or len(zones) > 1:
-        raise _DoubtfulError
-    return _PARAMETER_TYPES[one][True in zones]
+    if others or one not in _PARAMETER_TYPES or len(zones) > 1:
+        raise DoubtfulError
+    return texts, _PARAMETER_TYPES[one][True in zones]
 
 
 def _literal_texts(
@@ -267,10 +272,10 @@ def _literal_texts(
     bare = distinct - nulls - {STRING}
     if not kind:
         if bool(bare) == (strings is not None):
-            raise _DoubtfulError
+            raise DoubtfulError
         kind = _own_type(bare) if bare else "VARCHAR"
     elif bare and not _are_all(_unquoted_pattern(kind), bare):
-        raise _DoubtfulError
+        raise DoubtfulError
     if strings is None:
         return [None if cell in nulls else cell for cell in cells] if nulls else cells, kind
     if not bare:
@@ -293,12 +298,12 @@ def _own_type(bare: set[str]) -> str:
     if _are_all(r"-?[0-9]{1,18}", bare):
         return "INTEGER" if max(map(abs, map(int, bare))) < 1 << 31 else "BIGINT"
     if not _are_all(r"-?[0-9]{1,9}|-?[0-9]++[.][0-9]++", bare):
-        raise _DoubtfulError
+        raise DoubtfulError
     parts = [cell.lstrip("-").partition(".") for cell in bare]
     scale = max(len(fraction) for _, _, fraction in parts)
     width = scale + max(len(whole) if point else _INTEGER_DIGITS for whole, point, _ in parts)
     if width > _DECIMAL_DIGITS:
-        raise _DoubtfulError
+        raise DoubtfulError
     return f"DECIMAL({width},{scale})"
 
 
@@ -307,7 +312,7 @@ def _are_all(pattern: str, cells: set[str]) -> bool:
     return re.fullmatch(rf"(?:(?:{pattern}),)++", ",".join(cells) + ",", re.IGNORECASE) is not None
 
 
-def _as_arrow(columns: Sequence[Sequence[str | None]]) -> pa.RecordBatchReader | None:
+def as_arrow(columns: Sequence[Sequence[str | None]]) -> pa.RecordBatchReader | None:
     """Return texts as the Arrow columns c0, c1, …, or None if there are none, or Arrow rejects them."""
     import pyarrow as pa
 

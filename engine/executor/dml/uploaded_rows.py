@@ -19,11 +19,16 @@ if TYPE_CHECKING:
 
 
 def with_uploaded_rows(
-    context: Context, rows: pa.RecordBatchReader, run: Callable[[], Result], *, is_optional: bool = False
+    context: Context,
+    rows: pa.RecordBatchReader,
+    run: Callable[[], Result],
+    *,
+    is_optional: bool = False,
+    row_counts: list[int] | None = None,
 ) -> Result:
     """Call `run` while `rows` can be read, once, as the table INPUT_ROWS, and return its buffered result.
 
-    `UploadedRows` describes `is_optional`. Raises errors.Error.
+    `UploadedRows` describes the other arguments. Raises errors.Error.
     """
     refresh_temporaries(context)  # Do this first, because DuckDB lists the uploaded rows as a temporary view.
     connections = context.connections
@@ -33,6 +38,7 @@ def with_uploaded_rows(
             cleanup,
             is_from_coordinator=is_coordinator(context.gateway, context.client),
             is_optional=is_optional,
+            row_counts=row_counts,
         )
         try:
             result = run()

@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 class UploadedRows:
     """These are the uploaded rows of one statement. `cleanup` is closed when the statement ends.
 
-    `is_optional` says that they stand for literals of another statement, which is to run unless this is a change batch.
+    `is_optional` says that only a change batch may read them, because they stand for other statements. If each row is
+    one execution of those, the batch may stop before any row, and reports the count of each execution in `row_counts`.
     """
 
     def __init__(
@@ -34,10 +35,12 @@ class UploadedRows:
         *,
         is_from_coordinator: bool,
         is_optional: bool = False,
+        row_counts: list[int] | None = None,
     ) -> None:
         self.schema = rows.schema
         self.is_from_coordinator = is_from_coordinator
         self.is_optional = is_optional
+        self.row_counts = row_counts
         self.refusal: Error | None = None
         """This is the error if DuckDB could not register the rows."""
         self._rows = rows
@@ -82,7 +85,7 @@ class UploadedRows:
 
     def register(self, connection: duck.Connection) -> None:
         """Register the rows as a table, at most once. This never raises, because its caller may be rolling back."""
-        if self._is_pending:
+        if self._is_pending and not self.is_optional:
             try:
                 self._registration.enter_context(
                     registered_stream(connection, INPUT_ROWS, self.schema, self.take())

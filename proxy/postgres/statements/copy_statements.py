@@ -10,17 +10,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import closing
-from datetime import MAXYEAR, MINYEAR, date
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import DataError, Error, IntegrityError, ProgrammingError
 from duckraft.engine.executor.dml.input_rows import with_defaults
-from duckraft.engine.executor.dml.point.plans import PointPlans
 from duckraft.engine.gateway.columns import Insertable, insertable_columns
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.parser.lexer import significant
 from duckraft.engine.postgres.client import engine_name_of
-from duckraft.engine.postgres.column_bounds import bound_of
 from duckraft.engine.postgres.dialect.additions import translated
 from duckraft.engine.postgres.statement import Statement
 from duckraft.engine.storage import duck
@@ -43,13 +40,9 @@ from .copy_syntax import ParsedCopy, parse_copy
 from .copy_text import TextReader
 
 if TYPE_CHECKING:
-    import pyarrow as pa
-
     from ..state import ClientState
 
 _BATCH_ROWS = 8192
-_FEW_ROWS = 256
-"""Up to this many rows are inserted faster as a VALUES list than through Arrow."""
 
 
 class CopyIn(Statement):
@@ -108,14 +101,11 @@ class CopyIn(Statement):
             self.abort()
             return 0
         try:
-            count = None
             if self._text.condition is not None:
                 count = self._insert_where(spool, self._text.condition)
-            elif spool.count <= _FEW_ROWS:
-                count = self._insert_as_values(spool)
-            if count is None:
-                query, rows = self._cast_in_arrow(spool) or (self._query(), spool.reader())
-                count = self._state.session.execute(self._insert_sql(query), rows=rows).rowcount
+            else:
+                text = self._insert_sql(self._query())
+                count = self._state.session.execute(text, rows=spool.reader(), written=text).rowcount
             self._warn_of_column_order()
             return count
         except DataError as error:
@@ -168,49 +158,6 @@ class CopyIn(Statement):
         if (fault := header_fault(sample, names, options.delimiter, given, is_file=False)) is not None:
             error.message += f" ({fault.cause}; {fault.remedy})"
         return error
-
-    def _insert_as_values(self, spool: Spool) -> int | None:
-        """Insert a small COPY's rows with one INSERT … VALUES, and return their count.
-
-        Return None, inserting nothing, if a date may be infinite or the INSERT has no fast path.
-        """
-        gateway, row = self._state.session.context.gateway, f"({', '.join('?' * len(self.columns))})"
-        plans, shape = gateway.shared(PointPlans), self._insert_sql(f"VALUES {row}")
-        plans.accept(shape)
-        if plans.find(shape, ()) is None:
-            return None
-        # Applying the session's settings to a connection takes time, and only the time zone matters.
-        is_zoned = any("ZONE" in column.type for column in self.columns)
-        connections = self._state.session.context.connections
-        with (
-            connections.reader(None)
-            if is_zoned
-            else gateway.internal_connection(about_rows=False) as connection
-        ):
-            duck.register(connection, INPUT_ROWS, spool.reader())
-            rows = duck.rows(connection, self._query())
-        if any(_may_be_infinite(value) for values in rows for value in values):
-            return None
-        text = self._insert_sql(f"VALUES {', '.join([row] * len(rows))}")
-        return self._state.session.execute(text, [value for values in rows for value in values]).rowcount
-
-    def _cast_in_arrow(self, spool: Spool) -> tuple[str, pa.RecordBatchReader] | None:
-        """Convert the buffered COPY rows to their column types in Arrow, and return a SELECT and a reader of them.
-
-        Return None if the rows have spilled to disk, or need DuckDB to cast them.
-        """
-        import pyarrow as pa
-
-        from duckraft.engine.storage.arrow_types import parse_string_columns
-
-        if not spool.is_in_memory or any(map(bound_of, self.columns)):
-            return None
-        batch = parse_string_columns(pa.concat_batches(spool.reader()).columns[:-1], self.columns)
-        if batch is None:
-            return None
-        names = ", ".join(quote_identifier(column.name) for column in self.columns)
-        rows = pa.RecordBatchReader.from_batches(batch.schema, [batch])
-        return f"SELECT {names} FROM {quote_identifier(INPUT_ROWS)}", rows
 
     def _insert_where(self, spool: Spool, condition: str) -> int:
         """Insert the rows that satisfy the COPY's WHERE, and return their count.
@@ -368,8 +315,3 @@ def _insertable(
     described = state.session.execute(f"DESCRIBE {listed}").fetchall() if needs_defaults else []
     defaults = {row[0]: row[4] for row in described}
     return [Insertable(column, defaults.get(column.name)) for column in columns]
-
-
-def _may_be_infinite(value: object) -> bool:
-    """Return whether a value may stand for infinity, which DuckDB's client maps to an extreme date."""
-    return isinstance(value, date) and value.year in (MINYEAR, MAXYEAR)

@@ -151,11 +151,15 @@ class _Execution:
         self._transactions = context.connections.transactions
         self._lookup = RowLookup(self._transactions, plan.target)
         self._is_valid = True
+        uploaded = context.connections.uploaded_rows
+        self._row_counts = None if uploaded is None else uploaded.row_counts
 
     def read_source(self) -> None:
         """Evaluate the source, after having DuckDB validate the plan if it is new."""
         context, plan, target = self._context, self.plan, self._target
         check_parameters(self._statement.numbered.text, self._parameters)
+        if plan.draws and self._row_counts is not None and plan.merge.matched:
+            raise UnsupportedError("it would draw values for executions that it leaves to a later batch")
         context.security.prepare_for(" ".join(target.defaults.values()))
         last_value.before_write(context, self._statement)
         if plan.probe and not plan.is_bound:
@@ -204,6 +208,9 @@ class _Execution:
             names = self._target.names(self.plan.merge.key.positions)
             report_duplicates(self._context.connections, self._target.table, names, skipped)
         self._buffer(changes, shards, added)
+        if self._row_counts is not None:
+            changed = {at for change in changes for at in change.positions}
+            self._row_counts += [int(at in changed) for at in range(len(values.rows))]
         return result
 
     def rerun_with_source(self, rerun: Rerun) -> Result:
@@ -216,6 +223,8 @@ class _Execution:
         alias = f" AS {quote_identifier(parts.alias)}" if parts.alias else ""
         sql = f"{parts.verb} {target}{alias} ({names}) SELECT * FROM {quote_identifier(INPUT_ROWS)} {parts.tail}"
         reader = pa.RecordBatchReader.from_batches(rows.schema, [rows])
+        if self._row_counts is not None:
+            self._row_counts += [1] * len(rows)
         return with_uploaded_rows(
             self._context, reader, lambda: rerun(Statement(sql), parameters_in(sql, self._parameters))
         )
@@ -227,12 +236,16 @@ class _Execution:
             return self._lookup.values(None, source), 0
         present = without_nulls(source, target.names(merge.key.positions))
         if len(present) < len(source):
-            if not present or merge.unmatched or not merge.parts:
+            if not present or merge.unmatched or not merge.parts or self._row_counts is not None:
                 raise UnsupportedError("a key is NULL")
             source = take(source, present)
         values = self._lookup.values(merge.key, source)
         if len(set(values.plain)) == len(source):
             return values, 0
+        first = dict(zip(reversed(values.plain), reversed(range(len(source))), strict=True))
+        if self._row_counts is not None and merge.matched:
+            end = next(at for at, value in enumerate(values.plain) if first[value] < at)
+            return self._lookup.values(merge.key, source.slice(0, end)), 0
         actions = {clause.action for clause in merge.matched}
         is_upsert = self.plan.verb == "INSERT" and actions == {Action.UPDATE}
         is_harmless = merge.is_set or (
@@ -240,7 +253,6 @@ class _Execution:
         )
         if not (is_upsert or is_harmless) or (is_upsert and self._context.connections.refuses_repeated_keys):
             raise UnsupportedError("two rows have the same key")
-        first = dict(zip(reversed(values.plain), reversed(range(len(source))), strict=True))
         return self._lookup.values(merge.key, take(source, sorted(first.values()))), is_upsert * (
             len(source) - len(first)
         )

@@ -195,11 +195,11 @@ def is_in_from(lexemes: list[Lexeme], index: int) -> bool:
     found = False
     for place in outermost_before(lexemes, index):
         word, before = lexemes[place].upper, text_at(lexemes, place - 1).upper()
-        if word == "SELECT":
+        if word in ("SELECT", "UPDATE"):
             return found
-        if word in ("WHERE", "ON", "BY", "HAVING") and not found:
+        if word in ("WHERE", "ON", "BY", "HAVING", "RETURNING") and not found:
             return False
-        if word == "JOIN" or (word == "FROM" and before in ("", "(", ")")):
+        if word in ("JOIN", "USING") or (word == "FROM" and before in ("", "(", ")")):
             return True
         found = found or (word == "FROM" and before != "DISTINCT")
     return False

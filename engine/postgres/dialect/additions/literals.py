@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import lru_cache
 from typing import Any
 from weakref import WeakKeyDictionary
@@ -90,11 +90,12 @@ def with_normalized_literals(
     return edited(sql, [edit for at in sorted(found) for edit in _edits(finder, at, found[at], options)])
 
 
-def has_plain_rows(context: Context, sql: str) -> bool:
-    """Return whether a long INSERT that `with_first_row` accepts needs no normalization. It is not tokenized."""
+def may_need_normalization(context: Context, texts: Collection[str]) -> bool:
+    """Return whether one of these strings may be valid, but not plain, for some type."""
+    listed = "".join(f"'{text}'" for text in texts)
     if context.dialect is not Dialect.POSTGRESQL:
-        return _ZONED.search(sql) is None
-    return without_plain_rows(context, sql) is not None or not _may_have_doubtful(context, sql)
+        return "\\" in listed or "'{" in listed or _ZONED.search(listed) is not None
+    return any(_HAS_DOUBTFUL.match(f"'{text}'") for text in texts)
 
 
 def without_plain_rows(context: Context, sql: str) -> str | None:

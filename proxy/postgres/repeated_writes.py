@@ -1,21 +1,25 @@
-"""This module batches pipelined single-row INSERTs, as `executemany` sends them, into multi-row INSERTs.
+"""This module batches the pipelined executions of one write, as `executemany` sends them.
 
-DuckDB takes about as long for a short list of rows as for one row. The client sees no difference: the lists are short
-enough to take the same locks as their rows would, and if one fails, all are rolled back and the rows run one by one.
-`backend.py` manages the enclosing transaction and sends the responses.
+They become a change batch where the engine can make one. Otherwise, and on other nodes than the primary, single-row
+INSERTs become short VALUES lists, which take the same locks as their rows would. The client sees no difference: if a
+batch fails, its rows run one by one. `backend.py` manages the enclosing transaction and sends the responses.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from itertools import islice, takewhile
 from typing import Any
 
 from duckraft.engine.errors import DataError, Error, IntegrityError
 from duckraft.engine.executor.dml.events import TableTriggers
 from duckraft.engine.executor.dml.insert_batches import multirow_inserts
+from duckraft.engine.executor.dml.repeated_writes import MAX_SETS, MIN_SETS
 from duckraft.engine.executor.dml.round_robin import MAX_ROWS
+from duckraft.engine.parser.classify import StatementKind
 from duckraft.engine.parser.value_rows import parse_value_rows
 from duckraft.engine.postgres.insert_types import Destination, destination_of
+from duckraft.engine.postgres.preparation import Preparer
 
 from . import messages, writer
 from .prepared_statements import Prepared, decode_parameters
@@ -23,43 +27,56 @@ from .state import ClientState
 
 Peek = Callable[[int], messages.Message | None]
 
-TAG = "INSERT 0 1"
-ANSWERS: dict[type, bytes] = {
-    messages.Bind: writer.bind_complete(),
-    messages.Describe: writer.no_data(),
-    messages.Execute: writer.command_complete(TAG),
-}
-"""These are the responses to the messages of a row that was inserted in a batch."""
-
+ANSWERS: dict[type, bytes] = {messages.Bind: writer.bind_complete(), messages.Describe: writer.no_data()}
+"""These are the responses to the messages other than Execute of a batched execution."""
+_TAGS = {StatementKind.INSERT: "INSERT 0", StatementKind.UPDATE: "UPDATE", StatementKind.DELETE: "DELETE"}
 _SAVEPOINT = "duckraft_repeated"
+_SHORT_BATCH = 8
+"""A batch that repeated keys end sooner is slower than its single executions."""
 
 
-def batch_pipelined_inserts(
-    state: ClientState, prepared: Prepared, values: Sequence[Any], peek: Peek, in_duckdb: Callable[[str], str]
-) -> int:
-    """Run a single-row INSERT and its pipelined repetitions as multi-row INSERTs, under a savepoint.
+def batch_pipelined_writes(
+    state: ClientState, preparer: Preparer[Prepared], prepared: Prepared, values: Sequence[Any], peek: Peek
+) -> tuple[int, list[str]]:
+    """Run a write together with its pipelined repetitions.
 
-    Return how many queued protocol messages this covers, or 0 if nothing was inserted and the rows must run one by one.
-    `peek` returns the queued message at an offset. `in_duckdb` is passed to `destination_of`. Raises errors.Error.
+    Return how many queued protocol messages this covers, and the command tag of each execution. There is none if
+    nothing was run. `peek` returns the queued message at an offset. Raises errors.Error.
     """
-    if not prepared.may_repeat or peek(3 * MAX_ROWS) is None or not state.in_transaction:
-        return 0
-    into = _destination(state, prepared, in_duckdb)
+    if prepared.kind not in _TAGS or peek(3 * MAX_ROWS) is None or not state.in_transaction:
+        return 0, []
+    prepared.single_executions = max(prepared.single_executions - 1, 0)
+    if not prepared.single_executions and peek(2 * MIN_SETS) is not None:
+        runs = [(values, 0), *islice(_queued_executions(state, prepared, peek), MAX_SETS - 1)]
+        counts = preparer.run_repeated(prepared, [row for row, _ in runs])
+        if len(counts) < _SHORT_BATCH:
+            prepared.single_executions = len(runs)
+        if counts:
+            return runs[len(counts) - 1][1], [f"{_TAGS[prepared.kind]} {count}" for count in counts]
+    return _insert_lists(state, prepared, values, peek, preparer.in_duckdb)
+
+
+def _insert_lists(
+    state: ClientState, prepared: Prepared, values: Sequence[Any], peek: Peek, in_duckdb: Callable[[str], str]
+) -> tuple[int, list[str]]:
+    """Run a single-row INSERT and its repetitions as multi-row INSERTs, under a savepoint."""
+    into = _destination(state, prepared, in_duckdb) if prepared.may_repeat else None
     if into is None:
         prepared.may_repeat = False
-        return 0
-    runs = list(_queued_executions(state, prepared, into, peek)) if _row_fits(into, values) else []
+        return 0, []
+    queued = _queued_executions(state, prepared, peek) if _row_fits(into, values) else iter(())
+    runs = list(takewhile(lambda run: _row_fits(into, run[0]), queued))
     # Use only full lists, which all have the same shape. The remainder waits for more rows.
     del runs[max(len(runs) - (len(runs) + 1) % MAX_ROWS, 0) :]
     if not runs:
-        return 0
+        return 0, []
     rows = [values, *(row for row, _ in runs)]
     try:
         prepared.may_repeat = into.fits(list(zip(*rows, strict=True)))
     except DataError:
         prepared.may_repeat = False
     if not prepared.may_repeat:
-        return 0
+        return 0, []
     session = state.session
     session.execute(f"SAVEPOINT {_SAVEPOINT}")
     try:
@@ -69,7 +86,7 @@ def batch_pipelined_inserts(
         session.execute(f"ROLLBACK TO {_SAVEPOINT}")
         prepared.may_repeat = False
     session.execute(f"RELEASE {_SAVEPOINT}")
-    return runs[-1][1] if prepared.may_repeat else 0
+    return (runs[-1][1], ["INSERT 0 1"] * len(rows)) if prepared.may_repeat else (0, [])
 
 
 def _destination(
@@ -89,9 +106,7 @@ def _destination(
     return None if into.table.key in state.session.context.gateway.shared(TableTriggers).by_table() else into
 
 
-def _queued_executions(
-    state: ClientState, prepared: Prepared, into: Destination, peek: Peek
-) -> Iterator[tuple[list[Any], int]]:
+def _queued_executions(state: ClientState, prepared: Prepared, peek: Peek) -> Iterator[tuple[list[Any], int]]:
     """Yield the values of each queued execution of the statement, and the message count up to its end.
 
     A driver prepares the same text once for each mix of types, such as with and without a NULL.
@@ -109,8 +124,6 @@ def _queued_executions(
             values = decode_parameters(state, other, bind)
         except Error:
             return  # The error is reported when that Bind is handled.
-        if not _row_fits(into, values):
-            return
         ahead += 1
         yield values, ahead
 
