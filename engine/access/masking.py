@@ -55,7 +55,7 @@ _SECRET_PATTERNS = tuple(
 )
 """Each sign of a secret in lowercase text is a substring that is fast to find, and a pattern that confirms it."""
 _COMMENT = re.compile(r"/\*.*?\*/|--[^\n]*", re.DOTALL)
-_SETS = re.compile(r"(?<!update)\s+set\s")
+_SETS = re.compile(r"set\s(?<=\sset\s)(?<!update\sset\s)")
 _MAY_SET = frozenset({"update", "with"})
 
 

@@ -278,7 +278,7 @@ def binding_connection(
     if shard is None and context.has_own_state:
         context.connections.permit_files(is_permitted=may_read_files)
         return nullcontext(context.connections.gateway)
-    return context.connections.reader(shard, may_read_files=may_read_files)
+    return context.connections.reader(shard, may_read_files=may_read_files, about_rows=False)
 
 
 def _all_inferred(connection: duck.Connection, sql: str) -> dict[int, str]:

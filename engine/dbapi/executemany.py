@@ -90,7 +90,7 @@ def _run_all(session: Any, statements: Sequence[_Statement]) -> int:
             counts = run_repeated(
                 session.context, statements[0].sql, sets, partial(session.execute, written=statements[0].sql)
             )
-            singles = len(sets) if not counts else MIN_SETS if len(counts) < MIN_SETS else 0
+            singles = len(sets) if not counts else _SMALL_BATCH_ROWS if len(counts) < MIN_SETS else 0
         counts = counts or [_affected_rows(_run(session, statements[done]))]
         count, done, singles = count + sum(counts), done + len(counts), max(singles - len(counts), 0)
     return count

@@ -13,6 +13,7 @@ from ..lazy import dataclass, regex
 from ..parser.classify import classify
 from ..parser.fingerprint import fingerprint
 from ..parser.lexer import Kind, scan
+from ..parser.value_lists import find_value_list
 
 MAX_TEXT_LENGTH = 2048
 """Only this many leading characters determine a statement's shape."""
@@ -45,6 +46,8 @@ class Shapes:
         known = self._cache.get(text)
         if known is not None:
             return known
+        if (listed := find_value_list(text)) is not None:  # Two rows have the shape of any number of them.
+            text = text[: listed.sample_end] + text[listed.end :]
         text = text[:MAX_TEXT_LENGTH]
         found = fingerprint(text)
         key = text if found is None else found[0]

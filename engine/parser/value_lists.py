@@ -26,7 +26,8 @@ _START = regex(rf"(?i)\bvalues{_BLANK}(?=\()|\bin{_BLANK}\({_BLANK}")
 _MAX_HEAD_CHARS = 65_536
 _CACHED_LISTS, _MAX_CACHED_CHARS = 16, 1 << 18
 _STRING = regex(r"'([^']*+(?>''[^']*+)*+)'")
-_CAST = r"(?>::[a-z]\w*+(?: [a-z]++)*+)?+"
+_MODIFIERS = regex(r"(::\w++)\(([0-9]++),( ?[0-9]++)\)")
+_CAST = r"(?>::[a-z]\w*+(?: [a-z]++)*+(?><[0-9]++; ?[0-9]++>)?+)?+"
 _CELL = rf"{_BLANK}(?:'|-?[0-9]++(?>\.[0-9]++)?+(?>e[-+]?[0-9]++)?+|\$[0-9]++|\?|null|true|false|{NOW}|now\(\)){_CAST}{_BLANK}"
 _FIRST_ROW = regex(rf"\({_CELL}(?>,{_CELL})*+\)", re.IGNORECASE)
 _PARENTHESES = str.maketrans("", "", "()")
@@ -34,14 +35,15 @@ _PARENTHESES = str.maketrans("", "", "()")
 
 @dataclass(frozen=True, slots=True)
 class ValueList:
-    """A `ValueList` lies between the offsets `start` and `end` of a statement, and its second row ends at `sample_end`.
+    """A `ValueList` lies between the offsets `start` and `end` of a statement, and its second row is a sample of it.
 
-    `cells` has the values by column as written, with any cast. Each `STRING` among them stands for one of `strings`,
+    `cells` has the values by column as written, with any cast, in which `<12;2>` stands for `(12,2)`. Each `STRING` among them stands for one of `strings`,
     which are unescaped and in the order of the text.
     """
 
     keyword: Literal["VALUES", "IN"]
     start: int
+    sample_start: int
     sample_end: int
     end: int
     cells: Sequence[Sequence[str]]
@@ -89,11 +91,13 @@ def _list_at(sql: str, start: int, keyword: Literal["VALUES", "IN"]) -> ValueLis
     has_quotes = "''" in rest
     pieces = _STRING.split(rest) if has_quotes else rest.split("'")
     skeleton, strings = STRING.join(pieces[::2]), pieces[1::2]
+    if "::" in skeleton:  # The parentheses and comma of DECIMAL(12, 2) must not split a cell.
+        skeleton = _MODIFIERS.sub(r"\1<\2;\3>", skeleton)
     first = _FIRST_ROW.match(skeleton)
     width = 1 if first is None else first[0].count(",") + 1
     row = _CELL if first is None else rf"{_BLANK}\({_CELL}(?>,{_CELL}){{{width - 1}}}\){_BLANK}"
     ending = r"(?=\))" if keyword == "IN" else r"(?=[);]|\Z|on\s|returning\s)"
-    whole = re.compile(rf"({row},{row})(?>,{row})*+{ending}", re.IGNORECASE).match(skeleton)
+    whole = re.compile(rf"{row}(,{row})(?>,{row})*+{ending}", re.IGNORECASE).match(skeleton)
     if whole is None or (first is None and keyword == "VALUES"):
         return None
 
@@ -101,7 +105,7 @@ def _list_at(sql: str, start: int, keyword: Literal["VALUES", "IN"]) -> ValueLis
         count = skeleton.count(STRING, 0, end)
         return start + end + count + sum(map(len, strings[:count]))
 
-    sample_end, end, text = offset(whole.end(1)), offset(whole.end()), whole[0]
+    sample, end, text = (offset(whole.start(1)), offset(whole.end(1))), offset(whole.end()), whole[0]
     strings = strings[: text.count(STRING)]
     if len(pieces) < 2 * len(strings) + 1 or any(
         STRING in piece for piece in pieces[: 2 * len(strings) + 1 : 2]
@@ -109,4 +113,4 @@ def _list_at(sql: str, start: int, keyword: Literal["VALUES", "IN"]) -> ValueLis
         return None  # A string is not closed.
     cells = list(map(str.strip, re.sub(r"(?i)now\(\)", NOW, text).translate(_PARENTHESES).split(",")))
     unescaped = [string.replace("''", "'") for string in strings] if has_quotes else strings
-    return ValueList(keyword, start, sample_end, end, [cells[at::width] for at in range(width)], unescaped)
+    return ValueList(keyword, start, *sample, end, [cells[at::width] for at in range(width)], unescaped)

@@ -9,25 +9,29 @@ from ..errors import DataError
 from ..executor.context import Context
 from ..executor.dml.listed_rows import DoubtfulError, ListedColumn, as_arrow, listed_columns
 from ..lazy import dataclass
+from ..parser.declared_types import NUMERIC
+from ..parser.dialect import Dialect
 from ..parser.value_lists import find_value_list
 from .column_bounds import bound_of
 from .dialect.additions.literals import is_binary_or_nested, may_need_normalization
 from .values.options import options_of
 
+_ALIASES = {"jsonb": "JSON", "numeric": NUMERIC.replace(" ", "")}
+
 
 @dataclass(frozen=True, slots=True)
 class PlainList:
-    """A `PlainList` has a statement with only the `first` rows of its list as `short`, and the text of the `rest`."""
+    """A `PlainList` has a statement with only two rows of its list as `short`, the `sample` row, and the `rest`."""
 
     short: str
-    first: str
+    sample: str
     rest: str
 
     def restored(self, translated: str) -> str | None:
-        """Return the translation of the whole statement from that of `short`, or None if that has changed the rows."""
+        """Return the translation of the whole statement from that of `short`, or None if that has changed the sample."""
         return (
-            translated.replace(self.first, self.first + self.rest)
-            if translated.count(self.first) == 1
+            translated.replace(self.sample, self.sample + self.rest)
+            if translated.count(self.sample) == 1
             else None
         )
 
@@ -39,12 +43,17 @@ def find_plain_list(context: Context, sql: str, *, rounds: bool) -> PlainList | 
     """
     if (listed := find_value_list(sql)) is None:
         return None
+    # The translation of a cast must be seen in the sample.
+    if any("::" not in cells[1] and "::" in "".join(cells[2:]) for cells in listed.cells):
+        return None
     with suppress(DoubtfulError, DataError):
-        columns, _ = listed_columns(context, sql, listed, ())
+        columns, _ = listed_columns(
+            context, sql, listed, (), _ALIASES if context.dialect is Dialect.POSTGRESQL else {}
+        )
         if all(_is_plain(context, column, rounds=rounds) for column in columns if column.texts is not None):
             short = sql[: listed.sample_end] + sql[listed.end :]
             return PlainList(
-                short, sql[listed.start : listed.sample_end], sql[listed.sample_end : listed.end]
+                short, sql[listed.sample_start : listed.sample_end], sql[listed.sample_end : listed.end]
             )
     return None
 

@@ -244,12 +244,14 @@ class _CheckBuilder:
         self._decimals = frozenset(fold(one.name) for one in target.columns if _is_decimal(one))
         self._edits: list[Edit] = []
         self._parameters: list[tuple[int, Bound]] = []
+        self._is_upsert = False
         self._known: frozenset[str] = frozenset()
         """These folded names are safe in a sum: numeric columns with few decimals, and their table."""
 
     def result(self, kind: StatementKind) -> ValueChecks:
         """Check a write's literals against column limits. Return its SQL with run-time checks, and parameter limits."""
         parts = parse_insert(self._sql) if kind is StatementKind.INSERT else None
+        self._is_upsert = parts is not None and fold(parts.alias or parts.name[-1]) != "excluded"
         if parts is not None and (start := query_start(parts)) is not None:
             self._select(parts, start)
         for columns, values, offset, reads_target in assigned_values(self._sql, parts):
@@ -313,6 +315,12 @@ class _CheckBuilder:
     def _check_value(self, bound: Bound, text: str, start: int) -> None:
         """Check one value against its column's length or scale, or else wrap it in SQL that checks it at run time."""
         lexemes = significant(text)
+        if self._is_upsert and [fold(one.identifier) for one in lexemes] == [
+            "excluded",
+            ".",
+            fold(bound.column),
+        ]:
+            return  # The proposed row has been checked.
         if not self._is_checked(bound, text, lexemes, start):
             self._edits.append(Edit(start, start + len(text), bound.guarded(text)))
 

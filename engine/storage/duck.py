@@ -364,8 +364,8 @@ def arrow_stream(
     try:
         # The reader is not assigned to a variable, or an error's traceback would keep it open.
         for batch in (
-            _with_full_api(connection)._submit(sql, None, "stream", batch_rows).arrow_reader()
-            if is_plain and parameters is None
+            _with_full_api(connection)._submit(sql, parameters, "stream", batch_rows).arrow_reader()
+            if is_plain
             else _for_exact_arrow(relation(connection, sql, parameters)).to_arrow_reader(batch_rows)
         ):
             yield arrow_views.check_view_offsets(batch)

@@ -40,6 +40,7 @@ CHUNK_BYTES = 8 << 20
 """One operation carries about this many bytes of rows, before compression."""
 
 _COMPRESSED_FROM_BYTES = 4096
+_END_OF_STREAM = b"\xff\xff\xff\xff\0\0\0\0"
 _BATCH_ROWS = 16_384
 _ROW_GROUP_ROWS, _NARROW_COLUMNS = 122_880, 8
 """Narrow rows come in batches of a whole row group, which DuckDB inserts a third faster."""
@@ -108,6 +109,15 @@ def chunked(batches: Iterable[pa.RecordBatch], *, whole: bool = False) -> Iterat
 def arrow_rows(batches: Sequence[pa.RecordBatch], *, compresses: bool = True) -> Rows:
     """Serialize batches of one schema as an Arrow stream, LZ4-compressed from 4 KiB on if `compresses` is set."""
     compresses = compresses and sum(batch.nbytes for batch in batches) >= _COMPRESSED_FROM_BYTES
+    if (
+        not compresses
+        and len(batches) == 1
+        and not any("dictionary" in str(kind) for kind in batches[0].schema.types)
+    ):
+        # A stream writer would take five times as long for a small batch.
+        return Rows(
+            "arrow", b"".join((batches[0].schema.serialize(), batches[0].serialize(), _END_OF_STREAM))
+        )
     return Rows("arrow", b"".join(stream_pieces(batches, compresses=compresses)))
 
 

@@ -51,6 +51,11 @@ def is_computable(key: MappedKey, connect: Connect) -> bool:
     return _matches_duckdb[key.types]
 
 
+def is_verified(key: MappedKey) -> bool:
+    """Return whether `is_computable` has already found that Python can hash a key."""
+    return key.is_plain and _matches_duckdb.get(key.types, False)
+
+
 def hash_columns(key: MappedKey, columns: Sequence[pa.Array]) -> Words:
     """Return the hash of each row, from the columns of the key. They must have no NULL and no text."""
     hashes: Words = _hash(key.types, list(map(halves, columns, key.types)))

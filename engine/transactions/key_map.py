@@ -205,6 +205,11 @@ class TableMaps:
             invariant(not self.count_missing(key), f"the key map of {self.name} has every row that it covers")
         return known
 
+    def if_current(self, key: MappedKey) -> KeyMap | None:
+        """Return a key's map if it covers all rows committed in DuckDB, and otherwise None. This never waits."""
+        included, known = self._maps.get(key) or (-1, None)
+        return known if included == self._owner.commits and self._owner.changed_at < math.inf else None
+
     def as_of(self, key: MappedKey, began_at: int) -> KeyMap:
         """Return a key's hash-to-rowid index, limited to what is valid for a snapshot taken after `began_at`.
 

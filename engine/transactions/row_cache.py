@@ -19,7 +19,7 @@ from collections import Counter, OrderedDict
 from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from contextlib import contextmanager, suppress
 from dataclasses import field
-from itertools import pairwise
+from itertools import islice, pairwise
 from sys import getsizeof
 from typing import Any
 
@@ -28,6 +28,7 @@ from ..lazy import dataclass
 from ..storage.key_values import Key
 from ..types import Parameters, Row, fold
 from .key_map import Candidates, KeyMaps
+from .mapped_keys import MappedKey
 from .write_set import ENTRY_BYTES, INEXACT, UNKNOWN, RowLayout, TableKey, WriteSet, size_of
 
 MAX_VALUE_BYTES = 4000
@@ -40,6 +41,9 @@ _MAPPED_MISSES = 64
 _SMALL_ROWS = 100_000
 _CHEAP_PAGE = 6.0
 """A page that costs no more than this many single rows is read on its first miss, if the cache has space."""
+_SPARSE_PAGES = 4
+"""After so many pages in a row with hardly any other rows, as of a tenant with global ids, only single rows are read."""
+_SINGLE_READS = 16
 _SMOOTHING = 0.25
 _RUN_BITS = 4
 """The first miss in an aligned run of 16 pages reads them all, once the size of the table's pages is known."""
@@ -64,6 +68,9 @@ class _Block:
             getsizeof(column) + (0 if isinstance(column, array) else size_of(column))
             for column in self._columns
         )
+
+    def __len__(self) -> int:
+        return len(self._keys)
 
     def get(self, key: Key) -> Row | None:
         """Return the row with this key, None if there is none, or INEXACT if only DuckDB has its exact values."""
@@ -97,6 +104,7 @@ class _Table:
     - `cost_s` has the CPU time to read one row and to read a whole page, or 0 until measured.
     - `pages` are the cached pages, and `misses` counts the misses since they were last dropped.
     - `page_bytes` is the size of the last page read.
+    - `sparse_pages` counts the latest pages that had few rows.
     - `was_free` is true if the last miss found no row. Inserts of scattered keys gain nothing from pages.
     - `greatest` is an upper bound on the keys, if known. Ascending text keys, such as those of two-phase commits, then
       need no read.
@@ -107,6 +115,7 @@ class _Table:
     pages: set[Key] = field(default_factory=set)
     misses: int = 0
     page_bytes: int = 0
+    sparse_pages: int = 0
     was_free: bool = False
     greatest: Key | None = None
 
@@ -174,6 +183,9 @@ class RowCache:
         if is_whole:
             blocks = self._read_pages(layout, key, numbers)
             row, table.page_bytes = blocks[name[1]].get(key), _PAGE_BYTES + blocks[name[1]].size_bytes
+            if row is not None and not expects_neighbors:
+                is_sparse = len(key) > 1 and len(blocks[name[1]]) <= _CHEAP_PAGE
+                table.sparse_pages = (table.sparse_pages + 1) * is_sparse
         else:
             blocks, row = {}, self._read_row(layout, key)
         table.was_free = row is None
@@ -189,6 +201,22 @@ class RowCache:
                 if not is_whole:
                     self._store(self._page(name), key, row)
         return row
+
+    def is_free(self, layout: RowLayout, key: Key) -> bool:
+        """Return whether a key map that is up to date shows that DuckDB has no row for a key. This never waits."""
+        from .duckdb_hash import hash_value, is_verified
+
+        maps, mapped = self._key_maps.of(layout.table), self._mapped_key(layout)
+        if maps is None or mapped is None or not self._sees_latest or not is_verified(mapped):
+            return False
+        known = maps.if_current(mapped)
+        found = None if known is None else known.candidates([hash_value(mapped, key)])
+        return found is not None and not found.rowids
+
+    def _mapped_key(self, layout: RowLayout) -> MappedKey | None:
+        """Return the description of the key map for a table's primary key, or None if it can have none."""
+        maps, names = self._key_maps.of(layout.table), tuple(name for name, _ in layout.key)
+        return next((one for one in maps.keys if one.parts == names and one.is_plain), None) if maps else None
 
     def _read_max_key(self, table: _Table) -> Key | None:
         """Return the greatest VARCHAR primary key of a small table, or None.
@@ -292,6 +320,8 @@ class RowCache:
     def _should_read_page(self, table: _Table, name: tuple[str, Key]) -> bool:
         """Return whether to read a whole page: it is cheap and fits, or its single rows have already cost as much."""
         row_s, page_s = table.cost_s
+        if table.sparse_pages >= _SPARSE_PAGES:
+            return False
         if (
             table.misses > _WARMUP_MISSES
             and not table.was_free
@@ -308,7 +338,11 @@ class RowCache:
         run = range(first, first + (1 << _RUN_BITS))
         fits = 0 < len(run) * table.page_bytes <= min(_RUN_BYTES, self.limit_bytes * 0.9 - self.size_bytes)
         cached = (self._pages.get((table.layout.name, (*prefix, one))) for one in run)
-        return run if fits and not any(one and one.block for one in cached) else range(number, number + 1)
+        return (
+            run
+            if fits and not any(one and one.block is not None for one in cached)
+            else range(number, number + 1)
+        )
 
     def _read_row(self, layout: RowLayout, key: Key) -> Row | None:
         """Read one row from DuckDB by primary key, without caching it. Return it, INEXACT, or None if absent."""
@@ -325,15 +359,12 @@ class RowCache:
         epoch, changed_at = maps.epoch, maps.changed_at
         if (found := self._candidates(layout, key)) is None:
             return None
-        if self._sees_latest and len(found.rowids) < 2:
+        if self._sees_latest and len(found.rowids) <= _SINGLE_READS:
             # Unless DuckDB commits meanwhile, no row is uncovered, and the simplest query takes half the time.
             query = f"SELECT {_row_sql(layout)} FROM {found.table} WHERE rowid = "
-            rows = [
-                row
-                for one in found.rowids
-                for row in self._query(f"{query}{one}", None)
-                if row[: len(key)] == key
-            ]
+            # The earlier versions of a row that has moved come last.
+            versions = (row for one in reversed(found.rowids) for row in self._query(f"{query}{one}", None))
+            rows = list(islice((row for row in versions if row[: len(key)] == key), 1))
             if (
                 maps.changed_at == changed_at < math.inf
                 and maps.is_unchanged(epoch)
@@ -345,12 +376,7 @@ class RowCache:
 
     def _candidates(self, layout: RowLayout, key: Key) -> Candidates | None:
         """Return the rowids that may hold a primary key according to its hash index, or None to scan instead."""
-        maps, names = self._key_maps.of(layout.table), tuple(name for name, _ in layout.key)
-        mapped = (
-            None
-            if maps is None
-            else next((one for one in maps.keys if one.parts == names and one.is_plain), None)
-        )
+        maps, mapped = self._key_maps.of(layout.table), self._mapped_key(layout)
         if maps is None or mapped is None or not (maps.is_large() or self._misses_often(layout, key)):
             return None
         # Imported lazily: it loads the sharding strategies.

@@ -31,8 +31,6 @@ ANSWERS: dict[type, bytes] = {messages.Bind: writer.bind_complete(), messages.De
 """These are the responses to the messages other than Execute of a batched execution."""
 _TAGS = {StatementKind.INSERT: "INSERT 0", StatementKind.UPDATE: "UPDATE", StatementKind.DELETE: "DELETE"}
 _SAVEPOINT = "duckraft_repeated"
-_SHORT_BATCH = 8
-"""A batch that repeated keys end sooner is slower than its single executions."""
 
 
 def batch_pipelined_writes(
@@ -43,16 +41,18 @@ def batch_pipelined_writes(
     Return how many queued protocol messages this covers, and the command tag of each execution. There is none if
     nothing was run. `peek` returns the queued message at an offset. Raises errors.Error.
     """
-    if prepared.kind not in _TAGS or peek(3 * MAX_ROWS) is None or not state.in_transaction:
+    if prepared.kind not in _TAGS or peek(2 * MIN_SETS) is None or not state.in_transaction:
         return 0, []
     prepared.single_executions = max(prepared.single_executions - 1, 0)
-    if not prepared.single_executions and peek(2 * MIN_SETS) is not None:
+    if not prepared.single_executions:
         runs = [(values, 0), *islice(_queued_executions(state, prepared, peek), MAX_SETS - 1)]
         counts = preparer.run_repeated(prepared, [row for row, _ in runs])
-        if len(counts) < _SHORT_BATCH:
+        if len(counts) < MIN_SETS:
             prepared.single_executions = len(runs)
         if counts:
             return runs[len(counts) - 1][1], [f"{_TAGS[prepared.kind]} {count}" for count in counts]
+    if prepared.kind is not StatementKind.INSERT or peek(3 * MAX_ROWS) is None:
+        return 0, []
     return _insert_lists(state, prepared, values, peek, preparer.in_duckdb)
 
 

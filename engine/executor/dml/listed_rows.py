@@ -11,7 +11,9 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from datetime import date, datetime
 from decimal import Decimal
+from functools import partial
 from itertools import count
+from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
@@ -46,6 +48,23 @@ _UNQUOTED = {
 }
 """A literal of such a form is in the range of its type, and equals its text cast to that."""
 _DECIMAL = re.compile(r"DECIMAL\(([0-9]+),([0-9]+)\)")
+_TYPE_NAMES = {
+    name: kind
+    for kind, names in {
+        "SMALLINT": "int2 smallint",
+        "INTEGER": "int int4 integer",
+        "BIGINT": "int8 bigint",
+        "DOUBLE": "float8 double doubleprecision",
+        "BOOLEAN": "bool boolean",
+        "VARCHAR": "text varchar",
+        "JSON": "json",
+        "UUID": "uuid",
+        "DATE": "date",
+        "TIMESTAMP": "timestamp timestampwithouttimezone",
+        "TIMESTAMP WITH TIME ZONE": "timestamptz timestampwithtimezone",
+    }.items()
+    for name in names.split()
+}
 _PARAMETER_TYPES: Mapping[type, tuple[str, ...]] = {
     bool: ("BOOLEAN",),
     int: (*INTEGER_TYPES, "DECIMAL", "DOUBLE"),
@@ -122,9 +141,16 @@ def unless_optional(context: Context) -> Result | None:
 
 
 def listed_columns(
-    context: Context, sql: str, listed: ValueList, parameters: Sequence[Any]
+    context: Context,
+    sql: str,
+    listed: ValueList,
+    parameters: Sequence[Any],
+    aliases: Mapping[str, str] = MappingProxyType({}),
 ) -> tuple[list[ListedColumn], Parameters]:
-    """Return the columns of a statement's list, and the parameters of its other parts. Raises DoubtfulError."""
+    """Return the columns of a statement's list, and the parameters of its other parts. Raises DoubtfulError.
+
+    `aliases` has the DuckDB types for the type names of another dialect.
+    """
     head, tail = sql[: listed.start], sql[listed.end :]
     has_parameters = bool(parameters) and any(
         mark in "".join(cells) for cells in listed.cells for mark in "$?"
@@ -133,7 +159,7 @@ def listed_columns(
         raise DoubtfulError
     targets = _targets(context, listed, head, tail)
     given = _given(listed, parameters) if has_parameters else [None] * len(targets)
-    columns = list(map(_column, listed.cells, listed.strings_by_column(), given, targets))
+    columns = list(map(partial(_column, aliases), listed.cells, listed.strings_by_column(), given, targets))
     return columns, None if has_parameters else parameters or None
 
 
@@ -167,6 +193,7 @@ def _targets(context: Context, listed: ValueList, head: str, tail: str) -> Seque
 
 
 def _column(
+    aliases: Mapping[str, str],
     cells: Sequence[str],
     strings: Sequence[str | None] | None,
     values: Sequence[Any] | None,
@@ -177,40 +204,28 @@ def _column(
     if len(distinct) == 1 and fold(cells[0]) == NOW:
         return ListedColumn(None, kind, target)
     if "::" in "".join(distinct):
-        kind = _cast_type({fold(cell.partition("::")[2]) for cell in distinct} - {""}, kind, distinct)
+        kind = _cast_type(
+            {fold(cell.partition("::")[2]) for cell in distinct} - {""}, kind, distinct, aliases
+        )
         cells = [cell.partition("::")[0] for cell in cells]
     texts, kind = _literal_texts(cells, strings, kind) if values is None else parameter_texts(values, kind)
     return ListedColumn(texts, kind, target, strings is not None)
 
 
-def _cast_type(casts: set[str], target: str, cells: set[str]) -> str:
-    """Return the one type to which cells of a column are cast. Any other cell must take that type in any case."""
+def _cast_type(casts: set[str], target: str, cells: set[str], aliases: Mapping[str, str]) -> str:
+    """Return the one type to which some cells of a column are cast. The others must take that type in any case."""
     name, *others = casts
-    is_uniform = all("::" in cell or cell == STRING or fold(cell) == "null" for cell in cells)
-    kind = _type_named(name)
-    if others or not kind or (kind != target if target else not is_uniform):
+    name = name.replace(" ", "").replace("<", "(").replace(";", ",").replace(">", ")")
+    kind = (
+        aliases.get(name)
+        or _TYPE_NAMES.get(name)
+        or (name.upper() if _DECIMAL.fullmatch(name.upper()) else "")
+    )
+    has_numbers = any("::" not in cell and cell[0] not in "'nN" for cell in cells)
+    is_widened = has_numbers and kind == "SMALLINT"
+    if others or not kind or (kind != target if target else is_widened):
         raise DoubtfulError
     return kind
-
-
-def _type_named(name: str) -> str:
-    """Return DuckDB's name of a common type without modifiers, or ""."""
-    names = {
-        "int2 smallint": "SMALLINT",
-        "int int4 integer": "INTEGER",
-        "int8 bigint": "BIGINT",
-        "float8 double double_precision": "DOUBLE",
-        "bool boolean": "BOOLEAN",
-        "text varchar": "VARCHAR",
-        "json": "JSON",
-        "uuid": "UUID",
-        "date": "DATE",
-        "timestamp timestamp_without_time_zone": "TIMESTAMP",
-        "timestamptz timestamp_with_time_zone": "TIMESTAMP WITH TIME ZONE",
-    }
-    return next(
-        (kind for spellings, kind in names.items() if name.replace(" ", "_") in spellings.split()), ""
-    )
 
 
 def _given(listed: ValueList, parameters: Sequence[Any]) -> list[Sequence[Any] | None]:

@@ -23,8 +23,9 @@ from ..context import Context
 from .listed_rows import NO_BATCH, DoubtfulError, as_arrow, parameter_texts
 from .uploaded_rows import with_uploaded_rows
 
-MIN_SETS = 32
-"""Fewer executions are faster one by one, if the point path takes them."""
+MIN_SETS = 4
+_MIN_POINT_SETS = 32
+"""Fewer executions are faster one by one, in general and if the point path takes them."""
 MAX_SETS = 4096
 _ALIAS = '"duckraft parameters"'
 

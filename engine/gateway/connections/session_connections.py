@@ -162,14 +162,16 @@ class SessionConnections:
             self._shards[number] = connection
         return connection
 
-    def reader(self, number: int | None, *, may_read_files: bool | None = None) -> closing[duck.Connection]:
+    def reader(
+        self, number: int | None, *, may_read_files: bool | None = None, about_rows: bool = True
+    ) -> closing[duck.Connection]:
         """Open an extra connection to the shard `number`, or to the gateway for None, for a `with` block.
 
-        If `may_read_files` is None, the session's current file access applies.
+        If `may_read_files` is None, the session's current file access applies. Without `about_rows`, it may lack
+        committed rows.
         """
-        return closing(
-            self._open_connection(number, self._may_read_files if may_read_files is None else may_read_files)
-        )
+        may_read = self._may_read_files if may_read_files is None else may_read_files
+        return closing(self._open_connection(number, may_read, about_rows=about_rows))
 
     @contextmanager
     def probe_connection(self) -> Iterator[duck.Connection]:
@@ -184,10 +186,12 @@ class SessionConnections:
         """Open an extra connection to a shard, or to the gateway for None. The caller must close it."""
         return self._open_connection(number, self._may_read_files)
 
-    def _open_connection(self, number: int | None, may_read_files: bool | None) -> duck.Connection:
+    def _open_connection(
+        self, number: int | None, may_read_files: bool | None, *, about_rows: bool = True
+    ) -> duck.Connection:
         """Open a connection with the session's settings, to a shard after flushing it, or to the gateway for None."""
         if number is not None:
-            self.transactions.shared.show([number])
+            self.transactions.shared.show([number] if about_rows else [])
         connection = duck.cursor(self.instance)
         for sql, parameters in list(self._settings.values()):
             duck.execute(connection, sql, parameters)

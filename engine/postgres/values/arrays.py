@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable
+from operator import itemgetter
 from typing import Any
 
 from ...types import quote_string
@@ -12,6 +13,8 @@ from .scalars import BLANKS
 MAX_DIMENSIONS = 6
 _DIMENSIONS = re.compile(r"\s*(?:\[[+-]?\d+(?::[+-]?\d+)?\])+\s*=\s*")
 _ITEM = re.compile(r'\s*(?:"((?:[^"\\]|\\.)*)"|((?:[^"\\{},]|\\.)*))\s*', re.DOTALL | re.ASCII)
+_FLAT_ITEM = re.compile(r'"[^"\\]*+(?>\\.[^"\\]*+)*+"|[^\s"\\{},]++', re.DOTALL)
+_FLAT = re.compile(rf"\{{(?:{_FLAT_ITEM.pattern})(?>,(?:{_FLAT_ITEM.pattern}))*+\}}", re.DOTALL)
 _ESCAPED = re.compile(r"\\(.)", re.DOTALL)
 
 
@@ -61,6 +64,8 @@ def parse_array(data: str) -> list[Any]:
     data = data.strip(BLANKS)[at:] if not found else data[at:].strip(BLANKS)
     if not data.startswith("{"):
         raise ValueError("array must begin with {")
+    if _FLAT.fullmatch(data):  # Drivers send long arrays in this form.
+        return _flat_items(data[1:-1])
     root: list[Any] = []
     open_lists, at = [root], 1
     wants_item = True
@@ -98,6 +103,19 @@ def parse_array(data: str) -> list[Any]:
         raise ValueError("unexpected data after the array")
     _check_rectangular(root)
     return root
+
+
+def _flat_items(listed: str) -> list[Any]:
+    """Return the items between the braces of an array that `_FLAT` matches."""
+    items = _FLAT_ITEM.findall(listed) if '"' in listed else listed.split(",")
+    return [
+        (None if item.upper() == "NULL" else item)
+        if item[0] != '"'
+        else _ESCAPED.sub(itemgetter(1), item[1:-1])
+        if "\\" in item
+        else item[1:-1]
+        for item in items
+    ]
 
 
 def _item(data: str, at: int) -> tuple[str | None, int]:

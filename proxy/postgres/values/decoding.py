@@ -39,6 +39,7 @@ _MAX_DIGITS_OF_INTEGERS = 1000
 _LARGE_INTEGERS = {"HUGEINT": range(-(2**127), 2**127), "UHUGEINT": range(2**128)}
 """These types hold integers too large for DECIMAL. Still larger integers become BIGNUM."""
 
+_PLAIN_INTEGERS = re.compile(rb"\{-?[0-9]{1,19}+(?>,-?[0-9]{1,19}+)*+\}").fullmatch
 _PLAIN_TIMESTAMP = re.compile(PLAIN_TIMESTAMP.encode()).fullmatch
 _PLAIN_INTEGER = re.compile(rb"-?\d{1,19}").fullmatch
 
@@ -109,7 +110,18 @@ def _parsed(text: str, oid: int, options: InputOptions) -> Any:
 def _array(value: bytes, element: int, code: int, options: InputOptions) -> Any:
     """Decode a text or binary array parameter to nested lists of decoded elements."""
     if not code:
-        return map_elements(parse_array(_text(value)), lambda item: _parsed(item, element, options))
+        items = parse_array(_text(value))
+        if element in _RANGES and _PLAIN_INTEGERS(value):
+            numbers = list(map(int, items))
+            if min(numbers) in _RANGES[element] and max(numbers) in _RANGES[element]:
+                return numbers
+        is_timestamp = element in (types.TIMESTAMP, types.TIMESTAMPTZ)
+        return map_elements(
+            items,
+            lambda item: (
+                (is_timestamp and _iso_timestamp(item.encode(), element)) or _parsed(item, element, options)
+            ),
+        )
     inner, items = parse_array_binary(value)
     # An unknown OID is an enum, with text labels.
     is_enum = element == types.TEXT and by_oid(inner) is None

@@ -439,8 +439,9 @@ class _Execution:
     def _query(self, query: str, max_rows: int = MAX_ROWS) -> pa.RecordBatch | None:
         """Run a query under the session's settings, and return its rows, or None if it has none."""
         connection, parameters = self._context.connections.gateway, parameters_in(query, self._parameters)
+        # The types of a source are known only after it has been read once.
         is_plain = are_plain(self._target.columns) and (
-            not self.plan.merge.source_alias or query is not self.plan.source
+            self.plan.is_bound or not self.plan.merge.source_alias
         )
         batches, count, size_bytes = [], 0, 0
         with closing(

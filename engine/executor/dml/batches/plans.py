@@ -31,7 +31,7 @@ NO_ACTION, NO_MATCH, INVALID = 0, -1, -2
 """The first column of a clause query has one of these, or the number of the clause that applies, counted from 1."""
 
 _ACTION, _VISIBLE = '"duckraft action"', '"duckraft visible"'
-_CHANGED_BY_ARROW = r"ENUM\(|UNION\(|TUPLE\(|AGGREGATE_STATE|VARIANT"
+_CHANGED_BY_ARROW = r"ENUM\(|UNION\(|TUPLE\(|AGGREGATE_STATE|VARIANT|INTERVAL"
 
 
 @dataclass(slots=True, eq=False)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import field
+from datetime import MAXYEAR, MINYEAR
 from functools import partial
 from typing import Any
 from uuid import uuid4
@@ -24,11 +25,11 @@ from ....types import Column, Row, fold
 from ..generated_keys import RANDOM_UUIDS
 from ..shapes import markers_of, parameter_count
 from .calls import StatementCompiler
-from .expressions import NULL, Arguments, Compiler, Evaluate
+from .expressions import IS_UTC, NULL, Arguments, Compiler, Evaluate
 from .row_sets import RowSet, aggregate_of, comparable
 from .syntax import CALL_PREFIX, parsed
 from .tables import PointTable, scope_of
-from .values import SIGNED, UnsupportedError, checked
+from .values import SIGNED, UTC, UnsupportedError, checked
 
 Values = Callable[[Arguments], Sequence[Any]]
 Describe = Callable[[str], list[Column]]
@@ -190,7 +191,18 @@ def _value(plan: PointPlan, compiler: Compiler, at: int, node: exp.Expr | None) 
         return lambda _arguments, _row: uuid4()
     value = compiler.value(node, kind)
     plan.is_zoned |= compiler.is_zoned
+    if kind == "TIMESTAMPTZ" and isinstance(node, exp.Literal | exp.Placeholder | exp.Parameter):
+        return partial(_in_session_zone, value, compiler.value(node, "TIMESTAMP"))
     return value
+
+
+def _in_session_zone(zoned: Evaluate, local: Evaluate, arguments: Arguments, row: Row) -> Any:
+    """Evaluate a timestamp with an offset or, if the session's time zone is UTC, one without."""
+    try:
+        return zoned(arguments, row)
+    except UnsupportedError:
+        moment = checked(local(arguments, row), arguments[IS_UTC])
+    return checked(moment, MINYEAR + 1 < moment.year < MAXYEAR - 1).replace(tzinfo=UTC)
 
 
 def _conflict(plan: PointPlan, compiler: Compiler, node: exp.Expr | None) -> None:

@@ -189,7 +189,7 @@ def point_obstacle(context: Context, sql: str) -> str:
         # The cast of a value may still need DuckDB. Parameters are not known yet.
         for row in () if plan.parameter_count else plan.rows:
             for value in row:
-                value([*map(literal_value, found[1]), time.time()], ())
+                value([*map(literal_value, found[1]), _is_utc(context), time.time()], ())
     except UnsupportedError as error:
         return str(error)
     return ""
@@ -223,6 +223,11 @@ def _fallback_reason(context: Context, plan: PointPlan, sql: str) -> str:
     if transaction.isolation is Isolation.SERIALIZABLE and plan.verb == "SELECT":
         return "a SERIALIZABLE query locks its shard"
     return ""
+
+
+def _is_utc(context: Context) -> bool:
+    """Return whether a session that may use the fast path has the time zone UTC."""
+    return not context.connections.nondefault_settings(context.gateway.settings_version)
 
 
 def _needs_arrow(context: Context, plan: PointPlan, sql: str) -> bool:
@@ -461,7 +466,7 @@ class _Execution:
         plan, width = self._plan, len(self._plan.table.layout.key)
         if self._context.gateway.catalog.version != self._catalog.version:
             raise UnsupportedError
-        arguments.append(time.time())
+        arguments += _is_utc(self._context), time.time()
         given = [tuple([value(arguments, ()) for value in row]) for row in plan.rows]
         if transaction.writers and not self._transactions.write_sets.continues_run(len(given)):
             raise UnsupportedError
@@ -572,6 +577,8 @@ class _Execution:
         memtable, writer = stores[number].memtable, transaction and transaction.writers.get(number)
         cache = self._transactions.write_sets.cache_of(writer) if writer else memtable.cache
         row = (cache if writer else memtable).get(layout, key)
+        if row is UNKNOWN and self._plan.verb == "INSERT" and cache.is_free(layout, key):
+            return None
         if row is UNKNOWN:
             self._check_may_block()
             self._misses += 1

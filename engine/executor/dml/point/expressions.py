@@ -24,6 +24,8 @@ from .values import EXACT, SIGNED, UTC, UnsupportedError, cast_to, checked, deci
 
 Arguments = Sequence[Any]
 """The arguments are a statement's parameters, then the values of its literals, and finally its time."""
+IS_UTC = -2
+"""The argument of a write at this position, before the time, says whether the session's time zone is UTC."""
 Evaluate = Callable[[Arguments, Row], Any]
 
 _COMPARISONS = {
