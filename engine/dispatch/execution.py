@@ -111,7 +111,7 @@ def _invalidate_names(context: Context) -> None:
 
 
 def _fast_path(context: Context, statement: Statement, parameters: Parameters) -> Result | None:
-    """Run a statement by key, a change batch, or one whose routing is cached, without planning it. Return None for others.
+    """Run a statement by key, a change batch, or one whose routing is cached. Return None for others.
 
     Before it returns None, it writes the transaction's in-memory writes to DuckDB.
     """

@@ -28,7 +28,8 @@ _CACHED_LISTS, _MAX_CACHED_CHARS = 16, 1 << 18
 _STRING = regex(r"'([^']*+(?>''[^']*+)*+)'")
 _MODIFIERS = regex(r"(::\w++)\(([0-9]++),( ?[0-9]++)\)")
 _CAST = r"(?>::[a-z]\w*+(?: [a-z]++)*+(?><[0-9]++; ?[0-9]++>)?+)?+"
-_CELL = rf"{_BLANK}(?:'|-?[0-9]++(?>\.[0-9]++)?+(?>e[-+]?[0-9]++)?+|\$[0-9]++|\?|null|true|false|{NOW}|now\(\)){_CAST}{_BLANK}"
+_NUMBER = r"-?[0-9]++(?>\.[0-9]++)?+(?>e[-+]?[0-9]++)?+"
+_CELL = rf"{_BLANK}(?:'|{_NUMBER}|\$[0-9]++|\?|null|true|false|{NOW}|now\(\)){_CAST}{_BLANK}"
 _FIRST_ROW = regex(rf"\({_CELL}(?>,{_CELL})*+\)", re.IGNORECASE)
 _PARENTHESES = str.maketrans("", "", "()")
 
@@ -37,8 +38,8 @@ _PARENTHESES = str.maketrans("", "", "()")
 class ValueList:
     """A `ValueList` lies between the offsets `start` and `end` of a statement, and its second row is a sample of it.
 
-    `cells` has the values by column as written, with any cast, in which `<12;2>` stands for `(12,2)`. Each `STRING` among them stands for one of `strings`,
-    which are unescaped and in the order of the text.
+    `cells` has the values by column as written, with any cast, in which `<12;2>` stands for `(12,2)`. Each `STRING`
+    among them stands for one of `strings`, which are unescaped and in the order of the text.
     """
 
     keyword: Literal["VALUES", "IN"]

@@ -28,7 +28,7 @@ class PlainList:
     rest: str
 
     def restored(self, translated: str) -> str | None:
-        """Return the translation of the whole statement from that of `short`, or None if that has changed the sample."""
+        """Return the whole translation, given that of `short`, or None if that has changed the sample."""
         return (
             translated.replace(self.sample, self.sample + self.rest)
             if translated.count(self.sample) == 1

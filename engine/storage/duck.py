@@ -21,7 +21,7 @@ import weakref
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar, cast
 
 import _duckdb
 
@@ -364,7 +364,9 @@ def arrow_stream(
     try:
         # The reader is not assigned to a variable, or an error's traceback would keep it open.
         for batch in (
-            _with_full_api(connection)._submit(sql, parameters, "stream", batch_rows).arrow_reader()
+            _with_full_api(connection)
+            ._submit(sql, cast("Any", parameters), "stream", batch_rows)
+            .arrow_reader()
             if is_plain
             else _for_exact_arrow(relation(connection, sql, parameters)).to_arrow_reader(batch_rows)
         ):

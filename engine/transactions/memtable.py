@@ -7,7 +7,8 @@ everything committed before the call. A failed flush loses nothing, and the next
 wait for a flush. A checkpoint or a compaction step *pins* the memtable, since DuckDB accepts no writes meanwhile. A
 flush then waits, but holds no lock.
 
-Callers lock the rows, ensure that DuckDB will accept them (`point` and `batches` in `executor/dml`), and flush before DuckDB needs them.
+Callers lock the rows, ensure that DuckDB will accept them (`point` and `batches` in `executor/dml`), and flush before
+DuckDB needs them.
 """
 
 from __future__ import annotations

@@ -42,7 +42,7 @@ _SMALL_ROWS = 100_000
 _CHEAP_PAGE = 6.0
 """A page that costs no more than this many single rows is read on its first miss, if the cache has space."""
 _SPARSE_PAGES = 4
-"""After so many pages in a row with hardly any other rows, as of a tenant with global ids, only single rows are read."""
+"""After so many nearly empty pages in a row, as of a tenant with global ids, only single rows are read."""
 _SINGLE_READS = 16
 _SMOOTHING = 0.25
 _RUN_BITS = 4

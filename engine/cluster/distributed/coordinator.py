@@ -19,6 +19,7 @@ from ...commands.utility import database_maintenance
 from ...errors import Error, Notice, Reason, SerializationError
 from ...executor.admission import admit
 from ...executor.context import Context
+from ...executor.dml.listed_rows import unless_optional
 from ...executor.layout_changes import MovedError
 from ...executor.queries.row_numbers import with_rowids
 from ...executor.remote.failover_wait import no_primary_error
@@ -142,6 +143,10 @@ def _write(
     """
     transactions, sessions = context.connections.transactions, sessions_of(context)
     transactions.check_usable()
+    is_remote = footprint.locks_remote and not (footprint.locks_local or footprint.has_steps)
+    is_one_step = is_remote and context.default_isolation is not Isolation.SERIALIZABLE
+    if not is_one_step and (declined := unless_optional(context)) is not None:
+        return declined
     admit(context, statement)
     if runs_insert_query_here(context, statement, footprint):
         return run_with_buffered_query(context, statement, parameters)
@@ -158,7 +163,7 @@ def _write(
         raise MovedError  # The footprint may have changed in the meantime.
     sessions.planned.add(found, writes=True)
     was_remote, is_outermost = transactions.is_remote, transactions.current is None
-    transactions.is_remote = footprint.locks_remote and not (footprint.locks_local or footprint.has_steps)
+    transactions.is_remote = is_remote
     try:
         with (
             handling_group_errors(context, sessions, statement, writes=True),

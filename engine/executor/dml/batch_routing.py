@@ -42,6 +42,9 @@ def try_batch(
         or _is_one_off(context, table, without_terminator(statement.written))
     ):
         return None
+    has_arrays = any(isinstance(one, list) for one in parameters or ())
+    if table.is_distributed and not (has_arrays or context.connections.uploaded_rows):
+        return None  # Its groups get the statement as it is.
     from .batches.execution import run_batch  # Imported lazily: it needs Arrow.
 
     result = run_batch(context, table, statement, parameters, rerun)
@@ -49,6 +52,7 @@ def try_batch(
     if (
         result is not None
         and is_short
+        and not table.is_distributed
         and not (context.connections.row_guards or context.connections.uploaded_rows)
     ):
         accept_shape(context, sql)  # Python is faster for a few rows, if it can evaluate them.
@@ -77,10 +81,10 @@ def explain_path(context: Context, sql: str) -> str:
 
 
 def _target(context: Context, statement: Statement) -> Table | None:
-    """Return the local table that an INSERT, UPDATE, DELETE or MERGE writes, or None for any other statement."""
+    """Return the table that an INSERT, UPDATE, DELETE or MERGE writes, or None for any other statement."""
     if statement.verb in ("SELECT", "FROM") or statement.kind not in DML or not (name := statement.target):
         return None
-    return None if fold(name[-1]) in context.temporaries else context.gateway.find_table(name)
+    return None if fold(name[-1]) in context.temporaries else context.gateway.find_placed(name)
 
 
 def _obstacle(context: Context, table: Table) -> str:
@@ -98,9 +102,12 @@ def _obstacle(context: Context, table: Table) -> str:
         return "the table is a mirror or a materialized view"
     if transactions.shared.watches.covers(table.key):
         return "resharding is copying the table, and could not catch up"
+    if transactions.is_remote != table.is_distributed:
+        return "it uses both distributed and other tables"
     if (transaction := transactions.current) is None:
-        return "it also uses distributed tables" if transactions.is_remote else ""
-    if transaction.implicit or transactions.keys.work is not None or transactions.is_remote:
+        return ""
+    # The coordinator of a distributed write begins its transaction itself.
+    if (transaction.implicit and not transactions.is_remote) or transactions.keys.work is not None:
         return "it is part of another statement"
     if transaction.state is not State.ACTIVE or transaction.failure is not None:
         return "the transaction has failed"
@@ -114,6 +121,8 @@ def _is_one_off(context: Context, table: Table, sql: str) -> bool:
 
     That does not hold for a table with foreign keys, whose shard key value DuckDB's path would have to lock.
     """
+    if table.is_distributed:
+        return not _SEVERAL_ROWS.search(sql)
     if (
         _SEVERAL_ROWS.search(sql)
         or context.connections.row_guards

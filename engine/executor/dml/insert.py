@@ -29,7 +29,6 @@ from ...gateway.participants.lookup import participant_of
 from ...gateway.participants.statements import run_on_connection
 from ...gateway.participants.upserts import listed_values
 from ...gateway.results.result import Result
-from ...lazy import regex
 from ...parser.fingerprint import number_parameters
 from ...parser.insert import InsertParts, parse_conflict, parse_insert
 from ...parser.parameters import check_parameters
@@ -38,7 +37,6 @@ from ...parser.statement import Statement
 from ...planner.analysis import Analysis, analyse
 from ...planner.comparison import Constant, constant_of
 from ...sharding import SpreadStrategy
-from ...storage.rows import INPUT_ROWS
 from ...types import Column, Parameters, fold, quote_identifier
 from ..queries.memory import single_stream_scans_for
 from .conflict import (
@@ -65,11 +63,6 @@ from .write_target import WriteTarget
 
 if TYPE_CHECKING:
     from ...gateway.participants.batches import LocalBatch
-
-_SELECT_FROM_UPLOAD = regex(rf'(?s)SELECT (.*) FROM "{INPUT_ROWS}"')
-_LISTED_COLUMNS = regex(
-    rf"""(?is)(?:SELECT \* FROM \()?SELECT (?:'[^']*'|(?!columns\b|unnest\b)[^*'])* FROM "{INPUT_ROWS}"\)?"""
-)
 
 
 def run_insert(
@@ -121,14 +114,13 @@ def _insert(
             check_values_duplicates(gateway, connections, sql, parameters)
         return result
     check_parameters(sql, parameters)
-    return _load(gateway, connections, table, sql, parts, parameters, locked)
+    return _load(gateway, connections, table, parts, parameters, locked)
 
 
 def _load(
     gateway: Gateway,
     connections: SessionConnections,
     table: Table,
-    sql: str,
     parts: InsertParts,
     parameters: Parameters,
     locked: WriteTarget | None,
@@ -140,11 +132,6 @@ def _load(
     is_batch = locked is not None and locked.is_batch
     connections.transactions.overlay_own_writes(f"{parts.prefix} {parts.body}")
     columns = insertable_columns(gateway, table)
-    # A loading client repeats the same SQL. One validation is enough, unless a star makes its columns vary.
-    checked, is_repeatable = gateway.shared(_CheckedLoads), is_batch and _has_fixed_columns(parts)
-    if is_repeatable and (job := checked.get(table, sql)) is not None:
-        with at_position(None):
-            return load_all(gateway, connections, replace(job, parameters=parameters), locked)
     connection = connections.gateway
     with staging(connection, table, columns, parts) as target:
         if not parts.is_values:
@@ -190,38 +177,7 @@ def _load(
             )
     with at_position(None):
         job = _job(gateway, table, parts, given, cast_query(given, columns, parts), None)
-        if (
-            is_batch
-            and (found := _SELECT_FROM_UPLOAD.fullmatch(parts.query))
-            and len(given) == len(parts.columns or given)
-        ):
-            job = replace(job, handed=found[1])
-        if is_repeatable:
-            checked.put(sql, job)
         return load_all(gateway, connections, replace(job, parameters=parameters), locked)
-
-
-def _has_fixed_columns(parts: InsertParts) -> bool:
-    """Return whether a plain INSERT reads the caller's Arrow rows through a select list without stars."""
-    return (
-        not (parts.handles_conflicts or parts.by_name) and _LISTED_COLUMNS.fullmatch(parts.query) is not None
-    )
-
-
-class _CheckedLoads:
-    """`_CheckedLoads` caches, per table, the last INSERT with fixed columns that DuckDB has validated."""
-
-    def __init__(self, _gateway: Gateway) -> None:
-        self._jobs: dict[tuple[str, str], tuple[str, Load]] = {}
-
-    def get(self, table: Table, sql: str) -> Load | None:
-        """Return the cached, validated bulk insert plan for exactly this SQL and table definition, or None."""
-        text, job = self._jobs.get(table.key, ("", None))
-        return job if text == sql and job is not None and job.table is table else None
-
-    def put(self, sql: str, job: Load) -> None:
-        """Cache a validated bulk insert plan with its SQL, replacing the previous one for its table."""
-        self._jobs[job.table.key] = sql, job
 
 
 def check_values_duplicates(

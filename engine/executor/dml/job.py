@@ -36,7 +36,6 @@ class Load:
     - `has_condition` says that the upsert's WHERE may skip other rows too.
     - `row_offset` is the row offset for round robin, so that a small load continues where the last one ended.
     - `is_batch` and `reads_tables` are as in `WriteTarget`.
-    - `handed` is the select list of the user's query, if that reads only the caller's Arrow rows.
     """
 
     table: Table
@@ -53,7 +52,6 @@ class Load:
     row_offset: int = 0
     is_batch: bool = False
     reads_tables: bool = True
-    handed: str = ""
 
     @property
     def keeps_first(self) -> bool:

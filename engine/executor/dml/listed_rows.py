@@ -32,6 +32,7 @@ from ...storage.rows import INPUT_ROWS
 from ...types import INTEGER_TYPES, Column, Parameters, fold, quote_identifier
 from ..context import Context
 from .insert_batches import target_of
+from .pinned_keys import MAX_KEYS
 from .uploaded_rows import with_uploaded_rows
 
 if TYPE_CHECKING:
@@ -103,8 +104,8 @@ class ListedColumn:
 def run_listed(context: Context, sql: str, parameters: Parameters, run: Run) -> Result | None:
     """Run a write with a long list by calling `run` with its short form, or return None. Raises errors.Error.
 
-    DuckDB's path locks fewer rows for the original, so that runs unless the short form is a change batch. An INSERT that
-    is too long for DuckDB's parser always runs in its short form.
+    DuckDB's path locks fewer rows for the original, so that runs unless the short form is a change batch. An INSERT
+    that is too long for DuckDB's parser always runs in its short form.
     """
     if (
         isinstance(parameters, Mapping)
@@ -119,17 +120,16 @@ def run_listed(context: Context, sql: str, parameters: Parameters, run: Run) -> 
     except DoubtfulError:
         return None
     is_optional = len(sql) < LONG_INSERT_LENGTH or listed.keyword != "VALUES" or columns[0].target is None
-    if is_optional and context.gateway.catalog.grouped:
+    if is_optional and context.gateway.catalog.grouped and len(listed.cells[0]) <= MAX_KEYS:
         return None
     if (rows := as_arrow([column.texts for column in columns if column.texts is not None])) is None:
         return None
     numbers = count()
     values = ("now()" if one.texts is None else f"CAST(c{next(numbers)} AS {one.type})" for one in columns)
     head = sql[: listed.start].rstrip()
-    query = f"SELECT {', '.join(f'{value} AS col{at}' for at, value in enumerate(values))} FROM {quote_identifier(INPUT_ROWS)}"
-    short = Statement(
-        f"{head[: -len('VALUES')] if listed.keyword == 'VALUES' else head}{query} {sql[listed.end :]}"
-    )
+    head = head[: -len("VALUES")] if listed.keyword == "VALUES" else head
+    selected = ", ".join(f"{value} AS col{at}" for at, value in enumerate(values))
+    short = Statement(f"{head}SELECT {selected} FROM {quote_identifier(INPUT_ROWS)} {sql[listed.end :]}")
     result = with_uploaded_rows(context, rows, lambda: run(short, rest), is_optional=is_optional)
     return None if result.tag == NO_BATCH else result
 

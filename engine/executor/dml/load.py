@@ -20,20 +20,17 @@ from itertools import chain
 from typing import TYPE_CHECKING, TypeAlias
 
 from ... import interruption
-from ...catalog.distributed import ByGroup
-from ...errors import DataError, NoShardError
+from ...errors import NoShardError
 from ...gateway.connections import SessionConnections
 from ...gateway.participants.interface import Loader, Participant
 from ...gateway.participants.placed_rows import UNPLACED, are_placed
 from ...monitoring.recorder import CHANGE, Work, work
 from ...parser.parameters import parameters_in
-from ...sharding import HashStrategy, SpreadStrategy
-from ...sharding.arrow_keys import hashed_in_arrow, shard_numbers
+from ...sharding import SpreadStrategy
 from ...storage import duck
 from ...storage.input_stream import registered_stream
 from ...storage.rows import CHUNK_BYTES, INPUT_ROWS, ROWS_NAME, coalesced
 from ...threads import start_thread
-from ...types import quote_identifier
 from ..queries.memory import limit_bytes
 from .duplicate_keys import count_duplicates
 from .job import SHARD, Load, LoadResult, no_shard_error
@@ -233,6 +230,8 @@ def _batches_with_shards(
 
     They come from running its query or, if that would change nothing, straight from the caller. None is empty.
     """
+    from ...gateway.participants.key_hashes import hash_strategy_of  # Imported lazily: it needs NumPy.
+
     uploaded = connections.uploaded_rows
     if (
         uploaded is not None
@@ -250,16 +249,7 @@ def _batches_with_shards(
                 )
         return
     max_bytes = _ORDERED_BATCH_BYTES if job.keeps_first else batch_bytes
-    if uploaded is not None and _can_skip_query(job, uploaded.schema):
-        for batch in coalesced(_validated(uploaded.take()), BATCH_ROWS, max_bytes):
-            placed = _with_shard_numbers(job, named := batch.rename_columns(job.columns))
-            yield (
-                placed
-                if placement is None
-                else placed.add_column(named.num_columns, UNPLACED, placed.column(-1))
-            )
-        return
-    if _hashed_in_arrow(job) is None:
+    if hash_strategy_of(job.table) is None:
         sql = job.numbered_query(placement)
     else:
         sql = job.query if placement is None else f"SELECT *, {placement} FROM ({job.query}\n)"
@@ -274,40 +264,12 @@ def _batches_with_shards(
             yield _with_shard_numbers(job, batch)
 
 
-def _can_skip_query(job: Load, schema: pa.Schema) -> bool:
-    """Return whether uploaded Arrow rows have the target's types, and can be hashed to shards without DuckDB."""
-    from ...storage.arrow_types import has_types  # Imported lazily: it needs Arrow.
-
-    is_unchanged = job.handed in ("*", ", ".join(map(quote_identifier, schema.names)))
-    return is_unchanged and _hashed_in_arrow(job) is not None and has_types(schema, job.write.columns)
-
-
-def _validated(rows: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """Yield Arrow batches in slices of `BATCH_ROWS`, raising DataError for malformed data."""
-    import pyarrow as pa
-
-    for batch in rows:
-        interruption.check()
-        try:
-            batch.validate(full=True)
-        except pa.ArrowInvalid as error:
-            raise DataError(f"the rows are not valid Arrow: {error}", sqlstate="22000") from None
-        yield from (batch.slice(start, BATCH_ROWS) for start in range(0, batch.num_rows, BATCH_ROWS))
-
-
 def _with_shard_numbers(job: Load, batch: pa.RecordBatch) -> pa.RecordBatch:
     """Return an Arrow batch with a column of shard numbers hashed from its keys, unless its query added one."""
-    if (strategy := _hashed_in_arrow(job)) is None:
-        return batch
-    columns = [batch.column(job.columns.index(name)) for name in job.table.shard_key]
-    groups = job.table.strategy.numbers if isinstance(job.table.strategy, ByGroup) else ()
-    return batch.append_column(SHARD, shard_numbers(strategy, columns, groups))
+    from ...gateway.participants.key_hashes import hashed_shards  # Imported lazily: it needs NumPy.
 
-
-def _hashed_in_arrow(job: Load) -> HashStrategy | None:
-    """Return the table's hash strategy if shard numbers can be computed without DuckDB, and otherwise None."""
-    strategy = job.table.strategy
-    return hashed_in_arrow(strategy.parts if isinstance(strategy, ByGroup) else strategy)
+    numbers = hashed_shards(job.table, batch)
+    return batch if numbers is None else batch.append_column(SHARD, numbers)
 
 
 def _no_shard(job: Load, rows: pa.RecordBatch, numbers: pa.Array) -> NoShardError:

@@ -38,11 +38,9 @@ def run_repeated(
     The result is empty if nothing was run. `run` executes a statement in the session. Raises errors.Error.
     """
     gateway, sets = context.gateway, sets[:MAX_SETS]
-    if (
-        len(sets) < MIN_SETS
-        or gateway.catalog.grouped
-        or not (gateway.cluster is None or gateway.cluster.is_primary)
-    ):
+    if len(sets) < (_MIN_POINT_SETS if context.execution.is_point else MIN_SETS):
+        return []
+    if gateway.catalog.grouped or not (gateway.cluster is None or gateway.cluster.is_primary):
         return []
     statement, width = Statement(sql).numbered, len(sets[0])
     if any(len(one) != width for one in sets) or parameter_names(statement.text) != {

@@ -176,16 +176,17 @@ class ForeignKeyCheck:
             return None
         return replace(self, only_new=False, is_anywhere=True)
 
-    def lock(self, wait: ValueWait = "wait") -> bool:
+    def lock(self, wait: ValueWait = "wait", written: Collection[int] | None = None) -> bool:
         """Lock a foreign key's values: shared if newly referenced, and exclusive if removed from the parent.
 
-        Return False if one was skipped. Raises the errors of lock acquisition.
+        `written` has the shards of the child that get the rows, if they are not written yet. Return False if a lock was
+        skipped. Raises the errors of lock acquisition.
         """
         finder, parent, child = self.finder, self.link.parent, self.link.child
         values = self.values if self.link.by_value else None
         purpose = Purpose.TAKEN if self.are_gone else Purpose.REFERRED
         lock = ValueLock(purpose, parent.table.key, ", ".join(parent.columns), values)
-        children = shards_of(child, values) if self.are_gone else finder.written(child.table)
+        children = shards_of(child, values) if self.are_gone else written or finder.written(child.table)
         return all(
             finder.participant(table).lock_values(table, shards, lock, wait)
             for table, shards in ((parent.table, shards_of(parent, values)), (child.table, children))

@@ -12,8 +12,10 @@ import numpy as np
 import pyarrow as pa
 from numpy.typing import NDArray
 
+from ...catalog.distributed import ByGroup
 from ...catalog.model import Table
 from ...lazy import dataclass
+from ...sharding import HashStrategy
 from ...sharding.arrow_keys import TYPES, hashed_in_arrow, shard_numbers
 from ...sharding.key_types import KeyType
 from ...sharding.keys import types_of
@@ -82,14 +84,27 @@ def shards_of(connect: Connect, table: Table, rows: pa.RecordBatch) -> Shards | 
     """Return the shard of each row by its shard key, or None if one has no shard. Raises errors.Error."""
     if not table.shard_key:
         return np.zeros(len(rows), np.uint16)
-    if (strategy := hashed_in_arrow(table.strategy)) is not None:
-        named = _by_name(rows)
-        return as_shards(shard_numbers(strategy, [named[fold(name)] for name in table.shard_key]))
+    if (numbers := hashed_shards(table, rows)) is not None:
+        return as_shards(numbers)
     with connect() as connection:
         numbers = pa.concat_batches(
             projected(connection, rows, f"CAST({shard_sql(table)} AS USMALLINT)")
         ).column(0)
     return None if numbers.null_count else as_shards(numbers)
+
+
+def hash_strategy_of(table: Table) -> HashStrategy | None:
+    """Return a table's hash strategy if its shard numbers can be computed without DuckDB, and otherwise None."""
+    strategy = table.strategy
+    return hashed_in_arrow(strategy.parts if isinstance(strategy, ByGroup) else strategy)
+
+
+def hashed_shards(table: Table, rows: pa.RecordBatch) -> pa.Array | None:
+    """Return the shard of each row as a USMALLINT, or None if that needs DuckDB."""
+    if (strategy := hash_strategy_of(table)) is None:
+        return None
+    named, groups = _by_name(rows), table.strategy.numbers if isinstance(table.strategy, ByGroup) else ()
+    return shard_numbers(strategy, [named[fold(name)] for name in table.shard_key], groups)
 
 
 def as_shards(numbers: pa.Array) -> Shards:

@@ -67,7 +67,11 @@ def answer(gateway: Gateway, connections: SessionConnections, request: bytes) ->
     uses = Uses(written={key}) if call.startswith("lock") else Uses(read={key})
     transactions.lock_tables(lambda: uses)
     transactions.snapshots.release_held()
-    transactions.write_sets.spill()
+    if any(
+        key in writes.tables
+        for writes in (transactions.current.write_sets.values() if transactions.current else ())
+    ):
+        transactions.write_sets.spill()
     table = gateway.catalog.table(*key)
     if table is None:
         raise ProgrammingError(f'Table with name "{name[1]}" does not exist!', sqlstate="42P01")

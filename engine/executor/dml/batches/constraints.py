@@ -52,13 +52,16 @@ def check_local_key(finder: Finder, lookup: RowLookup, key: LocalKey, rows: pa.R
 def check_global_key(
     finder: Finder, unique: BoundUniqueKey, rows: pa.RecordBatch, old: pa.RecordBatch | None
 ) -> list[Value]:
-    """Check the values that whole rows add to a key that spans shards, and return them. `old` has those they replace."""
+    """Check the values that whole rows add to a key that spans shards, and return them.
+
+    `old` has those they replace.
+    """
     if not unique.definition.is_plain:
         raise UnsupportedError("a unique key is partial, deferrable or has an expression")
-    values = list(_texts(unique.key, rows).values())
+    values = list(key_texts(unique.key, rows).values())
     if len(set(values)) < len(values):
         raise UnsupportedError("two rows have the same key")
-    added = set(values).difference(() if old is None else _texts(unique.key, old).values())
+    added = set(values).difference(() if old is None else key_texts(unique.key, old).values())
     if added and not UniqueCheck(finder, unique, tuple((0, value) for value in added)).would_hold():
         raise UnsupportedError("a key is taken")
     return list(added)
@@ -73,7 +76,7 @@ def check_foreign_key(
     """Check that the parent has the values that whole rows reference."""
     if not link.by_value or link.parent.table.is_distributed:
         raise UnsupportedError("a foreign key links different types, or a distributed table")
-    position_of = {value: at for at, value in _texts(link.child, rows).items()}
+    position_of = {value: at for at, value in key_texts(link.child, rows).items()}
     if not position_of:
         return
     check = ForeignKeyCheck(finder, link, frozenset(position_of), are_gone=False)
@@ -118,7 +121,7 @@ def _has_all(
     return len(lookup.rows(wanted, parent.identity)[0]) == len(rows)
 
 
-def _texts(key: Key, rows: pa.RecordBatch) -> dict[int, Value]:
+def key_texts(key: Key, rows: pa.RecordBatch) -> dict[int, Value]:
     """Return the value of a key as text, by the position of each row that has one."""
     selected = pa.RecordBatch.from_arrays(
         _columns(key, rows), names := list(map(str, range(len(key.columns))))

@@ -125,14 +125,19 @@ def _plan(
     if not is_bounded and not keywords(statement.text).isdisjoint(_BLOCKING):
         raise UnsupportedError("its source is a query")
     # Such values could not be used again if DuckDB had to take the statement over.
-    is_reusable = plan.verb == "INSERT" and is_bounded and "REPLACE" not in keywords(statement.text[:40])
+    # The values of a short VALUES list are drawn in advance (`generated_keys.py`).
+    insert = statement.insert if plan.verb == "INSERT" and is_bounded else None
+    is_reusable = insert is not None and not insert.is_values and insert.verb != "INSERT OR REPLACE INTO"
     if (draws and not is_reusable) or gateway.sequences.may_advance(later):
         raise UnsupportedError("it draws from a sequence")
     return replace(plan, draws=draws)
 
 
 def _is_bounded(context: Context, query: str) -> bool:
-    """Return whether a query has only rows that came with the statement. Raises UnsupportedError if it reads a table."""
+    """Return whether a query has only rows that came with the statement.
+
+    Raises UnsupportedError if it reads a table.
+    """
     found, is_bounded = references_in(query), True
     if found.computes_names or found.queries:
         raise UnsupportedError("its source reads a table")

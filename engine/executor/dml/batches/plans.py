@@ -17,6 +17,7 @@ from ....parser.lexer import Kind
 from ....parser.mentions import identifiers
 from ....parser.reader import Reader
 from ....parser.returning import split_returning
+from ....parser.sequences import may_advance_sequence
 from ....storage.rows import ROWS_NAME
 from ....types import INTEGER_TYPES, Column, fold, quote_identifier, quote_string
 from ..point.values import UnsupportedError
@@ -40,13 +41,14 @@ class BatchPlan:
 
     - `source` returns whether each row is valid. For an INSERT, all columns of the table follow. For any other
       statement, the key follows, and the struct `SOURCE` if `merge` has a source alias.
-    - `matched` and `unmatched` apply the clauses. They return an action, followed by all columns if a clause writes any.
+    - `matched` and `unmatched` apply the clauses. They return an action, and all columns if a clause writes any.
       `matched` reads the old rows with `SOURCE` or the columns `proposed`, and `unmatched` only `SOURCE`.
     - `old` has the positions of the columns that must be read from old rows, and `assigned` those that may be set.
     - `copied` is None unless `matched` need not run: its one clause applies to all rows, and at most copies these
       columns from the proposed row. `is_blind` says that no old row must be read even to know whether it exists.
-    - `draws` says that `source` may advance a sequence.
-    - `probe` fails if DuckDB would reject the statement's source. `is_bound` is set once all queries have run.
+    - `draws` says that `source` may advance a sequence, and `serial` is the position of the only column that does.
+    - `probe` fails if DuckDB would reject the source, and is cleared once it has run. `is_bound` is set once all other
+      queries have.
     """
 
     target: BatchTable
@@ -62,8 +64,13 @@ class BatchPlan:
     copied: frozenset[int] | None = None
     is_blind: bool = False
     draws: bool = False
+    serial: int | None = None
     probe: str = ""
     is_bound: bool = False
+
+    def tag(self, count: int) -> str:
+        """Return the command tag of an execution that has changed so many rows."""
+        return f"{'INSERT 0' if self.verb == 'INSERT' else self.verb} {count}"
 
 
 def plan_insert(target: BatchTable, parts: InsertParts, guard: RowGuard | None) -> BatchPlan:
@@ -81,6 +88,9 @@ def plan_insert(target: BatchTable, parts: InsertParts, guard: RowGuard | None) 
     checks = () if guard is None else guard.new_rows[Action.INSERT]
     source = _checked_rows(target, f"SELECT {rows} FROM ({query}\n) AS source({names})", checks, "{}")
     plan = BatchPlan(target, "INSERT", merge, source)
+    omitted = [at for at in range(len(target.columns)) if at not in given]
+    serials = [at for at in omitted if may_advance_sequence(target.defaults.get(target.columns[at].name, ""))]
+    plan.serial = serials[0] if len(serials) == 1 and not may_advance_sequence(query) else None
     if not parts.is_values:
         plan.probe = f"SELECT {', '.join(['NULL'] * len(given))} UNION ALL ({query}\n) LIMIT 0"
     return _with_clauses(plan, guard, split_returning(parts.tail)[1] or "")
@@ -288,7 +298,8 @@ def _checked_rows(target: BatchTable, rows: str, policies: Sequence[Check], verd
     ]
     if target.generated:  # DuckDB rejects a row for which it cannot compute them.
         selected.append(f"system.main.hash({', '.join(map(quote_identifier, target.generated))})")
-    return f"SELECT {', '.join(selected)} FROM ({_with_generated(target, rows)}) AS {quote_identifier(target.table.name)}"
+    name = quote_identifier(target.table.name)
+    return f"SELECT {', '.join(selected)} FROM ({_with_generated(target, rows)}) AS {name}"
 
 
 def _with_generated(target: BatchTable, rows: str) -> str:

@@ -20,7 +20,7 @@ from .tables import BatchTable
 
 
 def lock_rows(transactions: SessionTransactions, target: BatchTable, values: KeyValues) -> None:
-    """Lock the values of a key, whether or not a row has them, and let the transaction's writers see the latest commits.
+    """Lock the values of a key, whether or not a row has them, and refresh the transaction's snapshots.
 
     Without a key, only the shard key values are protected. Raises UnsupportedError or errors.Error.
     """

@@ -13,6 +13,7 @@ from ....gateway.columns import described_columns
 from ....gateway.connections.transport import are_plain
 from ....gateway.constraints.enforced_keys import EnforcedKeys, TableKeys
 from ....gateway.gateway import Gateway
+from ....gateway.participants.unique_checks import keys_on_shards
 from ....gateway.shards.definitions import constraints_of, nullable_columns, table_ddl
 from ....gateway.shards.names import shard_table, user_table
 from ....lazy import dataclass
@@ -100,7 +101,7 @@ class BatchTable:
         return [self.columns[at].name for at in positions]
 
     def conformed(self, columns: Sequence[pa.Array], positions: Iterable[int]) -> pa.RecordBatch:
-        """Return arrays as the columns at these positions, in the types of `schema` whatever the session's time zone."""
+        """Return arrays as the columns at these positions, in the types of `schema` in any time zone."""
         fields = [self.schema.field(at) for at in positions]
         arrays = [
             one if one.type == field.type else one.cast(field.type)
@@ -114,11 +115,11 @@ def describe(gateway: Gateway, table: Table) -> BatchTable:
     described = described_columns(gateway, table)
     columns = tuple(one.column for one in described.insertable)
     known = {fold(column.name): column for column in columns}
-    if not table.has_bare_shards or hides_rowid(table):
+    if not (table.has_bare_shards or table.is_distributed) or hides_rowid(table):
         raise UnsupportedError("the table has indexes of DuckDB, or a column named rowid")
     if described.like or not round_trips_in_arrow(column.type for column in columns):
         raise UnsupportedError("a column has a type that Arrow would change")
-    keys = sorted(table.local_keys, key=lambda key: key.kind is not KeyKind.PRIMARY)
+    keys = sorted(keys_on_shards(gateway, table), key=lambda key: key.kind is not KeyKind.PRIMARY)
     names = {fold(name) for key in keys for name in key.columns} | set(map(fold, table.shard_key))
     if not all(key.is_plain for key in keys) or not all(
         name in known and has_plain_form(known[name].type) for name in names

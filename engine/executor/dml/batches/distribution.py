@@ -1,0 +1,166 @@
+"""This module runs a change batch on a distributed table: each replication group gets only the rows that it stores.
+
+The coordinator evaluates the source once, and checks foreign keys. A group gets the statement with those rows as its
+source, and runs it like any other: as a change batch if it can. The groups are written in the order of their names.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from dataclasses import replace
+from functools import partial
+
+import pyarrow as pa
+
+from ....gateway.constraints.checks import ForeignKeyCheck
+from ....gateway.constraints.enforced_keys import MAX_LISTED_VALUES, BoundForeignKey, Value
+from ....gateway.constraints.finder import Finder, scans_for, shards_of
+from ....gateway.participants import key_hashes
+from ....gateway.participants.interface import Write
+from ....gateway.participants.lookup import participant_of
+from ....gateway.participants.time_literals import with_time_literals
+from ....gateway.results.result import Result
+from ....gateway.shards.names import user_table
+from ....parser.dml import Action, DmlParts
+from ....parser.insert import InsertParts
+from ....parser.parameters import parameters_in
+from ....storage.change_batches import take
+from ....storage.rows import CHUNK_BYTES
+from ....types import Column, fold, quote_identifier
+from ..pinned_keys import MAX_KEYS
+from ..point.values import UnsupportedError
+from ..write_target import WriteTarget
+from .constraints import key_texts
+from .evaluation import Evaluation, declining
+from .plans import SOURCE, BatchPlan
+from .row_lookup import values_in
+from .syntax import copies
+
+_Sql = Callable[[int, str], str]
+
+
+def distribute(evaluation: Evaluation) -> Result:
+    """Write the evaluated source of a statement in the groups. Raises errors.Error, or UnsupportedError before that."""
+    context, plan, source = evaluation.context, evaluation.plan, evaluation.valid_source()
+    gateway, connections, table = context.gateway, context.connections, plan.target.table
+    _check_supported(plan, source, has_policies=bool(connections.row_guards))
+    participant, finder = participant_of(gateway, connections, table), Finder(gateway, connections)
+    with declining():
+        shards = key_hashes.shards_of(partial(gateway.internal_connection, about_rows=False), table, source)
+        new = _new_rows(evaluation, source)
+        write, rows = _write(evaluation, source)
+    if shards is None or not participant.can_evaluate(write.sql(0, "")):
+        raise UnsupportedError("a row has no shard, or the groups cannot evaluate an expression")
+    parts, count = key_hashes.by_shard(shards), 0
+    places = tuple(sorted(table.placements[shard] for shard in parts))
+    with participant.writing([WriteTarget(table, places, is_batch=True)]):
+        for link in () if new is None else plan.target.enforced.parents:
+            _check_foreign_key(finder, link, frozenset(key_texts(link.child, new).values()), parts)
+        participant.prepare_load(table)
+        with participant.loader(write, CHUNK_BYTES) as load:
+            for shard in sorted(parts, key=table.groups.__getitem__):
+                count += load(shard, rows.schema, iter([take(rows, parts[shard])]))
+    evaluation.note_last_value()
+    return Result((), plan.tag(count), rowcount=count)
+
+
+def _check_supported(plan: BatchPlan, source: pa.RecordBatch, *, has_policies: bool) -> None:
+    """Raise UnsupportedError unless the groups can run a statement without knowing of each other."""
+    target, merge = plan.target, plan.merge
+    if len(source) <= MAX_KEYS or plan.returning or not target.table.shard_key:
+        raise UnsupportedError("it has few rows, or returns rows")
+    if target.enforced.uniques or (has_policies and (merge.matched or merge.unmatched)):
+        raise UnsupportedError("the groups do not know of a unique key or a policy")
+    referencing = {name for link in target.enforced.parents for name in link.child.reads}
+    for clause in merge.matched:
+        for at, value in clause.values.items():
+            if fold(target.columns[at].name) in referencing and not (
+                plan.verb == "INSERT" and copies(target, at, value)
+            ):
+                raise UnsupportedError("it computes the value of a foreign key")
+    is_upsert = plan.verb == "INSERT" and any(clause.action is Action.UPDATE for clause in merge.matched)
+    if (
+        is_upsert
+        and merge.key is not None
+        and len(set(values_in(target, source, merge.key.positions))) < len(source)
+    ):
+        raise UnsupportedError("two rows have the same key")
+
+
+def _new_rows(evaluation: Evaluation, source: pa.RecordBatch) -> pa.RecordBatch | None:
+    """Return all whole rows that the statement may insert. Each belongs to the group of its source row."""
+    plan = evaluation.plan
+    if plan.verb == "INSERT":
+        return source
+    return evaluation.unmatched_rows(source)[1] if plan.unmatched else None
+
+
+def _write(evaluation: Evaluation, source: pa.RecordBatch) -> tuple[Write, pa.RecordBatch]:
+    """Return the statement for the groups, and the rows that it reads."""
+    plan, statement = evaluation.plan, evaluation.statement.numbered
+    target, connection = plan.target, evaluation.context.connections.gateway
+    statement = statement.with_text(with_time_literals(connection, statement.text).sql)
+    if plan.verb == "INSERT" and statement.insert is not None:
+        sql, columns = _insert_sql(plan, statement.insert), list(target.columns)
+    elif statement.change is None:
+        raise UnsupportedError("it has an unknown form")
+    elif plan.merge.source_alias:
+        source = pa.RecordBatch.from_struct_array(source.column(SOURCE))
+        sql, columns = (
+            _change_sql(plan, statement.text, statement.change),
+            [Column(name, "") for name in source.schema.names],
+        )
+    else:
+        sql, columns = (
+            _change_sql(plan, statement.text, statement.change),
+            target.at(plan.merge.key.positions if plan.merge.key else ()),
+        )
+    return Write(
+        target.table, sql, columns, parameters_in(sql(0, ""), evaluation.parameters), is_serial=True
+    ), source
+
+
+def _insert_sql(plan: BatchPlan, parts: InsertParts) -> _Sql:
+    """Return the INSERT of whole rows."""
+    target = plan.target
+    if parts.verb == "INSERT OR REPLACE INTO" and len(parts.columns or target.columns) < len(target.columns):
+        raise UnsupportedError("it replaces only some columns")
+    names = ", ".join(quote_identifier(column.name) for column in target.columns)
+    head = f"{parts.verb} {user_table(target.table)} AS {quote_identifier(plan.merge.alias)} ({names})"
+    return lambda _, rows: f"{head} SELECT * FROM {rows} {parts.tail}"
+
+
+def _change_sql(plan: BatchPlan, text: str, parts: DmlParts) -> _Sql:
+    """Return an UPDATE, DELETE or MERGE whose source or list of keys is replaced."""
+    merge, replaced = plan.merge, parts.source or parts.condition
+    if replaced is None or replaced.offset is None or merge.key is None:
+        raise UnsupportedError("it has an unknown form")
+    head, tail = text[len(parts.prefix.text) : replaced.offset], text[replaced.offset + len(replaced.text) :]
+    if merge.source_alias:
+        return lambda _, rows: f"{head}{rows} AS {quote_identifier(merge.source_alias)}{tail}"
+    keys = ", ".join(map(quote_identifier, plan.target.names(merge.key.positions)))
+    return lambda _, rows: f"{head}({keys}) IN {rows}{merge.condition and f' AND {merge.condition}'}"
+
+
+def _check_foreign_key(
+    finder: Finder, link: BoundForeignKey, values: frozenset[Value], shards: Collection[int]
+) -> None:
+    """Lock the values that new rows on some shards may reference, and check that the parent has them."""
+    if not values:
+        return
+    parent = link.parent
+    if not link.by_value or (parent.columns[1:] and len(values) > MAX_LISTED_VALUES):
+        raise UnsupportedError("a foreign key has too many values of several columns")
+    check = ForeignKeyCheck(finder, link, values, are_gone=False)
+    is_whole = len(values) > MAX_LISTED_VALUES or finder.transactions.explicit is None
+    (replace(check, values=None) if is_whole else check).lock(written=shards)
+    if parent.columns[1:]:
+        has_all = len(finder.count(parent, values)) == len(values)
+    else:
+        # One list is bound many times faster than a parameter for each value.
+        condition = f"{parent.parts[0]} IN (SELECT {parent.read(0, 'unnest($1)')})"
+        scans = scans_for(shards_of(parent, values), "system.main.count(*)", condition)
+        counts = finder.rows(parent.table, scans, [[text for (text,) in values]])
+        has_all = sum(count for (count,) in counts) == len(values)
+    if not has_all:
+        raise UnsupportedError("a referenced row is missing")
