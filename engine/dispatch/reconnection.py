@@ -71,7 +71,9 @@ class Reconnection:
         finally:
             waiting.leave()
             waiting.end()
-        self.has_lost_temporaries |= bool(context.temporaries - context.borrowed or context.has_own_macros)
+        self.has_lost_temporaries |= bool(
+            context.temporaries - context.borrowed.keys() or context.has_own_macros
+        )
         context.temporaries, context.on_commit, context.temporaries_recorded_in = frozenset(), {}, None
         context.has_own_macros, context.moved_rows = False, None
 

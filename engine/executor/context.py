@@ -156,9 +156,7 @@ class Context:
         self.allowed_tiers: frozenset[Tier] | None = None
         self.has_own_macros = False
         self._has_own_state = False
-        self.borrowed: frozenset[str] = frozenset()
-        self.whole_frames: frozenset[str] = frozenset()
-        """These borrowed data frames can be read more than once."""
+        self.borrowed: dict[str, bool] = {}  # This says for each data frame whether it can be read again.
         self.temporaries: frozenset[str] = frozenset()
         self.on_commit: dict[str, tuple[str, Transaction | None]] = {}
         self.temporaries_recorded_in: Transaction | None = None

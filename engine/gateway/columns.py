@@ -167,3 +167,9 @@ def stand_in(connection: duck.Connection, table: Table, described: TableColumns,
         yield
     finally:
         duck.drop_table(connection, f"temp.{name}")
+
+
+def user_defined_names(gateway: Gateway) -> frozenset[str]:
+    """Return the folded names of user-defined macros and types, whose meaning may differ at replay."""
+    kinds = ("MACRO", "TYPE")
+    return frozenset(fold(known.name) for known in gateway.catalog.definitions if known.kind in kinds)

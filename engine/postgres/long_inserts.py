@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any
 
 from ..errors import Error
-from ..executor.dml.pinned_keys import MAX_KEYS
+from ..gateway.connections.locked_rows import MAX_KEYS
 from ..gateway.results.result import Result
 from ..parser.classify import StatementKind
 from ..parser.value_rows import Rows, parse_value_rows

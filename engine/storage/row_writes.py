@@ -25,6 +25,12 @@ Field = tuple[str, str]
 """A field is the quoted name and the type of a column."""
 Values = Mapping[Field, Any]
 
+_ALIASES = {
+    "TIMESTAMP WITH TIME ZONE": "TIMESTAMPTZ",
+    "INT": "INTEGER",
+    "TEXT": "VARCHAR",
+    "TEXT[]": "VARCHAR[]",
+}
 _SOURCE = '"duckraft keys"'
 _QUOTED = r'"(?>[^"]|"")*+"'
 _HEAD = regex(rf"(INSERT INTO|UPDATE|DELETE FROM) ({_QUOTED}\.{_QUOTED}) /\*row (\d+)\*/")
@@ -185,6 +191,11 @@ class RowWrites:
         """Yield (columns, rows) for each run of inserted rows that have the same columns."""
         for fields, rows in groupby(self._inserted.values(), key=tuple):
             yield fields, [tuple(row.values()) for row in rows]
+
+
+def type_name(kind: str) -> str:
+    """Normalize a type name from DuckDB or sqlglot to the form without spaces that a `Field` has."""
+    return _ALIASES.get(kind, kind).replace(", ", ",")
 
 
 def batch_insert(table: str, fields: Sequence[Field], rows: Sequence[Sequence[Any]]) -> tuple[str, list[Any]]:

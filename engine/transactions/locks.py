@@ -431,3 +431,18 @@ def _queue_position(entry: _Entry, session: str) -> int:
             if other.session != session and _CONFLICTS[other.mode] & held:
                 return position
     return len(entry.queue)
+
+
+def hierarchy(
+    whole: Resource, key: Hashable | None, row: RowName | None, *, shared: bool
+) -> list[tuple[Resource, Mode]]:
+    """Return the locks needed for a row, a shard key value or all rows of `whole`, from coarse to fine."""
+    mode, intention = (
+        (Mode.SHARED, Mode.INTENTION_SHARED) if shared else (Mode.EXCLUSIVE, Mode.INTENTION_EXCLUSIVE)
+    )
+    if key is None:
+        return [(whole, mode)]
+    if row is None:
+        return [(whole, intention), ((whole, key), mode)]
+    above = [(whole, intention), ((whole, key), intention)]
+    return above if row == NEW_ROW else [*above, (((whole, key), row), mode)]

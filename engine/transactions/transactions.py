@@ -34,7 +34,7 @@ from .failures import MemtablePinnedError
 from .gate import CommitGate
 from .ids import TransactionIds
 from .lock_manager import Locks, WaitPolicy
-from .locks import NEW_ROW, Mode, Resource, RowName, rows_on
+from .locks import Mode, Resource, RowName, hierarchy, rows_on
 from .prepared import PreparedTransactions
 from .quiesce import Quiescer
 from .rowid_pins import RowidPins
@@ -374,7 +374,10 @@ class Transactions:
                 return False
         self.stores[shard].check()
         if transaction.snapshot is not None and self.snapshots.is_stale(transaction.snapshot, whole, key):
-            raise _concurrent_update_error(table)
+            raise SerializationError(
+                f'could not serialize access due to concurrent update of table "{table.name}"',
+                hint="Retry the transaction.",
+            )
         if not shared:
             transaction.locked.append((whole, key))
             transaction.modes.add(table.replication)
@@ -573,25 +576,10 @@ def note_append(transaction: Transaction, table: Table, shard: int) -> None:
 def _lock_hierarchy(
     transaction: Transaction, whole: Resource, key: Hashable | None, row: RowName | None, *, shared: bool
 ) -> list[tuple[Resource, Mode]]:
-    """Return the locks needed for a row, a shard key value or all rows, from coarse to fine."""
-    mode, intention = (
-        (Mode.SHARED, Mode.INTENTION_SHARED) if shared else (Mode.EXCLUSIVE, Mode.INTENTION_EXCLUSIVE)
-    )
-    if key is None:
-        return [(whole, mode)]
+    """Return the locks that a transaction needs for a row, a shard key value or all rows."""
     # Write conflicts are detected by shard key, so a concurrent writer of another row would abort such a transaction.
-    if row is None or transaction.isolation is Isolation.REPEATABLE_READ:
-        return [(whole, intention), ((whole, key), mode)]
-    above = [(whole, intention), ((whole, key), intention)]
-    return above if row == NEW_ROW else [*above, (((whole, key), row), mode)]
-
-
-def _concurrent_update_error(table: Table) -> SerializationError:
-    """Return the serialization error for rows that changed after the transaction's snapshot."""
-    return SerializationError(
-        f'could not serialize access due to concurrent update of table "{table.name}"',
-        hint="Retry the transaction.",
-    )
+    locks_rows = transaction.isolation is not Isolation.REPEATABLE_READ
+    return hierarchy(whole, key, row if locks_rows else None, shared=shared)
 
 
 def rows_of(table: Table, shard: int) -> Resource:

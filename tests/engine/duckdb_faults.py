@@ -38,7 +38,6 @@ from tests.engine.replication.in_process import Members, others
 MAX_RECOVERY_S = 10.0
 FAULTS = ("memory", "internal")
 TABLE = "CREATE TABLE t (id BIGINT PRIMARY KEY, batch INTEGER CHECK (batch < 1000000)) SHARD BY HASH (id) SHARDS 2"
-"""The CHECK makes DuckDB commit each load, which would otherwise wait in the memtable."""
 ROWS = 10
 
 
@@ -142,6 +141,10 @@ SCENARIOS = {  # Each maps a batch number to the setup statements and those to i
     "returning": lambda batch: ([], [f"{load(batch)} RETURNING id"]),
     "prepared": lambda batch: (["BEGIN", load(batch), "PREPARE TRANSACTION 'p'"], ["COMMIT PREPARED 'p'"]),
     "flush": lambda batch: (point_writes(batch), ["SELECT sum(batch) FROM t"]),
+    "change batch": lambda batch: (
+        [load(batch)],
+        [f"{load(batch)} ON CONFLICT DO UPDATE SET batch = t.batch", "SELECT sum(batch) FROM t"],
+    ),
     "checkpoint": lambda batch: (point_writes(batch), ["CHECKPOINT"]),
     "ddl": lambda batch: ([load(batch)], [f"ALTER TABLE t ADD c{batch} INT", f"ALTER TABLE t DROP c{batch}"]),
     "ddl in a transaction": lambda batch: (
@@ -153,6 +156,8 @@ SCENARIOS = {  # Each maps a batch number to the setup statements and those to i
         ["CREATE TABLE u SHARD BY HASH (id) SHARDS 2 AS FROM t", "DROP TABLE u"],
     ),
 }
+_BUFFERED = ("flush", "change batch", "checkpoint")
+"""In all other scenarios DuckDB commits each load, which would otherwise wait in the memtable."""
 _MAY_BE_UNKNOWN = ("ddl", "ddl in a transaction", "new table")
 
 
@@ -171,6 +176,7 @@ class Trial:
 
     def run(self, scenario, fault, is_target, victim=0):
         gateway, tried = self._databases[victim].gateway, set()
+        self._session.execute(f"SET fast_path = {scenario in _BUFFERED}")
         while True:
             batch, generation = next(self._batches), gateway.transactions.supervisor.generation
             before, during = SCENARIOS[scenario](batch)

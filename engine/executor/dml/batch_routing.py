@@ -14,13 +14,13 @@ from ...parser.isolation import Isolation
 from ...parser.statement import Statement
 from ...parser.value_lists import MIN_LIST_CHARS, find_value_list
 from ...settings import FAST_PATH
+from ...transactions.failures import UnsupportedError
 from ...transactions.transaction import State
 from ...types import Parameters, fold
 from .. import derived_tables
 from ..context import Context
 from .point.execution import accept_shape, point_obstacle
 from .point.plans import PointPlans
-from .point.values import UnsupportedError
 from .shapes import WriteShapes
 
 _SEVERAL_ROWS = regex(

@@ -14,7 +14,7 @@ from dataclasses import replace
 
 from ...catalog.model import KeyKind, Table
 from ...errors import NotSupportedError, ProgrammingError
-from ...gateway.columns import Insertable, insertable_columns
+from ...gateway.columns import Insertable, insertable_columns, user_defined_names
 from ...gateway.composed import at_position
 from ...gateway.connections import SessionConnections
 from ...gateway.constraints.enforced_keys import Key, key_of
@@ -32,7 +32,7 @@ from .duplicate_keys import count_duplicates, report_duplicates
 from .keys.conflicts import delete_duplicates
 from .merge import run_merge
 from .policy_checks import policy_checks
-from .replayability import user_defined_names, volatile_defaults
+from .replayability import volatile_defaults
 from .returning_order import in_order, without_mark
 
 

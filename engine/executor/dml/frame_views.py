@@ -18,9 +18,7 @@ def register_frame(context: Context, name: str, frame: object) -> None:
     refresh_temporaries(context)
     context.connections.transactions.check_usable()
     duck.register(context.connections.gateway, name, frame)
-    context.borrowed |= {fold(name)}
-    if isinstance(frame, Sized):  # A stream has no length, and can be read only once.
-        context.whole_frames |= {fold(name)}
+    context.borrowed[fold(name)] = isinstance(frame, Sized)  # A stream has no length.
     context.temporaries |= {fold(name)}
     _record_transaction(context)
 
@@ -29,8 +27,7 @@ def unregister_frame(context: Context, name: str) -> None:
     """Remove the temporary view over a DataFrame from the session. Raises errors.Error."""
     refresh_temporaries(context)
     duck.guarded(lambda: context.connections.gateway.unregister(name))
-    context.borrowed -= {fold(name)}
-    context.whole_frames -= {fold(name)}
+    context.borrowed.pop(fold(name), None)
     context.temporaries -= {fold(name)}
     _record_transaction(context)
 

@@ -17,6 +17,7 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
+from ...gateway.connections.locked_rows import MAX_KEYS
 from ...gateway.results.result import Result
 from ...lazy import dataclass
 from ...parser.dml import parse_dml
@@ -32,7 +33,6 @@ from ...storage.rows import INPUT_ROWS
 from ...types import INTEGER_TYPES, Column, Parameters, fold, quote_identifier
 from ..context import Context
 from .insert_batches import target_of
-from .pinned_keys import MAX_KEYS
 from .uploaded_rows import with_uploaded_rows
 
 if TYPE_CHECKING:
@@ -43,8 +43,8 @@ _UNQUOTED = {
     "SMALLINT": r"-?[0-2]?[0-9]{1,4}",
     "INTEGER": r"-?(?:20[0-9]{8}|[01]?[0-9]{1,9})",
     "BIGINT": r"-?[0-8]?[0-9]{1,18}",
-    # Up to 15 digits round unambiguously. Negative zero loses its sign as a literal, but not as text.
-    "DOUBLE": r"(?:-(?=[0-9.]*[1-9]))?(?:(?=[0-9.]{1,16}+(?![0-9.]))[0-9.]++|[0-9.]++e[-+]?[0-9]{1,2})",
+    # Negative zero loses its sign as a literal, but not as text.
+    "DOUBLE": r"(?:-(?=[0-9.]*[1-9]))?(?:[0-9.]{1,24}|[0-9.]++e[-+]?[0-9]{1,2})",
     "BOOLEAN": "true|false",
 }
 """A literal of such a form is in the range of its type, and equals its text cast to that."""
@@ -324,7 +324,7 @@ def _own_type(bare: set[str]) -> str:
 
 def _are_all(pattern: str, cells: set[str]) -> bool:
     """Return whether all of one or more cells match a pattern."""
-    return re.fullmatch(rf"(?:(?:{pattern}),)++", ",".join(cells) + ",", re.IGNORECASE) is not None
+    return re.fullmatch(rf"(?>(?:{pattern}),)++", ",".join(cells) + ",", re.IGNORECASE) is not None
 
 
 def as_arrow(columns: Sequence[Sequence[str | None]]) -> pa.RecordBatchReader | None:

@@ -18,6 +18,7 @@ from typing import Any
 from ...catalog.model import Table
 from ...errors import NoShardError
 from ...gateway.connections.locked_rows import (
+    MAX_KEYS,
     Key,
     PinnedKey,
     PinnedRow,
@@ -33,9 +34,6 @@ from ...sharding.key_types import KeyType
 from ...sharding.keys import find_key_type, types_of
 from ...transactions.locks import NEW_ROW
 from ...types import Parameters, fold
-
-MAX_KEYS = 64
-"""A write with more keys than this is described only by its shards."""
 
 
 @dataclass(frozen=True, slots=True)

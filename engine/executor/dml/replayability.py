@@ -9,18 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from ...catalog.model import Table
-from ...gateway.columns import Insertable, insertable_columns
+from ...gateway.columns import Insertable, insertable_columns, user_defined_names
 from ...gateway.gateway import Gateway
 from ...parser.determinism import is_replayable, is_replayable_expression, without_clock_calls
 from ...parser.insert import parse_insert
 from ...parser.mentions import keywords
 from ...types import fold
-
-
-def user_defined_names(gateway: Gateway) -> frozenset[str]:
-    """Return the folded names of user-defined macros and types, whose meaning may differ at replay."""
-    kinds = ("MACRO", "TYPE")
-    return frozenset(fold(known.name) for known in gateway.catalog.definitions if known.kind in kinds)
 
 
 def is_replayable_write(gateway: Gateway, table: Table, text: str) -> bool:

@@ -15,7 +15,7 @@ from functools import partial
 
 from ...cache import BoundedCache
 from ...catalog.model import Table
-from ...gateway.columns import insertable_columns
+from ...gateway.columns import insertable_columns, user_defined_names
 from ...gateway.connections.locked_rows import PinnedKey, PinnedRow
 from ...gateway.constraints.enforced_keys import EnforcedKeys, TableKeys
 from ...gateway.gateway import Gateway
@@ -34,7 +34,6 @@ from .keys.known_inserts import InsertedKeys
 from .keys.listed_keys import ListedRows
 from .keys.row_changes import change_of
 from .pinned_keys import Choice, PinnedRows
-from .replayability import user_defined_names
 from .round_robin import RoundRobinRows
 from .targets import WriteTargets, locks_single_rows
 

@@ -62,6 +62,8 @@ class WriteTargets:
         breaks = enforced.violable_by(change)
         if not locks_single_rows(target.table, change, breaks):
             target = replace(target, rows=None)
+        if not enforced:
+            return target
         if (
             breaks
             and not change.only_inserts

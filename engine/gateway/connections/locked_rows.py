@@ -13,6 +13,8 @@ from ...storage.key_values import plain_value
 from ...transactions.locks import RowName
 from ...types import Column, fold
 
+MAX_KEYS = 64
+"""A write with more keys than this does not lock them one by one."""
 _EXACT_TYPES: Mapping[str, type] = {
     **{sign + name: int for sign in ("", "U") for name in ("TINYINT", "SMALLINT", "INTEGER", "BIGINT")},
     **dict.fromkeys(("TIMESTAMP", "TIMESTAMP WITH TIME ZONE"), datetime),

@@ -6,7 +6,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.executor.dml import long_values
+from duckraft.engine.parser.value_lists import MIN_LIST_CHARS
 
 from .conftest import SessionFactory
 
@@ -17,7 +17,7 @@ def test_a_list_is_inserted_by_who_may_insert(
     database: Database, as_user: SessionFactory, count: int
 ) -> None:
     rows = ", ".join(f"({number}, {number})" for number in range(10, 10 + count))
-    assert (len(rows) > long_values.MIN_SQL_CHARS) == (count > 5)
+    assert (len(rows) > MIN_LIST_CHARS) == (count > 5)
     with as_user("bob") as bob, database.session() as owner:
         with pytest.raises(Error) as caught:
             bob.execute(f"INSERT INTO orders VALUES {rows}")

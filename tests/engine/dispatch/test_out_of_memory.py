@@ -21,8 +21,8 @@ INSERT = "INSERT INTO t SELECT i, i FROM range(10) r(i)"
 def session():
     with Database.open(shards=2, threads=1) as database:
         session = database.session()
-        # The CHECK keeps loads out of the memtable.
-        session.execute("CREATE TABLE t (id INT CHECK (id >= 0), n INT) SHARD BY HASH (id)")
+        session.execute("CREATE TABLE t (id INT, n INT) SHARD BY HASH (id)")
+        session.execute("SET fast_path = off")  # Loads would otherwise wait in the memtable.
         yield session
 
 

@@ -4,39 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.parser.value_rows import insert_head, parse_value_rows, with_first_row, without_rows
+from duckraft.engine.parser.value_rows import insert_head, parse_value_rows, without_rows
 
 _MORE = ", (2, 'b''), (', NULL, -2.5, true)" * 1_000
-
-
-@pytest.mark.parametrize(
-    "first",
-    [
-        "INSERT INTO t VALUES (1, 'a', null, 0, FALSE)",
-        """ insert into "a b".t (v, "W x")\n values( 'VALUES (1)' ,2 )""",
-    ],
-)
-def test_one_row_stands_for_all(first: str) -> None:
-    assert with_first_row(f"{first}{_MORE} ;\n") == first
-    assert with_first_row(first) is None
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        f"INSERT INTO t VALUES (1){_MORE}; DROP TABLE t",
-        f"INSERT INTO t VALUES (1){_MORE} RETURNING a",
-        f"INSERT INTO t VALUES (1){_MORE}, (now())",
-        f"INSERT INTO t VALUES (1){_MORE}, ('\\x41')",
-        f"INSERT INTO t VALUES (1){_MORE}, ('{{1,2}}')",
-        f"INSERT INTO t VALUES (1){_MORE}, ('a",
-        f"INSERT INTO t VALUES (DATE '2024-01-01'){_MORE}",
-        f"INSERT OR REPLACE INTO t VALUES (1){_MORE}",
-        f"SELECT 1, (1){_MORE}",
-    ],
-)
-def test_other_texts_have_none(text: str) -> None:
-    assert with_first_row(text) is None
 
 
 @pytest.mark.parametrize(

@@ -84,7 +84,8 @@ def test_lookups_follow_updates_of_keys_and_ddl(session):
     ],
 )
 def test_a_statement_by_key_reads_only_its_rows(database_with, lookups, sql):
-    rows(database_with(fill).session(), sql)
+    rows(session := database_with(fill).session(), "SET fast_path = off")
+    rows(session, sql)
     lookups = [one for one in lookups if one.table.endswith('"t"')]
     assert all(one.covered for one in lookups)
     assert 1 <= len({(one.table, rowid) for one in lookups for rowid in one.rowids}) <= 2

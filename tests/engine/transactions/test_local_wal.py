@@ -50,6 +50,7 @@ def test_an_idle_shard_does_not_retain_the_wal(database: Database, tmp_path: Pat
 @pytest.mark.parametrize("end", ["COMMIT", "ROLLBACK"])
 def test_a_load_is_retained_until_it_has_ended(database: Database, tmp_path: Path, end: str) -> None:
     session, other = database.session(), database.session()
+    session.execute("SET fast_path = off")
     session.execute("BEGIN")
     session.execute("INSERT INTO t SELECT range, 1 FROM range(200, 300)")
     other.execute("CHECKPOINT")

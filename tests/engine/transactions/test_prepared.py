@@ -96,7 +96,7 @@ def forbid_execution(monkeypatch):
 def test_a_load_is_executed_and_logged_once(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
     forbid_execution(monkeypatch)
     with database.session() as session:
-        for sql in LOAD:
+        for sql in ("SET fast_path = off", *LOAD):
             session.execute(sql)
         loaded = wal_bytes(database)
         session.execute(PREPARE)

@@ -6,30 +6,20 @@ from datetime import datetime
 
 import pytest
 
-from duckraft.engine.parser import value_rows
 from duckraft.engine.postgres import preparation
-from duckraft.engine.postgres.dialect.additions.literals import has_plain_rows
 from duckraft.engine.postgres.long_inserts import LongInsert
-from duckraft.proxy.postgres import backend, messages
+from duckraft.engine.postgres.plain_lists import find_plain_list
+from duckraft.proxy.postgres import messages
 from tests.proxy.postgres.wire_client import Client
 
 _ROWS = ", ".join(f"({number}, 'name {number}')" for number in range(10, 1_000))
 
 
 def test_a_list_of_literals_is_inserted_as_it_stands(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    seen: list[str] = []
-    looked_at = value_rows.with_first_row
-
-    def noted(text: str) -> str | None:
-        short = looked_at(text)
-        if short is not None:
-            seen.append(short)
-        return short
-
-    monkeypatch.setattr(preparation, "with_first_row", noted)
-    monkeypatch.setattr(backend, "with_first_row", noted)
+    seen, translate = [], preparation.translated
+    monkeypatch.setattr(preparation, "translated", lambda *given: seen.append(given[1]) or translate(*given))
     assert client.say(messages.Query(f"INSERT INTO t VALUES {_ROWS};")) == "C(INSERT 0 990) ZI"
-    assert seen == ["INSERT INTO t VALUES (10, 'name 10')"] * 2
+    assert seen == ["INSERT INTO t VALUES (10, 'name 10'), (11, 'name 11')"]
     assert client.session.execute("SELECT count(*), max(n) FROM t").fetchall() == [(993, "name 999")]
 
 
@@ -112,6 +102,6 @@ def test_a_column_of_now_has_one_time(client: Client, last: str, count: int) -> 
 def test_a_late_row_is_read_as_in_postgresql(client: Client) -> None:
     client.say(messages.Query("SET dialect = 'postgresql'; CREATE TABLE u (n text, t timestamp)"))
     rows = "('1/2/26', '2026-01-01 10:00:00'), " * 300
-    assert has_plain_rows(client.session.context, f"{_INTO}{rows}(NULL, NULL)")
+    assert find_plain_list(client.session.context, f"{_INTO}{rows}(NULL, NULL)", rounds=False)
     client.say(messages.Query(f"{_INTO}{rows}('1/2/26', '2026-01-01 11:00:00 PM')"))
     assert client.session.execute("SELECT max(n), max(hour(t)) FROM u").fetchall() == [("1/2/26", 23)]

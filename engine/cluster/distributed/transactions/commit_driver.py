@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from .... import interruption
 from ....errors import Notice, OperationalError, ProgrammingError
-from ....executor.dml.pinned_keys import MAX_KEYS
+from ....gateway.connections.locked_rows import MAX_KEYS
 from ....parser.isolation import Isolation
 from ....tasks import BLOCKING, Task, complete
 from ....transactions.distributed.names import PREFIX, decider_of, others_of, public_name

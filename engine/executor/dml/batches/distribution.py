@@ -12,6 +12,11 @@ from functools import partial
 
 import pyarrow as pa
 
+from ....gateway.batches.constraints import key_texts
+from ....gateway.batches.plans import SOURCE, BatchPlan
+from ....gateway.batches.row_lookup import values_in
+from ....gateway.batches.syntax import copies
+from ....gateway.connections.locked_rows import MAX_KEYS
 from ....gateway.constraints.checks import ForeignKeyCheck
 from ....gateway.constraints.enforced_keys import MAX_LISTED_VALUES, BoundForeignKey, Value
 from ....gateway.constraints.finder import Finder, scans_for, shards_of
@@ -26,15 +31,10 @@ from ....parser.insert import InsertParts
 from ....parser.parameters import parameters_in
 from ....storage.change_batches import take
 from ....storage.rows import CHUNK_BYTES
+from ....transactions.failures import UnsupportedError
 from ....types import Column, fold, quote_identifier
-from ..pinned_keys import MAX_KEYS
-from ..point.values import UnsupportedError
 from ..write_target import WriteTarget
-from .constraints import key_texts
 from .evaluation import Evaluation, declining
-from .plans import SOURCE, BatchPlan
-from .row_lookup import values_in
-from .syntax import copies
 
 _Sql = Callable[[int, str], str]
 

@@ -10,6 +10,8 @@ import pyarrow as pa
 from numpy.typing import NDArray
 
 from ....errors import DataError, IntegrityError, NotSupportedError, ProgrammingError
+from ....gateway.batches.plans import INVALID, SOURCE, BatchPlan
+from ....gateway.batches.row_lookup import values_in
 from ....gateway.connections.transport import are_plain
 from ....parser.dml import Action
 from ....parser.parameters import check_parameters, parameters_in
@@ -18,12 +20,10 @@ from ....storage import duck
 from ....storage.change_batches import take
 from ....storage.input_stream import registered_batch
 from ....storage.rows import ROWS_NAME
+from ....transactions.failures import UnsupportedError
 from ....types import Parameters
 from ... import last_value
 from ...context import Context
-from ..point.values import UnsupportedError
-from .plans import INVALID, SOURCE, BatchPlan
-from .row_lookup import values_in
 
 MAX_ROWS, MAX_BYTES = 122_880, 16 << 20
 """A statement with more rows than this is faster as a join in DuckDB."""

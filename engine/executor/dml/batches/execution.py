@@ -12,6 +12,7 @@ import pyarrow as pa
 
 from ....catalog.model import Table
 from ....errors import InternalError
+from ....gateway.batches.plans import BatchPlan
 from ....gateway.results.result import Result
 from ....gateway.shards.names import user_table
 from ....monitoring.recorder import recording
@@ -20,16 +21,15 @@ from ....parser.statement import Statement
 from ....storage.input_stream import registered_batch
 from ....storage.rows import INPUT_ROWS
 from ....storage.settings import without_time
+from ....transactions.failures import UnsupportedError
 from ....types import Parameters, quote_identifier
 from ...context import Context
 from ...used_tables import reach_of
-from ..point.values import UnsupportedError
 from ..uploaded_rows import with_uploaded_rows
 from .distribution import distribute
 from .evaluation import MAX_BYTES, Evaluation, declining, max_rows_of
 from .local_write import LocalWrite
 from .plan_cache import BatchPlans
-from .plans import BatchPlan
 
 Rerun = Callable[[Statement, Parameters], Result]
 

@@ -8,6 +8,8 @@ from dataclasses import field, replace
 from ....cache import BoundedCache
 from ....catalog.model import Table
 from ....errors import ProgrammingError
+from ....gateway.batches.plans import BatchPlan, plan_change, plan_insert
+from ....gateway.batches.tables import BatchTable, describe
 from ....gateway.connections.row_guard import RowGuard
 from ....gateway.gateway import Gateway
 from ....gateway.setting_macros import rewrite_current_setting
@@ -18,14 +20,12 @@ from ....parser.references import ReferenceKind
 from ....parser.statement import Statement
 from ....storage import duck
 from ....storage.rows import INPUT_ROWS
+from ....transactions.failures import UnsupportedError
 from ....types import Parameters, fold
 from ...context import Context
 from ..events import has_triggers
 from ..input_rows import with_names
 from ..point.plans import MAX_SHAPE_LENGTH
-from ..point.values import UnsupportedError
-from .plans import BatchPlan, plan_change, plan_insert
-from .tables import BatchTable, describe
 
 _CAPACITY = 256
 _SERIES = frozenset({"range", "generate_series"})
@@ -71,7 +71,7 @@ class BatchPlans:
                 plan = _plan(context, target, statement, parameters, guard)
             except UnsupportedError as error:
                 plan = str(error)
-            is_of_session = any(one in fold(statement.text) for one in context.temporaries | context.borrowed)
+            is_of_session = any(one in fold(statement.text) for one in context.temporaries)
             if len(statement.text) <= MAX_SHAPE_LENGTH and not is_of_session:
                 entries.plans[name] = plan
         if isinstance(plan, str):
@@ -145,7 +145,7 @@ def _is_bounded(context: Context, query: str) -> bool:
         name = ".".join(map(fold, reference.name))
         if reference.sort is ReferenceKind.RELATION and name != INPUT_ROWS:
             is_bounded = False
-            if name not in context.whole_frames and not _is_temporary_table(context, name):
+            if not context.borrowed.get(name) and not _is_temporary_table(context, name):
                 raise UnsupportedError("its source reads a table")
         elif reference.is_source and fold(reference.name[-1]) != "unnest":
             is_bounded = False

@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
 
+from ....gateway.connections.locked_rows import MAX_KEYS
 from ....gateway.constraints.enforced_keys import MAX_LISTED_VALUES, BoundForeignKey, Value, shard_key_of
 from ....gateway.constraints.finder import Finder, scans_for, shards_of
 from ....lazy import dataclass
 from ....parser.statement import Statement
 from ....types import Parameters, quote_identifier
-from ..pinned_keys import MAX_KEYS
 from ..write_target import WriteTarget
 
 _OLD = '"duckraft referred"'

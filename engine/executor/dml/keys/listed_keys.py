@@ -12,6 +12,7 @@ from sqlglot import exp
 
 from ....catalog.model import Table
 from ....gateway.columns import insertable_columns
+from ....gateway.connections.locked_rows import MAX_KEYS
 from ....gateway.constraints.enforced_keys import Key, Value
 from ....gateway.gateway import Gateway
 from ....lazy import dataclass
@@ -19,7 +20,6 @@ from ....parser.insert import InsertParts
 from ....planner.analysis import analyse
 from ....planner.comparison import Constant, constant_of
 from ....types import Parameters, fold
-from ..pinned_keys import MAX_KEYS
 
 
 @dataclass(frozen=True, slots=True)

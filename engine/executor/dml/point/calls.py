@@ -14,11 +14,12 @@ from typing import Any
 
 from sqlglot import exp
 
+from ....transactions.failures import UnsupportedError
 from ....types import Row, fold
 from .expressions import NULL, Arguments, Compiler, Evaluate, Term, binary, unary
 from .functions import CONVERSIONS, PARAMETER_CHECKS, SIGNATURES, WILDCARDS, Signature
 from .syntax import CALL_PREFIX
-from .values import UnsupportedError, checked, double_of, text_of
+from .values import checked, double_of, text_of
 
 _PARAMETER = "parameter"
 """This is the type of a statement's parameter, also after it has passed through a struct."""

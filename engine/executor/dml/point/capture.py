@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 from ....catalog.capture import Capture, delta_columns, delta_id, lowered
 from ....gateway.shards.names import user_table
 from ....storage.operations import CAPTURED, Operation
+from ....storage.row_writes import type_name
 from ....transactions.transactions import note_append
 from ....transactions.write_set import RowLayout
 from ....types import Column, Row, quote_identifier
-from .values import type_name
 
 if TYPE_CHECKING:
     from ....catalog.model import Table

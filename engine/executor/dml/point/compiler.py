@@ -21,6 +21,7 @@ from ....lazy import dataclass
 from ....parser.fingerprint import number_parameters, with_literals
 from ....parser.reader import Reader
 from ....planner.analysis import conjuncts
+from ....transactions.failures import UnsupportedError
 from ....types import Column, Row, fold
 from ..generated_keys import RANDOM_UUIDS
 from ..shapes import markers_of, parameter_count
@@ -29,7 +30,7 @@ from .expressions import IS_UTC, NULL, Arguments, Compiler, Evaluate
 from .row_sets import RowSet, aggregate_of, comparable
 from .syntax import CALL_PREFIX, parsed
 from .tables import PointTable, scope_of
-from .values import SIGNED, UTC, UnsupportedError, checked
+from .values import SIGNED, UTC, checked
 
 Values = Callable[[Arguments], Sequence[Any]]
 Describe = Callable[[str], list[Column]]

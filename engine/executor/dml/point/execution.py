@@ -13,7 +13,7 @@ from typing import Any
 
 from ....catalog.model import Catalog
 from ....errors import Error, ProgrammingError
-from ....gateway.connections.locked_rows import LockedRows, PinnedKey, lock_order, row_order
+from ....gateway.connections.locked_rows import MAX_KEYS, LockedRows, PinnedKey, lock_order, row_order
 from ....gateway.connections.table_locks import Uses
 from ....gateway.results.query_start import AlwaysArrow
 from ....gateway.results.result import Result
@@ -26,6 +26,7 @@ from ....storage.key_values import Key
 from ....storage.returning import Texts
 from ....storage.settings import without_time
 from ....tasks import Task
+from ....transactions.failures import UnsupportedError
 from ....transactions.locks import RowName
 from ....transactions.memtable import FLUSH_BYTES
 from ....transactions.row_cache import page_of
@@ -38,7 +39,6 @@ from ...context import Context
 from ...queries.memory import limit_bytes
 from ...used_tables import reach_of
 from ..generated_keys import with_generated_keys
-from ..pinned_keys import MAX_KEYS
 from ..returning import needs_exact, wants_exact
 from ..round_robin import MAX_ROWS, RoundRobin
 from ..shapes import WriteShapes
@@ -46,7 +46,6 @@ from ..write_target import WriteTarget
 from .compiler import PointPlan
 from .expressions import Arguments
 from .plans import MAX_SHAPE_LENGTH, PointPlans
-from .values import UnsupportedError
 
 _CACHE_SHARE = 8
 _CACHE_BYTES_MAX = 1 << 30

@@ -18,9 +18,11 @@ from sqlglot import exp
 
 from ....lazy import dataclass
 from ....parser.fingerprint import literal_value
+from ....storage.row_writes import type_name
+from ....transactions.failures import UnsupportedError
 from ....types import Row, fold
 from .syntax import CALL_PREFIX, Verbatim
-from .values import EXACT, SIGNED, UTC, UnsupportedError, cast_to, checked, decimal_size, type_name
+from .values import EXACT, SIGNED, UTC, cast_to, checked, decimal_size
 
 Arguments = Sequence[Any]
 """The arguments are a statement's parameters, then the values of its literals, and finally its time."""

@@ -13,8 +13,9 @@ from functools import lru_cache
 from itertools import zip_longest
 from typing import Any, NamedTuple
 
+from ....transactions.failures import UnsupportedError
 from . import json_functions as json
-from .values import UnsupportedError, checked, json_parameter, text_of
+from .values import checked, json_parameter, text_of
 
 _MAX_LENGTH = 1 << 16
 """This bounds intermediate results, because the event loop may compute them."""

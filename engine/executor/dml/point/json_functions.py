@@ -10,7 +10,8 @@ import re
 from functools import lru_cache
 from typing import Any
 
-from .values import UnsupportedError, checked, has_lone_surrogate
+from ....transactions.failures import UnsupportedError
+from .values import checked, has_lone_surrogate
 
 Step = tuple[str | None, int | None]
 """A step of a path selects this key in an object, and this index in an array."""

@@ -7,11 +7,13 @@ from typing import Any
 from ....catalog.model import Table
 from ....lazy import dataclass
 from ....parser.fingerprint import fingerprint
+from ....storage.row_writes import type_name
+from ....transactions.failures import UnsupportedError
 from ....types import Column
 from ...context import Context
 from .plans import PointPlans
 from .tables import PointTable
-from .values import UnsupportedError, cast_to, type_name
+from .values import cast_to
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -18,13 +18,13 @@ from ....lazy import dataclass
 from ....parser.fingerprint import with_literals
 from ....parser.statement import Statement
 from ....storage import duck
+from ....transactions.failures import UnsupportedError
 from ....types import Column
 from ..events import has_triggers
 from ..keys.row_changes import change_of
 from ..shapes import CAPACITY
 from .compiler import PointPlan, compile_shape
 from .tables import PointTable, describe
-from .values import UnsupportedError
 
 MAX_SHAPE_LENGTH = 16_384
 """The translation of one `jsonb` operator has up to 5,000 characters."""

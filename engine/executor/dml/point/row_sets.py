@@ -15,9 +15,11 @@ from typing import Any
 from sqlglot import exp
 
 from ....lazy import dataclass
+from ....storage.row_writes import type_name
+from ....transactions.failures import UnsupportedError
 from ....types import Row
 from .expressions import Compiler
-from .values import EXACT, SIGNED, UnsupportedError, cast_to, decimal_size, type_name
+from .values import EXACT, SIGNED, cast_to, decimal_size
 
 Aggregate = Callable[[Sequence[Row]], Any]
 

@@ -10,10 +10,10 @@ from ....parser.lexer import significant
 from ....parser.mentions import references_in
 from ....parser.references import ReferenceKind
 from ....planner.sqlglot_parser import DollarParameters, parse
+from ....transactions.failures import UnsupportedError
 from ....types import fold
 from ..generated_keys import RANDOM_UUIDS
 from .functions import SIGNATURES
-from .values import UnsupportedError
 
 CALL_PREFIX = "duckraft_call_"
 """This prefix hides a function from sqlglot, which then leaves its arguments unchanged."""

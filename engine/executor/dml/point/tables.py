@@ -23,6 +23,8 @@ from ....sharding import UNDECIDED
 from ....sharding.key_types import KeyType
 from ....sharding.keys import types_of
 from ....storage.key_values import plain_value
+from ....storage.row_writes import type_name
+from ....transactions.failures import UnsupportedError
 from ....transactions.locks import RowName
 from ....transactions.write_set import INEXACT, RowLayout
 from ....types import Column, Row, fold, quote_identifier
@@ -30,7 +32,7 @@ from ..targets import WriteTargets
 from .capture import PointCapture
 from .expressions import Compiler, Evaluate
 from .syntax import FUNCTIONS, parsed
-from .values import UnsupportedError, cast_to, checked, is_inexact_sql, type_name
+from .values import cast_to, checked, is_inexact_sql
 
 if TYPE_CHECKING:
     import pyarrow as pa

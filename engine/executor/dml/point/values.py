@@ -17,6 +17,7 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 from ....storage import duck
+from ....transactions.failures import UnsupportedError
 from ....transactions.row_cache import MAX_VALUE_BYTES, is_long_sql
 
 Cast = Callable[[Any], Any]
@@ -28,12 +29,6 @@ UTC = ZoneInfo("UTC")
 EXACT = Context(prec=80)
 """Decimal arithmetic uses this context, regardless of what the embedding program has set."""
 
-_ALIASES = {
-    "TIMESTAMP WITH TIME ZONE": "TIMESTAMPTZ",
-    "INT": "INTEGER",
-    "TEXT": "VARCHAR",
-    "TEXT[]": "VARCHAR[]",
-}
 _DECIMAL = re.compile(r"DECIMAL\((\d+),(\d+)\)")
 _INTEGER = re.compile(r"-?[0-9]{1,18}")
 _NUMBER = re.compile(r"-?[0-9]{1,38}(?:\.[0-9]{1,38})?")
@@ -44,15 +39,6 @@ _TIMESTAMPTZ = re.compile(_TIMESTAMP.pattern + r"[+-][01][0-9](?::[0-5][0-9])?")
 _ESCAPE = re.compile(r"(?i)\\(?:ud[89ab]..\\ud[c-f]..|(ud[89a-f])|.)")
 _DOUBLE_DIGITS = 15
 _DECIMAL_DIGITS = 38
-
-
-class UnsupportedError(Exception):
-    """DuckDB has to run the statement. The message says why, for EXPLAIN."""
-
-
-def type_name(kind: str) -> str:
-    """Normalize a type name from DuckDB or sqlglot to a form without spaces."""
-    return _ALIASES.get(kind, kind).replace(", ", ",")
 
 
 @cache

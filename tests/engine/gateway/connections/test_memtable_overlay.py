@@ -115,7 +115,7 @@ def test_a_batch_is_overlaid_and_its_open_result_outlasts_the_flush(database, se
     compare(session, oracle, [load(1000, 1500), load(10_000, 40_000)])
     with pinned(database):
         compare(session, oracle, [*writes(10)[:3], load(2000, 2500)])
-        assert any(one._active.batches for one in memtables(database))
+        assert any(one._active.batch_bytes for one in memtables(database))
         result, expected = session.execute(QUERIES[0]), oracle.execute(QUERIES[0]).fetchall()
     compare(session, oracle, writes(11))
     assert result.fetchall() == expected

@@ -32,11 +32,9 @@ def keys_of(session):
     return [key for (key,) in session.execute("SELECT k FROM t ORDER BY k").fetchall()]
 
 
-@pytest.mark.parametrize(("keys", "is_registered"), [([2, 3], False), (["2", "3"], True)])
-def test_a_repeated_load_needs_duckdb_only_for_casts(session, keys, is_registered):
-    with patch.object(duck, "register", wraps=duck.register) as register:
-        insert(session, keys)
-    assert register.called == is_registered
+@pytest.mark.parametrize("keys", [[2, 3], ["2", "3"]])
+def test_rows_that_a_change_batch_has_read_are_still_there_for_duckdb(session, keys):
+    insert(session, keys)
     with pytest.raises(IntegrityError):
         insert(session, keys)
     assert keys_of(session) == [1, 2, 3]

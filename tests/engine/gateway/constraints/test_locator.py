@@ -26,6 +26,7 @@ def looked_up(session: Session, email: str) -> tuple[list[tuple[object, ...]], i
 
 
 def test_a_look_up_goes_to_one_shard(session: Session) -> None:
+    session.execute("CHECKPOINT")
     assert [looked_up(session, f"é{i}") for i in range(6)] == [([(i,)], 1) for i in range(6)]
     assert looked_up(session, "nobody") == ([], 1)
     assert rows(session, "EXPLAIN FROM u WHERE email = 'é7'")[0][0].startswith("Route")

@@ -162,8 +162,8 @@ def test_no_update_is_lost_between_the_two_paths(database, warm):
     [
         (READ, "row cache"),
         (INSERT, "write set"),
-        (ADD.replace("n + ?", "abs(n)"), "DuckDB (only DuckDB can evaluate abs())"),
-        (ADD.replace("n = n + ?", "id = 2"), "DuckDB (it changes the primary key)"),
+        (ADD.replace("n + ?", "abs(n)"), "change batch"),
+        (ADD.replace("n = n + ?", "id = 2"), "DuckDB (it changes the primary key or the shard key)"),
     ],
 )
 def test_explain_names_the_path(warm, sql, path):

@@ -10,21 +10,21 @@ from dataclasses import replace
 
 import pyarrow as pa
 
-from ....catalog.model import Table
-from ....gateway.constraints.checks import ForeignKeyCheck, UniqueCheck
-from ....gateway.constraints.enforced_keys import (
+from ...catalog.model import Table
+from ...storage.change_batches import take
+from ...storage.key_values import plain_keys
+from ...transactions.failures import UnsupportedError
+from ...types import INTEGER_TYPES, fold
+from ..constraints.checks import ForeignKeyCheck, UniqueCheck
+from ..constraints.enforced_keys import (
     MAX_LISTED_VALUES,
     BoundForeignKey,
     BoundUniqueKey,
     Key,
     Value,
 )
-from ....gateway.constraints.finder import Finder
-from ....gateway.constraints.referenced_values import ReferencedValues
-from ....storage.change_batches import take
-from ....storage.key_values import plain_keys
-from ....types import INTEGER_TYPES, fold
-from ..point.values import UnsupportedError
+from ..constraints.finder import Finder
+from ..constraints.referenced_values import ReferencedValues
 from .row_locks import lock_rows
 from .row_lookup import RowLookup, values_in, without_nulls
 from .tables import BatchTable, LocalKey

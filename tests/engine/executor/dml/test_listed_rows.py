@@ -9,8 +9,10 @@ from contextlib import suppress
 import pytest
 
 from duckraft.engine.database import Database
+from duckraft.engine.dispatch import authorization
 from duckraft.engine.errors import Error
-from duckraft.engine.executor.dml import long_values
+from duckraft.engine.executor.dml import listed_rows
+from duckraft.engine.parser import value_lists
 from duckraft.engine.session import Session
 
 pytestmark = pytest.mark.slow
@@ -27,7 +29,7 @@ def session() -> Iterator[Session]:
 def read(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
     """Has every list taken for a long one. Whether each was read without DuckDB's parser."""
     found: list[bool] = []
-    run = long_values.run_long_values
+    run = listed_rows.run_listed
 
     def noted(*arguments: object) -> object:
         result = run(*arguments)  # type: ignore[arg-type]
@@ -35,8 +37,11 @@ def read(monkeypatch: pytest.MonkeyPatch) -> list[bool]:
             found.append(result is not None)
         return result
 
-    monkeypatch.setattr(long_values, "MIN_SQL_CHARS", 0)
-    monkeypatch.setattr(long_values, "run_long_values", noted)
+    for module in (authorization, value_lists):
+        monkeypatch.setattr(module, "MIN_LIST_CHARS", 0)
+    monkeypatch.setattr(listed_rows, "LONG_INSERT_LENGTH", 0)
+    monkeypatch.setattr(listed_rows, "run_listed", noted)
+    value_lists._cached_list.cache_clear()
     return found
 
 
@@ -78,8 +83,8 @@ def test_literals_mean_what_they_mean_to_the_parser(session: Session, read: list
 def test_doubles_are_rounded_as_numbers_are(session: Session, read: list[bool]) -> None:
     dice = random.Random(7)
     literals = [
-        f"{dice.choice(['', '-'])}{dice.randrange(1, 10**whole)}.{dice.randrange(10 ** (15 - whole)):0{15 - whole}}"
-        for whole in (dice.randrange(1, 14) for _ in range(5_000))
+        f"{dice.choice(['', '-'])}{dice.randrange(1, 10**whole)}.{dice.randrange(10**scale):0{scale}}"
+        for whole, scale in ((dice.randrange(1, 10), dice.randrange(1, 15)) for _ in range(5_000))
     ]
     session.execute("CREATE TABLE t (id BIGINT, v DOUBLE) SHARD BY HASH (id) SHARDS 2")
     session.execute(f"INSERT INTO t VALUES {', '.join(f'({at}, {one})' for at, one in enumerate(literals))}")
@@ -96,23 +101,23 @@ def test_doubles_are_rounded_as_numbers_are(session: Session, read: list[bool]) 
         "(1, 'a', 1 + 1)",
         "(1, 'a', 3000000000)",
         "(1, 'a', 1.5)",
-        "(1, 'a', '5')",
         "(1, 5, 5)",
         "(1, 'a' 'b', 5)",
         "(1, E'a\\n', 5)",
-        "(1, 'a', 5) ON CONFLICT DO NOTHING",
-        "(1, 'a', 5) RETURNING id",
+        "(1, 007, 5)",
+        "(1, 'a', 2.5e0)",
+        "(1, 'a', 5::TINYINT)",
         "(1, 'a', DEFAULT)",
         "(1, 'a')",
         "(1, 'a', 5), ",
         "(1, 'a', 5) (2, 'b', 6)",
-        "(1, 'a', 5), (2, 'b', 6); SELECT 1",
+        "(1, 'a, 5)",
     ],
 )
 def test_other_rows_are_left_to_duckdb(session: Session, read: list[bool], rows: str) -> None:
     session.execute("CREATE TABLE t (id BIGINT, v VARCHAR, n INTEGER DEFAULT 5)")
     with suppress(Error):
-        session.execute(f"INSERT INTO t VALUES {rows}").fetchall()
+        session.execute(f"INSERT INTO t VALUES (0, '', 0), (0, '', 0), {rows}").fetchall()
     assert read == [False]
 
 
@@ -132,14 +137,14 @@ def test_columns_defaults_and_constraints_are_as_ever(session: Session, read: li
     assert session.execute("SELECT count(*) FROM t").fetchall() == [(4,)]
     session.execute("ROLLBACK")
     assert session.execute("FROM t ORDER BY id").fetchall() == expected
-    assert read == [True] * 3  # And the one that failed.
+    assert read == [True, False, False]  # A single row is no list.
 
 
 @pytest.mark.quick
 def test_a_temporary_table_of_the_same_name_is_meant(session: Session, read: list[bool]) -> None:
     session.execute("CREATE TABLE t (id BIGINT)")
     session.execute("CREATE TEMP TABLE t (id BIGINT)")
-    session.execute("INSERT INTO t VALUES (1)")
+    session.execute("INSERT INTO t VALUES (1), (2)")
     session.execute("DROP TABLE temp.t")
     assert session.execute("FROM t").fetchall() == []
     assert read == [False]

@@ -9,13 +9,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import pairwise
 
-from ....lazy import dataclass
-from ....parser.dml import Action, DmlParts, Match
-from ....parser.insert import InsertParts
-from ....parser.lexer import Kind
-from ....parser.reader import Reader, assignments
-from ....types import fold, quote_identifier
-from ..point.values import UnsupportedError
+from ...lazy import dataclass
+from ...parser.dml import Action, DmlParts, Match
+from ...parser.insert import InsertParts
+from ...parser.lexer import Kind
+from ...parser.reader import Reader, assignments
+from ...transactions.failures import UnsupportedError
+from ...types import fold, quote_identifier
 from .tables import BatchTable, LocalKey
 
 LISTED = '"duckraft listed"'

@@ -12,18 +12,18 @@ from functools import cached_property
 import numpy as np
 import pyarrow as pa
 
-from ....gateway.connections.transactions import SessionTransactions
-from ....gateway.connections.transport import are_plain
-from ....gateway.participants.key_hashes import KeyHashes, Shards, by_shard, hash_keys, shards_of
-from ....storage.change_batches import take
-from ....storage.key_values import Key, batch_of, plain_keys, plain_value
-from ....storage.rows import empty_batch
-from ....transactions.hash_runs import Words
-from ....transactions.key_map import Connect, TableMaps
-from ....transactions.row_reader import Selection
-from ....transactions.write_set import PendingRows
-from ....types import quote_identifier
-from ..point.values import UnsupportedError
+from ...storage.change_batches import take
+from ...storage.key_values import Key, batch_of, plain_keys, plain_value
+from ...storage.rows import empty_batch
+from ...transactions.failures import UnsupportedError
+from ...transactions.hash_runs import Words
+from ...transactions.key_map import Connect, TableMaps
+from ...transactions.row_reader import Selection
+from ...transactions.write_set import PendingRows
+from ...types import quote_identifier
+from ..connections.transactions import SessionTransactions
+from ..connections.transport import are_plain
+from ..participants.key_hashes import KeyHashes, Shards, by_shard, hash_keys, shards_of
 from .tables import BatchTable, LocalKey
 
 

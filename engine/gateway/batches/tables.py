@@ -7,28 +7,27 @@ from functools import cached_property
 
 import pyarrow as pa
 
-from ....catalog.capture import Capture, capture_of
-from ....catalog.model import KeyKind, Table, UniqueKey
-from ....gateway.columns import described_columns
-from ....gateway.connections.transport import are_plain
-from ....gateway.constraints.enforced_keys import EnforcedKeys, TableKeys
-from ....gateway.gateway import Gateway
-from ....gateway.participants.unique_checks import keys_on_shards
-from ....gateway.shards.definitions import constraints_of, nullable_columns, table_ddl
-from ....gateway.shards.names import shard_table, user_table
-from ....lazy import dataclass
-from ....parser.determinism import clock_calls, is_replayable_expression, mentions_time_zone
-from ....parser.mentions import identifiers
-from ....parser.sort_keys import order_by, sort_terms
-from ....storage import duck
-from ....storage.change_batches import delete_sql, insert_sql, take
-from ....storage.key_values import has_plain_form
-from ....storage.row_writes import Field
-from ....storage.rows import compact, empty_batch, round_trips_in_arrow
-from ....transactions.mapped_keys import MappedKey, hides_rowid, mapped_key
-from ....types import Column, fold, quote_identifier
-from ..point.values import UnsupportedError, type_name
-from ..replayability import user_defined_names
+from ...catalog.capture import Capture, capture_of
+from ...catalog.model import KeyKind, Table, UniqueKey
+from ...lazy import dataclass
+from ...parser.determinism import clock_calls, is_replayable_expression, mentions_time_zone
+from ...parser.mentions import identifiers
+from ...parser.sort_keys import order_by, sort_terms
+from ...storage import duck
+from ...storage.change_batches import delete_sql, insert_sql, take
+from ...storage.key_values import has_plain_form
+from ...storage.row_writes import Field, type_name
+from ...storage.rows import compact, empty_batch, round_trips_in_arrow
+from ...transactions.failures import UnsupportedError
+from ...transactions.mapped_keys import MappedKey, hides_rowid, mapped_key
+from ...types import Column, fold, quote_identifier
+from ..columns import described_columns, user_defined_names
+from ..connections.transport import are_plain
+from ..constraints.enforced_keys import EnforcedKeys, TableKeys
+from ..gateway import Gateway
+from ..participants.unique_checks import keys_on_shards
+from ..shards.definitions import constraints_of, nullable_columns, table_ddl
+from ..shards.names import shard_table, user_table
 
 
 @dataclass(frozen=True, slots=True)

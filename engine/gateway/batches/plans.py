@@ -8,19 +8,19 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import field
 
-from ....gateway.connections.row_guard import Check, RowGuard
-from ....gateway.connections.transport import decoding_list
-from ....lazy import dataclass
-from ....parser.dml import Action, DmlParts
-from ....parser.insert import InsertParts
-from ....parser.lexer import Kind
-from ....parser.mentions import identifiers
-from ....parser.reader import Reader
-from ....parser.returning import split_returning
-from ....parser.sequences import may_advance_sequence
-from ....storage.rows import ROWS_NAME
-from ....types import INTEGER_TYPES, Column, fold, quote_identifier, quote_string
-from ..point.values import UnsupportedError
+from ...lazy import dataclass
+from ...parser.dml import Action, DmlParts
+from ...parser.insert import InsertParts
+from ...parser.lexer import Kind
+from ...parser.mentions import identifiers
+from ...parser.reader import Reader
+from ...parser.returning import split_returning
+from ...parser.sequences import may_advance_sequence
+from ...storage.rows import ROWS_NAME
+from ...transactions.failures import UnsupportedError
+from ...types import INTEGER_TYPES, Column, fold, quote_identifier, quote_string
+from ..connections.row_guard import Check, RowGuard
+from ..connections.transport import decoding_list
 from .syntax import KeyPart, Merge, When, check_scalar, copies, merge_of_change, merge_of_insert
 from .tables import BatchTable
 

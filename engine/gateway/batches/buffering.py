@@ -10,19 +10,19 @@ from collections.abc import Collection, Sequence, Set
 import numpy as np
 import pyarrow as pa
 
-from ....catalog.capture import DELTA_COLUMNS, delta_columns, delta_id, lowered
-from ....catalog.model import Table
-from ....gateway.constraints.enforced_keys import Value
-from ....gateway.participants.key_hashes import Shards, by_shard
-from ....gateway.shards.names import user_table
-from ....lazy import dataclass
-from ....monitoring.recorder import CHANGE, work
-from ....storage.change_batches import ChangeBatch, Chunk, insert_sql, take
-from ....storage.key_values import plain_keys
-from ....storage.operations import CAPTURED, Operation
-from ....storage.rows import arrow_rows
-from ....transactions.transaction import Transaction
-from ....transactions.transactions import note_append
+from ...catalog.capture import DELTA_COLUMNS, delta_columns, delta_id, lowered
+from ...catalog.model import Table
+from ...lazy import dataclass
+from ...monitoring.recorder import CHANGE, work
+from ...storage.change_batches import ChangeBatch, Chunk, insert_sql, take
+from ...storage.key_values import plain_keys
+from ...storage.operations import CAPTURED, Operation
+from ...storage.rows import arrow_rows
+from ...transactions.transaction import Transaction
+from ...transactions.transactions import note_append
+from ..constraints.enforced_keys import Value
+from ..participants.key_hashes import Shards, by_shard
+from ..shards.names import user_table
 from .tables import BatchTable
 
 

@@ -6,17 +6,20 @@ from typing import Any
 
 import numpy as np
 
-from ....gateway.connections.locked_rows import LockedRows, PinnedRow, lock_order, row_order
-from ....gateway.connections.transactions import SessionTransactions
-from ....gateway.participants.key_hashes import shard_key_types
-from ....sharding import UNDECIDED
-from ....transactions.batch_keys import BatchKeys
-from ....transactions.locks import NEW_ROW, Mode
-from ....transactions.transactions import note_append, rows_of
-from ..pinned_keys import MAX_KEYS
-from ..point.values import UnsupportedError
+from ...sharding import UNDECIDED
+from ...transactions.batch_keys import BatchKeys
+from ...transactions.failures import UnsupportedError
+from ...transactions.locks import NEW_ROW, Mode
+from ...transactions.transactions import note_append, rows_of
+from ..connections.locked_rows import MAX_KEYS, LockedRows, PinnedRow, lock_order, row_order
+from ..connections.transactions import SessionTransactions
+from ..participants import batches
+from ..participants.key_hashes import shard_key_types
 from .row_lookup import KeyValues
 from .tables import BatchTable
+
+_MAX_NAMED_ROWS = 1 << 20
+"""Beyond this many rows, a batch blocks single writes to all rows of its shard key values, which saves memory."""
 
 
 def lock_rows(transactions: SessionTransactions, target: BatchTable, values: KeyValues) -> None:
@@ -61,11 +64,17 @@ def _lock_hashes(transactions: SessionTransactions, target: BatchTable, values: 
     """Lock all values at once."""
     table, key, hashes, shared = target.table, values.key, values.hashes, transactions.shared
     transaction, timeout_s, wanted = transactions.open(), transactions.lock_timeout_s, {}
+    count = shared.locks.batch_rows(transaction.id) + len(values.rows)
+    if count > batches.MAX_LOCKED_ROWS:
+        raise UnsupportedError("the transaction has locked too many rows")
     for number, positions in values.by_shard.items():
         unique = {} if key is None else {key.mapped: np.sort(hashes.unique[0][positions])}
         rows = set() if key is None or key.name else set(map(values.plain.__getitem__, positions))
         wanted[rows_of(table, number)] = BatchKeys(
-            shard_key_types(table), np.sort(hashes.shard_keys[positions]), unique, rows
+            shard_key_types(table),
+            np.sort(hashes.shard_keys[positions]),
+            unique,
+            rows if count <= _MAX_NAMED_ROWS else None,
         )
     for number in sorted(values.by_shard):
         shared.locks.acquire(
