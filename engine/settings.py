@@ -158,7 +158,7 @@ SESSION_SETTINGS = by_name(
         FAST_PATH,
         "on",
         boolean("verify"),
-        "Whether statements by primary key use write sets and the row cache",
+        "Whether statements by key use write sets, change batches and the row cache",
     ),
     Setting("dialect", "duckdb", one_of(*Dialect), "SQL dialect that applies where the two differ"),
     Setting("consistency", "strong", one_of(*Consistency), "Consistency level of reads in a cluster"),

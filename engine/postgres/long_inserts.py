@@ -56,8 +56,8 @@ class LongInsert(Statement):
         if not into.fits(values) or not all(map(_can_pass_as_text, into.takes, self._rows.values, values)):
             return self._run_as_sql(given)
         rows = into.text_rows([[[None if one is None else str(one) for one in column] for column in values]])
-        text = into.from_texts("now()" if at in self._rows.clocks else f"c{at}" for at in range(len(values)))
-        return self._state.session.execute(text, rows=rows, written=self._sql)
+        write = into.from_texts("now()" if at in self._rows.clocks else f"c{at}" for at in range(len(values)))
+        return write.run(self._state.session.execute, rows, self._sql)
 
     def _run_as_sql(self, values: Sequence[Any]) -> Result:
         """Run the INSERT as ordinary SQL instead of Arrow rows, checking its values against the column limits."""

@@ -19,6 +19,7 @@ from collections import Counter, OrderedDict
 from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from contextlib import contextmanager, suppress
 from dataclasses import field
+from functools import partial
 from itertools import islice, pairwise
 from sys import getsizeof
 from typing import Any
@@ -29,6 +30,7 @@ from ..storage.key_values import Key
 from ..types import Parameters, Row, fold
 from .key_map import Candidates, KeyMaps
 from .mapped_keys import MappedKey
+from .shared_reads import SharedReads, rowid_query
 from .write_set import ENTRY_BYTES, INEXACT, UNKNOWN, RowLayout, TableKey, WriteSet, size_of
 
 MAX_VALUE_BYTES = 4000
@@ -143,6 +145,7 @@ class RowCache:
         """This is true while DuckDB accepts no writes and keeps its indexes locked."""
         self._number = number
         self._query = query
+        self._shared: SharedReads[list[Row]] = SharedReads()
         self._clock = clock
         self._lock = threading.Lock()
         self._pages: OrderedDict[tuple[str, Key], _Page] = OrderedDict()
@@ -353,6 +356,12 @@ class RowCache:
             )
         return None if not rows else INEXACT if rows[0][-1] else rows[0][:-1]
 
+    def _by_rowid(self, table: str, columns: str, rowid: int) -> list[Row]:
+        """Return the row with a rowid if it exists, and those that other sessions are waiting for."""
+        return self._shared.read(
+            table, columns, (rowid,), lambda rowids: self._query(rowid_query(table, columns, rowids), None)
+        )
+
     def _read_mapped(self, layout: RowLayout, key: Key) -> list[Row] | None:
         """Fetch a row through the primary key's hash index: [row], [] if absent, or None if a scan is needed."""
         maps = self._key_maps
@@ -361,9 +370,9 @@ class RowCache:
             return None
         if self._sees_latest and len(found.rowids) <= _SINGLE_READS:
             # Unless DuckDB commits meanwhile, no row is uncovered, and the simplest query takes half the time.
-            query = f"SELECT {_row_sql(layout)} FROM {found.table} WHERE rowid = "
+            read = partial(self._by_rowid, found.table, _row_sql(layout))
             # The earlier versions of a row that has moved come last.
-            versions = (row for one in reversed(found.rowids) for row in self._query(f"{query}{one}", None))
+            versions = (row for one in reversed(found.rowids) for row in read(one))
             rows = list(islice((row for row in versions if row[: len(key)] == key), 1))
             if (
                 maps.changed_at == changed_at < math.inf

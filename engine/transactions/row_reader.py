@@ -8,8 +8,9 @@ compaction moves it meanwhile. It may have other rows too, so the caller compare
 from __future__ import annotations
 
 import math
-import threading
-from dataclasses import field
+from array import array
+from collections.abc import Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 from .. import interruption
@@ -18,6 +19,7 @@ from ..storage import duck
 from ..storage.input_stream import register_batch
 from .key_map import MAX_LISTED_ROWIDS, Candidates, KeyMaps, TableMaps
 from .mapped_keys import MappedKey
+from .shared_reads import SharedReads, rowid_query
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -25,8 +27,6 @@ if TYPE_CHECKING:
     from .hash_runs import Words
 
 _ROWIDS = "__duckraft_rowids"
-_FEW_ROWIDS = 3
-"""Up to this many rows are fetched faster one by one than by a join."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,23 +37,13 @@ class Selection:
     is_plain: bool
 
 
-@dataclass(slots=True)
-class _Read:
-    """A `_Read` is one query, with the rowids of all sessions that share it."""
-
-    rowids: list[Words] = field(default_factory=list)
-    rows: list[pa.RecordBatch] | None = None
-
-
 class RowReader:
     """A `RowReader` is thread-safe, and its methods raise errors.Error. `queries` counts those that it has run."""
 
     def __init__(self, maps: KeyMaps) -> None:
         self.queries = 0
         self._maps = maps
-        self._lock = threading.Lock()
-        self._running: dict[str, threading.Lock] = {}
-        self._waiting: dict[tuple[str, Selection], _Read] = {}
+        self._shared: SharedReads[list[pa.RecordBatch]] = SharedReads()
 
     def read(
         self,
@@ -74,7 +64,8 @@ class RowReader:
             if writer is None and not len(rowids):
                 rows = []
             elif writer is None and not is_changing:
-                rows = self._shared(table.name, rowids, selection)
+                fetch = partial(self._by_rowid, table.name, selection)
+                rows = self._shared.read(table.name, selection.columns, rowids.tolist(), fetch)
                 if is_changing := not maps.changed_at == changed_at < math.inf:
                     continue
             else:
@@ -88,39 +79,16 @@ class RowReader:
             if maps.is_unchanged(epoch):
                 return rows
 
-    def _shared(self, table: str, rowids: Words, selection: Selection) -> list[pa.RecordBatch]:
-        """Return the rows with these rowids, and those of the other sessions that wait for the table."""
-        name = table, selection
-        with self._lock:
-            read = self._waiting.setdefault(name, _Read())
-            read.rowids.append(rowids)
-            running = self._running.setdefault(table, threading.Lock())
-        with running:
-            with self._lock:
-                if self._waiting.get(name) is read:
-                    del self._waiting[name]
-            if read.rows is None:  # This is also true if the query of another session was canceled.
-                read.rows = self._by_rowid(table, read.rowids, selection)
-            return read.rows
-
-    def _by_rowid(self, table: str, parts: list[Words], selection: Selection) -> list[pa.RecordBatch]:
+    def _by_rowid(self, table: str, selection: Selection, rowids: Sequence[int]) -> list[pa.RecordBatch]:
         """Run the query for some rowids."""
-        import numpy as np
         import pyarrow as pa
 
-        rowids, select = (
-            np.unique(np.concatenate(parts)),
-            f"SELECT {selection.columns} FROM {table} WHERE rowid",
-        )
         with self._maps.connect() as connection:
-            if len(rowids) <= _FEW_ROWIDS:
-                query = " UNION ALL ".join(f"{select} = {rowid}" for rowid in rowids.tolist())
-            elif len(rowids) <= MAX_LISTED_ROWIDS:
-                query = f"{select} IN (SELECT unnest(CAST('{rowids.tolist()}' AS BIGINT[])))"
-            else:
-                column = pa.Array.from_buffers(pa.int64(), len(rowids), [None, pa.py_buffer(rowids)])
-                register_batch(connection, _ROWIDS, pa.RecordBatch.from_arrays([column], ["id"]))
-                query = f"{select} IN (FROM {_ROWIDS})"
+            if len(rowids) <= MAX_LISTED_ROWIDS:
+                return self._rows(connection, rowid_query(table, selection.columns, rowids), selection)
+            column = pa.Array.from_buffers(pa.int64(), len(rowids), [None, pa.py_buffer(array("q", rowids))])
+            register_batch(connection, _ROWIDS, pa.RecordBatch.from_arrays([column], ["id"]))
+            query = f"SELECT {selection.columns} FROM {table} WHERE rowid IN (FROM {_ROWIDS})"
             return self._rows(connection, query, selection)
 
     def _rows(self, connection: duck.Connection, query: str, selection: Selection) -> list[pa.RecordBatch]:

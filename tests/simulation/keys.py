@@ -1,10 +1,11 @@
 """This simulation runs the real key maps and compaction on one shard, interleaving three sessions by a seed.
 
-Sessions also run whenever compaction waits, and before and after it has moved rows in its open transaction. There is
-one thread, so a statement that would have to wait is canceled. Each session writes the rows of its own tenant.
+Sessions also run whenever compaction waits, and before and after it has moved rows in its open transaction. Compaction
+also runs between a key map's answer and the query that fetches the rows. There is one thread, so a statement that would
+have to wait is canceled. Each session writes the rows of its own tenant.
 
 Breaking one of these invariants raises Violation:
-- An insert fails if and only if its key exists.
+- An insert fails if and only if its key exists, and a change batch finds exactly the rows that exist.
 - Reads by key, by index and by a scan return the rows that the session has written.
 """
 
@@ -16,6 +17,7 @@ from collections import Counter
 from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field
 from enum import Enum, auto
+from types import SimpleNamespace
 from unittest.mock import patch
 
 from duckraft.engine.database import Database
@@ -25,6 +27,7 @@ from duckraft.engine.transactions import key_map
 from duckraft.engine.transactions.compaction import steps
 from duckraft.engine.transactions.compaction.policy import EAGER
 from duckraft.engine.transactions.compaction.rounds import Round, ShardHistory
+from duckraft.engine.transactions.shared_reads import SharedReads
 
 from .events import Violation
 
@@ -42,6 +45,8 @@ class Bug(Enum):
     COMPACTS_UNDER_WRITER = auto()
     KEEPS_STAGED_WRITES = auto()
     FLUSHES_DURING_MOVE = auto()
+    LOOKUP_MISSES_MOVED_ROW = auto()
+    """A change batch trusts the rowids that it got before compaction moved their rows."""
 
 
 @dataclass
@@ -66,6 +71,9 @@ class Simulation:
         self.counts = Counter()
         self._random, self._bug, self._trace = random.Random(seed), bug, trace
         self._round = iter(())
+        self._running = []
+        """These clients are inside a statement."""
+        self._is_moving = False
 
     def run(self):
         with tempfile.TemporaryDirectory() as folder, Database.open(folder, shards=1, threads=1) as database:
@@ -102,7 +110,7 @@ class Simulation:
 
     @contextmanager
     def _patched(self):
-        shared, store, begin_move = self._shared, self._store, steps._begin_move
+        shared, store, begin_move, read = self._shared, self._store, steps._begin_move, SharedReads.read
 
         def interleaved(*arguments):
             self._interleave_statements()
@@ -110,7 +118,18 @@ class Simulation:
             self._interleave_statements()
             return count
 
+        def read_after_move(reads, *arguments):
+            if not self._is_moving and self._random.random() < 0.5:
+                self.counts["moves during a lookup"] += 1
+                with suppress(steps.ShardBusyError):
+                    self._move(is_whole=True)
+            return read(reads, *arguments)
+
+        unchanging = SimpleNamespace(
+            epoch=0, changed_at=0, is_unchanged=lambda _: True, connect=store.key_maps.connect
+        )
         planted = {
+            Bug.LOOKUP_MISSES_MOVED_ROW: [(store.rows, "_maps", unchanging)],
             Bug.STALE_MAP: [(store.key_maps, "after_checkpoint", lambda: None)],
             Bug.COMPACTS_UNDER_WRITER: [(shared.pins, "is_pinned", lambda _: False)],
             Bug.KEEPS_STAGED_WRITES: [(shared.staged, "discard", lambda *_: None)],
@@ -121,6 +140,7 @@ class Simulation:
             for replaced in (
                 (key_map, "SMALL_ROWS", 1),
                 (steps, "_begin_move", interleaved),
+                (SharedReads, "read", read_after_move),
                 *((one, "wait", _cancel) for one in waits),
                 *planted.get(self._bug, ()),
             ):
@@ -129,12 +149,15 @@ class Simulation:
 
     # Compaction
 
-    def _move(self):
+    def _move(self, *, is_whole=False):
         with self._store.key_maps.connect() as connection:
             rowids = [rowid for (rowid,) in connection.execute("SELECT rowid FROM t").fetchall()]
         first, last = sorted(self._random.choices(rowids or [0], k=2))
+        if is_whole:
+            first, last = 0, max(rowids, default=0)
         order = steps.TopN(3, "ORDER BY c2 DESC, rowid") if last % 3 == 0 else None
         self._trace(f"compaction begins to move rowids {first} to {last}")
+        self._is_moving = True
         try:
             self.counts["moved rows"] += self._steps.move(
                 "duckraft_s0.t", [range(first, last + 1)], self._wait, order
@@ -142,13 +165,20 @@ class Simulation:
         except Error as error:
             if self._bug is None:  # A planted bug has to be found by the damage that it does.
                 raise Violation(f"compaction failed: {error.message}") from None
+        finally:
+            self._is_moving = False
         self._trace("compaction has ended")
 
     def _step_of_round(self):
         if self._bug is not None:  # With an injected bug, the round might fail rather than corrupt data.
             return
         self._trace("a round goes on")
-        if next(self._round, None) is None:
+        self._is_moving = True
+        try:
+            has_ended = next(self._round, None) is None
+        finally:
+            self._is_moving = False
+        if has_ended:
             round_ = Round(self._store, self._steps, EAGER, ShardHistory())
             self._round = round_.compact(round_.tables_to_compact(lambda _: True), self._wait)
         else:
@@ -178,6 +208,7 @@ class Simulation:
         client = self._commit_all()
         self._checkpoint()
         self._execute(client, f"INSERT INTO t SELECT {TENANTS}, range, 0 FROM range({IDS})")
+        self._store.memtable.flush()
         self._execute(client, f"DELETE FROM t WHERE tenant = {TENANTS} AND id IN {tuple(range(IDS))}")
         self._checkpoint()
 
@@ -207,10 +238,19 @@ class Simulation:
 
     def _statement(self):
         """Run a random statement in a random session. Return False if it would block or conflicts, and roll back."""
-        client = self._random.choice(self._clients)
-        actions = (self._insert, self._update, self._delete, self._read, self._begin, self._end)
+        client = self._random.choice([one for one in self._clients if one not in self._running])
+        actions = (
+            self._insert,
+            self._upsert,
+            self._delete_listed,
+            self._update,
+            self._delete,
+            self._read,
+            self._begin,
+            self._end,
+        )
         (action,) = self._random.choices(
-            actions, (4, 5, 2, 3, *((2, 0) if client.state == "idle" else (0, 7)))
+            actions, (4, 4, 1, 5, 2, 3, *((2, 0) if client.state == "idle" else (0, 7)))
         )
         try:
             (self._end if client.state == "prepared" else action)(client)
@@ -228,7 +268,11 @@ class Simulation:
 
     def _execute(self, client, sql):
         self._trace(f"session {client.tenant}: {sql}")
-        return client.session.execute(sql).fetchall()
+        self._running.append(client)
+        try:
+            return client.session.execute(sql).fetchall()
+        finally:
+            self._running.pop()
 
     def _begin(self, client):
         client.state = self._random.choice(_LEVELS)
@@ -266,6 +310,20 @@ class Simulation:
         if exists:
             raise Violation(f"a duplicate was inserted: {listed}")
         client.rows |= dict.fromkeys(ids, 0)
+
+    def _upsert(self, client):
+        ids = self._random.sample(range(IDS), 3)
+        rows = f"SELECT {client.tenant}, unnest({ids}), 0"
+        self._execute(client, f"INSERT INTO t {rows} ON CONFLICT DO UPDATE SET v = t.v + 1")
+        client.rows |= {one: client.rows.get(one, -1) + 1 for one in ids}
+
+    def _delete_listed(self, client):
+        ids = self._random.sample(range(IDS), 2)
+        keys = f"SELECT {client.tenant}, unnest({ids})"
+        deleted = self._execute(client, f"DELETE FROM t WHERE (tenant, id) IN ({keys}) RETURNING id")
+        if {one for (one,) in deleted} != client.rows.keys() & ids:
+            raise Violation(f"tenant {client.tenant} has deleted {deleted} of {ids}")
+        client.rows = {one: value for one, value in client.rows.items() if one not in ids}
 
     def _random_condition(self, client):
         """Return a random WHERE condition, for a point statement or a DuckDB scan, and the IDs that it selects."""

@@ -1,12 +1,14 @@
 """This simulation runs the memtable and row cache on a real shard, interleaving lookups, commits and flushes.
 
+A commit has point writes or a change batch.
+
 These release their locks only around calls to DuckDB. So other actions, chosen by the seed, run before and after each
 such call, and the call may fail.
 
 Breaking one of these invariants raises Violation:
 - A lookup returns a row that was the latest at some time while it ran.
 - After a flush, DuckDB has each row as it was at some time since the flush began.
-- A filtered scan returns the rows of its snapshot, whether it skips the flush or overlays a pinned memtable.
+- A filtered scan returns the rows of its snapshot, whether it flushes, skips the flush or overlays the memtable.
 - Replaying the WAL records, merged or one by one, gives the same rows.
 - The cache stays within its limit.
 """
@@ -21,13 +23,18 @@ from dataclasses import replace
 from enum import Enum, auto
 from unittest.mock import patch
 
+import pyarrow as pa
+
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.executor.dml.point.tables import describe
+from duckraft.engine.gateway.batches.tables import describe as describe_for_batches
 from duckraft.engine.gateway.connections import memtable_overlay
 from duckraft.engine.gateway.connections.memtable_overlay import MemtableOverlay
 from duckraft.engine.gateway.shards.snapshot_start import start_snapshot
 from duckraft.engine.storage import duck, operations, shard
+from duckraft.engine.storage.change_batches import ChangeBatch, Chunk
+from duckraft.engine.storage.key_values import batch_of
 from duckraft.engine.storage.row_writes import RowFilter
 from duckraft.engine.transactions.row_cache import RowCache
 from duckraft.engine.transactions.write_set import UNKNOWN, WriteSet
@@ -48,6 +55,8 @@ class Bug(Enum):
     RETRY_WRITES_TWICE = auto()
     FILTER_IGNORES_OLD_ROWS = auto()
     OVERLAY_KEEPS_CHANGED_ROWS = auto()
+    OVERLAY_MISSES_FLUSH = auto()
+    """A flush runs between the copy of the buffered writes and the snapshot that they are laid over."""
 
 
 class Simulation:
@@ -67,6 +76,7 @@ class Simulation:
         ):
             database.session().execute("CREATE TABLE t (k INT PRIMARY KEY, a INT, b INT)")
             self._layout = describe(database.gateway, database.catalog.table("main", "t")).layout
+            self._target = describe_for_batches(database.gateway, database.catalog.table("main", "t"))
             self._gateway = database.gateway
             self._memtable = database.gateway.transactions.stores[0].memtable
             self._first = database.gateway.transactions.stores[0].applied
@@ -76,6 +86,7 @@ class Simulation:
             shard.use(self._shard, 0)
             with ExitStack() as stack:
                 stack.enter_context(patch.object(duck, "execute", self._interleaved(duck.execute)))
+                stack.enter_context(patch.object(self._memtable, "prefers_overlay", self._prefers_overlay))
                 stack.enter_context(self._inject_bug())
                 for _ in range(STEPS):
                     self._act()
@@ -88,8 +99,18 @@ class Simulation:
                 self._expect(self._stored() == self._states[-1], "replay gave other rows")
 
     def _inject_bug(self):
-        put = WriteSet.put
+        put, frozen = WriteSet.put, self._memtable.frozen
+
+        def unguarded(filters=None):
+            with frozen(filters) as unflushed:
+                if unflushed is None:
+                    self._memtable.write_frozen()
+            return nullcontext(unflushed)
+
         return {
+            Bug.OVERLAY_MISSES_FLUSH: patch.object(
+                self._memtable, "frozen", lambda filters=None: unguarded(filters) if filters else frozen()
+            ),
             Bug.FILTER_IGNORES_OLD_ROWS: patch.object(
                 WriteSet, "put", lambda writes, layout, key, _, *rest: put(writes, layout, key, None, *rest)
             ),
@@ -103,6 +124,10 @@ class Simulation:
             Bug.BULK_WRITE_LEAVES_CACHE: patch.object(RowCache, "_drop"),
             Bug.RETRY_WRITES_TWICE: patch.object(shard, "last_applied", return_value=0),
         }.get(self._bug, nullcontext())
+
+    def _prefers_overlay(self, filters):
+        """The real decision depends on a clock, and either one must be safe."""
+        return filters is not None and self._rng.random() < 0.5
 
     def _interleaved(self, execute):
         def interleaved(connection, sql, *arguments):
@@ -123,7 +148,7 @@ class Simulation:
             self._act()
 
     def _act(self):
-        actions = [self._lookup] * 8 + [self._commit] * 6
+        actions = [self._lookup] * 8 + [self._commit] * 5 + [self._commit_batch]
         if not self._is_flushing:  # These actions would block during a flush.
             actions += [self._flush] * 2 + [
                 self._snapshot,
@@ -157,8 +182,26 @@ class Simulation:
             if old is None or at:
                 rows[key] = (key, value, value) if old is None else (*old[:at], value, *old[at + 1 :])
             writes.put(self._layout, (key,), old, rows.get(key), None if old is None else [at])
+        self._log(writes, rows)
+
+    def _commit_batch(self):
+        """Delete some keys whether or not they have a row, as a blind upsert does, and insert some of them again."""
+        rows, writes, value = dict(self._states[-1]), WriteSet(), len(self._states)
+        target, batch, keys = self._target, ChangeBatch(), [(key,) for key in self._rng.sample(KEYS, 3)]
+        batch.delete(
+            Chunk(target.delete_sql, batch_of(keys, pa.schema([target.schema.field(0)])), (0,)), keys
+        )
+        new = [(*key, value, value) for key in keys[: self._rng.randint(1, 3)]]
+        batch.insert(Chunk(target.insert_sql, batch_of(new, target.schema), (0,)), keys[: len(new)])
+        writes.add_batch(self._layout.table, self._layout.name, target.key_fields, batch)
+        self._log(
+            writes,
+            {key: row for key, row in rows.items() if (key,) not in keys} | {row[0]: row for row in new},
+        )
+
+    def _log(self, writes, rows):
         self._wal += writes.operations()
-        self._memtable.add(writes, self._first + value)
+        self._memtable.add(writes, self._first + len(self._states))
         self._states.append(rows)
 
     def _flush(self):
@@ -196,6 +239,9 @@ class Simulation:
                 with self._memtable.frozen([RowFilter(self._layout.table, {field: {value}})]) as unflushed:
                     expected = sorted(row for row in self._states[-1].values() if row[at] == value)
                     self._interleave_actions()
+                    if pin is None and not self._memtable._flushing.locked():
+                        self._flush()
+                        self._is_flushing = True
                     self._memtable.write_frozen()
                     start_snapshot(reader.execute("BEGIN"), [0])
                 if pin is not None:

@@ -18,7 +18,13 @@ def test_no_key_is_duplicated_and_no_update_is_lost() -> None:
         simulation = Simulation(seed)
         simulation.run()
         counts += simulation.counts
-    wanted = ("moved rows", "refused duplicates", "statements during compaction", "yields")
+    wanted = (
+        "moved rows",
+        "refused duplicates",
+        "statements during compaction",
+        "moves during a lookup",
+        "yields",
+    )
     assert min(counts[what] for what in wanted) > 0
 
 

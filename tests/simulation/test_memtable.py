@@ -19,7 +19,7 @@ def test_readers_see_what_is_acknowledged_whatever_comes_between() -> None:
         simulation.run()
         counts += simulation.counts
     # A simulation in which nothing goes wrong, or nothing is ever committed, would show nothing.
-    wanted = ("commit", "lookup", "flush", "bulk write", "failed call", "scan")
+    wanted = ("commit", "commit batch", "lookup", "flush", "bulk write", "failed call", "scan")
     assert min(counts[what] for what in wanted) > 20
     assert counts["overlay"]
 

@@ -300,7 +300,7 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
     Metric(
         "duckraft_memtable_flushes_total",
         MetricKind.COUNTER,
-        "Batches of committed point writes given to DuckDB.",
+        "Flushes of committed point writes and change batches to DuckDB.",
         lambda gateway: unlabeled(sum(one.flushes for one in _memtables(gateway))),
     ),
     Metric(

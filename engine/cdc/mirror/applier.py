@@ -7,6 +7,7 @@ a join is a last resort: it is computed at the gateway, which has to copy the ta
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import cast
 
 import pyarrow as pa
@@ -15,6 +16,7 @@ from ...catalog.subscriptions import MirroredTable, SourceColumn
 from ...errors import DataError, ProgrammingError
 from ...gateway.results.result import Result
 from ...gateway.shards.names import user_table
+from ...storage.batch_writes import BatchAction, BatchWrite
 from ...storage.rows import INPUT_ROWS
 from ...types import fold, quote_identifier
 from . import records
@@ -25,8 +27,6 @@ from .sessions import LocalSession
 from .type_mapping import conversion_sql, losses
 
 _ROWS = quote_identifier(INPUT_ROWS)
-_TARGET = "mirrored_row"
-"""An upsert needs an alias if its table is named `excluded`."""
 _Texts = Sequence[pa.Array | pa.ChunkedArray]
 _EQUAL_BUT_DISTINCT = ("INTERVAL", "FLOAT", "DOUBLE")
 """These types treat distinct values as equal, such as 1 day and 24 hours, or 0 and -0."""
@@ -77,14 +77,12 @@ class Applier:
 
     def insert(self, texts: _Texts) -> None:
         """Insert rows, given as Arrow columns of PostgreSQL text, into the mirror table. `overwrites` upserts."""
-        self._insert(range(len(self._columns)), texts, self._copy_on_conflict()).close()
+        self._insert(range(len(self._columns)), texts, overwrites=self.overwrites).close()
 
     def insert_from(self, table: str) -> int:
         """Insert the rows of a staging table, and return their number."""
-        names = ", ".join(map(self._name, range(len(self._columns))))
-        self._session.execute(
-            f"INSERT INTO {self._table} AS {_TARGET} ({names}) SELECT {names} FROM {table}{self._copy_on_conflict()}"
-        ).close()
+        values = {column.name: quote_identifier(column.name) for column, _ in self._columns}
+        self._session.execute(self._write(values, overwrites=self.overwrites).sql(table)).close()
         return int(self._session.execute(f"SELECT count(*) FROM {table}").fetchall()[0][0])
 
     def checksum(self, texts: _Texts | None = None) -> tuple[int, int]:
@@ -99,10 +97,6 @@ class Applier:
         query = f"SELECT count(*), sum(hash({row})) FROM {self._table if rows is None else _ROWS}"
         ((count, total),) = self._session.execute(query, None, rows).fetchall()
         return count, total or 0
-
-    def _copy_on_conflict(self) -> str:
-        """Return the ON CONFLICT clause with which copied rows replace existing ones, or "" if they do not."""
-        return self._on_conflict(range(len(self._columns))) if self.overwrites else ""
 
     def apply(self, net: NetChanges) -> None:
         """Write a table's net deletes, updates and inserts. Raises DataError if an expected row is missing."""
@@ -124,28 +118,23 @@ class Applier:
             if count != len(rows):
                 raise missing_row_error()
         if full_rows := net.updated + net.inserted:
-            tail = self._on_conflict(all_columns) if net.updated and self._can_upsert else ""
-            self._insert(all_columns, _texts(full_rows, all_columns), tail).close()
+            overwrites = bool(net.updated) and self._can_upsert
+            self._insert(all_columns, _texts(full_rows, all_columns), overwrites=overwrites).close()
 
-    def _insert(self, positions: Sequence[int], texts: _Texts, tail: str = "") -> Result:
-        """Run an INSERT that converts columns of PostgreSQL text into some columns of the mirror table.
+    def _insert(
+        self, positions: Sequence[int], texts: _Texts, *, overwrites: bool, returning: str = ""
+    ) -> Result:
+        """Convert columns of PostgreSQL text into some columns of the mirror table, and return the result."""
+        values = {self._columns[at][0].name: self._value(self._name(at), at) for at in positions}
+        write = replace(self._write(values, overwrites=overwrites), returning=returning)
+        return write.run(self._session.execute, self._rows(positions, texts, list(values)))
 
-        `tail` is appended to the SQL, for ON CONFLICT or RETURNING. The statement's result is returned.
-        """
-        names = ", ".join(map(self._name, positions))
-        values = ", ".join(self._value(self._name(at), at) for at in positions)
-        rows = self._rows(positions, texts, [self._columns[at][0].name for at in positions])
-        return self._session.execute(
-            f"INSERT INTO {self._table} AS {_TARGET} ({names}) SELECT {values} FROM {_ROWS}{tail}", None, rows
-        )
-
-    def _on_conflict(self, positions: Sequence[int]) -> str:
-        """Return an ON CONFLICT clause that overwrites the non-key columns among `positions`, if any."""
-        names = [self._name(at) for at in positions if at not in self.key]
-        action = (
-            "UPDATE SET " + ", ".join(f"{name} = excluded.{name}" for name in names) if names else "NOTHING"
-        )
-        return f" ON CONFLICT ({', '.join(map(self._name, self.key))}) DO {action}"
+    def _write(self, values: Mapping[str, str], *, overwrites: bool) -> BatchWrite:
+        """Return the insert of some columns. With `overwrites`, they replace those of a row with the same key."""
+        if not overwrites:
+            return BatchWrite(self._table, values)
+        key = {name: values[name] for name in self._mirrored.source.key}
+        return BatchWrite(self._table, values, BatchAction.UPSERT, key)
 
     def _patch(self, known: Sequence[int], rows: Sequence[tuple[Values, Values]]) -> int:
         """Update some columns of rows whose keys are unchanged, and return how many of the rows existed."""
@@ -153,9 +142,9 @@ class Applier:
             return len(rows)
         # An unchanged value is never NULL, unless the row has only just been inserted.
         unchanged = next(at for at in range(len(self._columns)) if at not in known)
-        tail = f"{self._on_conflict(known)} RETURNING {self._name(unchanged)} IS NOT NULL"
-        result = self._insert(known, _texts([row for _, row in rows], known), tail)
-        return sum(existed for (existed,) in result.fetchall())
+        texts, existed = _texts([row for _, row in rows], known), f"{self._name(unchanged)} IS NOT NULL"
+        result = self._insert(known, texts, overwrites=True, returning=existed)
+        return sum(one for (one,) in result.fetchall())
 
     def _update(self, known: Sequence[int], rows: Sequence[tuple[Values, Values]]) -> int:
         """Update some columns of rows, including their keys, and return how many of the rows existed."""
@@ -164,10 +153,10 @@ class Applier:
             *_texts([row for _, row in rows], known),
         ]
         names = [*(f"old{at}" for at in self.key), *(f"new{at}" for at in known)]
-        assigned = ", ".join(f"{self._name(at)} = {self._value(f'c.new{at}', at)}" for at in known)
-        matches = " AND ".join(f"t.{self._name(at)} = {self._value(f'c.old{at}', at)}" for at in self.key)
-        sql = f"UPDATE {self._table} AS t SET {assigned} FROM {_ROWS} AS c WHERE {matches}"
-        return self._session.execute(sql, None, self._rows([*self.key, *known], texts, names)).rowcount
+        values = {self._columns[at][0].name: self._value(f"new{at}", at) for at in known}
+        key = {self._columns[at][0].name: self._value(f"old{at}", at) for at in self.key}
+        write = BatchWrite(self._table, values, BatchAction.UPDATE, key)
+        return write.run(self._session.execute, self._rows([*self.key, *known], texts, names)).rowcount
 
     def _delete(self, keys: Sequence[Values]) -> int:
         """Delete the mirror table's rows with these keys in one statement, and return how many existed."""

@@ -24,7 +24,12 @@ class LocalSession(Protocol):
     is_counted: bool
 
     def execute(
-        self, sql: str, parameters: Parameters = None, rows: pa.RecordBatchReader | None = None
+        self,
+        sql: str,
+        parameters: Parameters = None,
+        rows: pa.RecordBatchReader | None = None,
+        *,
+        written: str | None = None,
     ) -> Result:
         """Run one statement, which may read `rows` as the table `INPUT_ROWS`. Raises errors.Error."""
 

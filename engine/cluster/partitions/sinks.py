@@ -29,6 +29,7 @@ from ...parser.names import name_at
 from ...parser.partitions import malformed
 from ...parser.statement import Statement
 from ...parser.target import name_of_target
+from ...storage.batch_writes import BatchAction, BatchWrite
 from ...storage.row_files import RowFiles, spool_closed_error
 from ...storage.rows import INPUT_ROWS
 from ...types import Column, fold, quote_identifier
@@ -47,7 +48,7 @@ _OPENED = (
     Column("columns", "VARCHAR[]"),
     Column("types", "VARCHAR[]"),
 )
-_INSERTS = {"error": "INSERT", "ignore": "INSERT OR IGNORE", "replace": "INSERT OR REPLACE"}
+_INSERTS = {"error": BatchAction.INSERT, "ignore": BatchAction.IGNORE, "replace": BatchAction.REPLACE}
 _WRITTEN = (Column("receipt", "VARCHAR"), Column("rows", "BIGINT"))
 
 
@@ -70,7 +71,7 @@ def open_sink(context: Context, named: str, on_conflict: str) -> Result:
     table = _table(context, named)
     # Qualify the name fully, so that a temporary table created later cannot get the rows.
     target = ".".join([HOME, quote_identifier(table.schema), quote_identifier(table.name)])
-    insert = f"{_INSERTS[on_conflict]} INTO {target} BY NAME SELECT * FROM {quote_identifier(INPUT_ROWS)}"
+    insert = BatchWrite(target, action=_INSERTS[on_conflict]).sql()
     permission.authorize(context, Statement(insert))
     name, cluster = registry.new_name(), context.gateway.cluster
     with registry.opening(context, name) as stack:

@@ -1,7 +1,8 @@
 """This package executes DML: it chooses an execution path, loads in bulk, and computes writes at the gateway.
 
 - `changes.py` opens the transaction, locks what `targets.py` reports, and continues in `dml.py`.
-- `point` runs statements by primary key on a write set, without DuckDB. Everything else is a DuckDB transaction.
+- `point` runs statements by primary key on a write set, without DuckDB. `batches` does so for every other write that
+  names its rows by value, with DuckDB only for its expressions. Everything else is a DuckDB transaction.
 - `small_writes.py` finds the shard and the lock of other writes of a known shape without parsing.
 - `VALUES` for a single shard, and an `UPDATE` or `DELETE` that shards can evaluate alone, run there as the user's SQL.
 - For other DML and `MERGE`, `computed_rows.py` and `merge.py` compute the affected rows in one query, and
@@ -10,7 +11,7 @@
   so WAL replay never fires one.
 
 Shards are reached through `engine/gateway/participants`, so the same code writes local and distributed tables. Only
-`point` works below that interface, on local shards: a group runs it for the statements that it is sent.
+`point` and `batches` work below that interface, on local shards: a group runs them for the statements that it is sent.
 
 A bulk load (`load.py`) is slower than in plain DuckDB. No DuckDB statement writes to several files, so rows must leave
 as Arrow and come back. They are also logged, but even without logging a load would take 1.4 times the CPU time.

@@ -12,6 +12,8 @@ from ...lazy import regex
 from ...parser.classify import StatementKind
 from ...parser.insert import InsertParts
 from ...parser.isolation import Isolation
+from ...parser.mentions import references_in
+from ...parser.references import ReferenceKind
 from ...parser.statement import Statement
 from ...storage.rows import INPUT_ROWS
 from ..context import Context
@@ -20,8 +22,6 @@ from .keys.conflicts import arbiter_keys
 from .write_target import WriteTarget
 
 _NAMES_TABLE = regex(r"(?i)\b(?:from|table|pivot\w*|unpivot|summarize|describe|show)\b")
-_COORDINATOR_ROWS_QUERY = regex(rf'(?is)^SELECT \* FROM \((?=SELECT (?:(?!select).)* FROM "{INPUT_ROWS}"\)$)')
-"""This matches the start of the query through which a coordinator sends rows to a group."""
 _SUBQUERY = regex(r"(?i)\(\s*(?:select|from|with|table)\b")
 
 
@@ -62,7 +62,8 @@ def source_tables(context: Context, statement: Statement) -> set[tuple[str, str]
     if parts is None or context.has_own_macros:
         return None
     catalog = context.gateway.placed
-    text = f"{_COORDINATOR_ROWS_QUERY.sub('', parts.query, 1)}\n{parts.tail if _SUBQUERY.search(parts.tail) else ''}"
+    query = "" if _reads_only_uploaded_rows(context, parts.query) else parts.query
+    text = f"{query}\n{parts.tail if _SUBQUERY.search(parts.tail) else ''}"
     # Columns and strings before the first FROM or similar keyword may look like table names.
     if not context.gateway.calls_macro(text):
         text = "" if (first := _NAMES_TABLE.search(text)) is None else text[first.start() :]
@@ -70,6 +71,15 @@ def source_tables(context: Context, statement: Statement) -> set[tuple[str, str]
     if any(map(mentions, context.temporaries)):  # A temporary object may be a view.
         return None
     return {key for key in catalog.tables if mentions(key[1])}
+
+
+def _reads_only_uploaded_rows(context: Context, query: str) -> bool:
+    """Return whether a query reads uploaded rows and nothing else, whatever its columns are called."""
+    if context.connections.uploaded_rows is None or context.gateway.calls_macro(query):
+        return False
+    found = references_in(query)
+    sources = (one for one in found.names if one.sort is ReferenceKind.RELATION or one.is_source)
+    return not (found.computes_names or found.queries) and all(one.name == (INPUT_ROWS,) for one in sources)
 
 
 def _needs_only_parent_checks(context: Context, target: WriteTarget) -> bool:

@@ -13,8 +13,10 @@ from typing import TYPE_CHECKING, Any
 from ...catalog.model import Table
 from ...catalog.triggers import triggers_of
 from ...gateway.columns import insertable_columns
+from ...gateway.shards.names import user_table
 from ...lazy import dataclass
 from ...parser.insert import InsertParts
+from ...storage.batch_writes import BatchWrite
 from ...storage.rows import INPUT_ROWS
 from ...types import Column, fold, quote_identifier
 from ..context import Context
@@ -33,16 +35,17 @@ class InsertTarget:
     @property
     def head(self) -> str:
         """Return the SQL `INSERT INTO schema.table (columns)`."""
-        table = f"{quote_identifier(self.table.schema)}.{quote_identifier(self.table.name)}"
-        return f"INSERT INTO {table} ({', '.join(quote_identifier(one.name) for one in self.columns)})"
+        return f"INSERT INTO {user_table(self.table)} ({', '.join(quote_identifier(one.name) for one in self.columns)})"
 
-    def from_texts(self, sources: Iterable[str]) -> str:
-        """Return an INSERT … SELECT that casts uploaded Arrow string columns to the table's types.
+    def from_texts(self, sources: Iterable[str]) -> BatchWrite:
+        """Return the write that casts uploaded Arrow string columns to the table's types.
 
         `sources` has an expression over c0, c1, … for each column.
         """
-        casts = (f"CAST({source} AS {one.type})" for source, one in zip(sources, self.columns, strict=True))
-        return from_arrow(self.head, ", ".join(casts))
+        pairs = zip(self.columns, sources, strict=True)
+        return BatchWrite(
+            user_table(self.table), {one.name: f"CAST({source} AS {one.type})" for one, source in pairs}
+        )
 
     def text_rows(self, batches: Iterable[Iterable[Sequence[str | None]]]) -> pa.RecordBatchReader:
         """Convert batches of text values, given column by column, to an Arrow stream with columns c0, c1, …."""
@@ -67,9 +70,9 @@ def target_of(context: Context, parts: InsertParts) -> InsertTarget | None:
     return InsertTarget(table, tuple(known[name] for name in names))
 
 
-def from_arrow(head: str, values: str = "*") -> str:
+def from_arrow(head: str) -> str:
     """Return the INSERT that loads the Arrow rows which are passed with it."""
-    return f"{head} SELECT {values} FROM {quote_identifier(INPUT_ROWS)}"
+    return f"{head} SELECT * FROM {quote_identifier(INPUT_ROWS)}"
 
 
 def multirow_inserts(head: str, rows: Sequence[Sequence[Any]], size: int) -> Iterator[tuple[str, list[Any]]]:

@@ -21,6 +21,7 @@ from duckraft.engine.postgres.client import engine_name_of
 from duckraft.engine.postgres.dialect.additions import translated
 from duckraft.engine.postgres.statement import Statement
 from duckraft.engine.storage import duck
+from duckraft.engine.storage.batch_writes import BatchWrite
 from duckraft.engine.storage.rows import INPUT_ROWS
 from duckraft.engine.storage.text_files.ambiguities import column_order_differs, column_order_notice
 from duckraft.engine.storage.text_files.blank_lines import skipped_lines_notice
@@ -104,8 +105,8 @@ class CopyIn(Statement):
             if self._text.condition is not None:
                 count = self._insert_where(spool, self._text.condition)
             else:
-                text = self._insert_sql(self._query())
-                count = self._state.session.execute(text, rows=spool.reader(), written=text).rowcount
+                write = BatchWrite(self._table_sql(), self._values())
+                count = write.run(self._state.session.execute, spool.reader()).rowcount
             self._warn_of_column_order()
             return count
         except DataError as error:
@@ -173,24 +174,23 @@ class CopyIn(Statement):
         # Defaults are stored in DuckDB's dialect, so only the condition is translated.
         query = context.in_duckdb(f"SELECT * FROM {'.'.join(map(quote_identifier, name))} WHERE {condition}")
         where = next(lexeme.start for lexeme in significant(query) if lexeme.upper == "WHERE")
-        text = self._insert_sql(
-            f"SELECT * FROM ({rows}) AS {quote_identifier(name[-1])} {query[where:]}", others
-        )
+        source = f"(SELECT * FROM ({rows}) AS {quote_identifier(name[-1])} {query[where:]})"
+        values = {column.name: quote_identifier(column.name) for column in (*self.columns, *others)}
+        text = BatchWrite(self._table_sql(), values).sql(source)
         return self._state.session.execute(text, rows=spool.reader(), written=text).rowcount
 
-    def _insert_sql(self, rows: str, others: Sequence[Column] = ()) -> str:
-        """Return the SQL that inserts `rows`, a query or VALUES list, into the COPY's columns and `others`."""
-        names = ", ".join(quote_identifier(column.name) for column in (*self.columns, *others))
-        table = ".".join(map(quote_identifier, engine_name_of(self._state, self._text.name)))
-        return f"INSERT INTO {table} ({names}) {rows}"
+    def _table_sql(self) -> str:
+        """Return the quoted name of the COPY's table."""
+        return ".".join(map(quote_identifier, engine_name_of(self._state, self._text.name)))
+
+    def _values(self) -> dict[str, str]:
+        """Return for each column the expression that casts it from the spooled rows."""
+        pairs = enumerate(zip(self.columns, self._targets, strict=True))
+        return {column.name: target.sql(index) for index, (column, target) in pairs}
 
     def _query(self) -> str:
         """Return the query that casts the spooled rows to their columns' types."""
-        names = [quote_identifier(column.name) for column in self.columns]
-        values = ", ".join(
-            f"{target.sql(index)} AS {name}"
-            for index, (target, name) in enumerate(zip(self._targets, names, strict=True))
-        )
+        values = ", ".join(f"{value} AS {quote_identifier(name)}" for name, value in self._values().items())
         return f"SELECT {values} FROM {quote_identifier(INPUT_ROWS)}"
 
     def _locate_cast_error(self, spool: Spool, error: DataError) -> Error:

@@ -1,0 +1,60 @@
+"""This module lets sessions that fetch rows of one table by rowid share a query.
+
+Only one such query runs on a table at a time. The next one serves all sessions that have arrived meanwhile, so it
+always begins after their calls have. DuckDB fetches a hundred rows in the time of four single ones.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterable, Sequence
+from typing import Generic, TypeVar
+
+_Rows = TypeVar("_Rows")
+_FEW_ROWIDS = 3
+"""Up to this many rows are fetched faster one by one than by a join."""
+
+
+class _Read(Generic[_Rows]):
+    """A `_Read` is one query, with the rowids of all sessions that share it."""
+
+    def __init__(self) -> None:
+        self.rowids: set[int] = set()
+        self.rows: _Rows | None = None
+
+
+class SharedReads(Generic[_Rows]):
+    """`SharedReads` is thread-safe."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._running: dict[str, threading.Lock] = {}
+        self._waiting: dict[tuple[str, str], _Read[_Rows]] = {}
+
+    def read(
+        self, table: str, columns: str, rowids: Iterable[int], fetch: Callable[[Sequence[int]], _Rows]
+    ) -> _Rows:
+        """Return what one session's `fetch` returns for these rowids and for those of the others.
+
+        Sessions share a query if they select the same `columns`. An error of `fetch` reaches only its own caller.
+        """
+        name = table, columns
+        with self._lock:
+            read = self._waiting.setdefault(name, _Read())
+            read.rowids.update(rowids)
+            running = self._running.setdefault(table, threading.Lock())
+        with running:
+            with self._lock:
+                if self._waiting.get(name) is read:
+                    del self._waiting[name]
+            if read.rows is None:  # This is also true if the query of another session was canceled.
+                read.rows = fetch(sorted(read.rowids))
+            return read.rows
+
+
+def rowid_query(table: str, columns: str, rowids: Sequence[int]) -> str:
+    """Return the fastest query for a select list of the rows with some rowids, which are listed in its text."""
+    select = f"SELECT {columns} FROM {table} WHERE rowid"
+    if len(rowids) <= _FEW_ROWIDS:
+        return " UNION ALL ".join(f"{select} = {rowid}" for rowid in rowids)
+    return f"{select} IN (SELECT unnest(CAST('{list(rowids)}' AS BIGINT[])))"
