@@ -14,7 +14,7 @@ from ..catalog.model import Table
 from ..errors import ProgrammingError
 from ..lazy import dataclass
 from ..parser.constraints import uses_column
-from ..parser.sequences import may_advance_sequence, unmask_nextval
+from ..parser.sequences import may_use_sequence, unmask_nextval
 from ..storage import duck
 from ..storage.table_info import generated_columns, unstable_columns
 from ..types import Column, fold, quote_identifier
@@ -126,9 +126,7 @@ def sequence_defaults(gateway: Gateway, table: Table, given: Sequence[str]) -> l
     return [
         one
         for one in insertable_columns(gateway, table)
-        if one.default is not None
-        and may_advance_sequence(one.default)
-        and fold(one.column.name) not in folded
+        if one.default is not None and may_use_sequence(one.default) and fold(one.column.name) not in folded
     ]
 
 

@@ -1,8 +1,8 @@
 """This module finds and rewrites the sequence calls `nextval('name')` and `setval('name', …)`.
 
-Sequences belong to the gateway, so a shard cannot use them. On shards, a default that calls `nextval` is stored as a
-placeholder call that fails and names the sequence: `mask_nextval` writes it, and `unmask_nextval` restores it. A
-replication group would mistake that placeholder for one of its own sequences, so it gets a different one
+Sequences belong to the gateway, so a shard cannot use them. On shards, a default that calls `nextval` or `currval` is
+stored as a placeholder call that fails and names the sequence: `mask_nextval` writes it, and `unmask_nextval` restores
+it. A replication group would mistake that placeholder for one of its own sequences, so it gets a different one
 (`mask_group_nextval`, `unmask_group_nextval`).
 """
 
@@ -17,10 +17,13 @@ from .lexer import significant
 from .names import name_at
 
 _SEQUENCE_CALL = re.compile(r"\b(?:next|set)val\b", re.IGNORECASE)
+_MASKED = ("nextval", "currval")
 _REASON = "only the gateway can draw from it"
 _REASON_IN_GROUPS = "a group of nodes cannot draw from it"
 _SHARD_PLACEHOLDER, _GROUP_PLACEHOLDER = (
-    re.compile(rf"(?:\"?system\"?\.\"?main\"?\.)?\"?error\"?\('nextval\(((?:[^']|'')*)\): {reason}'\)")
+    re.compile(
+        rf"(?:\"?system\"?\.\"?main\"?\.)?\"?error\"?\('(nextval|currval)\(((?:[^']|'')*)\): {reason}'\)"
+    )
     for reason in (_REASON, _REASON_IN_GROUPS)
 )
 
@@ -28,6 +31,11 @@ _SHARD_PLACEHOLDER, _GROUP_PLACEHOLDER = (
 def may_advance_sequence(text: str) -> bool:
     """Return whether a text may advance a sequence. False positives are possible."""
     return _SEQUENCE_CALL.search(text) is not None
+
+
+def may_use_sequence(text: str) -> bool:
+    """Return whether a text may advance a sequence or read its value. False positives are possible."""
+    return may_advance_sequence(text) or "currval" in text.lower()
 
 
 def texts_advancing_sequences(text: str, macros: Mapping[str, str]) -> list[str]:
@@ -71,15 +79,17 @@ def mask_group_nextval(text: str) -> str:
 
 def unmask_group_nextval(text: str) -> str:
     """Turn the `error()` placeholders in DDL from a replication group back into `nextval('name')` calls."""
-    return _GROUP_PLACEHOLDER.sub(lambda found: f"nextval('{found.group(1)}')", text)
+    return _GROUP_PLACEHOLDER.sub(r"\1('\2')", text)
 
 
 def _with_placeholders(text: str, reason: str) -> str:
     """Replace each `nextval('name')` with an `error()` call whose message has the sequence's name and `reason`."""
     pieces: list[str] = []
     end = 0
-    for start, call_end, literal in _calls(text):
-        message = quote_string(f"nextval({_unquoted(literal)}): {reason}")
+    for (start, call_end, literal), function in sorted(
+        (call, one) for one in _MASKED for call in _calls(text, one)
+    ):
+        message = quote_string(f"{function}({_unquoted(literal)}): {reason}")
         pieces += [text[end:start], f"system.main.error({message})"]
         end = call_end
     return "".join([*pieces, text[end:]])
@@ -87,12 +97,12 @@ def _with_placeholders(text: str, reason: str) -> str:
 
 def unmask_nextval(default: str) -> str:
     """Turn the `error()` placeholders in a column default from a shard back into `nextval('name')` calls."""
-    return _SHARD_PLACEHOLDER.sub(lambda found: f"nextval('{found.group(1)}')", default)
+    return _SHARD_PLACEHOLDER.sub(r"\1('\2')", default)
 
 
 def unmask_nextval_sql(column: str) -> str:
     """Return an SQL expression that turns the shards' placeholders in a text column back into `nextval` calls."""
-    return f"system.main.regexp_replace({column}, {quote_string(_SHARD_PLACEHOLDER.pattern)}, 'nextval(''\\1'')', 'g')"
+    return f"system.main.regexp_replace({column}, {quote_string(_SHARD_PLACEHOLDER.pattern)}, '\\1(''\\2'')', 'g')"
 
 
 def _calls(text: str, function: str = "nextval") -> list[tuple[int, int, str]]:

@@ -28,7 +28,7 @@ from ...parser.brackets import find_word, outermost
 from ...parser.determinism import clock_calls
 from ...parser.edits import blanked
 from ...parser.lexer import Lexeme, significant
-from ...parser.sequences import may_advance_sequence
+from ...parser.sequences import may_use_sequence
 from ...parser.statement import Statement
 from ...types import fold, quote_identifier
 
@@ -65,9 +65,7 @@ def _added_column(context: Context, table: Table, alteration: Alteration) -> Cal
         return None  # This is a foreign key's SET DEFAULT, or a syntax error.
     end = _end_of_default(lexemes, first + 1)
     default = alteration.sql(lexemes[first + 1 : end])
-    if not (
-        may_advance_sequence(default) or clock_calls(default) or _differs_by_copy(context, table, default)
-    ):
+    if not (may_use_sequence(default) or clock_calls(default) or _differs_by_copy(context, table, default)):
         return None
     not_null = [(at, at + 2) for at in _not_null(lexemes) if not first <= at < end]
     spans = [(lexemes[one].start, lexemes[stop - 1].end) for one, stop in [(first, end), *not_null]]

@@ -132,12 +132,11 @@ def sequences_used_by(gateway: Gateway, tables: Iterable[Table]) -> list[Sequenc
 
 
 def _sequences_in_defaults(gateway: Gateway, table: Table) -> set[_Key]:
-    """Return the keys of the sequences that a table's column defaults draw from."""
+    """Return the keys of the sequences that a table's column defaults use."""
     grouped = gateway.catalog.grouped.get(table.key)
     found = defaults_of(gateway.instance, table) if grouped is None else grouped.made_by[:1]
-    return _resolve_names(
-        gateway, [name for default in found for name in sequence_names(unmask_nextval(default))]
-    )
+    calls = [(unmask_nextval(default), function) for default in found for function in ("nextval", "currval")]
+    return _resolve_names(gateway, [name for call in calls for name in sequence_names(*call)])
 
 
 def _resolve_names(gateway: Gateway, names: Iterable[tuple[str, ...]]) -> set[_Key]:

@@ -184,3 +184,15 @@ def test_nothing_is_done_twice_if_a_reader_kept_the_last_checkpoint_from_being_w
     with Database.open(tmp_path / "data") as again:
         found = again.session().execute("SELECT count(*), sum(v) FROM t").fetchall()
     assert found == [(5001, sum(range(5001)) + 1)]
+
+
+def test_a_default_may_read_a_sequence(tmp_path):
+    with Database.open(tmp_path / "live", shards=2, threads=1) as live, live.session() as session:
+        session.execute("CREATE SEQUENCE s")
+        session.execute("CREATE TABLE t (k INT PRIMARY KEY, a INT DEFAULT currval('s'))")
+        session.execute("SELECT nextval('s')").fetchall()
+        session.execute("INSERT INTO t (k) VALUES (7)")
+        session.execute("ALTER TABLE t ADD b INT DEFAULT currval('s')")
+        shutil.copytree(tmp_path / "live", tmp_path / "crashed")
+    with Database.open(tmp_path / "crashed", threads=1) as database, database.session() as session:
+        assert session.execute("FROM t").fetchall() == [(7, 1, 1)]
