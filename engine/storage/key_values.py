@@ -1,7 +1,7 @@
 """A key has one Python form, whether it comes from Arrow, from a point statement or from the WAL.
 
 Two keys are equal in this *plain* form exactly if DuckDB stores the same values for them. It is Arrow's storage, so
-that no conversion can fail or be slow: a UUID is its bytes, and a date or time an integer.
+that no conversion can fail or be slow: a UUID or HUGEINT is its bytes, and a date or time an integer.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _KEY_TYPE = regex(
     r"(?s)U?(?:TINY|SMALL|BIG|HUGE)INT|U?INTEGER|DECIMAL\(\d+,\d+\)|BOOLEAN|VARCHAR|BLOB|UUID|DATE|TIME"
     r"|TIMESTAMP(?:_S|_MS|_NS)?|TIMESTAMP WITH TIME ZONE|ENUM\(.*\)"
 )
-_CONVERTED = ("DECIMAL", "UUID", "DATE", "TIMESTAMP")
+_CONVERTED = ("DECIMAL", "UUID", "DATE", "TIMESTAMP", "HUGEINT", "UHUGEINT")
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
 
@@ -40,6 +40,8 @@ def is_already_plain(kinds: Sequence[str]) -> bool:
 
 def plain_value(value: Any, kind: str) -> Any:
     """Return the plain form of a Python value of a DuckDB type. The WAL has decimals as strings."""
+    if type(value) is int and kind.endswith("HUGEINT"):
+        return (value % (1 << 128)).to_bytes(16, "little")
     if type(value) is int or value is None:
         return value
     if isinstance(value, UUID):

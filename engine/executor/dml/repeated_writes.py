@@ -6,7 +6,9 @@ the same row, so a batch ends before the first repetition. Whatever is no change
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
+from decimal import Decimal
 from typing import Any
 
 from ...gateway.results.result import Result
@@ -18,8 +20,9 @@ from ...parser.parameters import parameter_names
 from ...parser.reader import Reader
 from ...parser.statement import Statement
 from ...storage.rows import INPUT_ROWS
-from ...types import quote_identifier
+from ...types import fold, quote_identifier
 from ..context import Context
+from .insert_batches import target_of
 from .listed_rows import NO_BATCH, DoubtfulError, as_arrow, parameter_texts
 from .uploaded_rows import with_uploaded_rows
 
@@ -47,8 +50,12 @@ def run_repeated(
         str(at + 1) for at in range(width)
     }:
         return []
+    given = list(zip(*sets, strict=True))
+    mixed = {f"${at + 1}" for at, values in enumerate(given) if _has_several_scales(values)}
+    if mixed and not mixed <= _stored_as_numbers(context, statement):
+        return []
     try:
-        columns = [parameter_texts(values, "") for values in zip(*sets, strict=True)]
+        columns = [parameter_texts(values, "") for values in given]
     except DoubtfulError:
         return []
     listed = ", ".join(
@@ -60,6 +67,39 @@ def run_repeated(
     counts: list[int] = []
     result = with_uploaded_rows(context, rows, lambda: run(text), is_optional=True, row_counts=counts)
     return [] if result.tag == NO_BATCH else counts
+
+
+def _has_several_scales(values: Sequence[Any]) -> bool:
+    """Return whether one type for all values of a parameter would add digits to some of them."""
+    classes = set(map(type, values))
+    scales = (
+        {value.as_tuple().exponent for value in values if type(value) is Decimal}
+        if Decimal in classes
+        else set()
+    )
+    return len(scales) + (int in classes) > 1
+
+
+def _stored_as_numbers(context: Context, statement: Statement) -> set[str]:
+    """Return the parameters whose only use is to be the whole value of a DECIMAL column, where the scale is lost."""
+    values: list[tuple[str, str]] = []
+    if statement.kind is StatementKind.INSERT and (parts := statement.insert) is not None:
+        into, rows = target_of(context, parts), _rows(parts)
+        if into is not None and rows:
+            values = [(column.type, str(value)) for column, value in zip(into.columns, rows[0], strict=False)]
+    elif (change := statement.change) is not None and (table := context.gateway.find_placed(change.target)):
+        types, clause = {fold(column.name): column.type for column in table.columns}, change.clauses[0]
+        pairs = zip(clause.columns or (), clause.values, strict=False)
+        values = [(types.get(fold(name), ""), value.text) for name, value in pairs if value is not None]
+    uses = Counter(lexeme.text for lexeme in Reader(statement.text).lexemes)
+    return {mark for kind, value in values if kind.startswith("DECIMAL") and uses[mark := value.strip()] == 1}
+
+
+def _rows(parts: InsertParts) -> Sequence[Sequence[str | None]]:
+    """Return the rows of an INSERT … VALUES, and none for any other INSERT."""
+    reader = Reader(parts.body)
+    start = reader.find(0, "VALUES") if parts.is_values and not parts.prefix else None
+    return () if start is None else reader.rows(start + 1) or ()
 
 
 def _with_source(statement: Statement, source: str) -> str | None:
@@ -77,12 +117,10 @@ def _with_source(statement: Statement, source: str) -> str | None:
 
 def _insert(sql: str, parts: InsertParts, source: str) -> str | None:
     """Turn the one row of an INSERT … VALUES into a query of the source."""
-    reader = Reader(parts.body)
-    start = reader.find(0, "VALUES") if parts.is_values and not parts.prefix else None
-    rows = None if start is None else reader.rows(start + 1)
-    if start is None or not rows or rows[1:] or None in rows[0] or parameter_names(parts.tail):
+    rows, reader = _rows(parts), Reader(parts.body)
+    if len(rows) != 1 or None in rows[0] or parameter_names(parts.tail):
         return None
-    head = sql[: parts.body_start + reader.lexemes[start].start]
+    head = sql[: parts.body_start + reader.lexemes[reader.find(0, "VALUES") or 0].start]
     return f"{head}SELECT {', '.join(map(str, rows[0]))}\nFROM {source} {parts.tail}"
 
 

@@ -54,17 +54,17 @@ def check_global_key(
 ) -> list[Value]:
     """Check the values that whole rows add to a key that spans shards, and return them.
 
-    `old` has those they replace.
+    `old` has the previous versions of the first rows. A value that moves to another row counts as added.
     """
     if not unique.definition.is_plain:
         raise UnsupportedError("a unique key is partial, deferrable or has an expression")
-    values = list(key_texts(unique.key, rows).values())
-    if len(set(values)) < len(values):
+    values, before = key_texts(unique.key, rows), {} if old is None else key_texts(unique.key, old)
+    if len(set(values.values())) < len(values):
         raise UnsupportedError("two rows have the same key")
-    added = set(values).difference(() if old is None else key_texts(unique.key, old).values())
+    added = [value for at, value in values.items() if before.get(at) != value]
     if added and not UniqueCheck(finder, unique, tuple((0, value) for value in added)).would_hold():
         raise UnsupportedError("a key is taken")
-    return list(added)
+    return added
 
 
 def check_foreign_key(

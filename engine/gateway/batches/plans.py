@@ -47,8 +47,8 @@ class BatchPlan:
     - `copied` is None unless `matched` need not run: its one clause applies to all rows, and at most copies these
       columns from the proposed row. `is_blind` says that no old row must be read even to know whether it exists.
     - `draws` says that `source` may advance a sequence, and `serial` is the position of the only column that does.
-    - `probe` fails if DuckDB would reject the source, and is cleared once it has run. `is_bound` is set once all other
-      queries have.
+    - `probes` fail if DuckDB would reject the source or RETURNING, and are cleared once they have run.
+      `is_bound` is set once all other queries have.
     """
 
     target: BatchTable
@@ -65,7 +65,7 @@ class BatchPlan:
     is_blind: bool = False
     draws: bool = False
     serial: int | None = None
-    probe: str = ""
+    probes: tuple[str, ...] = ()
     is_bound: bool = False
 
     def tag(self, count: int) -> str:
@@ -92,7 +92,7 @@ def plan_insert(target: BatchTable, parts: InsertParts, guard: RowGuard | None) 
     serials = [at for at in omitted if may_advance_sequence(target.defaults.get(target.columns[at].name, ""))]
     plan.serial = serials[0] if len(serials) == 1 and not may_advance_sequence(query) else None
     if not parts.is_values:
-        plan.probe = f"SELECT {', '.join(['NULL'] * len(given))} UNION ALL ({query}\n) LIMIT 0"
+        plan.probes = (f"SELECT {', '.join(['NULL'] * len(given))} UNION ALL ({query}\n) LIMIT 0",)
     return _with_clauses(plan, guard, split_returning(parts.tail)[1] or "")
 
 
@@ -178,7 +178,14 @@ def _with_clauses(plan: BatchPlan, guard: RowGuard | None, returning: str) -> Ba
         plan.unmatched = _clause_query(
             target, merge.unmatched, _source_relation(merge), "", lambda _: "NULL", checks
         )
-    plan.returning = _returning_query(target, merge.alias, returning) if returning else ""
+    if returning:
+        plan.returning = _returning_query(target, merge.alias, returning)
+        nulls = ", ".join(
+            f"CAST(NULL AS {one.type}) AS {quote_identifier(one.name)}" for one in target.table.columns
+        )
+        # An aggregate cannot stand beside the column that is not grouped.
+        rows = f"(SELECT {nulls}) AS {quote_identifier(merge.alias)}"
+        plan.probes += (f"SELECT {returning}\n, {_quoted(target)[0]} FROM {rows} LIMIT 0",)
     return plan
 
 

@@ -17,7 +17,7 @@ from ...storage import duck
 from ...storage.change_batches import delete_sql, insert_sql, take
 from ...storage.key_values import has_plain_form
 from ...storage.row_writes import Field, type_name
-from ...storage.rows import compact, empty_batch, round_trips_in_arrow
+from ...storage.rows import empty_batch, round_trips_in_arrow, without_views
 from ...transactions.failures import UnsupportedError
 from ...transactions.mapped_keys import MappedKey, hides_rowid, mapped_key
 from ...types import Column, fold, quote_identifier
@@ -157,7 +157,7 @@ def _schema(connection: duck.Connection, table: Table, columns: Sequence[Column]
     query = f"SELECT {listed} FROM (SELECT 1) LEFT JOIN (FROM {shard_table(table, 0)} LIMIT 0) ON false"
     (row,) = duck.arrow_stream(connection, query, None, 1, plain_texts=True, is_plain=are_plain(columns))
     try:
-        return pa.concat_batches([take(row := compact(row), [0, 0]), empty_batch(row.schema)]).schema
+        return pa.concat_batches([take(row := without_views(row), [0, 0]), empty_batch(row.schema)]).schema
     except pa.ArrowException:
         raise UnsupportedError("a column has a type that Arrow cannot rearrange") from None
 

@@ -10,6 +10,8 @@ from duckraft.engine.storage.key_values import batch_of, has_plain_form, plain_k
 VALUES = {
     "BIGINT": "-9223372036854775808",
     "UBIGINT": "18446744073709551615",
+    "HUGEINT": "-2",
+    "UHUGEINT": "340282366920938463463374607431768211455",
     "DECIMAL(9,2)": "-1.50",
     "BOOLEAN": "true",
     "VARCHAR": "ä ",

@@ -79,9 +79,9 @@ class Evaluation:
         check_parameters(self.statement.numbered.text, self.parameters)
         context.security.prepare_for(" ".join(target.defaults.values()))
         last_value.before_write(context, self.statement)
-        if plan.probe:
-            self._query(plan.probe)
-            plan.probe = ""
+        for probe in plan.probes:
+            self._query(probe)
+        plan.probes = ()
         if (rows := self._query(plan.source, max_rows_of(self.statement))) is None:
             raise UnsupportedError("it has no rows")
         self._is_valid = bool(verdicts_of(rows).all())

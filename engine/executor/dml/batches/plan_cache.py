@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable
+from collections.abc import Hashable, Mapping
 from dataclasses import field, replace
 
 from ....cache import BoundedCache
@@ -15,7 +15,7 @@ from ....gateway.gateway import Gateway
 from ....gateway.setting_macros import rewrite_current_setting
 from ....lazy import dataclass
 from ....parser.classify import StatementKind
-from ....parser.mentions import keywords, references_in
+from ....parser.mentions import identifiers, keywords, references_in
 from ....parser.references import ReferenceKind
 from ....parser.statement import Statement
 from ....storage import duck
@@ -28,6 +28,7 @@ from ..input_rows import with_names
 from ..point.plans import MAX_SHAPE_LENGTH
 
 _CAPACITY = 256
+_TEMPORARY_TABLES = "SELECT table_name, sql FROM system.main.duckdb_tables() WHERE temporary"
 _SERIES = frozenset({"range", "generate_series"})
 _BLOCKING = frozenset(
     {"GROUP", "ORDER", "DISTINCT", "JOIN", "OVER", "EXCEPT", "INTERSECT", "RECURSIVE", "SAMPLE"}
@@ -64,7 +65,8 @@ class BatchPlans:
         """
         entries, guard = self._current(), context.connections.row_guards.get(table.key)
         name = statement.text, uploaded, guard and repr(guard)
-        if (plan := entries.plans.get(name)) is None:
+        is_stable = not _may_change_columns(statement, parameters)
+        if not is_stable or (plan := entries.plans.get(name)) is None:
             try:
                 if isinstance(target := self._table(entries, table), str):
                     raise UnsupportedError(target)
@@ -72,7 +74,7 @@ class BatchPlans:
             except UnsupportedError as error:
                 plan = str(error)
             is_of_session = any(one in fold(statement.text) for one in context.temporaries)
-            if len(statement.text) <= MAX_SHAPE_LENGTH and not is_of_session:
+            if len(statement.text) <= MAX_SHAPE_LENGTH and is_stable and not is_of_session:
                 entries.plans[name] = plan
         if isinstance(plan, str):
             raise UnsupportedError(plan)
@@ -97,6 +99,21 @@ class BatchPlans:
         return entries.tables[table.key]
 
 
+def _may_change_columns(statement: Statement, parameters: Parameters) -> bool:
+    """Return whether other parameters may give the query of an INSERT other columns."""
+    if not parameters or statement.verb != "INSERT" or statement.insert is None or statement.insert.is_values:
+        return False
+    values = parameters.values() if isinstance(parameters, Mapping) else parameters
+    return "COLUMNS" in keywords(statement.text) or any(map(_has_fields, values))
+
+
+def _has_fields(value: object) -> bool:
+    """Return whether a parameter is a struct or a list of structs."""
+    if isinstance(value, list | tuple):
+        return _has_fields(next((one for one in value if one is not None), None))
+    return isinstance(value, Mapping) or (isinstance(value, duck.Value) and "STRUCT" in str(value.type))
+
+
 def _plan(
     context: Context, target: BatchTable, statement: Statement, parameters: Parameters, guard: RowGuard | None
 ) -> BatchPlan:
@@ -119,6 +136,8 @@ def _plan(
         for one in gateway.catalog.definitions
     ):
         raise UnsupportedError("it calls a macro that may read a table")
+    if plan.verb != "INSERT" and _may_collate(context, plan.source):
+        raise UnsupportedError("its source may have a collation")  # Neither Arrow nor `typeof` has it.
     if guard is not None and not _is_bounded(context, f"SELECT {guard.text}"):
         raise UnsupportedError("a policy reads a table")
     is_bounded, draws = _is_bounded(context, plan.source), gateway.sequences.may_advance(plan.source)
@@ -131,6 +150,18 @@ def _plan(
     if (draws and not is_reusable) or gateway.sequences.may_advance(later):
         raise UnsupportedError("it draws from a sequence")
     return replace(plan, draws=draws)
+
+
+def _may_collate(context: Context, query: str) -> bool:
+    """Return whether a query, or a macro, type or temporary table that it may use, has a COLLATE clause."""
+    names, texts = identifiers(query), [query]
+    definitions = [one for one in context.gateway.catalog.definitions if one.kind in ("MACRO", "TYPE")]
+    if any(fold(one.name) in names for one in definitions):
+        texts += [one.sql for one in definitions]
+    if not context.temporaries.isdisjoint(names):
+        tables = duck.rows(context.connections.gateway, _TEMPORARY_TABLES)
+        texts += [sql for name, sql in tables if fold(name) in names]
+    return any("COLLATE" in keywords(text) for text in texts)
 
 
 def _is_bounded(context: Context, query: str) -> bool:
@@ -158,5 +189,4 @@ def _is_temporary_table(context: Context, name: str) -> bool:
     """Return whether a folded name is that of a temporary table, and not of a view."""
     if (name := name.removeprefix("temp.").removeprefix("main.")) not in context.temporaries:
         return False
-    query = "SELECT table_name FROM system.main.duckdb_tables() WHERE temporary"
-    return name in {fold(table) for (table,) in duck.rows(context.connections.gateway, query)}
+    return name in {fold(table) for table, _ in duck.rows(context.connections.gateway, _TEMPORARY_TABLES)}

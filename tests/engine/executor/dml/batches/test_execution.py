@@ -6,11 +6,13 @@ import random
 import shutil
 import threading
 from contextlib import closing
+from decimal import Decimal
 from functools import partial
 
 import duckdb
 import pytest
 
+import duckraft
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.storage import duck
@@ -160,6 +162,113 @@ def test_several_arrays_are_unnested_side_by_side_in_a_change(session):
     assert session.execute(f"UPDATE t SET amount = 0 FROM {source}", [[1, 2], [1, 2]]).rowcount == 2
     assert session.execute(f"DELETE FROM t USING {source}", [[2, 3], [2, 4]]).rowcount == 1
     assert rows(session, "SELECT id FROM t WHERE amount = 0") == [(1,)]
+
+
+@pytest.mark.parametrize(
+    "move",
+    [
+        "UPDATE t SET u = s.u FROM (VALUES (1, 30), (2, 10)) AS s (k, u) WHERE t.k = s.k",
+        "INSERT INTO t VALUES (1, 30), (2, 10) ON CONFLICT (k) DO UPDATE SET u = excluded.u",
+    ],
+)
+def test_a_unique_value_that_moves_to_another_shard_stays_taken(own, move):
+    own.execute("CREATE TABLE t (k INTEGER PRIMARY KEY, u INTEGER UNIQUE) SHARD BY HASH (k)")
+    for sql in ("INSERT INTO t VALUES (1, 10), (2, 20)", "FROM t", move, "SELECT sum(u) FROM t WHERE k = 1"):
+        rows(own, sql)
+    assert sqlstate_of(lambda: own.execute("INSERT INTO t VALUES (8, 10), (9, 90)")) == "23505"
+
+
+@pytest.mark.sql
+@pytest.mark.parametrize(
+    ("kind", "first", "second"),
+    [
+        ("HUGEINT", "-1", "2"),
+        ("UHUGEINT", "1", "2"),
+        ("DECIMAL(30, 2)", "1.5", "2"),
+        ("BOOLEAN", "true", "false"),
+        ("TIME", "'01:00'", "'02:00'"),
+        ("TIMESTAMP_MS", "'2026-01-01 01:00'", "'2026-01-02'"),
+        ("TIMESTAMP_NS", "'2026-01-01 01:00'", "'2026-01-02'"),
+        ("BLOB", "'a'", "'b'"),
+    ],
+)
+def test_a_query_by_key_sees_a_batch(session, kind, first, second):
+    session.execute(f"CREATE TABLE t (s INTEGER, k {kind}, v INTEGER, PRIMARY KEY (s, k)) SHARD BY HASH (s)")
+    session.execute(f"INSERT INTO t VALUES (0, {first}, 1), (0, {second}, 2)")
+    assert rows(session, f"SELECT v FROM t WHERE s = 0 AND k = {first}") == [(1,)]
+
+
+@pytest.mark.sql
+def test_other_parameters_may_give_the_source_other_columns(session):
+    session.execute("CREATE TABLE t (k INTEGER PRIMARY KEY, a INTEGER, b INTEGER)")
+    by_position = "INSERT INTO t SELECT unnest(?, recursive := true)"
+    for row in ({"k": 1, "a": 10, "b": 100}, {"k": 2, "b": 200, "a": 20}):
+        session.execute(by_position.replace("t S", "t BY NAME S"), [[row]])
+    session.execute(by_position, [[{"k": 3, "a": 30, "b": 300}]])
+    assert sqlstate_of(lambda: session.execute(by_position, [[{"k": 4, "z": 0, "a": 40, "b": 400}]]))
+    assert rows(session, "FROM t ORDER BY k") == [(1, 10, 100), (2, 20, 200), (3, 30, 300)]
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "DELETE FROM t WHERE k IN (SELECT 'B' COLLATE NOCASE)",
+        "DELETE FROM t WHERE k IN (SELECT any_case('B'))",
+        "DELETE FROM t USING listed WHERE t.k = listed.k",
+    ],
+)
+def test_a_collation_of_the_source_applies(own, sql):
+    own.execute("CREATE TABLE t (k VARCHAR PRIMARY KEY)")
+    own.execute("INSERT INTO t VALUES ('a'), ('b')")
+    own.execute("CREATE MACRO any_case(x) AS CAST(x AS VARCHAR) COLLATE NOCASE")
+    own.execute("CREATE TEMP TABLE listed (k VARCHAR COLLATE NOCASE)")
+    own.execute("INSERT INTO listed VALUES ('B')")
+    own.execute(sql)
+    assert rows(own, "FROM t") == [("a",)]
+
+
+def test_an_old_value_keeps_a_type_that_only_arrow_metadata_has(own):
+    own.execute("CREATE TABLE t (k INTEGER PRIMARY KEY, place GEOMETRY, name VARCHAR)")
+    own.execute("INSERT INTO t VALUES (1, 'POINT(1 2)', NULL), (2, NULL, NULL)")
+    own.execute("UPDATE t SET name = CAST(place AS VARCHAR) WHERE k IN (1, 2)")
+    assert rows(own, "SELECT name, CAST(place AS VARCHAR) FROM t WHERE k = 1") == [("POINT (1 2)",) * 2]
+
+
+def test_returning_takes_no_aggregate(own):
+    KINDS["plain"].create(own)
+    write(own, "values", range(3))
+    assert sqlstate_of(
+        lambda: own.execute("DELETE FROM t WHERE (tenant, id) IN ((1, 1)) RETURNING sum(id) AS n")
+    )
+    assert rows(own, "SELECT count(*) FROM t") == [(3,)]
+
+
+@pytest.mark.parametrize(
+    ("sql", "value"),
+    [
+        ("UPDATE t SET price = ? WHERE k = ?", lambda k: (7, Decimal("1.5"), Decimal("2.125"))[k % 3]),
+        ("UPDATE t SET name = ? WHERE k = ?", lambda k: (7, Decimal("1.5"), Decimal("2.125"))[k % 3]),
+        ("UPDATE t SET price = ? // 2 WHERE k = ?", lambda k: (7, Decimal("1.5"))[k % 2]),
+        ("UPDATE t SET u = ? WHERE k = ?", lambda k: (k + 1) % 40),
+        ("UPDATE t SET price = price + ? WHERE k = ? % 7", lambda k: k),
+        (
+            "INSERT INTO t (price, k) VALUES (?, 30 + ? % 20) ON CONFLICT (k) DO UPDATE SET price = excluded.price",
+            int,
+        ),
+    ],
+)
+def test_executemany_has_the_effect_of_single_executions(sql, value):
+    outcomes = []
+    for mode in ("on", "off"):
+        with duckraft.connect(shards=SHARDS) as connection:
+            connection.execute(f"SET fast_path = {mode}")
+            connection.execute(
+                "CREATE TABLE t (k INT PRIMARY KEY, u INT UNIQUE, price DECIMAL(9, 2), name VARCHAR)"
+            )
+            connection.execute("INSERT INTO t SELECT range, range, 0, '' FROM range(40)")
+            sqlstate = sqlstate_of(partial(connection.executemany, sql, [(value(k), k) for k in range(40)]))
+            outcomes.append((sqlstate, rows(connection, "FROM t ORDER BY k")))
+    assert outcomes[0] == outcomes[1]
 
 
 @pytest.mark.parametrize("kind", ["defaults", "view"])
