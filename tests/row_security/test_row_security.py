@@ -8,7 +8,6 @@ import pytest
 from duckraft.engine.access.roles import Access
 from duckraft.engine.executor.dml.policy_checks import PolicyChecks
 from duckraft.engine.executor.privileges.columns import ColumnSearch
-from duckraft.engine.executor.row_security import rewriter
 from tests.engine.executor.row_security.support import AS_TENANT, SETUP
 
 from .comparison import compare
@@ -18,7 +17,7 @@ from .leaks import search
 pytestmark = pytest.mark.slow
 
 PLANTED = {
-    "statistics": (rewriter, "_READING_STATISTICS", frozenset()),
+    "statistics": ("duckraft.engine.executor.row_security.rewriter.READING_STATISTICS", frozenset()),
     "MERGE": (PolicyChecks, "visible", lambda _self, rows, _verb: rows),
     "views": (Access, "reader_of", lambda *_: ""),
     "RETURNING": (ColumnSearch, "_is_hidden", lambda *_: False),

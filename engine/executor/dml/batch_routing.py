@@ -12,7 +12,7 @@ from ...parser.classify import DML
 from ...parser.fingerprint import fingerprint, without_terminator
 from ...parser.isolation import Isolation
 from ...parser.statement import Statement
-from ...parser.value_lists import MIN_LIST_CHARS, find_value_list
+from ...parser.value_lists import find_value_list
 from ...settings import FAST_PATH
 from ...transactions.failures import UnsupportedError
 from ...transactions.transaction import State
@@ -20,7 +20,7 @@ from ...types import Parameters, fold
 from .. import derived_tables
 from ..context import Context
 from .point.execution import accept_shape, point_obstacle
-from .point.plans import PointPlans
+from .point.plans import MAX_SHAPE_LENGTH, PointPlans
 from .shapes import WriteShapes
 
 _SEVERAL_ROWS = regex(
@@ -48,7 +48,9 @@ def try_batch(
     from .batches.execution import run_batch  # Imported lazily: it needs Arrow.
 
     result = run_batch(context, table, statement, parameters, rerun)
-    is_short = len(sql := without_terminator(statement.written)) < MIN_LIST_CHARS
+    is_short = len(sql := without_terminator(statement.written)) <= MAX_SHAPE_LENGTH and not find_value_list(
+        sql
+    )
     if (
         result is not None
         and is_short

@@ -5,7 +5,7 @@ Nothing here may fail for a reason in the data, so that a statement is buffered 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence, Set
+from collections.abc import Sequence, Set
 
 import numpy as np
 import pyarrow as pa
@@ -44,9 +44,13 @@ def buffer_changes(
     changes: Sequence[Changes],
     shards: Shards,
     assigned: Set[int],
-    global_values: Collection[Value],
+    global_values: Sequence[tuple[int, Value]],
 ) -> None:
-    """Buffer a statement's changes. `shards` has the shard of each source row, and `assigned` the updated columns."""
+    """Buffer a statement's changes.
+
+    `shards` has the shard of each source row, and `assigned` the updated columns. `global_values` has what the source
+    rows at some positions add to keys that span shards.
+    """
     table, batches, counts = target.table, dict[int, ChangeBatch](), dict[int, int]()
     is_streamed = target.capture is not None and target.capture.is_streamed
     for change in changes:
@@ -66,8 +70,9 @@ def buffer_changes(
                 transaction.write_set(number).captured.append(captured)
     for number, batch in batches.items():
         with work(CHANGE, number) as done:
+            values = (value for at, value in global_values if table.placements[shards[at]] == number)
             transaction.write_set(number).add_batch(
-                table.key, user_table(table), target.key_fields, batch, global_values
+                table.key, user_table(table), target.key_fields, batch, values
             )
             done.rows = counts[number]
     for delta in target.capture.deltas if target.capture else ():

@@ -51,8 +51,8 @@ def check_local_key(finder: Finder, lookup: RowLookup, key: LocalKey, rows: pa.R
 
 def check_global_key(
     finder: Finder, unique: BoundUniqueKey, rows: pa.RecordBatch, old: pa.RecordBatch | None
-) -> list[Value]:
-    """Check the values that whole rows add to a key that spans shards, and return them.
+) -> dict[int, Value]:
+    """Check the values that whole rows add to a key that spans shards, and return them by the row's position.
 
     `old` has the previous versions of the first rows. A value that moves to another row counts as added.
     """
@@ -61,8 +61,8 @@ def check_global_key(
     values, before = key_texts(unique.key, rows), {} if old is None else key_texts(unique.key, old)
     if len(set(values.values())) < len(values):
         raise UnsupportedError("two rows have the same key")
-    added = [value for at, value in values.items() if before.get(at) != value]
-    if added and not UniqueCheck(finder, unique, tuple((0, value) for value in added)).would_hold():
+    added = {at: value for at, value in values.items() if before.get(at) != value}
+    if added and not UniqueCheck(finder, unique, tuple((0, value) for value in added.values())).would_hold():
         raise UnsupportedError("a key is taken")
     return added
 

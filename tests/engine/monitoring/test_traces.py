@@ -91,7 +91,7 @@ def test_a_change_has_a_span_for_each_shard_and_each_phase_of_its_commit(
 @pytest.mark.slow
 def test_a_list_of_rows_has_spans_for_the_phases_of_its_commit(traced: Callable[..., Trace]) -> None:
     _, parts = traced(f"INSERT INTO t VALUES {', '.join(f'({number}, 1)' for number in range(9))}")
-    assert [part.name for part in parts] == ["decide", "apply"]
+    assert [part.name for part in parts if part.name != "change"] == ["decide", "apply"]
 
 
 @pytest.mark.slow

@@ -19,12 +19,11 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, IntegrityError, OperationalError
 from duckraft.engine.gateway.connections.write_sets import SessionWriteSets
 from duckraft.engine.session import Session
-from duckraft.engine.storage import duck
 from duckraft.engine.transactions import store
 from duckraft.engine.transactions.memtable import Memtable
 from duckraft.engine.transactions.row_cache import RowCache
+from duckraft.engine.transactions.row_reader import RowReader
 from duckraft.engine.transactions.write_set import WriteSet
-from duckraft.engine.types import Parameters
 
 TABLE = "CREATE TABLE t (id BIGINT PRIMARY KEY, v INTEGER) SHARD BY HASH (id) SHARDS 2"
 INSERT = "INSERT INTO t VALUES (?, ?)"
@@ -107,18 +106,18 @@ def test_a_row_that_comes_while_another_asks_for_keys_is_not_missed(
 ) -> None:
     for number in range(500, 508):  # Writes in DuckDB clear the row cache.
         session.execute("INSERT INTO t SELECT ?, 1 RETURNING id", [number])
-    rows = duck.rows
+    read = RowReader.read
     other = database.session()
     beside = threading.Thread(target=other.execute, args=(f"INSERT INTO t VALUES {listed(1000)}",))
 
-    def slowly(connection: duck.Connection, sql: str, parameters: Parameters = None) -> list[tuple[Any, ...]]:
-        found = rows(connection, sql, parameters)
-        if 'WHERE "id"' in sql and beside.ident is None:
+    def slowly(*arguments):
+        found = read(*arguments)
+        if beside.ident is None:
             beside.start()
             beside.join(0.2)  # It may have to wait for this.
         return found
 
-    monkeypatch.setattr(duck, "rows", slowly)
+    monkeypatch.setattr(RowReader, "read", slowly)
     session.execute("BEGIN")
     session.execute(f"INSERT INTO t VALUES {listed(900)}")
     session.execute("ROLLBACK")

@@ -148,7 +148,7 @@ def test_a_due_checkpoint_runs_after_the_commit(tmp_path: Path, monkeypatch: pyt
     monkeypatch.setattr(store, "CHECKPOINT_BYTES", 20_000)
     forbid_execution(monkeypatch)
     with Database.open(tmp_path / "data", shards=2, threads=1) as database:
-        assert run(database, TABLE, *LOAD, PREPARE, COMMIT, TOTALS) == LOADED
+        assert run(database, TABLE, "SET fast_path = off", *LOAD, PREPARE, COMMIT, TOTALS) == LOADED
         assert wal_bytes(database) < 20_000
 
 

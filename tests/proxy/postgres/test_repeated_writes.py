@@ -34,7 +34,7 @@ def test_each_is_answered_and_few_statements_run(
         client.session, "execute", lambda sql, *a, **k: ran.append(sql) or execute(sql, *a, **k)
     )
     assert client.say(*runs(rows)) == f"1 {' '.join([_DONE] * 100)} ZI"
-    assert sum(sql.startswith("INSERT") for sql in ran) == 10
+    assert sum(sql.startswith("INSERT") for sql in ran) == 1
     assert execute("SELECT id, n FROM u ORDER BY id").fetchall() == rows
     if "SERIAL" in columns:
         assert execute("SELECT DISTINCT k - id FROM u").fetchall() == [(1,)]

@@ -206,8 +206,11 @@ class LocalWrite:
             raise UnsupportedError("a key is taken")
         return Changes([positions[at] for at in chosen], None, new)
 
-    def _check(self, changes: Sequence[Changes]) -> list[Value]:
-        """Check the new rows against other rows, and return the values that they add to keys that span shards."""
+    def _check(self, changes: Sequence[Changes]) -> list[tuple[int, Value]]:
+        """Check the new rows against other rows.
+
+        Return the values that they add to keys that span shards, each after its position in the source.
+        """
         plan, target, gateway = self.plan, self._target, self._context.gateway
         finder, assigned = (
             Finder(gateway, self._context.connections),
@@ -224,11 +227,13 @@ class LocalWrite:
         for key in target.keys:
             if key is not plan.merge.key and (some := written(set(key.mapped.columns))):
                 check_local_key(finder, self._lookup, key, pa.concat_batches([one.new for one in some]))
-        added: list[Value] = []
+        added: list[tuple[int, Value]] = []
         for unique in target.enforced.uniques:
             if some := written(unique.key.reads):
                 old = next((one.old for one in some if one.old is not None), None)
-                added += check_global_key(finder, unique, pa.concat_batches([one.new for one in some]), old)
+                values = check_global_key(finder, unique, pa.concat_batches([one.new for one in some]), old)
+                positions = [at for one in some for at in one.positions]
+                added += [(positions[at], value) for at, value in values.items()]
         for link in target.enforced.parents:
             if some := written(link.child.reads):
                 check_foreign_key(
@@ -258,7 +263,7 @@ class LocalWrite:
         result = Result(columns, tag, rows=returned, rowcount=count)
         return result if exact is None else exact_result(result)
 
-    def _buffer(self, changes: Sequence[Changes], shards: Shards, added: Sequence[Value]) -> None:
+    def _buffer(self, changes: Sequence[Changes], shards: Shards, added: Sequence[tuple[int, Value]]) -> None:
         """Add the changes to the write sets, and move those into DuckDB if an explicit transaction has too many."""
         transactions, transaction = self._transactions, self._transactions.open()
         self._context.gateway.sequences.settle()  # The commit of a write set does not reserve sequence values.

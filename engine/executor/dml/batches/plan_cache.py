@@ -124,6 +124,9 @@ def _plan(
     if statement.nested_writes or has_triggers(gateway, statement):
         raise UnsupportedError("it fires a trigger, or has another write in its WITH clause")
     numbered = Statement(rewrite_current_setting(statement.text)).numbered
+    duck.parse(
+        context.connections.gateway, numbered.text
+    )  # DuckDB gets only parts of the statement from now on.
     if numbered.kind is StatementKind.INSERT and (parts := numbered.insert) is not None:
         plan = plan_insert(target, with_names(context.connections.gateway, parts, parameters), guard)
     elif numbered.kind is not StatementKind.INSERT and (change := numbered.change) is not None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from decimal import Decimal
 
 import pytest
@@ -226,7 +227,7 @@ def test_the_row_of_a_key_is_on_its_shard(database: Database, session: Session, 
         assert target.shards == (written,)
         assert [shard for shard, _ in target.keys] == [written]
         if k is not None:
-            assert only(database, "DELETE FROM s WHERE k = ? AND n = 3", [k]) == target
+            assert only(database, "DELETE FROM s WHERE k = ? AND n = 3", [k]) == replace(target, rows=None)
 
 
 def test_no_target_is_told_for_what_is_not_a_table_of_the_database(

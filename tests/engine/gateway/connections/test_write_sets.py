@@ -39,12 +39,9 @@ def insert(session: Session, first: int, count: int) -> None:
 
 def held(session: Session) -> int:
     """How many rows wait in the session's transaction."""
-    transaction = session.transaction
-    return (
-        0
-        if transaction is None
-        else sum(len(one.rows) for part in transaction.write_sets.values() for one in part.tables.values())
-    )
+    parts = () if session.transaction is None else session.transaction.write_sets.values()
+    tables = [one for part in parts for one in part.tables.values()]
+    return sum(len(one.rows) + len(one.writes.batch.locations if one.writes.batch else ()) for one in tables)
 
 
 def count(session: Session) -> int:
