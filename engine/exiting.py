@@ -11,6 +11,7 @@ import os
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
+from functools import cache
 from typing import Any, TypeVar
 from weakref import WeakKeyDictionary
 
@@ -45,6 +46,7 @@ def stop_at_exit(target: _T, stop: Callable[[_T], None]) -> None:
     """Call `stop(target)` at exit, if the target still exists."""
     with _registry.changed:
         _registry.stops[target] = stop
+    _silence_threads_at_exit()
 
 
 @contextmanager
@@ -68,13 +70,23 @@ def has_program_threads() -> bool:
     return any(not thread.name.startswith(_OWN_THREADS) for thread in others)
 
 
+@cache
+def _silence_threads_at_exit() -> None:
+    """Register a handler that runs before that of DuckDB, which is imported by now and interrupts running queries."""
+    atexit.register(_silence_threads)
+
+
+def _silence_threads() -> None:
+    """Print no errors that end threads from now on, since Python would have ended daemon threads in silence."""
+    report = threading.excepthook
+    threading.excepthook = lambda failure: None if isinstance(failure.exc_value, Error) else report(failure)
+
+
 def _stop_all() -> None:
     """Wait for the blocks that delay the exit, and stop all registered objects, the newest first."""
     if not (_registry.stops or _registry.delays):
         return
-    # Python would have ended the daemon threads in silence, so the errors that end them now are not printed either.
-    report = threading.excepthook
-    threading.excepthook = lambda failure: None if isinstance(failure.exc_value, Error) else report(failure)
+    _silence_threads()
     with ExitStack() as stack, _registry.changed:
         _registry.exiting_thread = threading.get_ident()
         _registry.changed.wait_for(lambda: not _registry.delays)
