@@ -7,7 +7,7 @@ import pytest
 
 from duckraft.engine.storage.batch_writes import BatchAction, BatchWrite
 
-pytestmark = pytest.mark.sql
+pytestmark = pytest.mark.sql("embedded", "distributed")  # A server runs them in its own sessions.
 
 VALUES, KEY = {"k": "CAST(a AS INTEGER)", "c0": "upper(b)"}, {"k": "CAST(a AS INTEGER)"}
 
