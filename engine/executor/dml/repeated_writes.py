@@ -6,18 +6,14 @@ the same row, so a batch ends before the first repetition. Whatever is no change
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Sequence
 from decimal import Decimal
 from typing import Any
 
 from ...gateway.results.result import Result
 from ...parser.classify import StatementKind
-from ...parser.dml import DmlParts
-from ...parser.edits import with_parameters_replaced
-from ...parser.insert import InsertParts
+from ...parser.parameter_sources import parameters_used_once, value_rows, with_parameter_source
 from ...parser.parameters import parameter_names
-from ...parser.reader import Reader
 from ...parser.statement import Statement
 from ...storage.rows import INPUT_ROWS
 from ...types import fold, quote_identifier
@@ -30,7 +26,6 @@ MIN_SETS = 4
 _MIN_POINT_SETS = 32
 """Fewer executions are faster one by one, in general and if the point path takes them."""
 MAX_SETS = 4096
-_ALIAS = '"duckraft parameters"'
 
 
 def run_repeated(
@@ -58,10 +53,8 @@ def run_repeated(
         columns = [parameter_texts(values, "") for values in given]
     except DoubtfulError:
         return []
-    listed = ", ".join(
-        f'CAST(c{at} AS {kind}) AS "duckraft {at + 1}"' for at, (_, kind) in enumerate(columns)
-    )
-    text = _with_source(statement, f"(SELECT {listed} FROM {quote_identifier(INPUT_ROWS)}) AS {_ALIAS}")
+    casts = [f"CAST(c{at} AS {kind})" for at, (_, kind) in enumerate(columns)]
+    text = with_parameter_source(statement, casts, quote_identifier(INPUT_ROWS))
     if text is None or (rows := as_arrow([texts for texts, _ in columns])) is None:
         return []
     counts: list[int] = []
@@ -84,50 +77,13 @@ def _stored_as_numbers(context: Context, statement: Statement) -> set[str]:
     """Return the parameters whose only use is to be the whole value of a DECIMAL column, where the scale is lost."""
     values: list[tuple[str, str]] = []
     if statement.kind is StatementKind.INSERT and (parts := statement.insert) is not None:
-        into, rows = target_of(context, parts), _rows(parts)
+        into, rows = target_of(context, parts), value_rows(parts)
         if into is not None and rows:
             values = [(column.type, str(value)) for column, value in zip(into.columns, rows[0], strict=False)]
     elif (change := statement.change) is not None and (table := context.gateway.find_placed(change.target)):
         types, clause = {fold(column.name): column.type for column in table.columns}, change.clauses[0]
         pairs = zip(clause.columns or (), clause.values, strict=False)
         values = [(types.get(fold(name), ""), value.text) for name, value in pairs if value is not None]
-    uses = Counter(lexeme.text for lexeme in Reader(statement.text).lexemes)
-    return {mark for kind, value in values if kind.startswith("DECIMAL") and uses[mark := value.strip()] == 1}
-
-
-def _rows(parts: InsertParts) -> Sequence[Sequence[str | None]]:
-    """Return the rows of an INSERT … VALUES, and none for any other INSERT."""
-    reader = Reader(parts.body)
-    start = reader.find(0, "VALUES") if parts.is_values and not parts.prefix else None
-    return () if start is None else reader.rows(start + 1) or ()
-
-
-def _with_source(statement: Statement, source: str) -> str | None:
-    """Return a write that takes its parameters from the rows of a FROM item, or None if it has no such form."""
-    if statement.returning is not None:
-        return None
-    if statement.kind is StatementKind.INSERT and statement.insert is not None:
-        text = _insert(statement.text, statement.insert, source)
-    elif statement.kind in (StatementKind.UPDATE, StatementKind.DELETE) and statement.change is not None:
-        text = _change(statement.text, statement.change, source)
-    else:
-        return None
-    return text and with_parameters_replaced(text, lambda mark: f'{_ALIAS}."duckraft {mark}"')
-
-
-def _insert(sql: str, parts: InsertParts, source: str) -> str | None:
-    """Turn the one row of an INSERT … VALUES into a query of the source."""
-    rows, reader = _rows(parts), Reader(parts.body)
-    if len(rows) != 1 or None in rows[0] or parameter_names(parts.tail):
-        return None
-    head = sql[: parts.body_start + reader.lexemes[reader.find(0, "VALUES") or 0].start]
-    return f"{head}SELECT {', '.join(map(str, rows[0]))}\nFROM {source} {parts.tail}"
-
-
-def _change(sql: str, parts: DmlParts, source: str) -> str | None:
-    """Add the source to an UPDATE or DELETE that has none."""
-    reader = Reader(sql)
-    if parts.source is not None or parts.prefix.text.strip() or (where := reader.find(0, "WHERE")) is None:
-        return None
-    at = reader.lexemes[where].start
-    return f"{sql[:at]}{'FROM' if parts.verb == 'UPDATE' else 'USING'} {source} {sql[at:]}"
+    return {value.strip() for kind, value in values if kind.startswith("DECIMAL")} & parameters_used_once(
+        statement
+    )

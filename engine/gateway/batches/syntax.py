@@ -13,9 +13,12 @@ from ...lazy import dataclass
 from ...parser.dml import Action, DmlParts, Match
 from ...parser.insert import InsertParts
 from ...parser.lexer import Kind
+from ...parser.mentions import keywords
 from ...parser.reader import Reader, assignments
+from ...parser.statement import Statement
+from ...storage import duck
 from ...transactions.failures import UnsupportedError
-from ...types import fold, quote_identifier
+from ...types import Parameters, fold, quote_identifier
 from .tables import BatchTable, LocalKey
 
 LISTED = '"duckraft listed"'
@@ -371,3 +374,18 @@ def check_scalar(target: BatchTable, alias: str, text: str) -> None:
         )
         if is_query or is_row or (lexeme.text == "*" and reader.symbol(at - 1) == "."):
             raise UnsupportedError("an expression reads more than single columns of its row")
+
+
+def may_change_columns(statement: Statement, parameters: Parameters) -> bool:
+    """Return whether other parameters may give the query of an INSERT other columns."""
+    if not parameters or statement.verb != "INSERT" or statement.insert is None or statement.insert.is_values:
+        return False
+    values = parameters.values() if isinstance(parameters, Mapping) else parameters
+    return "COLUMNS" in keywords(statement.text) or any(map(_has_fields, values))
+
+
+def _has_fields(value: object) -> bool:
+    """Return whether a parameter is a struct or a list of structs."""
+    if isinstance(value, list | tuple):
+        return _has_fields(next((one for one in value if one is not None), None))
+    return isinstance(value, Mapping) or (isinstance(value, duck.Value) and "STRUCT" in str(value.type))

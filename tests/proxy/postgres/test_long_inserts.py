@@ -91,8 +91,7 @@ def test_parameters_get_the_types_of_their_columns_and_follow_the_table(client: 
 def test_a_column_of_now_has_one_time(client: Client, last: str, count: int) -> None:
     client.say(messages.Query("CREATE TABLE u (id INT, made TIMESTAMP)"))
     sql = f"{_INTO}{''.join(f'({number}, NOW()),  ' for number in range(600))}(600, {last})"
-    client.say(messages.Parse("s", sql, ()))
-    assert isinstance(client.backend._statements["s"].own, LongInsert) == (last != "NULL")
+    assert bool(find_plain_list(client.session.context, sql, rounds=False)) == (last != "NULL")
     assert client.say(messages.Query(sql)) == "C(INSERT 0 601) ZI"
     assert client.session.execute("SELECT count(made), count(DISTINCT made) FROM u").fetchall() == [
         (count, 1)

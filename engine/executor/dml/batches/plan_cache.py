@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping
+from collections.abc import Hashable
 from dataclasses import field, replace
 
 from ....cache import BoundedCache
 from ....catalog.model import Table
 from ....errors import ProgrammingError
 from ....gateway.batches.plans import BatchPlan, plan_change, plan_insert
+from ....gateway.batches.syntax import may_change_columns
 from ....gateway.batches.tables import BatchTable, describe
 from ....gateway.connections.row_guard import RowGuard
 from ....gateway.gateway import Gateway
@@ -65,7 +66,7 @@ class BatchPlans:
         """
         entries, guard = self._current(), context.connections.row_guards.get(table.key)
         name = statement.text, uploaded, guard and repr(guard)
-        is_stable = not _may_change_columns(statement, parameters)
+        is_stable = not may_change_columns(statement, parameters)
         if not is_stable or (plan := entries.plans.get(name)) is None:
             try:
                 if isinstance(target := self._table(entries, table), str):
@@ -97,21 +98,6 @@ class BatchPlans:
             except ProgrammingError as error:  # DDL may be changing the table.
                 return error.message
         return entries.tables[table.key]
-
-
-def _may_change_columns(statement: Statement, parameters: Parameters) -> bool:
-    """Return whether other parameters may give the query of an INSERT other columns."""
-    if not parameters or statement.verb != "INSERT" or statement.insert is None or statement.insert.is_values:
-        return False
-    values = parameters.values() if isinstance(parameters, Mapping) else parameters
-    return "COLUMNS" in keywords(statement.text) or any(map(_has_fields, values))
-
-
-def _has_fields(value: object) -> bool:
-    """Return whether a parameter is a struct or a list of structs."""
-    if isinstance(value, list | tuple):
-        return _has_fields(next((one for one in value if one is not None), None))
-    return isinstance(value, Mapping) or (isinstance(value, duck.Value) and "STRUCT" in str(value.type))
 
 
 def _plan(
