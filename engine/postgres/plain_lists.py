@@ -50,7 +50,14 @@ def find_plain_list(context: Context, sql: str, *, rounds: bool) -> PlainList | 
         columns, _ = listed_columns(
             context, sql, listed, (), _ALIASES if context.dialect is Dialect.POSTGRESQL else {}
         )
-        if all(_is_plain(context, column, rounds=rounds) for column in columns if column.texts is not None):
+        texts = [
+            column
+            for column, cells in zip(columns, listed.cells, strict=True)
+            # A relation's column that the first row casts to text means no other type to the statement.
+            if column.texts is not None
+            and not (column.type == "VARCHAR" and column.target is None and "::" in cells[0])
+        ]
+        if all(_is_plain(context, column, rounds=rounds) for column in texts):
             short = sql[: listed.sample_end] + sql[listed.end :]
             return PlainList(
                 short, sql[listed.sample_start : listed.sample_end], sql[listed.sample_end : listed.end]

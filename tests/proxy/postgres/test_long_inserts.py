@@ -98,6 +98,17 @@ def test_a_column_of_now_has_one_time(client: Client, last: str, count: int) -> 
     ]
 
 
+@pytest.mark.parametrize("cast", ["", "::text"])
+def test_a_relation_of_texts_is_translated_by_its_first_rows_if_it_says_so(client: Client, cast: str) -> None:
+    client.say(messages.Query("SET dialect = 'postgresql'; CREATE TABLE u (id int PRIMARY KEY, n text)"))
+    client.say(messages.Query("INSERT INTO u VALUES (7, '')"))
+    rows = ", ".join(f"({number}, '{{1/2/26}}')" for number in range(1, 200))
+    sql = f"UPDATE u SET n = s.n FROM (VALUES (0, 'a'{cast}), {rows}) AS s (id, n) WHERE u.id = s.id"
+    assert bool(find_plain_list(client.session.context, sql, rounds=False)) == bool(cast)
+    assert client.say(messages.Query(sql)) == "C(UPDATE 1) ZI"
+    assert client.session.execute("SELECT n FROM u").fetchall() == [("{1/2/26}",)]
+
+
 def test_a_late_row_is_read_as_in_postgresql(client: Client) -> None:
     client.say(messages.Query("SET dialect = 'postgresql'; CREATE TABLE u (n text, t timestamp)"))
     rows = "('1/2/26', '2026-01-01 10:00:00'), " * 300
