@@ -38,10 +38,9 @@ class Selection:
 
 
 class RowReader:
-    """A `RowReader` is thread-safe, and its methods raise errors.Error. `queries` counts those that it has run."""
+    """A `RowReader` is thread-safe, and its methods raise errors.Error."""
 
     def __init__(self, maps: KeyMaps) -> None:
-        self.queries = 0
         self._maps = maps
         self._shared: SharedReads[list[pa.RecordBatch]] = SharedReads()
 
@@ -93,7 +92,6 @@ class RowReader:
 
     def _rows(self, connection: duck.Connection, query: str, selection: Selection) -> list[pa.RecordBatch]:
         """Run a query, and return its rows."""
-        self.queries += 1
         return list(
             duck.arrow_stream(
                 connection, query, None, duck.ROW_GROUP_ROWS, plain_texts=True, is_plain=selection.is_plain
